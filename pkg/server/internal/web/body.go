@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -137,10 +138,11 @@ func newBodyView(b body, isFormatted bool) bodyView {
 		if b.IsBinary() || b.isProtobuf && b.readable != "" {
 			text = b.readable
 		}
-		text = indentJSON(text)
+		text = markup.IndentJSON(text)
 	}
 
-	view := bodyView{body: b, Text: strutil.Truncate(text, maxTextBytes), IsTruncated: len(text) > maxTextBytes}
+	view := bodyView{body: b, Text: strutil.Truncate(text, markup.MaxTextBytes)}
+	view.IsTruncated = len(text) > markup.MaxTextBytes
 	for range b.images() {
 		index := len(view.Images)
 		if index == maxImages {
@@ -155,9 +157,9 @@ func newBodyView(b body, isFormatted bool) bodyView {
 	return view
 }
 
-func (v *bodyView) mark(marker *marker) {
-	if marker.matches(v.Text) {
-		v.Marked = marker.markText(v.Text)
+func (v *bodyView) mark(marker *markup.Marker) {
+	if marker.Matches(v.Text) {
+		v.Marked = marker.MarkText(v.Text)
 	}
 }
 

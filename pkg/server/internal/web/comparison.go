@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -31,11 +32,11 @@ const (
 
 // comparisonView shows a recorded exchange beside a replayed one, whose request the user may have edited.
 type comparisonView struct {
-	Input []diffSpan
+	Input []markup.DiffSpan
 	// Steps are what followed the user's last message. An agent's answer depends on them as much as on the question.
 	Steps []inputStep
 	// Edits compares the request bodies. It is nil if they are equal.
-	Edits              []diffSpan
+	Edits              []markup.DiffSpan
 	Recorded, Replayed comparedOutput
 	IsTruncated        bool
 }
@@ -48,24 +49,24 @@ type comparedOutput struct {
 	Title string
 	// Exchange is nil if the table no longer has the recorded one.
 	Exchange *table.Exchange
-	Text     []diffSpan
+	Text     []markup.DiffSpan
 	Calls    []comparedCall
 }
 
 // comparedCall is one side of a pair of tool calls.
 type comparedCall struct {
-	Name      []diffSpan
+	Name      []markup.DiffSpan
 	Arguments []comparedArgument
 }
 
 type comparedArgument struct {
 	// Name is empty for arguments that are not a JSON object.
 	Name  string
-	Value []diffSpan
+	Value []markup.DiffSpan
 }
 
 // newComparisonView accepts nil for the recorded exchange.
-func newComparisonView(recorded, replayed *table.Exchange, d *differ) comparisonView {
+func newComparisonView(recorded, replayed *table.Exchange, d *markup.Differ) comparisonView {
 	view := comparisonView{
 		Recorded: comparedOutput{Title: "Recorded", Exchange: withoutTexts(recorded)},
 		Replayed: comparedOutput{Title: "Replayed", Exchange: withoutTexts(replayed)},
@@ -75,7 +76,7 @@ func newComparisonView(recorded, replayed *table.Exchange, d *differ) comparison
 
 	textBefore, callsBefore := splitOutput(before)
 	textAfter, callsAfter := splitOutput(replayed)
-	d.isTruncated = max(len(callsBefore), len(callsAfter)) > maxComparedCalls
+	d.IsTruncated = max(len(callsBefore), len(callsAfter)) > maxComparedCalls
 	callsBefore = callsBefore[:min(len(callsBefore), maxComparedCalls)]
 	callsAfter = callsAfter[:min(len(callsAfter), maxComparedCalls)]
 	for _, pair := range pairCalls(callsBefore, callsAfter) {
@@ -87,14 +88,14 @@ func newComparisonView(recorded, replayed *table.Exchange, d *differ) comparison
 			view.Replayed.Calls = append(view.Replayed.Calls, callAfter)
 		}
 	}
-	view.Recorded.Text, view.Replayed.Text = splitSpans(d.compare(textBefore, textAfter))
+	view.Recorded.Text, view.Replayed.Text = markup.SplitSpans(d.Compare(textBefore, textAfter))
 
-	view.Input = d.compare(before.Input, replayed.Input)
+	view.Input = d.Compare(before.Input, replayed.Input)
 	view.Steps = newInputSteps(replayed, d)
 	if before.Request != replayed.Request {
-		view.Edits = d.compare(before.Request, replayed.Request)
+		view.Edits = d.Compare(before.Request, replayed.Request)
 	}
-	view.IsTruncated = d.isTruncated
+	view.IsTruncated = d.IsTruncated
 	return view
 }
 
@@ -191,16 +192,16 @@ func pairCalls(before, after []*toolCall) []callPair {
 	return pairs
 }
 
-func compareCalls(pair callPair, d *differ) (before, after comparedCall) {
+func compareCalls(pair callPair, d *markup.Differ) (before, after comparedCall) {
 	a, b := cmp.Or(pair.before, &toolCall{}), cmp.Or(pair.after, &toolCall{})
 	nameA, nameB := strutil.Truncate(a.name, maxNameBytes), strutil.Truncate(b.name, maxNameBytes)
-	before.Name, after.Name = splitSpans(d.compare(nameA, nameB))
+	before.Name, after.Name = markup.SplitSpans(d.Compare(nameA, nameB))
 
 	names := slices.AppendSeq(slices.Collect(maps.Keys(a.arguments)), maps.Keys(b.arguments))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		valueBefore, valueAfter := splitSpans(d.compare(a.arguments[name], b.arguments[name]))
-		label := d.take(name, maxNameBytes)
+		valueBefore, valueAfter := markup.SplitSpans(d.Compare(a.arguments[name], b.arguments[name]))
+		label := d.Take(name, maxNameBytes)
 		if valueBefore != nil {
 			before.Arguments = append(before.Arguments, comparedArgument{Name: label, Value: valueBefore})
 		}
@@ -214,7 +215,7 @@ func compareCalls(pair callPair, d *differ) (before, after comparedCall) {
 var stepLabels = map[llm.PartKind]string{llm.PartToolCall: "Tool call", llm.PartToolResult: "Result"}
 
 // newInputSteps returns the tool calls and results after the user's last message, the oldest first.
-func newInputSteps(x *table.Exchange, d *differ) []inputStep {
+func newInputSteps(x *table.Exchange, d *markup.Differ) []inputStep {
 	var steps []inputStep
 	for _, message := range slices.Backward(x.Decoder().DecodeRequest(x.RequestBody()).Messages) {
 		for _, part := range slices.Backward(message.Parts) {
@@ -223,10 +224,10 @@ func newInputSteps(x *table.Exchange, d *differ) []inputStep {
 				continue
 			}
 			if len(steps) == maxInputSteps {
-				d.isTruncated = true
+				d.IsTruncated = true
 				break
 			}
-			steps = append(steps, inputStep{Label: label, Text: d.take(part.String(), maxStepBytes)})
+			steps = append(steps, inputStep{Label: label, Text: d.Take(part.String(), maxStepBytes)})
 		}
 		if message.Role == llm.RoleUser && message.OwnWords() != "" {
 			break

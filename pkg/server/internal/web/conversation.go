@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -286,7 +287,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	marker := newMarker(r.filter.Filter)
+	marker := markup.NewMarker(r.filter.Filter)
 	page, err := c.choosePage(r, marker != nil)
 	if err != nil {
 		return err
@@ -298,7 +299,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	view.MissesMatch = marker != nil && marker.marks == 0
+	view.MissesMatch = marker != nil && !marker.HasMarked()
 	view.Period, view.AllDaysURL = c.period, r.filter.url(conversationPath(c.id))
 	view.ListURL = r.filter.url("/")
 	view.ExchangesURL = urlFilter{}.url("/", table.ConversationIDColumn.Name, c.id, table.SinceParameter, allTime)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 )
 
 const (
@@ -30,14 +31,14 @@ const (
 var plainTarget = regexp.MustCompile(`^/[\w.~!$&'()*+,;=:@/?%-]*$`)
 
 // curlCommand returns a shell command that sends the same bytes as a replay. Nothing in the request can become another
-// command. A body above maxTextBytes is read from the file "body".
+// command. A body above markup.MaxTextBytes is read from the file "body".
 func curlCommand(request replay.Request) string {
 	command := strings.Join(slices.Concat([]string{"curl"}, curlTarget(request), curlHeaders(request)), " ")
 
 	switch body := request.Body; {
 	case len(body) == 0:
 		return command
-	case len(body) > maxTextBytes:
+	case len(body) > markup.MaxTextBytes:
 		return command + " --data-binary @body"
 	case len(body) <= maxArgumentBytes && utf8.Valid(body) && !bytes.ContainsFunc(body, strutil.IsTerminalControl):
 		return command + " --data-raw " + strutil.ShellQuote(string(body))

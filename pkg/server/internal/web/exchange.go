@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -143,12 +144,12 @@ type ownerView struct {
 	Marked     template.HTML
 }
 
-func newOwnerViews(x *table.Exchange, filter urlFilter, marker *marker) []ownerView {
+func newOwnerViews(x *table.Exchange, filter urlFilter, marker *markup.Marker) []ownerView {
 	var views []ownerView
 	add := func(title, field, id string) {
 		if id != "" {
 			listURL := filter.withoutConditions().url("/", field, id)
-			views = append(views, ownerView{Title: title, URL: listURL, Marked: marker.markText(id)})
+			views = append(views, ownerView{Title: title, URL: listURL, Marked: marker.MarkText(id)})
 		}
 	}
 	add("User", "user_id", x.UserID)
@@ -218,7 +219,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.RowsProblem = batch.Features.Problem
 	}
 
-	marker := newMarker(filter.Filter)
+	marker := markup.NewMarker(filter.Filter)
 	if current == chatFormat || current == textFormat {
 		view.Chat = newChatView(x, request, &messageFormatter{isPlain: current == textFormat, marker: marker})
 	} else {
@@ -228,8 +229,8 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 	}
 	view.Owners = newOwnerViews(x, filter, marker)
 	for i, entry := range view.Metadata {
-		view.Metadata[i].Marked = marker.markText(entry.Value)
-		view.Metadata[i].IsFolded = entry.IsFolded && !marker.matches(entry.Value)
+		view.Metadata[i].Marked = marker.MarkText(entry.Value)
+		view.Metadata[i].IsFolded = entry.IsFolded && !marker.Matches(entry.Value)
 	}
 	return view
 }
@@ -241,18 +242,18 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	}
 	// The most important texts get the budget first, but the page opens at the snippet of the list.
 	marker := formatter.marker
-	place := marker.firstPlace(x)
+	place := marker.FirstPlace(x)
 	outputRole := llm.RoleAssistant
 	if x.Decoder().Protocol() == payload.ProtocolMCP || x.HasFailed() {
 		outputRole = llm.RoleTool
 	}
-	marker.holdAnchor(place != "output")
+	marker.HoldAnchor(place != "output")
 	view.Output = formatter.format(outputRole, x.Output)
-	marker.holdAnchor(place != "input")
+	marker.HoldAnchor(place != "input")
 	view.Input = formatter.format(llm.RoleUser, x.Input)
-	marker.holdAnchor(place != "reasoning")
+	marker.HoldAnchor(place != "reasoning")
 	view.Reasoning = formatter.format(llm.RoleAssistant, x.Reasoning)
-	marker.holdAnchor(false)
+	marker.HoldAnchor(false)
 	formatter.formatRequest(view, request.Messages, x.Input)
 	view.IsTruncated = formatter.isTruncated
 
@@ -287,5 +288,5 @@ func errorMessage(x *table.Exchange) string {
 	if text == x.Response {
 		return ""
 	}
-	return strutil.Truncate(text, maxTextBytes)
+	return strutil.Truncate(text, markup.MaxTextBytes)
 }

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"encoding/json"
 	"strconv"
 	"strings"
 	"time"
@@ -14,9 +13,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
-
-// maxTextBytes bounds the text that a page shows of an exchange, or of a conversation. Users download the rest.
-const maxTextBytes = 1 << 20
 
 // formatClock includes the date unless it is today. In a browser, app.js converts the time to the user's time zone.
 func formatClock(timestamp table.Timestamp, now time.Time) string {
@@ -84,64 +80,4 @@ func newStatusBadge(x *table.Exchange) statusBadge {
 	default:
 		return statusBadge{Class: "success", Label: code, Title: "Succeeded"}
 	}
-}
-
-// indentJSON returns JSON in a readable form. It returns the text unchanged if it is not JSON, or if the result would
-// be too long to be shown in full, or mostly spaces.
-func indentJSON(text string) string {
-	const maxGrowth, space = 10, " \t\r\n"
-
-	if len(text) > maxTextBytes || !json.Valid([]byte(text)) {
-		return text
-	}
-	maxBytes := min(maxGrowth*len(text), maxTextBytes)
-	var indented strings.Builder
-	depth := 0
-	// With one line for each number, a small tensor would fill the page. So a container without strings or others in it
-	// stays on one line.
-	isOneLine := false
-	breakLine := func() {
-		if !isOneLine {
-			indented.WriteByte('\n')
-			indented.WriteString(strings.Repeat("  ", depth))
-		}
-	}
-	value := strings.TrimRight(text, space)
-	for i := 0; i < len(value) && indented.Len() <= maxBytes; i++ {
-		switch char := value[i]; char {
-		case '"':
-			start := i
-			for i++; value[i] != '"'; i++ {
-				if value[i] == '\\' {
-					i++
-				}
-			}
-			indented.WriteString(value[start : i+1])
-		case '{', '[':
-			next := value[i+1+strings.IndexAny(value[i+1:], `{}[]"`)]
-			isOneLine = next == '}' || next == ']'
-			depth++
-			indented.WriteByte(char)
-			breakLine()
-		case '}', ']':
-			depth--
-			breakLine()
-			indented.WriteByte(char)
-			isOneLine = false
-		case ',', ':':
-			indented.WriteByte(char)
-			if isOneLine || char == ':' {
-				indented.WriteByte(' ')
-			} else {
-				breakLine()
-			}
-		case ' ', '\t', '\r', '\n':
-		default:
-			indented.WriteByte(char)
-		}
-	}
-	if indented.Len() > maxBytes {
-		return text
-	}
-	return indented.String() + text[len(value):]
 }

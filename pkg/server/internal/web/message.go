@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 )
 
 // message is a text that a user, a model or a tool wrote.
@@ -29,14 +30,14 @@ type message struct {
 }
 
 // newMessage marks the words of a search in the text of a role. If the budget is not nil, it may render Markdown.
-func newMessage(role, text string, markdown *markdownBudget, marker *marker) message {
+func newMessage(role, text string, markdown *markup.MarkdownBudget, marker *markup.Marker) message {
 	formatted := message{Role: role, Text: text}
 	if markdown != nil && text != "" {
-		formatted.HTML = marker.markHTML(markdown.render(role, text))
+		formatted.HTML = marker.MarkHTML(markdown.Render(role, text))
 	}
 	// Markup can split a word or a phrase, which only the plain text then shows.
-	if !hasMark(formatted.HTML) && marker.matches(text) {
-		formatted.HTML, formatted.Marked = "", marker.markText(text)
+	if !hasMark(formatted.HTML) && marker.Matches(text) {
+		formatted.HTML, formatted.Marked = "", marker.MarkText(text)
 	}
 	return formatted
 }
@@ -63,15 +64,15 @@ func (m messages) HasMatch() bool {
 type messageFormatter struct {
 	// isPlain turns Markdown off.
 	isPlain bool
-	marker  *marker
+	marker  *markup.Marker
 
-	markdown    markdownBudget
+	markdown    markup.MarkdownBudget
 	textBytes   int
 	isTruncated bool
 }
 
 func (f *messageFormatter) format(role, text string) message {
-	remaining := max(maxTextBytes-f.textBytes, 0)
+	remaining := max(markup.MaxTextBytes-f.textBytes, 0)
 	f.isTruncated = f.isTruncated || len(text) > remaining
 	f.textBytes += min(len(text), remaining)
 

@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -239,7 +240,7 @@ func (s *operatorServer) handleReplayResult(w http.ResponseWriter, r *request) e
 		Position:   index + 1,
 		Total:      len(entries),
 		Summary:    saved.summarize(pair),
-		Comparison: newComparisonView(pair.recorded, pair.replayed, newDiffer(3*maxTextBytes, resultDiffTime)),
+		Comparison: newComparisonView(pair.recorded, pair.replayed, markup.NewDiffer(3*markup.MaxTextBytes, resultDiffTime)),
 	}
 	if index > 0 {
 		view.PreviousURL = r.filter.url(replayResultPath(saved.Name, entries[index-1].Key))

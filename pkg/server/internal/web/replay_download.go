@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -61,13 +62,13 @@ func (s *operatorServer) handleReplayHTML(w http.ResponseWriter, r *request) err
 		if err != nil {
 			return err
 		}
-		d := newDiffer(maxDownloadResultBytes, downloadDiffTime)
+		d := markup.NewDiffer(maxDownloadResultBytes, downloadDiffTime)
 		view.Results = append(view.Results, downloadedResult{
 			Summary:    saved.summarize(pair),
 			Comparison: newComparisonView(pair.recorded, pair.replayed, d),
 			IsOpen:     len(view.Results) == 0 || pair.replayed.Outcome != replay.OutcomeSame,
 		})
-		if size += maxDownloadResultBytes - d.remainingBytes; size > maxDownloadBytes {
+		if size += maxDownloadResultBytes - d.RemainingBytes; size > maxDownloadBytes {
 			break
 		}
 	}

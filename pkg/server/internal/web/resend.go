@@ -11,6 +11,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
@@ -58,7 +59,7 @@ func (s *operatorServer) handleResendForm(w http.ResponseWriter, r *request) err
 		Target:      target,
 		Request:     editableRequest(x),
 		Curl:        curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, recorded)),
-		IsTooLong:   len(recorded.RequestBody().Data) > maxTextBytes,
+		IsTooLong:   len(recorded.RequestBody().Data) > markup.MaxTextBytes,
 	}
 	if x.ConversationID != "" {
 		view.ConversationURL = compareConversationURL(x.ConversationID)
@@ -74,10 +75,10 @@ func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
 
 // editableRequest returns "" if a text area would change the body: it has one kind of line break, and no NUL.
 func editableRequest(x *table.Exchange) string {
-	text := indentJSON(x.Request)
+	text := markup.IndentJSON(x.Request)
 	crlfs := strings.Count(text, "\r\n")
 	hasMixedBreaks := strings.Count(text, "\r") != crlfs || crlfs > 0 && strings.Count(text, "\n") != crlfs
-	if len(text) > maxTextBytes || hasMixedBreaks || strings.Contains(text, "\x00") {
+	if len(text) > markup.MaxTextBytes || hasMixedBreaks || strings.Contains(text, "\x00") {
 		return ""
 	}
 	return text

@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -135,7 +136,7 @@ func listOutput(x *table.Exchange) string {
 			return table.Excerpt(prediction)
 		}
 	}
-	return withoutBold(x.Output)
+	return markup.WithoutBold(x.Output)
 }
 
 func isLLMExchange(x *table.Exchange) bool {

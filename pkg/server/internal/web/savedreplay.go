@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -205,7 +206,7 @@ type resultSummary struct {
 	Verdict      string
 	Input        string
 	// Before and Now are excerpts around the worst change. Before is empty if there is nothing to compare.
-	Before, Now []diffSpan
+	Before, Now []markup.DiffSpan
 }
 
 func (s *savedReplay) summarize(pair resultPair) resultSummary {
@@ -239,9 +240,9 @@ func (s *savedReplay) summarize(pair resultPair) resultSummary {
 		}
 	}
 
-	summary.Now = []diffSpan{{Equal: now}}
+	summary.Now = []markup.DiffSpan{{Equal: now}}
 	if before != "" {
-		summary.Before, summary.Now = splitSpans(diffWords(before, now, excerptDiffTime))
+		summary.Before, summary.Now = markup.SplitSpans(markup.DiffWords(before, now, excerptDiffTime))
 	}
 	return summary
 }

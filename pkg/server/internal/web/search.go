@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -55,15 +56,15 @@ func (row *listRow) showHit(filter urlFilter, hit table.Hit) {
 		if slices.Contains([]string{"request", "response", "tools"}, hit.Snippets[0].Place) {
 			row.URL = filter.url(exchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
 		}
-		row.URL += "#" + matchAnchor
+		row.URL += "#" + markup.MatchAnchor
 	}
 	for _, snippet := range hit.Snippets {
-		marked := markRanges(snippet.Text, snippet.Marks, false)
+		marked := markup.MarkRanges(snippet.Text, snippet.Marks, false)
 		switch {
 		case snippet.Place == "input" && row.Match.Input == "":
 			row.Match.Input = marked
 		case snippet.Place == "output" && row.Match.Output == "":
-			row.Match.Output = withoutBold(marked)
+			row.Match.Output = markup.WithoutBold(marked)
 		default:
 			row.Match.Snippets = append(row.Match.Snippets, snippetView{Place: snippet.Place, HTML: marked})
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -94,8 +95,8 @@ type foldedText struct {
 type turnFormatter struct {
 	filter   urlFilter
 	limits   turnLimits
-	marker   *marker
-	markdown markdownBudget
+	marker   *markup.Marker
+	markdown markup.MarkdownBudget
 	// hasThumbs lets the user rate each turn.
 	hasThumbs bool
 
@@ -111,7 +112,7 @@ type turnFormatter struct {
 	warmUp int
 }
 
-func newTurnFormatter(filter urlFilter, limits turnLimits, marker *marker) *turnFormatter {
+func newTurnFormatter(filter urlFilter, limits turnLimits, marker *markup.Marker) *turnFormatter {
 	return &turnFormatter{filter: filter, limits: limits, marker: marker, hasInstructions: make(map[int]bool)}
 }
 
@@ -200,7 +201,7 @@ func (f *turnFormatter) clip(text string) string {
 	}
 	f.isTruncated = true
 	if f.marker != nil {
-		if matches := f.marker.search.Find(text); len(matches) > 0 && matches[0].End > f.textBytes {
+		if matches := f.marker.Find(text); len(matches) > 0 && matches[0].End > f.textBytes {
 			rest := text[max(matches[0].Start-f.textBytes/4, 0):]
 			return "…" + strings.ToValidUTF8(strutil.Truncate(rest, f.textBytes), "")
 		}
@@ -221,7 +222,7 @@ func (f *turnFormatter) fold(title, text string) *foldedText {
 		folded.Size = format.Bytes(len(text))
 	}
 	text = f.clip(text)
-	folded.HTML, folded.IsOpen = f.marker.markText(text), f.marker.matches(text)
+	folded.HTML, folded.IsOpen = f.marker.MarkText(text), f.marker.Matches(text)
 	return folded
 }
 
@@ -233,7 +234,7 @@ func (f *turnFormatter) foldJSON(text string) *foldedText {
 	if !mayBeJSON || len(text) <= maxLineBytes || len(text) > maxIndentedBytes {
 		return f.fold("", text)
 	}
-	indented := indentJSON(text)
+	indented := markup.IndentJSON(text)
 	if len(indented) > f.textBytes {
 		return f.fold("", text)
 	}
@@ -297,7 +298,7 @@ func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
 		Name: strutil.Truncate(cmp.Or(part.ToolName, "tool"), partBytes),
 		ID:   strutil.Truncate(part.ToolCallID, partBytes),
 	}
-	call.MarkedName = f.marker.markText(call.Name)
+	call.MarkedName = f.marker.MarkText(call.Name)
 	if part.Kind == transcript.ToolResult {
 		call.Result = f.foldJSON(part.Text)
 		return call

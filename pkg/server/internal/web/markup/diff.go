@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package web
+package markup
 
 import (
 	"strings"
@@ -16,50 +16,52 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// diffSpan is a part of two texts. Only one of its fields is set.
-type diffSpan struct {
+// DiffSpan is a part of two texts. Only one of its fields is set.
+type DiffSpan struct {
 	Equal, Deleted, Inserted string
 }
 
-// differ compares the texts of one result. The first ones use up its budgets, so begin with the most important.
-type differ struct {
-	remainingBytes int
+// Differ compares the texts of one result. The first ones use up its budgets, so begin with the most important.
+type Differ struct {
+	RemainingBytes int
+	// IsTruncated is set when a text does not fit.
+	IsTruncated bool
 	// deadline is when it settles for less exact results.
-	deadline    time.Time
-	isTruncated bool
+	deadline time.Time
 }
 
-func newDiffer(maxBytes int, maxTime time.Duration) *differ {
-	return &differ{remainingBytes: maxBytes, deadline: time.Now().Add(maxTime)}
+// NewDiffer returns a Differ that shows maxBytes of text in all, and compares word by word for maxTime from now.
+func NewDiffer(maxBytes int, maxTime time.Duration) *Differ {
+	return &Differ{RemainingBytes: maxBytes, deadline: time.Now().Add(maxTime)}
 }
 
-// take returns as much of a text as the page has room for, and at most maxBytes.
-func (d *differ) take(text string, maxBytes int) string {
-	maxBytes = min(maxBytes, d.remainingBytes)
-	d.isTruncated = d.isTruncated || len(text) > maxBytes
-	d.remainingBytes -= min(len(text), maxBytes)
+// Take returns as much of a text as the page has room for, and at most maxBytes.
+func (d *Differ) Take(text string, maxBytes int) string {
+	maxBytes = min(maxBytes, d.RemainingBytes)
+	d.IsTruncated = d.IsTruncated || len(text) > maxBytes
+	d.RemainingBytes -= min(len(text), maxBytes)
 	return strings.Clone(strutil.Truncate(text, maxBytes)) // The text may be part of a large body.
 }
 
-// compare compares two texts word by word. Each gets at most a third of the remaining bytes.
-func (d *differ) compare(before, after string) []diffSpan {
+// Compare compares two texts word by word. Each gets at most a third of the remaining bytes.
+func (d *Differ) Compare(before, after string) []DiffSpan {
 	// The library compares runes, so each word becomes one. This many bytes have fewer words than there are runes below
 	// the surrogates.
 	const maxComparedBytes = 0xD800
 
-	maxBytes := d.remainingBytes / 3
-	before, after = d.take(indentJSON(before), maxBytes), d.take(indentJSON(after), maxBytes)
+	maxBytes := d.RemainingBytes / 3
+	before, after = d.Take(IndentJSON(before), maxBytes), d.Take(IndentJSON(after), maxBytes)
 	if before == after {
-		return []diffSpan{{Equal: after}}
+		return []DiffSpan{{Equal: after}}
 	}
 	timeout := time.Until(d.deadline)
 	if len(before)+len(after) <= maxComparedBytes && timeout > 0 {
-		return diffWords(before, after, timeout)
+		return DiffWords(before, after, timeout)
 	}
 
 	prefix, suffix := commonEnds(before, after)
 	before, after = before[len(prefix):len(before)-len(suffix)], after[len(prefix):len(after)-len(suffix)]
-	return []diffSpan{{Equal: prefix}, {Deleted: before}, {Inserted: after}, {Equal: suffix}}
+	return []DiffSpan{{Equal: prefix}, {Deleted: before}, {Inserted: after}, {Equal: suffix}}
 }
 
 // commonEnds returns the whole runes with which two texts both begin, and those with which their rests both end.
@@ -79,28 +81,29 @@ func commonEnds(a, b string) (prefix, suffix string) {
 	return a[:start], a[len(a)-length:]
 }
 
-func diffWords(before, after string, timeout time.Duration) []diffSpan {
+// DiffWords compares two texts of at most 54 KiB together. After the timeout, the result is less exact.
+func DiffWords(before, after string, timeout time.Duration) []DiffSpan {
 	library := diffmatchpatch.New()
 	library.DiffTimeout = timeout
 	words := wordTable{codes: make(map[string]rune)}
 	diffs := library.DiffMainRunes(words.encode(before), words.encode(after), false)
 
-	var spans []diffSpan
+	var spans []DiffSpan
 	for _, diff := range library.DiffCleanupSemantic(diffs) {
 		switch text := words.decode(diff.Text); diff.Type {
 		case diffmatchpatch.DiffEqual:
-			spans = append(spans, diffSpan{Equal: text})
+			spans = append(spans, DiffSpan{Equal: text})
 		case diffmatchpatch.DiffDelete:
-			spans = append(spans, diffSpan{Deleted: text})
+			spans = append(spans, DiffSpan{Deleted: text})
 		case diffmatchpatch.DiffInsert:
-			spans = append(spans, diffSpan{Inserted: text})
+			spans = append(spans, DiffSpan{Inserted: text})
 		}
 	}
 	return spans
 }
 
-// splitSpans returns the two texts of a comparison. Either is nil if it is empty.
-func splitSpans(spans []diffSpan) (before, after []diffSpan) {
+// SplitSpans returns the two texts of a comparison. Either is nil if it is empty.
+func SplitSpans(spans []DiffSpan) (before, after []DiffSpan) {
 	for _, span := range spans {
 		if span.Equal != "" || span.Deleted != "" {
 			before = append(before, span)

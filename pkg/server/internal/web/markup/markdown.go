@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package web
+package markup
 
 import (
 	"bytes"
@@ -60,15 +60,15 @@ var markdown = goldmark.New(
 	),
 )
 
-// markdownBudget bounds the time that one page spends on Markdown, which can be quadratic in the length of a text. It
+// MarkdownBudget bounds the time that one page spends on Markdown, which can be quadratic in the length of a text. It
 // is enough for one text of 32 KiB, or for 256 KiB of short texts. The zero value is a full budget.
-type markdownBudget struct {
+type MarkdownBudget struct {
 	spent int64
 }
 
-// render returns a model's Markdown, or anybody's JSON, as HTML. It returns "" for any other text, if the budget does
+// Render returns a model's Markdown, or anybody's JSON, as HTML. It returns "" for any other text, if the budget does
 // not cover the text, or if more than markup would vanish.
-func (b *markdownBudget) render(role, source string) template.HTML {
+func (b *MarkdownBudget) Render(role, source string) template.HTML {
 	const (
 		maxSourceBytes = 32 << 10
 		minCostPerByte = 4 << 10
@@ -78,7 +78,7 @@ func (b *markdownBudget) render(role, source string) template.HTML {
 	if b.spent+cost > maxSourceBytes*maxSourceBytes {
 		return ""
 	}
-	if role != llm.RoleAssistant && indentJSON(source) == source {
+	if role != llm.RoleAssistant && IndentJSON(source) == source {
 		return ""
 	}
 	b.spent += cost
@@ -157,12 +157,12 @@ var toolCallLine = regexp.MustCompile(`(?m)^([\w.:-]+)\((\{.*\})\)$`)
 
 // fenceJSON turns tool calls, and a text that is entirely JSON, into indented code blocks.
 func fenceJSON(source string) string {
-	if indented := indentJSON(source); indented != source {
+	if indented := IndentJSON(source); indented != source {
 		return "```\n" + indented + "\n```"
 	}
 	return toolCallLine.ReplaceAllStringFunc(source, func(line string) string {
 		match := toolCallLine.FindStringSubmatch(line)
-		return "\n```\n" + match[1] + "(" + indentJSON(match[2]) + ")\n```\n"
+		return "\n```\n" + match[1] + "(" + IndentJSON(match[2]) + ")\n```\n"
 	})
 }
 
@@ -264,8 +264,8 @@ func (headingTransformer) Transform(document *ast.Document, _ text.Reader, _ par
 // boldText matches strong emphasis at the start of a word, and so neither 2**3**4, a/**/b/** nor a redacted text.
 var boldText = regexp.MustCompile(`(^|[\s(])\*\*([^\s*/](?:[^*]*[^\s*])?)\*\*`)
 
-// withoutBold removes Markdown's ** from an excerpt, which cannot be parsed because it is cut and has lost its lines.
+// WithoutBold removes Markdown's ** from an excerpt, which cannot be parsed because it is cut and has lost its lines.
 // It removes only asterisks, so escaped HTML stays safe.
-func withoutBold[T ~string](excerpt T) T {
+func WithoutBold[T ~string](excerpt T) T {
 	return T(boldText.ReplaceAllString(string(excerpt), "$1$2"))
 }
