@@ -115,23 +115,6 @@ func replayJSON(t *testing.T, format string, args ...any) (replay.Report, clites
 }
 
 // getPage returns the status and the body of a page of the web UI.
-func getPage(t *testing.T, pageURL string) (int, []byte) {
-	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, pageURL, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return response.StatusCode, body
-}
 
 type downloadedResult struct {
 	Outcome string
@@ -140,7 +123,7 @@ type downloadedResult struct {
 // downloadReplay returns the report and the results of the replay at a URL of the web UI.
 func downloadReplay(t *testing.T, pageURL string) (string, []downloadedResult) {
 	t.Helper()
-	status, body := getPage(t, pageURL+"/download.json")
+	status, body := clitest.Get(t, pageURL+"/download.json")
 	var file struct {
 		Report  json.RawMessage
 		Results []downloadedResult
@@ -260,7 +243,7 @@ func TestReplayPassesNothingThatItHasNotCompared(t *testing.T) {
 			if got := strings.Join(outcomes, " "); got != test.want {
 				t.Errorf("the web UI has the outcomes %q, want %q", got, test.want)
 			}
-			_, page := getPage(t, report.WebURL)
+			_, page := clitest.Get(t, report.WebURL)
 			if got, want := strings.Contains(string(page), "Not compared: "), strings.Contains(test.want, "new"); got != want {
 				t.Errorf("the page has a notice: got %t, want %t", got, want)
 			}
@@ -294,7 +277,7 @@ func TestReplayWithBaselineNeedsEvidence(t *testing.T) {
 	} {
 		report, got := replayJSON(t, "--from %s --to %s --baseline %s %s", source.URL, test.target, test.baseline, test.flags)
 		clitest.CheckResult(t, got, test.wantStatus)
-		if _, page := getPage(t, report.WebURL); !strings.Contains(string(page), test.wantPage) {
+		if _, page := clitest.Get(t, report.WebURL); !strings.Contains(string(page), test.wantPage) {
 			t.Errorf("%s: the page lacks %q", test.flags, test.wantPage)
 		}
 	}
@@ -433,7 +416,7 @@ func TestReplayOfNothingFails(t *testing.T) {
 			t.Errorf("%s: want only the error %q, got %s", filter, want, got)
 		}
 	}
-	if _, page := getPage(t, source.URL+"/replays"); !strings.Contains(string(page), "No recent replays") {
+	if _, page := clitest.Get(t, source.URL+"/replays"); !strings.Contains(string(page), "No recent replays") {
 		t.Errorf("got a page with a replay: %s", page)
 	}
 }
@@ -696,7 +679,7 @@ func TestEraseDropsTheReplaysOfAllServers(t *testing.T) {
 	}
 
 	clitest.CheckResult(t, cli.Run(t, "erase --yes secret --from "+first.URL+" --from "+second.URL), 0, "Erased 1 ")
-	if status, _ := getPage(t, report.WebURL); status != http.StatusNotFound {
+	if status, _ := clitest.Get(t, report.WebURL); status != http.StatusNotFound {
 		t.Errorf("got status %d for the replay, want 404", status)
 	}
 }

@@ -8,7 +8,6 @@ package usage
 import (
 	"encoding/json"
 	"html"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -35,18 +34,9 @@ type answer struct{ Requests, FailureRate, Median, P95, Cost string }
 
 func getBody(t *testing.T, url string) string {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err != nil || response.StatusCode != http.StatusOK {
-		t.Fatalf("GET %s: got %s, %v: %s", url, response.Status, err, body)
+	status, body := clitest.Get(t, url)
+	if status != http.StatusOK {
+		t.Fatalf("GET %s: got status %d: %s", url, status, body)
 	}
 	return string(body)
 }
