@@ -118,6 +118,20 @@ func (tt *Table) AddToolLoop() {
 	for n, result := range []string{"nobody", `{"name":"Erika M\u00fcller"}`, "no", "no"} {
 		history += fmt.Sprintf(`,{"role":"assistant","content":"Wait."},{"role":"tool","content":%q}`, result)
 		tt.AddRequest(fmt.Sprint("turn-", n), "application/json", `{"model":"llama","messages":[`+history+"]}")
+
+		// A turn whose history was not logged joins its conversation only with its response.
+		event := cloudevents.New()
+		event.SetID(fmt.Sprint("answer-", n))
+		event.SetSource("my-model")
+		event.SetSubject("/v1/chat/completions")
+		event.SetType("io.kubeflow.serving.inference.response")
+		event.SetExtension("correlationid", fmt.Sprint("turn-", n))
+		if err := event.SetData("application/json", []byte(`{"choices":[{"message":{"content":"Wait."}}]}`)); err != nil {
+			tt.T.Fatal(err)
+		}
+		if err := tt.Handler.Ingest(tt.T.Context(), &event); err != nil {
+			tt.T.Fatal(err)
+		}
 	}
 }
 
