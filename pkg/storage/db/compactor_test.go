@@ -349,6 +349,15 @@ type purgeRecorder struct {
 	graces []time.Duration
 }
 
+func (r *purgeRecorder) Commit(ctx context.Context, change objstore.Change) error {
+	if len(change.Removed) == 0 {
+		return objstore.Add(ctx, r.Bucket, change.Added)
+	}
+	return objstore.Swap(ctx, r.Bucket, change.Removed, change.Added[0].Name, change.Added[0].Write)
+}
+
+func (*purgeRecorder) Invalidate() {}
+
 func (*purgeRecorder) ListOutside(context.Context) ([]objstore.Object, error) {
 	return nil, nil
 }

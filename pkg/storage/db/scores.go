@@ -195,7 +195,7 @@ func (k *scoreKeeper) stop() {
 }
 
 func invalidate(bucket objstore.Bucket) {
-	if cached, isCached := bucket.(objstore.Invalidator); isCached {
-		cached.Invalidate()
+	if catalog, isCatalog := bucket.(objstore.Catalog); isCatalog {
+		catalog.Invalidate()
 	}
 }

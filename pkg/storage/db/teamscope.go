@@ -40,9 +40,9 @@ func (s teamScope) contains(name block.Name) bool {
 
 // refresh makes the next listing of a bucket show what other processes have changed in the scope.
 func (s teamScope) refresh(ctx context.Context, bucket objstore.Bucket) {
-	cached, isCached := bucket.(objstore.Invalidator)
-	if team := s.matcher.Filter().Team(s.teamBy); isCached && team != "" {
-		cached.Reload(ctx, block.TeamTable(team))
+	catalog, isCatalog := bucket.(objstore.Catalog)
+	if team := s.matcher.Filter().Team(s.teamBy); isCatalog && team != "" {
+		catalog.Reload(ctx, block.TeamTable(team))
 	} else {
 		invalidate(bucket)
 	}

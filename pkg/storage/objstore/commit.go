@@ -18,16 +18,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Add stores new objects, in one step for each table if the bucket is a [Committer]. An upload whose name is taken
+// maxParallelUploads is how many objects [Add] sends to a [Remote] at once. It writes to other buckets in order.
+const maxParallelUploads = 16
+
+// Add stores new objects, in one step for each table if the bucket is a [Catalog]. An upload whose name is taken
 // counts as stored, because an earlier attempt has stored it. One upload's failure does not stop the others.
 func Add(ctx context.Context, bucket Bucket, uploads []Upload) error {
-	if committer, canCommit := bucket.(Committer); canCommit {
-		return committer.Commit(ctx, Change{Added: uploads})
+	if catalog, isCatalog := bucket.(Catalog); isCatalog {
+		return catalog.Commit(ctx, Change{Added: uploads})
 	}
 
 	limit := 1
-	if uploader, isParallel := bucket.(ParallelUploader); isParallel {
-		limit = uploader.MaxParallelUploads()
+	if _, isRemote := bucket.(Remote); isRemote {
+		limit = maxParallelUploads
 	}
 	var storedMu sync.Mutex
 	errs := RunUploads(ctx, limit, uploads, Upload.IsLarge, func(upload Upload) error {
@@ -70,11 +73,11 @@ func RunUploads[T any](ctx context.Context, limit int, items []T, isLarge func(T
 // Swap replaces one or more objects with a new one. The error matches table.ErrConflict if the name is taken, or if one
 // of the old objects has changed. Nobody else may be changing those through this bucket.
 //
-// Unless the bucket is a [Committer], Swap stores the new object and then deletes the old ones. After an error, both
+// Unless the bucket is a [Catalog], Swap stores the new object and then deletes the old ones. After an error, both
 // can exist.
 func Swap(ctx context.Context, bucket Bucket, old []Object, name string, write func(io.Writer) error) error {
-	if committer, canCommit := bucket.(Committer); canCommit {
-		return committer.Commit(ctx, Change{Added: []Upload{{Name: name, Write: write}}, Removed: old})
+	if catalog, isCatalog := bucket.(Catalog); isCatalog {
+		return catalog.Commit(ctx, Change{Added: []Upload{{Name: name, Write: write}}, Removed: old})
 	}
 
 	err := bucket.Create(ctx, name, func(w io.Writer) error {

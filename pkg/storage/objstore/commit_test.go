@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -28,9 +29,10 @@ func (b *stalledBucket) Create(ctx context.Context, _ string, _ func(io.Writer) 
 	return nil
 }
 
-type parallelBucket struct{ objstore.Bucket }
-
-func (parallelBucket) MaxParallelUploads() int { return 4 }
+type parallelBucket struct {
+	objstore.Bucket
+	objstore.Remote
+}
 
 func TestAddLimitsUploadsAndStopsWithItsContext(t *testing.T) {
 	small := make([]byte, objstore.MaxSmallUploadBytes)
@@ -42,7 +44,7 @@ func TestAddLimitsUploadsAndStopsWithItsContext(t *testing.T) {
 		want       int64
 	}{
 		{name: "directory", contents: [][]byte{small, small}, want: 1},
-		{name: "small", isParallel: true, contents: [][]byte{small, small, small, small, small}, want: 4},
+		{name: "small", isParallel: true, contents: slices.Repeat([][]byte{small}, 17), want: 16},
 		{name: "large", isParallel: true, contents: [][]byte{large, large, small}, want: 2},
 		{name: "unknown size", isParallel: true, contents: [][]byte{nil, nil}, want: 1},
 	} {
@@ -50,7 +52,7 @@ func TestAddLimitsUploadsAndStopsWithItsContext(t *testing.T) {
 			stalled := new(stalledBucket)
 			var bucket objstore.Bucket = stalled
 			if tc.isParallel {
-				bucket = parallelBucket{stalled}
+				bucket = parallelBucket{Bucket: stalled}
 			}
 			var stored int64
 			var uploads []objstore.Upload

@@ -39,7 +39,7 @@ const MaxQueryDuration = 5 * time.Minute
 // Any method can return an error that matches table.ErrUnavailable. No call blocks without a deadline.
 type Bucket interface {
 	// List returns the objects whose names begin with prefix and end in [Extension], sorted by name. It reflects all
-	// changes made through this Bucket. The changes of other processes may show only after a call of [Invalidator], or
+	// changes made through this Bucket. The changes of other processes may show only after [Catalog.Invalidate], or
 	// after they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict. If ctx comes from
 	// [ListingCache.Attach], the result can be as old as that cache allows.
 	//
@@ -90,16 +90,6 @@ func (e UnsupportedPurgeError) Error() string { return string(e) }
 
 func (UnsupportedPurgeError) Unwrap() error { return errors.ErrUnsupported }
 
-// Committer is a [Bucket] that changes several objects in one step, as a catalog does for each of its tables.
-type Committer interface {
-	// Commit applies a change with one commit for each table. One table's failure does not stop the others.
-	//
-	// Without Removed, an upload whose name is taken is skipped, as a retry of Create may do. With Removed, there must be
-	// one upload, and the error matches table.ErrConflict if its name is taken, or if one of Removed has another version
-	// or is gone. Nothing has changed then.
-	Commit(ctx context.Context, change Change) error
-}
-
 // Change adds objects, and removes the objects that they replace.
 type Change struct {
 	Added   []Upload
@@ -126,12 +116,6 @@ func (u Upload) IsLarge() bool {
 	return u.Content == nil || len(u.Content) > MaxSmallUploadBytes
 }
 
-// ParallelUploader is a [Bucket] whose Create mostly waits for a network. [Add] writes to other buckets in order.
-type ParallelUploader interface {
-	// MaxParallelUploads returns how many calls of Create [Add] makes at once, at least 1.
-	MaxParallelUploads() int
-}
-
 // Versioned is a [Bucket] that can hold rows which List does not show: in noncurrent versions, old snapshots and
 // abandoned uploads. Some have a name that nobody remembers, so PurgeVersions is never called for them.
 type Versioned interface {
@@ -141,38 +125,37 @@ type Versioned interface {
 	FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error
 }
 
-// Diverter is a [Bucket] that stores an object in a second place if the proper one keeps failing.
-type Diverter interface {
-	// Diverted returns how many objects Create has stored in the second place because the proper one failed.
-	Diverted() uint64
-}
-
 // Catalog is a [Bucket] that stores its blocks in Iceberg tables, which other engines can read and servers can share.
-// The bucket of its scores is a Catalog too.
+// It changes several objects in one step, and caches its listing.
 type Catalog interface {
+	// Commit applies a change with one commit for each table. One table's failure does not stop the others.
+	//
+	// Without Removed, an upload whose name is taken is skipped, as a retry of Create may do. With Removed, there must be
+	// one upload, and the error matches table.ErrConflict if its name is taken, or if one of Removed has another version
+	// or is gone. Nothing has changed then.
+	Commit(ctx context.Context, change Change) error
+	// Invalidate makes the next List show what other processes have changed.
+	Invalidate()
+	// Reload is Invalidate for one table. If that table cannot be loaded, List shows it as unreadable.
+	Reload(ctx context.Context, tableName string)
 	// Identifier returns the levels of the namespace and the name of the table that has a listed block. It returns nil
 	// for a block that is stored outside the tables.
 	Identifier(object Object) []string
 	// ListOutside returns the blocks that are stored outside the tables, where other engines cannot see them.
 	ListOutside(ctx context.Context) ([]Object, error)
+	// Diverted returns how many blocks were stored outside the tables because their table kept failing.
+	Diverted() uint64
 	// PurgeVersionsAfter is [Bucket.PurgeVersions] for a name that has not changed for a grace period. It keeps the
 	// snapshots that were current within that period, so the queries that other engines have begun since can finish.
 	PurgeVersionsAfter(ctx context.Context, name string, grace time.Duration) error
 }
 
-// Remote is a [Bucket] for which each read is a request, so its callers read in large chunks, and cache them.
+// Remote is a [Bucket] for which each call is a request. Its callers read in large chunks, cache the chunks, and
+// upload several objects at once.
 type Remote interface {
 	// Download fills buffer with a range of a listed object whose Size is set. It sends one request. The range must be
 	// within the object. The errors are as for [Bucket.Open].
 	Download(ctx context.Context, object Object, offset int64, buffer []byte) error
-}
-
-// Invalidator is a [Bucket] that caches its listing.
-type Invalidator interface {
-	// Invalidate makes the next List show what other processes have changed.
-	Invalidate()
-	// Reload is Invalidate for one table of a [Catalog]. If that table cannot be loaded, List shows it as unreadable.
-	Reload(ctx context.Context, tableName string)
 }
 
 // Object is one version of a stored file.

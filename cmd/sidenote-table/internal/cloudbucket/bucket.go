@@ -36,7 +36,6 @@ const (
 	// WriteTimeout bounds an upload, and a purge.
 	WriteTimeout = 10 * time.Minute
 
-	maxParallelUploads = 16
 	parquetContentType = "application/vnd.apache.parquet"
 )
 
@@ -249,11 +248,6 @@ func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 		return err
 	}
 	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
-}
-
-// MaxParallelUploads implements objstore.ParallelUploader.
-func (*Bucket) MaxParallelUploads() int {
-	return maxParallelUploads
 }
 
 // Put is like Create for a name that is known to be unique. It needs neither conditional writes nor the permission to

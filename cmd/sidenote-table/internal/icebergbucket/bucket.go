@@ -77,13 +77,10 @@ type Bucket struct {
 }
 
 var (
-	_ objstore.Bucket      = (*Bucket)(nil)
-	_ objstore.Catalog     = (*Bucket)(nil)
-	_ objstore.Committer   = (*Bucket)(nil)
-	_ objstore.Remote      = (*Bucket)(nil)
-	_ objstore.Versioned   = (*Bucket)(nil)
-	_ objstore.Diverter    = (*Bucket)(nil)
-	_ objstore.Invalidator = (*Bucket)(nil)
+	_ objstore.Bucket    = (*Bucket)(nil)
+	_ objstore.Catalog   = (*Bucket)(nil)
+	_ objstore.Remote    = (*Bucket)(nil)
+	_ objstore.Versioned = (*Bucket)(nil)
 )
 
 // Open returns the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote. It
@@ -305,12 +302,12 @@ func (b *Bucket) Journal() objstore.Journal {
 	return b.fallback.Journal()
 }
 
-// Invalidate implements objstore.Invalidator.
+// Invalidate implements objstore.Catalog.
 func (b *Bucket) Invalidate() {
 	b.tables.invalidate()
 }
 
-// Reload implements objstore.Invalidator.
+// Reload implements objstore.Catalog.
 func (b *Bucket) Reload(ctx context.Context, tableName string) {
 	if !b.tables.reload(ctx, tableName) {
 		b.tables.invalidate() // Otherwise a brief fault, or a canceled call, would be remembered for a minute.

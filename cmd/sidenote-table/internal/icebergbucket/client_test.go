@@ -28,7 +28,7 @@ func openREST(t *testing.T, query string, handler http.HandlerFunc) (list func()
 	bucket, err := icebergbucket.Open(t.Context(), server.URL+query, objstore.NewDirectory(t.TempDir(), fsync.None{}), nil)
 	must(t, err)
 	return func() error {
-		bucket.(objstore.Invalidator).Invalidate()
+		bucket.(objstore.Catalog).Invalidate()
 		_, err := bucket.List(t.Context(), "day=")
 		return err
 	}

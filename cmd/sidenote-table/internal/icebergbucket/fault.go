@@ -82,7 +82,7 @@ func (l *failureLog) has(tableName string) bool {
 	return isFailing
 }
 
-// Diverted implements objstore.Diverter.
+// Diverted implements objstore.Catalog.
 func (b *Bucket) Diverted() uint64 {
 	return b.diverted.Load()
 }

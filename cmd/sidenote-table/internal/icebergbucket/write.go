@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Commit implements objstore.Committer. Removed objects can be in the fallback bucket. They are deleted after the
+// Commit implements objstore.Catalog. Removed objects can be in the fallback bucket. They are deleted after the
 // commit, so the upload must supersede them. If the error matches table.ErrUnavailable, the commit may have taken
 // effect.
 func (b *Bucket) Commit(ctx context.Context, c objstore.Change) error {

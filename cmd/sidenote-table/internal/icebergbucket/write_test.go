@@ -22,7 +22,7 @@ import (
 
 var mergedName = strings.Replace(blockName(2), "risk.", "risk.m0002.", 1)
 
-func merge(t testing.TB, bucket objstore.Committer, inputs []objstore.Object, requests ...string) error {
+func merge(t testing.TB, bucket objstore.Catalog, inputs []objstore.Object, requests ...string) error {
 	t.Helper()
 	added := []objstore.Upload{{Name: mergedName, Write: writeBlock(t, requests...)}}
 	return bucket.Commit(t.Context(), objstore.Change{Added: added, Removed: inputs})

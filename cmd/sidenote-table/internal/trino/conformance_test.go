@@ -74,7 +74,7 @@ func flush(t testing.TB, bucket objstore.Bucket, namespace string, rows rowset.R
 		change.Added = append(change.Added, objstore.Upload{Name: plan.Name.String(), Write: write})
 		tables = append(tables, []string{namespace, plan.Name.CatalogTable()})
 	}
-	check(t, bucket.(objstore.Committer).Commit(t.Context(), change))
+	check(t, bucket.(objstore.Catalog).Commit(t.Context(), change))
 	return tables
 }
 
