@@ -229,7 +229,7 @@ func TestEraseReachesAllServers(t *testing.T) {
 	var from []string
 	for shard := range 3 {
 		server := clitest.NewTableWith(t, func(options *db.Options) {
-			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Bucket: catalog}, 3, shard
+			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Storage: catalog}, 3, shard
 		})
 		server.AddChat(10+shard, "What arrived?", "A secret.")
 		server.AddChat(20+shard, "What arrived?", "Nothing.")
@@ -263,7 +263,7 @@ func TestEraseLeavesNoFileInAnotherServersCache(t *testing.T) {
 	var buckets [2]*objstoretest.FaultyBucket
 	var servers [2]*clitest.Table
 	for shard := range servers {
-		buckets[shard] = objstoretest.NewFaultyBucket(clitest.SharedBucket{Bucket: catalog})
+		buckets[shard] = objstoretest.NewFaultyBucket(clitest.SharedBucket{Storage: catalog})
 		servers[shard] = clitest.NewTableWith(t, func(options *db.Options) {
 			options.Bucket, options.Servers, options.Shard = buckets[shard], 2, shard
 		})

@@ -93,7 +93,7 @@ func newServers(t *testing.T) (a, b *clitest.Table, dirs []string) {
 	shared := t.TempDir()
 	newServer := func(shard int) *clitest.Table {
 		return clitest.NewTableWith(t, func(options *db.Options) {
-			options.Bucket = clitest.SharedBucket{Bucket: objstore.NewDirectory(shared, fsync.None{})}
+			options.Bucket = clitest.SharedBucket{Storage: objstore.NewDirectory(shared, fsync.None{})}
 			options.Servers, options.Shard = 2, shard
 		})
 	}

@@ -665,7 +665,7 @@ func TestEraseDropsTheReplaysOfAllServers(t *testing.T) {
 	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	newShard := func(shard int) *clitest.Table {
 		return clitest.NewTableWith(t, func(options *db.Options) {
-			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Bucket: catalog}, 2, shard
+			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Storage: catalog}, 2, shard
 		})
 	}
 	first, second := newShard(0), newShard(1)

@@ -164,7 +164,7 @@ func TestInvalidInputSendsNothing(t *testing.T) {
 }
 
 func TestScoreReachesTheServerThatHasTheExchange(t *testing.T) {
-	catalog := clitest.SharedBucket{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})}
+	catalog := clitest.SharedBucket{Storage: objstore.NewDirectory(t.TempDir(), fsync.None{})}
 	var servers []string
 	for shard := range 2 {
 		server := clitest.NewTableWith(t, func(options *db.Options) {

@@ -39,7 +39,7 @@ var today = time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
 
 // countingBucket counts the files of exchanges that are listed and opened, by their age in days.
 type countingBucket struct {
-	objstore.Bucket
+	objstore.Storage
 
 	mu    sync.Mutex
 	usage bucketUsage
@@ -64,7 +64,7 @@ func (u bucketUsage) days() []int {
 
 func (b *countingBucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	b.countListing()
-	objects, err := b.Bucket.List(ctx, prefix)
+	objects, err := b.Storage.List(ctx, prefix)
 	for _, object := range objects {
 		b.count(&b.usage.Listed, object)
 	}
@@ -73,7 +73,7 @@ func (b *countingBucket) List(ctx context.Context, prefix string) ([]objstore.Ob
 
 func (b *countingBucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
 	b.countListing()
-	return b.Bucket.ListDirectories(ctx, prefix)
+	return b.Storage.ListDirectories(ctx, prefix)
 }
 
 func (b *countingBucket) countListing() {
@@ -84,7 +84,7 @@ func (b *countingBucket) countListing() {
 
 func (b *countingBucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
 	b.count(&b.usage.Opened, object)
-	return b.Bucket.Open(ctx, object)
+	return b.Storage.Open(ctx, object)
 }
 
 func (b *countingBucket) count(counts *[365]int, object objstore.Object) {
@@ -108,13 +108,13 @@ func (b *countingBucket) take() bucketUsage {
 // newCountedTable returns the options of an empty table.
 func newCountedTable(t *testing.T) (embedded.Options, *countingBucket) {
 	dir := t.TempDir()
-	bucket := &countingBucket{Bucket: objstore.NewDirectory(dir, fsync.None{})}
+	bucket := &countingBucket{Storage: objstore.NewDirectory(dir, fsync.None{})}
 	return embedded.Options{DB: db.Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}, TeamBy: "team"}}, bucket
 }
 
 // addDays adds two files a day, each of 40 conversations with two turns. To save time, only the files of the latest
 // daysWithRows have any bytes.
-func addDays(t *testing.T, bucket objstore.Bucket, days, daysWithRows int) {
+func addDays(t *testing.T, bucket objstore.Storage, days, daysWithRows int) {
 	t.Helper()
 	for age := range days {
 		for _, team := range []string{"risk", "ads"} {

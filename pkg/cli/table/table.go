@@ -353,8 +353,8 @@ func parseRetention(flag, value string) (days int, err error) {
 	return days, nil
 }
 
-func (o *tableOptions) openBucket(ctx context.Context, backends tableclient.Backends) (objstore.Bucket, error) {
-	var bucket objstore.Bucket = objstore.NewDirectory(o.server.DB.Dir, fsync.Disk{})
+func (o *tableOptions) openBucket(ctx context.Context, backends tableclient.Backends) (objstore.Storage, error) {
+	var bucket objstore.Storage = objstore.NewDirectory(o.server.DB.Dir, fsync.Disk{})
 	var err error
 	if o.bucketURL != "" {
 		if bucket, err = backends.OpenBucket(ctx, o.bucketURL); err != nil {

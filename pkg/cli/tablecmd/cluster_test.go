@@ -23,7 +23,7 @@ func newShardedTable(t *testing.T) (serverURLs []string) {
 	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	for shard := range 3 {
 		server := clitest.NewTableWith(t, func(options *db.Options) {
-			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Bucket: catalog}, 3, shard
+			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Storage: catalog}, 3, shard
 		})
 		server.AddChat(10+shard, "What arrived?", "A secret.")
 		server.MustFlush()

@@ -88,7 +88,7 @@ func (c *compactor) compactDue(ctx context.Context) error {
 func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	c.round++
 	var grace time.Duration
-	if _, isCatalog := c.options.Bucket.(objstore.Catalog); isCatalog {
+	if _, isCatalog := c.files.bucket.(objstore.Catalog); isCatalog {
 		grace = objstore.MaxQueryDuration
 	}
 	errs := []error{c.purge(ctx, grace)}

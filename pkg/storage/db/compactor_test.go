@@ -344,16 +344,16 @@ func TestShutdownCompletesAMerge(t *testing.T) {
 
 // purgeRecorder is a catalog that records the grace period of each purge.
 type purgeRecorder struct {
-	objstore.Bucket
+	objstore.Storage
 	objstore.Catalog
 	graces []time.Duration
 }
 
 func (r *purgeRecorder) Commit(ctx context.Context, change objstore.Change) error {
 	if len(change.Removed) == 0 {
-		return objstore.Add(ctx, r.Bucket, change.Added)
+		return objstore.Add(ctx, r.Storage, change.Added)
 	}
-	return objstore.Swap(ctx, r.Bucket, change.Removed, change.Added[0].Name, change.Added[0].Write)
+	return objstore.Swap(ctx, r.Storage, change.Removed, change.Added[0].Name, change.Added[0].Write)
 }
 
 func (*purgeRecorder) Invalidate() {}
@@ -369,7 +369,7 @@ func (r *purgeRecorder) PurgeVersionsAfter(_ context.Context, _ string, grace ti
 
 func TestMergeInCatalogLetsRunningQueriesFinish(t *testing.T) {
 	now := noon
-	catalog := &purgeRecorder{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})}
+	catalog := &purgeRecorder{Storage: objstore.NewDirectory(t.TempDir(), fsync.None{})}
 	db := openTable(t, Options{Bucket: catalog, Now: func() time.Time { return now }})
 	for i := range tierWidth {
 		check(t, numberedExchange(i+1).appendTo(t.Context(), db))

@@ -27,13 +27,13 @@ import (
 
 // observedBucket counts the reads of the journal, and can delay each read.
 type observedBucket struct {
-	objstore.Bucket
+	objstore.Storage
 	reads   atomic.Int64
 	latency time.Duration
 }
 
 func (b *observedBucket) Journal() objstore.Journal {
-	return observedJournal{Journal: b.Bucket.Journal(), bucket: b}
+	return observedJournal{Journal: b.Storage.Journal(), bucket: b}
 }
 
 type observedJournal struct {
@@ -65,7 +65,7 @@ type fleet struct {
 
 func newFleet(t testing.TB, servers int) *fleet {
 	f := &fleet{t: t, now: noon, servers: make([]*DB, servers), openedAt: make([]time.Time, servers)}
-	f.bucket = &observedBucket{Bucket: sharedBucket{objstore.NewDirectory(t.TempDir(), fsync.None{})}}
+	f.bucket = &observedBucket{Storage: sharedBucket{objstore.NewDirectory(t.TempDir(), fsync.None{})}}
 	for shard := range servers {
 		f.start(shard)
 	}

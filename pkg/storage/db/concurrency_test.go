@@ -186,7 +186,7 @@ func TestFlushBetweenSnapshotAndListing(t *testing.T) {
 
 // sharedBucket lets every table own it, as a catalog does.
 type sharedBucket struct {
-	objstore.Bucket
+	objstore.Storage
 }
 
 func (sharedBucket) AcquireOwnership(_ context.Context, candidate string) (string, error) {

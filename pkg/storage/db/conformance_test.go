@@ -29,7 +29,7 @@ func TestConformanceWithoutIndex(t *testing.T) {
 		t.Skip("it has no concurrency that TestConformance lacks")
 	}
 	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
-		db := openDataset(t, data, unindexedBucket{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})})
+		db := openDataset(t, data, unindexedBucket{Storage: objstore.NewDirectory(t.TempDir(), fsync.None{})})
 		// The other methods of a store never read the index.
 		return struct{ table.Querier }{db}
 	}})
@@ -37,11 +37,11 @@ func TestConformanceWithoutIndex(t *testing.T) {
 
 // unindexedBucket hides the index of each new file.
 type unindexedBucket struct {
-	objstore.Bucket
+	objstore.Storage
 }
 
 func (b unindexedBucket) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	return b.Bucket.Create(ctx, name, func(w io.Writer) error {
+	return b.Storage.Create(ctx, name, func(w io.Writer) error {
 		var file bytes.Buffer
 		if err := write(&file); err != nil {
 			return err
@@ -54,7 +54,7 @@ func (b unindexedBucket) Create(ctx context.Context, name string, write func(io.
 
 // openDataset puts the rows in the blocks of two flushes, in a closed segment and in the open one, beside the pending
 // events. bucket may be nil.
-func openDataset(t *testing.T, data storetest.Dataset, bucket objstore.Bucket) *DB {
+func openDataset(t *testing.T, data storetest.Dataset, bucket objstore.Storage) *DB {
 	db := openTable(t, Options{
 		Bucket: bucket,
 		TeamBy: storetest.TeamAttribute,

@@ -72,6 +72,9 @@ func Open(options Options) (*DB, error) {
 		options:          options,
 		files:            newFileStore(options.Bucket, db.caches),
 		acquireOwnership: db.AcquireOwnership,
+		finalizeRow:      options.FinalizeRow,
+		onCommit:         db.onCommit,
+		onUnreadable:     options.OnUnreadable,
 		isErased:         db.tombstones.matches,
 		importErasures: func(ctx context.Context) error {
 			_, err := db.importErasures(ctx)
@@ -81,7 +84,6 @@ func Open(options Options) (*DB, error) {
 		journalPrefix: "exchanges/",
 		recordExpiry:  db.recordExpiry,
 	}
-	config.options.OnCommit = db.onCommit
 	var err error
 	if db.exchanges, err = openPlainTable(config); err != nil {
 		return nil, err

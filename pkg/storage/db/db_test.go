@@ -26,7 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func openReadOnly(t *testing.T, dir string, bucket objstore.Bucket) *Reader {
+func openReadOnly(t *testing.T, dir string, bucket objstore.Storage) *Reader {
 	t.Helper()
 	db, err := OpenReadOnly(dir, bucket)
 	check(t, err)
@@ -142,7 +142,7 @@ func TestReadOnlyWithoutATable(t *testing.T) {
 	empty := t.TempDir()
 	for name, test := range map[string]struct {
 		dir    string
-		bucket objstore.Bucket
+		bucket objstore.Storage
 		want   error
 	}{
 		"empty directory":   {dir: empty, want: table.ErrNotFound},
@@ -161,7 +161,7 @@ func TestReadOnlyWithoutATable(t *testing.T) {
 
 // hangingBucket never answers a write.
 type hangingBucket struct {
-	objstore.Bucket
+	objstore.Storage
 }
 
 func (hangingBucket) Create(ctx context.Context, _ string, _ func(io.Writer) error) error {

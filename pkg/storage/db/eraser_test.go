@@ -135,7 +135,7 @@ func TestErasureSearchesInParallel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSimulatedTime(t, func(t *testing.T) {
-				bucket := &gatedBucket{Bucket: faultyDirectory(t.TempDir()), isLate: test.isLate, gate: make(chan struct{})}
+				bucket := &gatedBucket{Storage: faultyDirectory(t.TempDir()), isLate: test.isLate, gate: make(chan struct{})}
 				createLongFiles(t, bucket, files)
 				db := openTable(t, Options{Bucket: bucket, Now: atNoon})
 
@@ -179,14 +179,14 @@ func createLongFiles(t *testing.T, bucket objstore.Bucket, count int) {
 
 // gatedBucket makes reads wait for a gate. If isLate, only those in the first half of a file do.
 type gatedBucket struct {
-	objstore.Bucket
+	objstore.Storage
 	isLate  bool
 	gate    chan struct{}
 	waiting atomic.Int32
 }
 
 func (b *gatedBucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
-	reader, err := b.Bucket.Open(ctx, object)
+	reader, err := b.Storage.Open(ctx, object)
 	return gatedReader{Reader: reader, bucket: b}, err
 }
 
@@ -258,14 +258,14 @@ func TestErasureLeavesFilesOfTheHeadAlone(t *testing.T) {
 
 // uploadingBucket is a [objstore.Versioned] that reports the uploads that it has seen since FinishPurge began.
 type uploadingBucket struct {
-	objstore.Bucket
+	objstore.Storage
 	duringPurge func()
 	uploads     []string
 }
 
 func (b *uploadingBucket) Create(ctx context.Context, name string, write func(io.Writer) error) error {
 	b.uploads = append(b.uploads, name)
-	return b.Bucket.Create(ctx, name, write)
+	return b.Storage.Create(ctx, name, write)
 }
 
 func (b *uploadingBucket) FinishPurge(_ context.Context, mayMatch func(string) bool) (errs []error) {
@@ -280,7 +280,7 @@ func (b *uploadingBucket) FinishPurge(_ context.Context, mayMatch func(string) b
 }
 
 func TestErasureIgnoresTheUploadsOfFlushes(t *testing.T) {
-	bucket := &uploadingBucket{Bucket: faultyDirectory(t.TempDir())}
+	bucket := &uploadingBucket{Storage: faultyDirectory(t.TempDir())}
 	db := openTable(t, Options{Bucket: bucket, Now: atNoon})
 	bucket.duringPurge = func() {
 		flushUsers(t, db, 2)

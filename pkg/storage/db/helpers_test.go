@@ -290,22 +290,22 @@ func (v *oldVersions) list() []string {
 
 // versionedBucket keeps track of the versions that have to be purged.
 type versionedBucket struct {
-	objstore.Bucket
+	objstore.Storage
 	versions *oldVersions
 }
 
 func (b versionedBucket) Replace(ctx context.Context, object objstore.Object, write func(io.Writer) error) error {
 	b.versions.names.Store(object.Name, true)
-	return b.Bucket.Replace(ctx, object, write)
+	return b.Storage.Replace(ctx, object, write)
 }
 
 func (b versionedBucket) Delete(ctx context.Context, object objstore.Object) error {
 	b.versions.names.Store(object.Name, true)
-	return b.Bucket.Delete(ctx, object)
+	return b.Storage.Delete(ctx, object)
 }
 
 func (b versionedBucket) PurgeVersions(ctx context.Context, name string) error {
-	err := b.Bucket.PurgeVersions(ctx, name)
+	err := b.Storage.PurgeVersions(ctx, name)
 	if err == nil {
 		b.versions.names.Delete(name)
 	}

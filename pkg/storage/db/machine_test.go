@@ -42,7 +42,7 @@ func (m *machine) mount(dir string) {
 
 func (m *machine) start(options Options) (err error) {
 	directory := objstore.NewDirectory(m.dir, m.syncer)
-	m.bucket = objstoretest.NewFaultyBucket(versionedBucket{Bucket: directory, versions: &m.versions})
+	m.bucket = objstoretest.NewFaultyBucket(versionedBucket{Storage: directory, versions: &m.versions})
 	options.Dir = m.dir
 	options.Syncer = m.syncer
 	options.Bucket = m.bucket

@@ -34,7 +34,7 @@ type Options struct {
 	// Dir holds the head and the state. Only one process at a time can open it for writing.
 	Dir string
 	// Bucket holds the blocks. It defaults to the directory Dir.
-	Bucket objstore.Bucket
+	Bucket objstore.Storage
 	// Location identifies Bucket. [Open] fails if the rows that were flushed from Dir are elsewhere.
 	Location objstore.Location
 	// Syncer defaults to fsync.Disk.

@@ -46,12 +46,15 @@ type plainTable struct {
 
 // tableConfig configures a plainTable.
 type tableConfig struct {
-	// options must already have their defaults filled in by applyDefaults.
+	// options must already have their defaults filled in by applyDefaults. The table ignores their bucket and hooks.
 	options Options
-	// files is options.Bucket with its caches, which the caller closes.
+	// files is the table's bucket with its caches, which the caller closes.
 	files *fileStore
 	// acquireOwnership is called before each change of the bucket.
 	acquireOwnership func(context.Context) error
+	// These hooks are as in [Options], and may be nil.
+	finalizeRow, onCommit func(*table.Exchange)
+	onUnreadable          func(file string)
 	// isErased reports whether a tombstone matches a new event. It may be nil.
 	isErased func(*table.Exchange) bool
 	// importErasures applies other servers' erasures to the head. It is called with the write lock, and may be nil.
@@ -78,11 +81,11 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 		Syncer:          options.Syncer,
 		SegmentBytes:    options.SegmentBytes,
 		Cache:           config.files.caches.chunks,
-		FinalizeRow:     options.FinalizeRow,
+		FinalizeRow:     config.finalizeRow,
 		IsErased:        config.isErased,
 		DuplicateWindow: config.duplicateWindow,
 		TeamBy:          options.TeamBy,
-		OnCommit:        options.OnCommit,
+		OnCommit:        config.onCommit,
 		OnCut:           func() { wake(segmentClosed) },
 		Now:             options.Now,
 		Logger:          options.Logger,
@@ -121,7 +124,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 	}
 	t.executor = query.NewExecutor(&source{files: files, takeView: t.takeView, teamBy: options.TeamBy})
 	t.executor.Cache = files.caches.summaries
-	t.executor.OnUnreadable = options.OnUnreadable
+	t.executor.OnUnreadable = config.onUnreadable
 
 	days := &uncompactedDays{state: t.state, logger: options.Logger, flushedAt: make(map[string]time.Time)}
 	t.purger = &versionPurger{head: h, files: files, state: t.state, logger: options.Logger}

@@ -40,7 +40,7 @@ type Reader struct {
 // is empty, only the bucket is read. If bucket is nil, it is the directory dir.
 //
 // The error matches [table.ErrNotFound] if there is neither a head nor a file.
-func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
+func OpenReadOnly(dir string, bucket objstore.Storage) (*Reader, error) {
 	if dir == "" && bucket == nil {
 		return nil, table.Invalidf("the directory or the bucket of the table must be set")
 	}

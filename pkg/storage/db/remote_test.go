@@ -20,14 +20,14 @@ import (
 
 // remoteDirectory is a directory that behaves like a cloud bucket which several servers share.
 type remoteDirectory struct {
-	objstore.Bucket
+	objstore.Storage
 	listings, downloads atomic.Int64
 	// afterDownload, if set, runs when the bytes of a download have been read.
 	afterDownload atomic.Pointer[func()]
 }
 
 func newRemoteDirectory(dir string) *remoteDirectory {
-	return &remoteDirectory{Bucket: objstore.NewDirectory(dir, fsync.None{})}
+	return &remoteDirectory{Storage: objstore.NewDirectory(dir, fsync.None{})}
 }
 
 func (d *remoteDirectory) AcquireOwnership(_ context.Context, candidate string) (string, error) {
@@ -37,7 +37,7 @@ func (d *remoteDirectory) AcquireOwnership(_ context.Context, candidate string) 
 func (d *remoteDirectory) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	return objstore.ListCached(ctx, prefix, func() ([]objstore.Object, error) {
 		d.listings.Add(1)
-		objects, err := d.Bucket.List(ctx, prefix)
+		objects, err := d.Storage.List(ctx, prefix)
 		for i, object := range objects {
 			if reader, err := d.Open(ctx, object); err == nil {
 				objects[i].Size = reader.Size()

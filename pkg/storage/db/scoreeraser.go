@@ -45,7 +45,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 		// Refresh the listings: another server may just have flushed the scores or their exchanges.
 		teams := newTeamScope(filter, db.options.TeamBy)
 		teams.refresh(ctx, db.options.Bucket)
-		teams.refresh(ctx, store.table.options.Bucket)
+		teams.refresh(ctx, store.table.files.bucket)
 		if filter.Text == "" {
 			return
 		}

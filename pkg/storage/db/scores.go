@@ -133,23 +133,12 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 	return store, nil
 }
 
-// tableConfig configures the scores table. It omits the hooks of Options, which are for exchanges.
 func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
-	options := Options{
-		Dir:               k.dir(),
-		Bucket:            k.files.bucket,
-		Syncer:            k.options.Syncer,
-		TeamBy:            k.options.TeamBy,
-		FlushInterval:     k.options.FlushInterval,
-		SegmentBytes:      k.options.SegmentBytes / scoreSegmentDivisor,
-		RetentionDays:     k.options.RetentionDays,
-		BodyRetentionDays: k.options.BodyRetentionDays,
-		Now:               k.options.Now,
-		Logger:            logger,
-		Servers:           k.options.Servers,
-		Shard:             k.options.Shard,
-	}
-	options.applyDefaults()
+	options := *k.options
+	options.Dir = k.dir()
+	options.SegmentBytes /= scoreSegmentDivisor
+	options.JoinWindow = DefaultJoinWindow
+	options.Logger = logger
 	return tableConfig{
 		options:          options,
 		files:            k.files,

@@ -33,7 +33,7 @@ const (
 )
 
 func TestDirectory(t *testing.T) {
-	objstoretest.Suite{NewBucket: func(t *testing.T) objstore.Bucket {
+	objstoretest.Suite{NewBucket: func(t *testing.T) objstore.Storage {
 		return objstore.NewDirectory(filepath.Join(t.TempDir(), "table"), fsync.None{})
 	}}.Run(t)
 }

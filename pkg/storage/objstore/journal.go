@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// JournalName is the directory of [Bucket.Journal]. Spark, Hive and pyarrow skip names that begin with an underscore.
+// JournalName is the directory of [Storage.Journal]. Spark, Hive and pyarrow skip names that begin with an underscore.
 const JournalName = "_journal"
 
 // Journal stores the small objects that must outlive a table server's volume. Names use slashes as separators. It is
@@ -44,7 +44,7 @@ type Journal interface {
 
 // directoryJournal is the [Journal] of a [Directory].
 type directoryJournal struct {
-	files *Directory
+	files *fileTree
 	// putMu serializes calls of Put, which share one temporary file.
 	putMu sync.Mutex
 }

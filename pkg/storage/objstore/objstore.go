@@ -18,17 +18,8 @@ import (
 	"time"
 )
 
-const (
-	// Extension ends the name of every object. Other files are not objects.
-	Extension = ".parquet"
-	// OwnerName is the file in which a bucket records its owner. Deleting it releases the bucket.
-	OwnerName = "sidenote-owner"
-	// RequestsName is the directory of the objects of a table's [Bucket]. It lies beside [ScoresName], [JournalName] and
-	// [OwnerName], so that a recursive read of it finds only requests.
-	RequestsName = "requests"
-	// ScoresName is the directory of [Bucket.Scores].
-	ScoresName = "scores"
-)
+// Extension ends the name of every object. Other files are not objects.
+const Extension = ".parquet"
 
 // MaxQueryDuration is how long compaction lets a query of another engine read a snapshot of a [Catalog].
 const MaxQueryDuration = 5 * time.Minute
@@ -70,16 +61,6 @@ type Bucket interface {
 	// PurgeVersions deletes all data of a name except its current version, such as noncurrent versions, old snapshots and
 	// interrupted writes. The error says what remains and why. It is an [UnsupportedPurgeError] if no retry can help.
 	PurgeVersions(ctx context.Context, name string) error
-	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner. The error
-	// matches [ErrMisplaced] if the table has any misplaced file.
-	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
-	// TransferOwnership changes the owner to to, if it is from. It returns the resulting owner, or "" if there is none.
-	TransferOwnership(ctx context.Context, from, to string) (owner string, err error)
-	// Scores returns the bucket for the scores of this bucket's exchanges, the same one in each call. It does no I/O. That
-	// bucket has no scores of its own, and belongs to the owner of this one.
-	Scores() Bucket
-	// Journal returns the journal of the table, the same one in each call. It does no I/O.
-	Journal() Journal
 }
 
 // UnsupportedPurgeError is a lasting reason why [Bucket.PurgeVersions] fails, with the remedy. It names no file, so that

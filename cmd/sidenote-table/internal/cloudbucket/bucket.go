@@ -46,9 +46,8 @@ type Bucket struct {
 	name   string
 	prefix string
 
-	// parent is the directory of the table, which stores the owner and the journal. Only the parent has scores set.
+	// parent is the directory of the table, which stores the owner and the journal.
 	parent *Bucket
-	scores *Bucket
 	// isNoneHidden is set in the parent once objstore.CheckNoneHidden has succeeded.
 	isNoneHidden atomic.Bool
 
@@ -56,15 +55,21 @@ type Bucket struct {
 	changeMu sync.Mutex
 }
 
+// Storage is an objstore.Storage in a cloud.
+type Storage struct {
+	*Bucket
+	scores *Bucket
+}
+
 var (
-	_ objstore.Bucket    = (*Bucket)(nil)
+	_ objstore.Storage   = (*Storage)(nil)
 	_ objstore.Remote    = (*Bucket)(nil)
 	_ objstore.Versioned = (*Bucket)(nil)
 )
 
 // Open opens the bucket at a URL of gocloud.dev/blob, such as s3://my-bucket/sidenote?region=eu-central-1. It touches
 // no key outside the [objstore.KeyPrefix]. The program must import the driver for the URL's scheme.
-func Open(ctx context.Context, address string) (objstore.Bucket, error) {
+func Open(ctx context.Context, address string) (objstore.Storage, error) {
 	location, err := url.Parse(address)
 	if err != nil {
 		return nil, fmt.Errorf("invalid bucket URL: %w", errors.Unwrap(err))
@@ -77,12 +82,13 @@ func Open(ctx context.Context, address string) (objstore.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	if parent.scores, err = openPrefix(ctx, *location, parent.prefix+objstore.ScoresName+"/"); err != nil {
+	scores, err := openPrefix(ctx, *location, parent.prefix+objstore.ScoresName+"/")
+	if err != nil {
 		return nil, err
 	}
 	requests.parent = parent
-	parent.scores.parent = parent
-	return requests, nil
+	scores.parent = parent
+	return &Storage{Bucket: requests, scores: scores}, nil
 }
 
 func openPrefix(ctx context.Context, location url.URL, prefix string) (*Bucket, error) {
@@ -101,9 +107,9 @@ func openPrefix(ctx context.Context, location url.URL, prefix string) (*Bucket, 
 	return New(client, &location), nil
 }
 
-// Scores implements objstore.Bucket.
-func (b *Bucket) Scores() objstore.Bucket {
-	return b.parent.scores
+// Scores implements objstore.Storage.
+func (s *Storage) Scores() objstore.Bucket {
+	return s.scores
 }
 
 // Path implements objstore.Bucket. It returns the object's key.
@@ -312,14 +318,14 @@ func (b *Bucket) DeleteCurrent(ctx context.Context, name string) error {
 	return nil
 }
 
-// AcquireOwnership implements objstore.Bucket.
-func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
-	if err := objstore.CheckNoneMisplaced(ctx, b.parent.List); err != nil {
+// AcquireOwnership implements objstore.Storage.
+func (s *Storage) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
+	if err := objstore.CheckNoneMisplaced(ctx, s.parent.List); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	client := b.parent.client.Load()
+	client := s.parent.client.Load()
 	owner, err := client.ReadAll(ctx, objstore.OwnerName)
 	if gcerrors.Code(err) == gcerrors.NotFound {
 		options := &blob.WriterOptions{ContentType: "text/plain", IfNotExist: true}
@@ -335,9 +341,9 @@ func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string
 	return string(owner), nil
 }
 
-// TransferOwnership implements objstore.Bucket.
-func (b *Bucket) TransferOwnership(ctx context.Context, from, to string) (string, error) {
-	owner, err := b.parent.ReadAll(ctx, objstore.OwnerName)
+// TransferOwnership implements objstore.Storage.
+func (s *Storage) TransferOwnership(ctx context.Context, from, to string) (string, error) {
+	owner, err := s.parent.ReadAll(ctx, objstore.OwnerName)
 	if errors.Is(err, table.ErrNotFound) {
 		return "", nil
 	}
@@ -345,7 +351,7 @@ func (b *Bucket) TransferOwnership(ctx context.Context, from, to string) (string
 		return string(owner), err
 	}
 	options := &blob.WriterOptions{ContentType: "text/plain"}
-	return to, b.parent.upload(ctx, objstore.OwnerName, options, func(w io.Writer) error {
+	return to, s.parent.upload(ctx, objstore.OwnerName, options, func(w io.Writer) error {
 		_, err := io.WriteString(w, to)
 		return err
 	})

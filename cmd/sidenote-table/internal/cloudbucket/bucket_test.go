@@ -30,7 +30,7 @@ import (
 const name = "day=2026-12-21/a.parquet"
 
 func TestS3(t *testing.T) {
-	objstoretest.Suite{NewBucket: func(t *testing.T) objstore.Bucket {
+	objstoretest.Suite{NewBucket: func(t *testing.T) objstore.Storage {
 		server := s3test.Start(t)
 		server.EnableVersioning()
 		return openBucket(t, server.URL()+"&prefix=sidenote/")
@@ -40,7 +40,7 @@ func TestS3(t *testing.T) {
 // The driver for mem:// stands in for all clouds other than S3.
 func TestOtherClouds(t *testing.T) {
 	objstoretest.Suite{
-		NewBucket:   func(t *testing.T) objstore.Bucket { return openBucket(t, "mem://?prefix=sidenote/") },
+		NewBucket:   func(t *testing.T) objstore.Storage { return openBucket(t, "mem://?prefix=sidenote/") },
 		CannotPurge: true,
 	}.Run(t)
 }
@@ -257,7 +257,7 @@ func TestInvalidURLIsNotQuoted(t *testing.T) {
 	}
 }
 
-func openBucket(t testing.TB, url string) objstore.Bucket {
+func openBucket(t testing.TB, url string) objstore.Storage {
 	t.Helper()
 	bucket, err := cloudbucket.Open(t.Context(), url)
 	must(t, err)

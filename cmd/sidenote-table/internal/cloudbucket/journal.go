@@ -17,9 +17,9 @@ import (
 
 const journalPrefix = objstore.JournalName + "/"
 
-// Journal implements objstore.Bucket.
-func (b *Bucket) Journal() objstore.Journal {
-	return journal{bucket: b.parent}
+// Journal implements objstore.Storage.
+func (s *Storage) Journal() objstore.Journal {
+	return journal{bucket: s.parent}
 }
 
 type journal struct {

@@ -58,7 +58,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func retainingOptions(dir string, bucket objstore.Bucket) db.Options {
+func retainingOptions(dir string, bucket objstore.Storage) db.Options {
 	return db.Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}, RetentionDays: retentionDays}
 }
 

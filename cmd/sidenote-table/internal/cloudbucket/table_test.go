@@ -114,7 +114,7 @@ func TestErasureUnderObjectLock(t *testing.T) {
 	wantCount(t, database, table.Filter{}, 1)
 }
 
-func openTable(t testing.TB, dir string, bucket objstore.Bucket) *db.DB {
+func openTable(t testing.TB, dir string, bucket objstore.Storage) *db.DB {
 	t.Helper()
 	database, err := db.Open(db.Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}})
 	must(t, err)

@@ -47,16 +47,24 @@ const (
 	versionPrefix = "iceberg:"
 )
 
-// Options configure a [Bucket].
+// Options configure a [Storage].
 type Options struct {
 	Catalog   Catalog
 	Namespace []string
 	// Fallback stores the owner, and may have blocks from before the catalog was configured.
-	Fallback objstore.Bucket
+	Fallback objstore.Storage
 	// Logger is optional.
 	Logger *zap.Logger
 	// Now defaults to time.Now.
 	Now func() time.Time
+}
+
+// Storage is an objstore.Storage whose buckets are in an Iceberg catalog.
+type Storage struct {
+	*Bucket
+	scores *Bucket
+	// outside is Options.Fallback.
+	outside objstore.Storage
 }
 
 // Bucket is an objstore.Bucket in an Iceberg catalog.
@@ -68,7 +76,6 @@ type Bucket struct {
 	schema *iceberg.Schema
 	logger *zap.Logger
 	now    func() time.Time
-	scores func() *Bucket
 
 	failures failureLog
 	diverted atomic.Uint64
@@ -88,7 +95,7 @@ var (
 //
 // All parameters except namespace are catalog properties. The environment variable ICEBERG_CREDENTIAL can hold
 // ID:SECRET, and ICEBERG_TOKEN a bearer token. The program must import iceberg-go's driver for the warehouse's cloud.
-func Open(_ context.Context, address string, fallback objstore.Bucket, logger *zap.Logger) (objstore.Bucket, error) {
+func Open(_ context.Context, address string, fallback objstore.Storage, logger *zap.Logger) (objstore.Storage, error) {
 	endpoint, err := url.Parse(address)
 	if err != nil {
 		return nil, fmt.Errorf("invalid catalog URL: %w", errors.Unwrap(err))
@@ -119,32 +126,34 @@ func Open(_ context.Context, address string, fallback objstore.Bucket, logger *z
 	return New(Options{Catalog: client, Namespace: strings.Split(namespace, "."), Fallback: fallback, Logger: logger}), nil
 }
 
-// New returns the bucket for a namespace of a catalog. The namespace and its tables are created when they are needed.
-func New(options Options) *Bucket {
+// New returns the storage in a namespace of a catalog. The namespace and its tables are created when they are needed.
+func New(options Options) *Storage {
 	if options.Now == nil {
 		options.Now = time.Now
 	}
-	return &Bucket{
-		catalog:  options.Catalog,
-		tables:   newTableCache(options.Catalog, options.Namespace, options.Now),
-		fallback: options.Fallback,
-		schema:   newSchema(table.Columns),
-		logger:   cmp.Or(options.Logger, zap.NewNop()),
-		now:      options.Now,
-		scores:   sync.OnceValue(func() *Bucket { return New(options.forScores()) }),
+	scoresNamespace := slices.Clone(options.Namespace)
+	scoresNamespace[len(scoresNamespace)-1] += "_" + objstore.ScoresName
+	return &Storage{
+		Bucket:  options.newBucket(options.Namespace, options.Fallback),
+		scores:  options.newBucket(scoresNamespace, options.Fallback.Scores()),
+		outside: options.Fallback,
 	}
 }
 
-func (o Options) forScores() Options {
-	o.Namespace = slices.Clone(o.Namespace)
-	o.Namespace[len(o.Namespace)-1] += "_" + objstore.ScoresName
-	o.Fallback = o.Fallback.Scores()
-	return o
+func (o Options) newBucket(namespace []string, fallback objstore.Bucket) *Bucket {
+	return &Bucket{
+		catalog:  o.Catalog,
+		tables:   newTableCache(o.Catalog, namespace, o.Now),
+		fallback: fallback,
+		schema:   newSchema(table.Columns),
+		logger:   cmp.Or(o.Logger, zap.NewNop()),
+		now:      o.Now,
+	}
 }
 
-// Scores implements objstore.Bucket. Their tables are in the namespace NAMESPACE_scores.
-func (b *Bucket) Scores() objstore.Bucket {
-	return b.scores()
+// Scores implements objstore.Storage. Their tables are in the namespace NAMESPACE_scores.
+func (s *Storage) Scores() objstore.Bucket {
+	return s.scores
 }
 
 // Path implements objstore.Bucket. The path of a block in a table begins with the table, as in "sidenote.risk/day=…".
@@ -286,20 +295,20 @@ func (b *Bucket) findCurrent(ctx context.Context, name block.Name) (team *teamTa
 	return team, file, err
 }
 
-// AcquireOwnership implements objstore.Bucket. Only the fallback bucket has an owner: table servers can share a
+// AcquireOwnership implements objstore.Storage. Only the fallback bucket has an owner: table servers can share a
 // catalog.
-func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
-	return b.fallback.AcquireOwnership(ctx, candidate)
+func (s *Storage) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
+	return s.outside.AcquireOwnership(ctx, candidate)
 }
 
-// TransferOwnership implements objstore.Bucket.
-func (b *Bucket) TransferOwnership(ctx context.Context, from, to string) (string, error) {
-	return b.fallback.TransferOwnership(ctx, from, to)
+// TransferOwnership implements objstore.Storage.
+func (s *Storage) TransferOwnership(ctx context.Context, from, to string) (string, error) {
+	return s.outside.TransferOwnership(ctx, from, to)
 }
 
-// Journal implements objstore.Bucket. It is in the fallback bucket, because analysts can read the catalog.
-func (b *Bucket) Journal() objstore.Journal {
-	return b.fallback.Journal()
+// Journal implements objstore.Storage. It is in the fallback bucket, because analysts can read the catalog.
+func (s *Storage) Journal() objstore.Journal {
+	return s.outside.Journal()
 }
 
 // Invalidate implements objstore.Catalog.

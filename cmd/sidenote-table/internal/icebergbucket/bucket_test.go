@@ -29,7 +29,7 @@ var errTimeout = errors.New("the request timed out")
 
 func TestBucket(t *testing.T) {
 	objstoretest.Suite{
-		NewBucket: func(t *testing.T) objstore.Bucket { return newWarehouse(t).newBucket() },
+		NewBucket: func(t *testing.T) objstore.Storage { return newWarehouse(t).newBucket() },
 		Content:   func(t *testing.T, label string) []byte { return blockContent(t, label) },
 	}.Run(t)
 }

@@ -155,7 +155,7 @@ func (s *simulation) replaceVolume(shard int) {
 	s.checkCounts()
 }
 
-func (s *simulation) openSharedBucket() objstore.Bucket {
+func (s *simulation) openSharedBucket() objstore.Storage {
 	shared, err := cloudbucket.Open(s.t.Context(), s.s3.URL()+"&prefix=shared")
 	must(s.t, err)
 	return shared

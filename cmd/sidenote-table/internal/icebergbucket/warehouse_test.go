@@ -142,15 +142,15 @@ func (w *warehouse) ListTables(ctx context.Context, namespace []string) iter.Seq
 }
 
 // newBucket returns the bucket of one table server.
-func (w *warehouse) newBucket() *icebergbucket.Bucket {
+func (w *warehouse) newBucket() *icebergbucket.Storage {
 	return w.newBucketWithFallback(objstore.NewDirectory(w.t.TempDir(), fsync.None{}))
 }
 
-func (w *warehouse) newBucketWithFallback(fallback objstore.Bucket) *icebergbucket.Bucket {
+func (w *warehouse) newBucketWithFallback(fallback objstore.Storage) *icebergbucket.Storage {
 	return w.connect(w, fallback)
 }
 
-func (w *warehouse) connect(client catalog.Catalog, fallback objstore.Bucket) *icebergbucket.Bucket {
+func (w *warehouse) connect(client catalog.Catalog, fallback objstore.Storage) *icebergbucket.Storage {
 	return icebergbucket.New(icebergbucket.Options{
 		Catalog:   client,
 		Namespace: namespace,

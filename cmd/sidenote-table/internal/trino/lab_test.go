@@ -247,7 +247,7 @@ func newNamespace() string {
 	return "test_" + strings.ToLower(rand.Text())
 }
 
-func openBucket(t testing.TB, namespace string) objstore.Bucket {
+func openBucket(t testing.TB, namespace string) objstore.Storage {
 	t.Helper()
 	fallback := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	bucket, err := icebergbucket.Open(t.Context(), lab.namespaceURL(namespace), fallback, nil)

@@ -103,7 +103,7 @@ func (tt *Table) MustFlush() {
 
 // SharedBucket is like a catalog: it has no owner.
 type SharedBucket struct {
-	objstore.Bucket
+	objstore.Storage
 }
 
 // AcquireOwnership accepts every server.

@@ -20,11 +20,11 @@ import (
 // that would need it.
 type Backends struct {
 	// OpenBucket opens the bucket at a URL such as s3://my-bucket.
-	OpenBucket func(ctx context.Context, bucketURL string) (objstore.Bucket, error)
+	OpenBucket func(ctx context.Context, bucketURL string) (objstore.Storage, error)
 	// OpenCatalog opens an Iceberg catalog. fallback holds the files that belong to no team, such as replays.
 	OpenCatalog func(
-		ctx context.Context, catalogURL string, fallback objstore.Bucket, logger *zap.Logger,
-	) (objstore.Bucket, error)
+		ctx context.Context, catalogURL string, fallback objstore.Storage, logger *zap.Logger,
+	) (objstore.Storage, error)
 	// OpenTrino returns a client for a URL such as https://trino.example.com/CATALOG. It does no I/O.
 	OpenTrino func(trinoURL string) (db.Trino, error)
 	// Cluster reaches the table servers in Kubernetes.

@@ -35,8 +35,10 @@ type Hook func(op Op, name string) error
 
 // FaultyBucket wraps a bucket to count calls and to inject failures. It is safe for concurrent use.
 type FaultyBucket struct {
+	storage objstore.Storage
+	// bucket is one of the two buckets of storage.
 	bucket objstore.Bucket
-	scores func() *FaultyBucket
+	scores *FaultyBucket
 
 	mu            sync.Mutex
 	before, after Hook
@@ -44,12 +46,12 @@ type FaultyBucket struct {
 	openReaders   int
 }
 
-var _ objstore.Bucket = (*FaultyBucket)(nil)
+var _ objstore.Storage = (*FaultyBucket)(nil)
 
 // NewFaultyBucket returns a wrapper that injects nothing yet.
-func NewFaultyBucket(bucket objstore.Bucket) *FaultyBucket {
-	scores := sync.OnceValue(func() *FaultyBucket { return NewFaultyBucket(bucket.Scores()) })
-	return &FaultyBucket{bucket: bucket, scores: scores, calls: map[Op]int{}}
+func NewFaultyBucket(storage objstore.Storage) *FaultyBucket {
+	scores := &FaultyBucket{storage: storage, bucket: storage.Scores(), calls: map[Op]int{}}
+	return &FaultyBucket{storage: storage, bucket: storage, scores: scores, calls: map[Op]int{}}
 }
 
 // Path implements objstore.Bucket.
@@ -57,9 +59,9 @@ func (b *FaultyBucket) Path(object objstore.Object) string {
 	return b.bucket.Path(object)
 }
 
-// Scores implements objstore.Bucket. It returns a FaultyBucket with hooks and counts of its own.
+// Scores implements objstore.Storage. It returns a FaultyBucket with hooks and counts of its own.
 func (b *FaultyBucket) Scores() objstore.Bucket {
-	return b.scores()
+	return b.scores
 }
 
 // Fail returns a hook that fails every call of op with err.
@@ -164,11 +166,11 @@ func (b *FaultyBucket) PurgeVersions(ctx context.Context, name string) error {
 	return b.intercept(OpPurgeVersions, name, func() error { return b.bucket.PurgeVersions(ctx, name) })
 }
 
-// AcquireOwnership implements objstore.Bucket.
+// AcquireOwnership implements objstore.Storage.
 func (b *FaultyBucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
 	var owner string
 	err := b.intercept(OpAcquireOwnership, candidate, func() (err error) {
-		owner, err = b.bucket.AcquireOwnership(ctx, candidate)
+		owner, err = b.storage.AcquireOwnership(ctx, candidate)
 		return err
 	})
 	if err != nil {
@@ -177,10 +179,10 @@ func (b *FaultyBucket) AcquireOwnership(ctx context.Context, candidate string) (
 	return owner, nil
 }
 
-// TransferOwnership implements objstore.Bucket. Hooks see it as [OpAcquireOwnership].
+// TransferOwnership implements objstore.Storage. Hooks see it as [OpAcquireOwnership].
 func (b *FaultyBucket) TransferOwnership(ctx context.Context, from, to string) (owner string, err error) {
 	err = b.intercept(OpAcquireOwnership, to, func() (err error) {
-		owner, err = b.bucket.TransferOwnership(ctx, from, to)
+		owner, err = b.storage.TransferOwnership(ctx, from, to)
 		return err
 	})
 	return owner, err

@@ -19,7 +19,7 @@ func newFaultyDirectory(t *testing.T) *FaultyBucket {
 }
 
 func TestFaultyBucketWithoutHooks(t *testing.T) {
-	Suite{NewBucket: func(t *testing.T) objstore.Bucket { return newFaultyDirectory(t) }}.Run(t)
+	Suite{NewBucket: func(t *testing.T) objstore.Storage { return newFaultyDirectory(t) }}.Run(t)
 }
 
 func TestFaultyBucketHooks(t *testing.T) {

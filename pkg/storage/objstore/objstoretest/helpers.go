@@ -47,7 +47,7 @@ func MustRead(t testing.TB, bucket objstore.Bucket, object objstore.Object) []by
 }
 
 // WantMisplaced fails the test unless a bucket refuses both kinds of listing, and an owner, with objstore.ErrMisplaced.
-func WantMisplaced(t testing.TB, bucket objstore.Bucket) {
+func WantMisplaced(t testing.TB, bucket objstore.Storage) {
 	t.Helper()
 	_, listErr := bucket.List(t.Context(), "day=")
 	_, directoriesErr := bucket.ListDirectories(t.Context(), "day=")

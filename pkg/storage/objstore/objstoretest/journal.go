@@ -17,9 +17,9 @@ import (
 // OpJournal stands for all methods of a bucket's journal. The name begins with the method, as in "Put servers/0.json".
 const OpJournal Op = "Journal"
 
-// Journal implements objstore.Bucket. Its calls go through the hooks of b.
+// Journal implements objstore.Storage. Its calls go through the hooks of b.
 func (b *FaultyBucket) Journal() objstore.Journal {
-	return faultyJournal{bucket: b, journal: b.bucket.Journal()}
+	return faultyJournal{bucket: b, journal: b.storage.Journal()}
 }
 
 type faultyJournal struct {
@@ -57,7 +57,7 @@ func (j faultyJournal) PurgeVersions(ctx context.Context, prefix string) error {
 }
 
 func testJournal(f *fixture) {
-	ctx, journal := f.Context(), f.bucket.Journal()
+	ctx, journal := f.Context(), f.storage.Journal()
 	put := func(name, content string) {
 		if err := journal.Put(ctx, name, []byte(content)); err != nil {
 			f.Fatal(err)

@@ -35,7 +35,7 @@ var errWrite = errors.New("the writer gave up")
 // Suite tests an implementation of objstore.Bucket.
 type Suite struct {
 	// NewBucket returns an empty bucket.
-	NewBucket func(t *testing.T) objstore.Bucket
+	NewBucket func(t *testing.T) objstore.Storage
 	// Content returns a file that the bucket accepts, and another one for each label. By default it is the label itself.
 	// The labels have equal lengths, so that a bucket cannot tell versions apart by their size.
 	Content func(t *testing.T, label string) []byte
@@ -68,7 +68,8 @@ func (s Suite) Run(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			tc.run(&fixture{T: t, suite: s, bucket: s.NewBucket(t)})
+			storage := s.NewBucket(t)
+			tc.run(&fixture{T: t, suite: s, storage: storage, bucket: storage})
 		})
 	}
 }
@@ -239,7 +240,7 @@ func testInvalidNames(f *fixture) {
 
 func testAcquireOwnership(f *fixture) {
 	for _, candidate := range []string{"first", "second", "first"} {
-		if owner, err := f.bucket.AcquireOwnership(f.Context(), candidate); owner != "first" || err != nil {
+		if owner, err := f.storage.AcquireOwnership(f.Context(), candidate); owner != "first" || err != nil {
 			f.Errorf("candidate %s: got owner %q, %v, want the first", candidate, owner, err)
 		}
 	}
@@ -249,12 +250,12 @@ func testAcquireOwnership(f *fixture) {
 func testTransferOwnership(f *fixture) {
 	transfer := func(from, to, want string) {
 		f.Helper()
-		if owner, err := f.bucket.TransferOwnership(f.Context(), from, to); owner != want || err != nil {
+		if owner, err := f.storage.TransferOwnership(f.Context(), from, to); owner != want || err != nil {
 			f.Errorf("from %s to %s: got owner %q, %v, want %q", from, to, owner, err, want)
 		}
 	}
 	transfer("first", "second", "")
-	if _, err := f.bucket.AcquireOwnership(f.Context(), "first"); err != nil {
+	if _, err := f.storage.AcquireOwnership(f.Context(), "first"); err != nil {
 		f.Fatal(err)
 	}
 	transfer("other", "second", "first")
@@ -263,7 +264,7 @@ func testTransferOwnership(f *fixture) {
 }
 
 func testScoresAreApart(f *fixture) {
-	scores := &fixture{T: f.T, suite: f.suite, bucket: f.bucket.Scores()}
+	scores := &fixture{T: f.T, suite: f.suite, bucket: f.storage.Scores()}
 	exchanges := f.create(firstName, "old")
 	scores.wantNames("")
 	scores.wantContent(scores.create(firstName, "new"), "new")
@@ -279,9 +280,10 @@ func testScoresAreApart(f *fixture) {
 // fixture is one test with its bucket.
 type fixture struct {
 	*testing.T
-	suite  Suite
-	bucket objstore.Bucket
-	races  int
+	suite   Suite
+	storage objstore.Storage
+	bucket  objstore.Bucket
+	races   int
 }
 
 func (f *fixture) content(label string) []byte {
