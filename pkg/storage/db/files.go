@@ -238,3 +238,9 @@ func (s *fileStore) delete(ctx context.Context, f file) error {
 	defer s.caches.evict(f.object)
 	return s.bucket.Delete(ctx, f.object)
 }
+
+func invalidate(bucket objstore.Bucket) {
+	if catalog, isCatalog := bucket.(objstore.Catalog); isCatalog {
+		catalog.Invalidate()
+	}
+}

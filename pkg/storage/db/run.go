@@ -33,7 +33,10 @@ func (db *DB) Run(ctx context.Context) {
 	readJournal, writeJournal := db.countJournalFailures(db.importJournal), db.countJournalFailures(db.publishStatus)
 	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to read the journal", readJournal) })
 	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to write to the journal", writeJournal) })
-	if store := db.scores.await(ctx); store != nil {
+	select {
+	case <-ctx.Done():
+	case <-db.scores.opened:
+		store := db.scores.current()
 		loops.Go(func() { store.table.run(ctx) })
 		loops.Go(func() { db.attacher.run(ctx, store) })
 	}

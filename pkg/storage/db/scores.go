@@ -13,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -44,9 +43,9 @@ type scoreKeeper struct {
 	// openMu guards isStopped, and is held while the store is opened.
 	openMu    sync.Mutex
 	isStopped bool
-	store     atomic.Pointer[scoreStore]
-	// opened is closed once the storage for scores is open.
+	// opened is closed once store is set. From then on, store can be read without a lock.
 	opened chan struct{}
+	store  *scoreStore
 }
 
 // scoreStore holds the attached scores, and those that wait for their exchange.
@@ -127,10 +126,9 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the scores: %w", err)
 	}
-	store := &scoreStore{table: rows, waiting: set}
-	k.store.Store(store)
+	k.store = &scoreStore{table: rows, waiting: set}
 	close(k.opened)
-	return store, nil
+	return k.store, nil
 }
 
 func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
@@ -150,19 +148,14 @@ func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 	}
 }
 
-// await returns the storage for scores once it is open, or nil if ctx is done first.
-func (k *scoreKeeper) await(ctx context.Context) *scoreStore {
-	select {
-	case <-k.opened:
-		return k.current()
-	case <-ctx.Done():
-		return nil
-	}
-}
-
 // current returns the storage for scores, or nil if it is not open.
 func (k *scoreKeeper) current() *scoreStore {
-	return k.store.Load()
+	select {
+	case <-k.opened:
+		return k.store
+	default:
+		return nil
+	}
 }
 
 func (k *scoreKeeper) ifOpen(use func(*scoreStore) error) error {
@@ -181,10 +174,4 @@ func (k *scoreKeeper) stop() {
 	k.openMu.Lock()
 	defer k.openMu.Unlock()
 	k.isStopped = true
-}
-
-func invalidate(bucket objstore.Bucket) {
-	if catalog, isCatalog := bucket.(objstore.Catalog); isCatalog {
-		catalog.Invalidate()
-	}
 }
