@@ -98,19 +98,21 @@ func (a *Aggregator) Aggregate(ctx context.Context, set rowset.RowSet, rows rows
 // scan aggregates at least one row.
 func (a *Aggregator) scan(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
 	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
-	s.numbers = make([]int64, len(rows))
 	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
 	for _, name := range a.query.GroupBy {
 		if err := s.splitByField(ctx, table.ParseField(name)); err != nil {
 			return nil, fmt.Errorf("group by %s: %w", name, err)
 		}
 	}
-	if err := s.splitByStep(ctx); err != nil {
+	times, err := s.splitByStep(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("group by time: %w", err)
 	}
-	if err := s.count(ctx); err != nil {
+	if err := s.count(ctx, times); err != nil {
 		return nil, fmt.Errorf("count requests: %w", err)
 	}
+	// The measures reuse the memory of the times.
+	s.numbers = slices.Grow(times[:0], len(rows))[:len(rows)]
 	for n, name := range a.query.Sums {
 		if err := s.sum(ctx, n, name); err != nil {
 			return nil, fmt.Errorf("sum up %s: %w", name, err)
@@ -130,8 +132,8 @@ type aggregateScan struct {
 	set     rowset.RowSet
 	rows    rowset.Selection
 	partial *Partial
-	// These have an element for each of the rows. numbers has the column that was read last. weights is nil if the query
-	// has none.
+	// These have an element for each of the rows. numbers has the measure that was read last. weights is nil if the
+	// query has none.
 	groups           []*partialGroup
 	numbers, weights []int64
 	// counted has each of the groups once, at its index.
@@ -174,19 +176,21 @@ func (s *aggregateScan) splitByField(ctx context.Context, field table.Field) err
 	return err
 }
 
-func (s *aggregateScan) splitByStep(ctx context.Context) error {
+// splitByStep returns the time of each row, or nil if the query has no steps.
+func (s *aggregateScan) splitByStep(ctx context.Context) ([]int64, error) {
 	if len(s.steps) == 0 {
-		return nil
+		return nil, nil
 	}
-	if err := rowset.ReadNumbers(ctx, s.set, table.TimeColumn, s.rows, s.numbers); err != nil {
-		return err
+	times := make([]int64, len(s.rows))
+	if err := rowset.ReadNumbers(ctx, s.set, table.TimeColumn, s.rows, times); err != nil {
+		return nil, err
 	}
 	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
 	// The last split in each step saves most lookups, because a file has the rows of one team.
 	type split struct{ parent, child *partialGroup }
 	splits := make([]split, len(s.steps))
 	step := 0
-	for i, micros := range s.numbers {
+	for i, micros := range times {
 		if t := table.Timestamp(micros); t < s.steps[step] || t >= s.steps[step+1] {
 			// Only a file with a wrong name has a time outside the steps. It gets the nearest.
 			step, _ = slices.BinarySearch(s.steps[1:len(s.steps)-1], t+1)
@@ -200,11 +204,11 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 		}
 		s.groups[i] = splits[step].child
 	}
-	return nil
+	return times, nil
 }
 
-// count settles the groups, and counts their rows. It must follow splitByStep, which leaves the times in s.numbers.
-func (s *aggregateScan) count(ctx context.Context) error {
+// count settles the groups, and counts their rows. times holds the time of each row, or is nil without steps.
+func (s *aggregateScan) count(ctx context.Context, times []int64) error {
 	if s.query.IsWeighted {
 		s.weights = make([]int64, len(s.rows))
 		if err := rowset.ReadNumbers(ctx, s.set, sampledRateColumn, s.rows, s.weights); err != nil {
@@ -226,8 +230,8 @@ func (s *aggregateScan) count(ctx context.Context) error {
 			s.counted = append(s.counted, group)
 		}
 		group.totals.AddExchange(s.weight(i))
-		if len(s.steps) > 0 {
-			group.totals.Last = max(group.totals.Last, table.Timestamp(s.numbers[i]/second*second))
+		if times != nil {
+			group.totals.Last = max(group.totals.Last, table.Timestamp(times[i]/second*second))
 		}
 	}
 	return nil
