@@ -45,7 +45,8 @@ type Cluster interface {
 	// Get decodes the JSON at a path of the API server, such as /api/v1/namespaces/demo/pods. query may be nil.
 	// If into is a *[]byte, it gets the body undecoded.
 	Get(ctx context.Context, path string, query url.Values, into any) error
-	// GetFromPod returns the body of a successful GET of a path on a port of a pod.
+	// GetFromPod returns the body of a successful GET of a path on a port of a pod. The error matches
+	// syscall.ECONNREFUSED if nothing listens on the port.
 	GetFromPod(ctx context.Context, namespace, pod string, port int, path string) ([]byte, error)
 }
 

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -424,9 +425,8 @@ func (m *kserveModel) checkRunning(s *Snapshot) []Result {
 	if slices.ContainsFunc(m.Agents, func(agent *Agent) bool { return agent.Status != nil }) {
 		return []Result{okf("runs as a sidecar, in place of KServe's agent")}
 	}
-	// The port forward passes on only the text of the error.
 	agent := m.Agents[0]
-	if agent.isReady() && strings.Contains(agent.Err.Error(), "connection refused") {
+	if agent.isReady() && errors.Is(agent.Err, syscall.ECONNREFUSED) {
 		return []Result{
 			failuref("the agent is not Sidenote's: %s has no status port", agentImage(agent.Pod)).
 				withRemedy("Set image under the key agent to Sidenote's, then restart the models:\n%s", m.editConfig()),

@@ -19,6 +19,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -345,5 +346,5 @@ func (c *scriptedCluster) GetFromPod(_ context.Context, _, pod string, port int,
 			return []byte(response), nil
 		}
 	}
-	return nil, errors.New("connection refused")
+	return nil, syscall.ECONNREFUSED
 }

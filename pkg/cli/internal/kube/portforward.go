@@ -7,7 +7,6 @@ package kube
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -15,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -42,7 +42,7 @@ func (c *Client) PodTransport(namespace, pod string, port int) *http.Transport {
 }
 
 // DialPod connects to a port on the loopback interface of a pod, as kubectl port-forward does, but opens no local port.
-// ctx bounds only the setup. If nothing listens on the port, the first Read fails.
+// ctx bounds only the setup. If nothing listens on the port, the first Read fails with syscall.ECONNREFUSED.
 //
 // Each connection has its own tunnel, because the streams of a tunnel have no flow control and would block each other.
 func (c *Client) DialPod(ctx context.Context, namespace, pod string, port int) (net.Conn, error) {
@@ -182,7 +182,17 @@ func (c *podConn) Write(p []byte) (int, error) {
 // explain replaces an error of the pipe by the node's reason.
 func (c *podConn) explain(err error) error {
 	if reason := c.reason.Load(); err != nil && reason != nil {
-		return errors.New(*reason)
+		return nodeError(*reason)
 	}
 	return err
+}
+
+// nodeError is a failure that a node has reported. The port forward protocol carries only its text.
+type nodeError string
+
+func (e nodeError) Error() string { return string(e) }
+
+// Is lets callers recognize a closed port as they would after a local dial.
+func (e nodeError) Is(target error) bool {
+	return target == syscall.ECONNREFUSED && strings.Contains(string(e), "connection refused")
 }

@@ -15,6 +15,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/gorilla/websocket"
@@ -146,6 +147,15 @@ func TestDialPodReportsTheReason(t *testing.T) {
 	}
 	if _, err := conn.Write([]byte("late")); err == nil || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("a write without a listener: got the error %v, want the node's message", err)
+	}
+
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/", nil)
+	response, err := client.PodTransport("a", "b", 1).RoundTrip(request)
+	if err == nil {
+		response.Body.Close()
+	}
+	if !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a request without a listener: got the error %v, want ECONNREFUSED", err)
 	}
 }
 
