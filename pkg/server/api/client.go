@@ -163,9 +163,15 @@ func (c *Client) Prices(ctx context.Context) (*usage.Prices, error) {
 	return prices, nil
 }
 
-// ServerInfo implements [store.Store].
+// ServerInfo implements [store.Store]. Every error names the server, because callers ask several at once.
 func (c *Client) ServerInfo(ctx context.Context) (table.ServerInfo, error) {
-	return callJSON[table.ServerInfo](ctx, c, request{path: "/server"})
+	info, err := callJSON[table.ServerInfo](ctx, c, request{path: "/server"})
+	_, isFromServer := errors.AsType[*wireError](err)
+	isFromContext := err != nil && errors.Is(ctx.Err(), err)
+	if isFromServer || isFromContext {
+		err = fmt.Errorf("%s: %w", c.host, err)
+	}
+	return info, err
 }
 
 // SaveReplay implements [ReplaySaver]. It uploads the results as they are produced. If the upload fails, it stops

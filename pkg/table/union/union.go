@@ -246,3 +246,38 @@ func (m *merger) compare(a, b table.Position) int {
 	}
 	return cmp.Or(m.query.Sort.CompareValues(a, b), byKey)
 }
+
+// NewGroup is [New] for all servers of one catalog. Trino reads the rows of all through any one of them, so a query for
+// Trino goes only to the first.
+func NewGroup(servers ...table.Querier) table.Querier {
+	return serverGroup{Querier: New(servers...), first: servers[0]}
+}
+
+type serverGroup struct {
+	table.Querier
+	first table.Querier
+}
+
+func (g serverGroup) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	querier, err := g.choose(ctx, &query.Filter)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	return querier.Aggregate(ctx, query)
+}
+
+func (g serverGroup) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
+	querier, err := g.choose(ctx, &filter)
+	if err != nil {
+		return nil, err
+	}
+	return querier.MetadataKeys(ctx, filter)
+}
+
+// choose sets the engine of a filter, and returns the querier that has it.
+func (g serverGroup) choose(ctx context.Context, filter *table.Filter) (_ table.Querier, err error) {
+	if filter.Engine, err = table.ChooseEngine(ctx, g.first, *filter); filter.Engine == table.EngineTrino {
+		return g.first, err
+	}
+	return g.Querier, err
+}

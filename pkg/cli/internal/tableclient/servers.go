@@ -91,9 +91,6 @@ func Identify(ctx context.Context, server *Server) (table.ServerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	info, err := server.ServerInfo(ctx)
-	if err != nil && !strings.Contains(err.Error(), server.Name) {
-		err = fmt.Errorf("%s: %w", server.Name, err)
-	}
 	if err != nil {
 		return table.ServerInfo{}, err
 	}
@@ -141,39 +138,8 @@ func Merge(servers []*Server) table.Querier {
 	for _, server := range servers {
 		queriers = append(queriers, server)
 	}
-	union := union.New(queriers...)
 	if len(servers) > 1 && servers[0].groupSize == len(servers) {
-		return serverGroup{Querier: union, first: servers[0]}
+		return union.NewGroup(queriers...)
 	}
-	return union
-}
-
-// serverGroup is the union of all servers of one catalog. Trino reads the rows of all through any one of them.
-type serverGroup struct {
-	table.Querier
-	first table.Querier
-}
-
-func (g serverGroup) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
-	querier, err := g.choose(ctx, &query.Filter)
-	if err != nil {
-		return table.Aggregation{}, err
-	}
-	return querier.Aggregate(ctx, query)
-}
-
-func (g serverGroup) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
-	querier, err := g.choose(ctx, &filter)
-	if err != nil {
-		return nil, err
-	}
-	return querier.MetadataKeys(ctx, filter)
-}
-
-// choose sets the engine of a filter, and returns the querier that has it.
-func (g serverGroup) choose(ctx context.Context, filter *table.Filter) (_ table.Querier, err error) {
-	if filter.Engine, err = table.ChooseEngine(ctx, g.first, *filter); filter.Engine == table.EngineTrino {
-		return g.first, err
-	}
-	return g.Querier, err
+	return union.New(queriers...)
 }
