@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -41,7 +42,8 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 		_, isDenied := b.deniedValues.Match(claim.Value)
 		switch {
 		case claim.Value == "", isSet, isDenied:
-		case b.isConfigured(name): // Subscribers may trust the attribute, so a body must not stand in for its header.
+		case isConfigured(&b.settings, name):
+			// Subscribers may trust the attribute, so a body must not stand in for its header.
 		case metadata.ValidateValue(claim.Value) != nil:
 			omitted = append(omitted, name)
 		default:
@@ -54,9 +56,9 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 }
 
 // isConfigured reports whether the owner defines an attribute, by a value or by a header.
-func (b *Builder) isConfigured(name string) bool {
-	_, isMetadata := b.settings.Metadata[name]
-	_, isHeader := b.settings.Headers[name]
+func isConfigured(settings *agentconfig.Settings, name string) bool {
+	_, isMetadata := settings.Metadata[name]
+	_, isHeader := settings.Headers[name]
 	return isMetadata || isHeader
 }
 
