@@ -35,3 +35,7 @@ const (
 	// the same template, to detect another client that keeps reverting it. The value is "<count> <digest>".
 	AttemptsAnnotationKey = GroupName + "/attempts"
 )
+
+// RedeployRemedy gives an older Revision's traffic a current agent. Moving the traffic to the latest Revision is no
+// remedy, because that Revision may be a rejected canary.
+const RedeployRemedy = "deploy that version of the model again, and give its traffic to the copy"

@@ -29,9 +29,6 @@ const (
 	sidecarContainer    = "sidenote-agent"
 	queueProxyContainer = "queue-proxy"
 
-	// redeployRemedy does not mention the latest Revision, which may be a rejected canary.
-	redeployRemedy = "Deploy that version of the model again, and give its traffic to the copy."
-
 	// reconcileGrace is how long a controller may take to process a change.
 	reconcileGrace = 15 * time.Second
 	// startGrace is how long a Revision may take to start. It is Knative's default progress deadline.
@@ -325,7 +322,7 @@ func (m *managedModel) checkTraffic(s *Snapshot) []Result {
 	result := failuref("%d%% of the traffic goes to a Revision without the sidecar: %s",
 		percent, strings.Join(without, ", "))
 	if m.service.Status.Condition("ConfigurationsReady").IsTrue() {
-		return []Result{result.withRemedy(redeployRemedy)}
+		return []Result{result.withRemedy("%s", sentence(bindings.RedeployRemedy))}
 	}
 	return []Result{result.withRemedy("The Revision with the sidecar is not ready. Wait for it, or see why:\n"+
 		"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)}

@@ -16,6 +16,7 @@ import (
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
@@ -27,10 +28,6 @@ import (
 // maxNewServiceAge is how long a Knative Service without a ready Revision counts as new. Helm and Argo CD create a
 // Knative Service a few seconds before its binding.
 const maxNewServiceAge = time.Minute
-
-// redeployRemedy gives an older Revision's traffic a current agent. Moving the traffic to the latest Revision is no
-// remedy, because that Revision may be a rejected canary.
-const redeployRemedy = "deploy that version of the model again, and give its traffic to the copy"
 
 // subject is a Knative Service that a binding selects.
 type subject struct {
@@ -112,7 +109,7 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 		case ptr.Int64Value(revision.Percent) == 0:
 			result.message = "only the tag " + revision.Tag + " reaches the old Revision, so removing the tag is enough"
 		default:
-			result.message = "spec.traffic names the old Revision, so " + redeployRemedy
+			result.message = "spec.traffic names the old Revision, so " + bindings.RedeployRemedy
 		}
 		break
 	}
@@ -174,7 +171,7 @@ func (s *subject) evaluateServing() evaluation {
 		runsAgent := revision.Agent != nil && (!revision.Agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
 		if percent := ptr.Int64Value(revision.Percent); percent > 0 && !runsAgent {
 			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which runs no sidecar: %s",
-				percent, revision.RevisionName, redeployRemedy))
+				percent, revision.RevisionName, bindings.RedeployRemedy))
 		}
 	}
 	return evaluation{state: v1alpha1.SubjectBound, message: placement}
