@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -89,13 +90,6 @@ func findSilence(ctx context.Context, querier table.Querier, m match) (*silence,
 
 // findLastRequest returns the time of the latest readable exchange, or else the zero time.
 func findLastRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
-	query := table.Query{Filter: filter, Limit: 1, Projection: table.ShortColumns}
-	query.Filter.Engine = table.EngineEmbedded // Trino cannot see the requests since the last flush.
-	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
-		if err != nil {
-			return time.Time{}, fmt.Errorf("find the last request: %w", err)
-		}
-		return x.Time.Time(), nil
-	}
-	return time.Time{}, nil
+	filter.Engine = table.EngineEmbedded // Trino cannot see the requests since the last flush.
+	return usage.FindRequestTime(ctx, querier, table.Query{Filter: filter})
 }

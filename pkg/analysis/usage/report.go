@@ -233,10 +233,15 @@ func FindFirstRequest(ctx context.Context, querier table.Querier, filter table.F
 			return time.Time{}, err
 		}
 	}
-	query := table.Query{Filter: filter, OldestFirst: true, Limit: 1, Projection: table.ShortColumns}
+	return FindRequestTime(ctx, querier, table.Query{Filter: filter, OldestFirst: true})
+}
+
+// FindRequestTime returns the time of the first readable exchange in the order of a query, or else the zero time.
+func FindRequestTime(ctx context.Context, querier table.Querier, query table.Query) (time.Time, error) {
+	query.Limit, query.Projection = 1, table.ShortColumns
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
-			return time.Time{}, fmt.Errorf("find the first request: %w", err)
+			return time.Time{}, fmt.Errorf("find the time of a request: %w", err)
 		}
 		return x.Time.Time(), nil
 	}
