@@ -51,7 +51,7 @@ func (c *kubeTables) FindTables(ctx context.Context) (*tableclient.ClusterTables
 
 func findTables(ctx context.Context, client *kube.Client) (*tableclient.ClusterTables, error) {
 	namespace := client.Namespace()
-	// This comes first, so that an unreachable cluster or an expired login fails once.
+	// Try the namespace's own table first, so that an unreachable cluster or an expired login fails only once.
 	own := newClusterTable(ctx, client, namespace)
 	if request, isUnreachable := errors.AsType[*url.Error](own.Err); isUnreachable {
 		return nil, fmt.Errorf("cannot reach the cluster: %w", request.Err) // The URL is long, and of no interest.
@@ -94,7 +94,7 @@ func newClusterTable(ctx context.Context, client *kube.Client, serverNamespace s
 	return found
 }
 
-// noTableError names some namespaces that have a table, if the user may know them.
+// noTableError suggests namespaces that contain a table, if the user is allowed to list them.
 func noTableError(ctx context.Context, client *kube.Client, gap error) error {
 	const maxListed = 5
 

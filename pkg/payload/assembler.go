@@ -15,7 +15,7 @@ import (
 // maxFragments limits the fragments of a message or a response.
 const maxFragments = 1000
 
-// section says whether a text belongs to the message itself. If sections are nested, the greater one applies.
+// section tells a message's own text from reasoning and tool results. In nested sections, the higher value wins.
 type section int
 
 const (
@@ -30,7 +30,7 @@ type position struct {
 	// item is the index in the outermost list of a choice, such as its content blocks. part is the index in the
 	// innermost list below that item.
 	choice, item, part int
-	// hasItem reports that item is set, so that a further list numbers the parts.
+	// hasItem reports that item is set, so an index in a nested list goes into part.
 	hasItem bool
 	// field is the name of the JSON field that contains the text. It is empty for a call.
 	field   string
@@ -48,7 +48,7 @@ type fragment struct {
 	text                []byte
 	// customInput is the JSON string that the call of a custom tool contains in place of arguments.
 	customInput string
-	// result is the number of the latest result of a tool. One result can consist of several fragments.
+	// result numbers the tool result that was read last. Fragments of the same tool result share the number.
 	result  int
 	inexact llm.Inexactness
 	// isEmptyResult keeps a result without text, which still shows that its call has returned.
@@ -85,8 +85,8 @@ type assembler struct {
 	open map[position]int
 }
 
-// add appends a fragment that nothing continues. Once there are limit fragments, it returns the last one instead, so
-// that no text is lost.
+// add appends a fragment that later pieces cannot extend. At the limit, it returns the last fragment for the caller to
+// append to, so that no text is lost.
 func (a *assembler) add(f fragment, limit int) *fragment {
 	if len(a.fragments) == limit {
 		last := &a.fragments[limit-1]
@@ -112,7 +112,7 @@ func (a *assembler) join(f fragment, limit int) *fragment {
 	return a.add(f, limit)
 }
 
-// beginCall closes the call at a position, unless the element with the key continues that call.
+// beginCall closes the open tool call at a position, unless key identifies another piece of that same call.
 func (a *assembler) beginCall(at position, key itemKey) {
 	if i, isOpen := a.open[at]; isOpen && !key.continues(a.fragments[i].id) {
 		delete(a.open, at)

@@ -103,7 +103,7 @@ func IsCutOff(finishReason string) bool {
 	return finishReason != "" && finishReason != stopWord && !slices.Contains(naturalEnds, strings.ToLower(finishReason))
 }
 
-// IsTokenLimit reports whether a finish reason says that an answer has as many tokens as it may have.
+// IsTokenLimit reports whether a finish reason says that an answer reached its token limit.
 func IsTokenLimit(finishReason string) bool {
 	return slices.Contains([]string{"length", "limit", "max_tokens", "max_output_tokens"}, strings.ToLower(finishReason))
 }
@@ -119,7 +119,7 @@ func placeholder(inexact llm.Inexactness) []llm.Message {
 	return []llm.Message{{Role: llm.RoleSystem, Parts: []llm.Part{{Inexact: inexact}}, IsOutsideHistory: true}}
 }
 
-// upperCaseTypes are the types of JSON Schema as APIs write them that are defined in protobuf.
+// upperCaseTypes are the JSON Schema types as protobuf-based APIs, such as Gemini, spell them.
 var upperCaseTypes = []string{"OBJECT", "ARRAY", "STRING", "NUMBER", "INTEGER", "BOOLEAN", "NULL"}
 
 // portableObject encodes a JSON object again, in the same order, with valid UTF-8 and without needless escapes. It

@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// Claims are the user and the session that a request names. Their values are those of [Identity].
+// Claims are the user and the session that a request names. The values are the same as in [Identity].
 type Claims struct {
 	User, Session Claim
 }
@@ -43,7 +43,7 @@ func (d Decoder) RequestClaims(body Body) Claims {
 	return d.protocol.readClaims(jsonview.Parse(body.Data))
 }
 
-// isImageRequest recognises OpenAI's Images API. Its model is optional, so the shape of a request does not tell.
+// isImageRequest recognises OpenAI's Images API by path. The body is ambiguous, because "model" is optional.
 func (d Decoder) isImageRequest() bool {
 	return hasAnySuffix(d.path, "/images/generations", "/images/edits")
 }
@@ -68,7 +68,7 @@ func (u *userFields) claim() Claim {
 	return cmp.Or(u.user, u.safetyIdentifier, u.inMetadata)
 }
 
-// formLabel is label for a field of a multipart form. It ignores a file, and a value that is truncated.
+// formLabel returns the short value of a multipart form's field. It ignores files and truncated values.
 func formLabel(form []byte, name string) string {
 	for part := range FormParts(form) {
 		value := form[part.Content.Start:part.Content.End]

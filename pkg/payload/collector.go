@@ -25,7 +25,7 @@ type collector struct {
 	assembler
 	// errors receives the texts of a response's errors.
 	errors assembler
-	// unknown joins the strings of the fields that a streamed response has beside the known ones, or is nil.
+	// unknown joins the strings in the unrecognized fields of a streamed response. It may be nil.
 	unknown *frameJoiner
 
 	// isStream reports that the values passed to read are the frames of a stream.
@@ -74,7 +74,8 @@ func (c *collector) readError(value gjson.Result) {
 	c.readValue(cursor{isError: true}, value)
 }
 
-// replace reads a whole value in place of the pieces that preceded it: one item, or all items if at names none.
+// replace discards the streamed pieces of the cursor's item, or of all items if the cursor is outside an item, and
+// reads the complete value instead.
 func (c *collector) replace(at cursor, value gjson.Result) {
 	if c.isStream && !jsonview.IsValid(value.Raw) {
 		return // The value is truncated, so the pieces contain more.

@@ -14,11 +14,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// contentType describes a message, or an object in one. All its lists have names of fields.
+// contentType describes how to read a message, or an object within a message. Its lists contain JSON field names.
 type contentType struct {
-	// inexact is Exact if content has all that the model gets of the object.
+	// inexact is Exact if the content fields are everything that the model receives from the object.
 	inexact llm.Inexactness
-	// content has groups of alternatives, of which the first that is not empty counts. The others are annotations.
+	// content lists groups of alternative fields. A group's first non-empty field is content, the rest annotations.
 	content [][]string
 	// annotations are the other fields that a person reads. A field that is in neither list is skipped.
 	annotations []string
@@ -27,14 +27,14 @@ type contentType struct {
 	isItem bool
 	// isResult marks the result of a tool that the client runs.
 	isResult bool
-	// action has the arguments of a built-in tool that the client runs. Such a call is named after its type.
+	// action names the argument fields of a built-in tool that the client runs. Such a call is named after its type.
 	action []string
 }
 
 var (
-	// reasoningFields are the names that servers have for the reasoning of a message.
+	// reasoningFields are the names that servers use for the reasoning of a message.
 	reasoningFields = []string{"reasoning_content", "reasoning", "thinking"}
-	// sourceFields have the search results and the cited pages of a message. A stream never divides one over frames.
+	// sourceFields contain a message's search results and citations. Each source arrives whole, in one frame.
 	sourceFields = []string{"annotations", "citations", "citation", "executed_tools"}
 )
 
@@ -66,7 +66,7 @@ func lookupContentType(name string) contentType {
 	return contentType{inexact: llm.Unsupported, annotations: textFields}
 }
 
-// typedObject is an object with the value of its field "type", and what is known about that.
+// typedObject is a JSON object with its "type" field and the contentType for that type.
 type typedObject struct {
 	value    gjson.Result
 	typeName string
@@ -82,7 +82,7 @@ func (o *typedObject) isContent(field string) bool {
 	return false
 }
 
-// isReadable reports whether a person reads a field of the object.
+// isReadable reports whether a field of the object contains text that should be shown to a person.
 func (o *typedObject) isReadable(at cursor, field string) bool {
 	if at.isFreeForm {
 		return field != "type"

@@ -58,11 +58,11 @@ type Decoder struct {
 	path, rawPath string
 	// isPathKnown reports whether the path belongs to a protocol.
 	isPathKnown bool
-	// isTentative reports whether the shape of the response can still change the protocol. It changes to fallback if
-	// the response is not an LLM's.
+	// isTentative reports that the protocol is a guess, which the response's shape can still correct. If the response is
+	// not from an LLM, the protocol becomes fallback.
 	isTentative bool
 	fallback    protocol
-	// isClassifier reports that the response has the shape of no LLM API, and counts only input tokens.
+	// isClassifier reports that the response matches no LLM API, and that its usage lists only input tokens.
 	isClassifier bool
 	// isBrief is set by Brief, and isVerbatim by DecodeChat.
 	isBrief, isVerbatim bool
@@ -89,7 +89,7 @@ func ForPath(path string) Decoder {
 	return Detect(Request{Path: path})
 }
 
-// ForRequest continues Detect for a caller that did not have the body then. No shape takes a request away from
+// ForRequest continues Detect for a caller that did not have the body then. The body never moves a request out of
 // FamilyLLM or FamilyAgent, so a client cannot hide a call by adding fields to it.
 func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 	if !d.isPathKnown && d.Family() != FamilyAgent {
@@ -102,7 +102,7 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 		}
 	}
 
-	// Another method fetches or changes a stored response, whose tokens have been counted.
+	// Methods other than POST fetch or change a stored response, whose tokens were counted at its creation.
 	isPost := d.method == http.MethodPost || d.method == ""
 	key := jsonview.FirstKey(body.Data)
 	hasFeatures := key == "instances" || strings.HasPrefix(key, "dataframe_") || d.Protocol() == ProtocolOpenInference
@@ -181,8 +181,7 @@ func (d Decoder) HasMetadata() bool {
 	return d.Family() == FamilyLLM || d.Family() == FamilyAgent || d.isGenerate()
 }
 
-// MayDecode reports whether a request or a response that begins with head can have Metadata. It is much faster than
-// looking for that.
+// MayDecode reports whether a body that begins with head may contain Metadata. It is much faster than decoding.
 func (d Decoder) MayDecode(head []byte) bool {
 	return d.HasMetadata() || d.isTentative && mayBeLLM(head)
 }
@@ -264,7 +263,7 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	stream := d.readStream(body, 0)
 	p := Payload{Metadata: stream.Metadata()}
 	stream.protocol.decodeResponse(d, body, &p)
-	// The other strings in the frames of an answer without text are bookkeeping.
+	// If an LLM's answer is empty, the remaining strings in its frames are metadata, not output.
 	isEmptyAnswer := stream.isRecognized && p.Operation.GeneratesText() || p.HasMedia
 	if len(p.Messages) == 0 && p.Text == "" && p.ErrorMessage == "" && !isEmptyAnswer {
 		decodeGeneric(withoutMedia(body), p.IsStream || strings.Contains(strings.ToLower(d.path), "stream"), &p)

@@ -21,7 +21,7 @@ func ReportsError(object gjson.Result) bool {
 	return reportsError(object, false)
 }
 
-// reportsError is ReportsError for an object that may be abridged, in which an empty list may have been a long one.
+// reportsError implements ReportsError. If isAbridged is set, an empty list may be a long list that was dropped.
 func reportsError(object gjson.Result, isAbridged bool) bool {
 	if !mayReportError(object.Raw) {
 		return false
@@ -58,8 +58,8 @@ func MayReportError(data []byte) bool {
 	return mayReportError(jsonview.View(data))
 }
 
-// mayReportError reads the field names at any depth. It finds them by their colons, which skips
-// long strings and tensors at the speed of memory.
+// mayReportError is a fast precheck of the field names at any depth. It jumps from colon to colon, which skips long
+// strings and tensors without parsing them.
 func mayReportError(text string) bool {
 	if !strings.HasPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), "{") {
 		return false
@@ -83,7 +83,7 @@ func isFailedStatus(text string) bool {
 	return hasAnyPrefix(strings.ToLower(text[:min(len(text), len(`"failed"`))]), `"failed"`, `"error"`)
 }
 
-// isErrorValue is false for the values with which servers say that there is no error.
+// isErrorValue is false for the values that mean "no error": null, false, 0, "", {} and [].
 func isErrorValue(value gjson.Result) bool {
 	switch value.Type {
 	case gjson.JSON:

@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// gRPC-Web has a call's trailer at the end of the body, in a frame with this flag
+// gRPC-Web sends a call's trailer at the end of the body, in a frame with this flag
 // (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-WEB.md).
 const grpcTrailerFlag = 0x80
 

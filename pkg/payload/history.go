@@ -17,13 +17,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// maxCachedRequests covers an agent that takes turns with a few sub-agents.
+// maxCachedRequests is enough for an AI agent whose requests alternate with a few sub-agents' requests.
 const maxCachedRequests = 4
 
 // HistoryCache decodes the requests of a conversation. Each of them repeats the earlier messages, and the cache only
 // compares those bytes instead of decoding them again. The zero value is ready. It is not safe for concurrent use.
 type HistoryCache struct {
-	// requests has the most recent one first.
+	// requests is ordered newest first.
 	requests []*cachedRequest
 }
 
@@ -33,7 +33,7 @@ type cachedRequest struct {
 	chat    chatProtocol
 	// head ends with the opening bracket of the array, and tail begins with the closing one.
 	head, elements, tail string
-	// envelope is the request without the elements, and messages and tools are what they add to it.
+	// envelope is the request decoded without its array of messages. messages and tools come from that array.
 	envelope Payload
 	messages []llm.Message
 	tools    []llm.Tool
@@ -41,7 +41,7 @@ type cachedRequest struct {
 	checkpoints []checkpoint
 }
 
-// checkpoint says that the first bytes of the elements decode to the first messages and tools.
+// checkpoint records how many messages and tools a prefix of cachedRequest.elements decodes to.
 type checkpoint struct {
 	bytes, messages, tools int
 }
@@ -98,7 +98,7 @@ func (h *HistoryCache) findHead(d Decoder, historyField, text string) string {
 	return ""
 }
 
-// findBase returns the request that has the most elements in common with a text, and how many checkpoints they share.
+// findBase returns the cached request that shares the longest prefix with elements, and the shared checkpoint count.
 func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest, shared int) {
 	for _, cached := range h.requests {
 		if cached.decoder != d {
@@ -113,7 +113,7 @@ func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest
 	return base, shared
 }
 
-// decodeElements continues at the last checkpoint. It returns false unless the array is whole, and has only objects.
+// decodeElements resumes at the last checkpoint. It returns false if the array is truncated or contains a non-object.
 func (r *cachedRequest) decodeElements(text string) bool {
 	var c collector
 	p := Payload{Messages: r.messages, Tools: r.tools}

@@ -39,7 +39,7 @@ func newItem(value gjson.Result) Item {
 	return item
 }
 
-// openObject returns an object without the named fields. It has a comma after each field, and no closing brace.
+// openObject copies an object without the omitted fields and the closing brace, so that more fields can be appended.
 func openObject(object gjson.Result, omitted ...string) []byte {
 	result := append(make([]byte, 0, len(object.Raw)), '{')
 	for name, value := range jsonview.Fields(object) {
@@ -66,7 +66,7 @@ func FirstItemReference(request Body) string {
 	return ""
 }
 
-// isItemReference recognises an item that stands for a stored one. Its type is optional.
+// isItemReference recognises an item that only refers to a stored item by ID. Its "type" field is optional.
 func isItemReference(item gjson.Result) bool {
 	itemType := item.Get("type").Str
 	return itemType == "item_reference" || itemType == "" && item.Get("id").Exists() && !item.Get("role").Exists()

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxMergedItems limits an array whose items are continued, because an item is found by a linear search.
+	// maxMergedItems limits an array whose items later frames extend, because finding an item takes a linear search.
 	maxMergedItems = 1000
 	// nodeBytes is an upper bound for a node with its entry in its parent, and mapBytes for a small map.
 	nodeBytes = 192
@@ -86,7 +86,7 @@ func (n *node) sortedObjects() []*node {
 // Array items with the same index are merged. Any other array gains the elements that it does not repeat. Every other
 // value replaces the previous one, unless it is empty.
 type merger struct {
-	// protocol is nil outside FamilyLLM, whose streams alone can be merged.
+	// protocol is nil outside FamilyLLM, because only LLM streams can be merged.
 	protocol llmProtocol
 	maxBytes int64
 	root     *node
@@ -95,7 +95,7 @@ type merger struct {
 	contentBytes, overheadBytes int64
 	isFinished                  bool
 	template                    frameTemplate
-	// err is the first reason why there is no merged form.
+	// err is the first error that stopped the merge.
 	err error
 }
 
@@ -103,17 +103,17 @@ type merger struct {
 type mergeRule int
 
 const (
-	// mergeDefault continues the earlier value within a delta field, and replaces it elsewhere.
+	// mergeDefault appends to the earlier value inside a delta field, and replaces that value elsewhere.
 	mergeDefault mergeRule = iota
-	// mergeDelta is a delta field: it arrives in fragments, with everything in it.
+	// mergeDelta marks a delta field, whose value and nested values arrive in fragments.
 	mergeDelta
 	// mergeWhole is a value that is repeated or updated rather than continued, even within a delta field.
 	mergeWhole
-	// mergeFirst is a string of which the first value counts, unless that is empty.
+	// mergeFirst keeps the first non-empty string, and ignores later values.
 	mergeFirst
-	// mergeSources is a list of whole objects, such as citations, or one of them. They are collected in a list.
+	// mergeSources collects complete objects, such as citations, in a list. A frame sends one object or a list.
 	mergeSources
-	// mergeChoices is a list of objects, of which one without an index has the index 0.
+	// mergeChoices is a list of objects in which a missing index means 0.
 	mergeChoices
 )
 
@@ -144,7 +144,7 @@ func (m *merger) memoryBytes() int64 {
 	if m.root == nil {
 		return 0
 	}
-	// A growing buffer is at least half full.
+	// Buffers at most double when they grow, so they take at most twice their content.
 	return 2*m.contentBytes + m.overheadBytes + int64(cap(m.template.frame))
 }
 
@@ -174,7 +174,7 @@ func (m *merger) newNode(kind nodeKind, data string) *node {
 	return n
 }
 
-// release subtracts a node that is no longer part of the merged form.
+// release subtracts a removed node from the memory counters.
 func (m *merger) release(n *node) {
 	m.overheadBytes -= nodeBytes
 	m.contentBytes -= int64(len(n.data))
@@ -190,7 +190,6 @@ func (m *merger) release(n *node) {
 	}
 }
 
-// set gives an object a new field, or replaces one.
 func (m *merger) set(object *node, name string, kind nodeKind, data string) *node {
 	m.remove(object, name)
 	n := m.newNode(kind, data)
@@ -207,7 +206,7 @@ func (m *merger) remove(object *node, name string) {
 	}
 }
 
-// mergeByTemplate merges a frame that differs from the previous one only in its text, and reports whether it does.
+// mergeByTemplate merges a frame that differs from the previous one only in its text, or else returns false.
 func (m *merger) mergeByTemplate(frame string) bool {
 	text, matches := m.template.match(frame)
 	if !matches {
@@ -341,8 +340,8 @@ func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDel
 	}
 }
 
-// extendArray appends an object or the elements of a list, without those that only repeat earlier frames. Gemini sends
-// each search result once, whereas Perplexity sends all that it has so far in each frame.
+// extendArray appends an object or a list's elements, skipping what earlier frames already sent. Gemini sends each
+// search result once, whereas Perplexity repeats all earlier results in each frame.
 func (m *merger) extendArray(array *node, value gjson.Result) {
 	added := jsonview.View(jsonview.AppendCompact(nil, value.Raw))
 	if value.IsArray() {
@@ -389,7 +388,7 @@ func (m *merger) appendRaw(array *node, raw string) {
 	m.contentBytes += int64(len(last.data) - previousBytes)
 }
 
-// itemKey has what decides whether an element of an array continues an earlier item.
+// itemKey holds the fields that decide whether an array element extends an item from an earlier frame.
 type itemKey struct {
 	index      int64
 	id         string

@@ -194,7 +194,7 @@ func newToolCall(id, name, arguments string) llm.Part {
 	}
 }
 
-// maxMessages limits a conversation. Of a longer one, the first messages and the latest ones are kept.
+// maxMessages limits a conversation. A longer conversation loses messages from its middle.
 const maxMessages = 1 << 14
 
 func (p *Payload) addMessage(role string, parts ...llm.Part) {

@@ -97,7 +97,7 @@ func (openAIStyle) observe(frame gjson.Result, s *summary) {
 
 type promptField struct{ name, role string }
 
-// promptFields are the request fields that a model reads, in its order.
+// promptFields are the request fields that make up the prompt, in the order in which the model sees them.
 var promptFields = [...]promptField{
 	{"system", llm.RoleSystem}, {"instructions", llm.RoleSystem},
 	{"tools", "tools"}, {"functions", "tools"},
@@ -207,7 +207,6 @@ func collectMessage(c *collector, message gjson.Result, p *Payload) {
 	}
 }
 
-// collectMessageAs reads a message whose role is known.
 func collectMessageAs(c *collector, at cursor, role string, message gjson.Result, p *Payload) {
 	c.read(at, message)
 	if len(c.fragments) == 0 {
@@ -388,7 +387,7 @@ func collectResponse(body Body, p *Payload, collect func(c *collector, frame gjs
 	p.SearchText = joinLines(p.SearchText, c.unknown.splitTexts())
 }
 
-// collectFrame reads the fields in which the LLM APIs have their output and their errors.
+// collectFrame reads the fields in which the LLM APIs return their output and their errors.
 func collectFrame(c *collector, frame gjson.Result) {
 	var at cursor
 	if index := frame.Get("index"); index.Exists() {
@@ -405,7 +404,7 @@ func collectFrame(c *collector, frame gjson.Result) {
 		case "error", "detail":
 			c.readError(value)
 		case "message", "response", "content", "text", "thinking", "results", "content_block", "delta", "stop_details":
-			// Beside a list of outputs, these are settings or a gateway's status.
+			// If the frame also contains "choices" or "output", these fields are settings or a gateway's status.
 			if !jsonview.FirstField(frame, "choices", "output").Exists() {
 				at.field = name
 				c.read(at, value)

@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// Protocol names a decoder, and its directory in testdata. The file of each decoder has its constant.
+// Protocol names a decoder, and its directory in testdata. Each decoder's file defines its constant.
 type Protocol string
 
 // Family is a group of protocols.
@@ -56,8 +56,8 @@ const (
 	CompletionUnknown Completion = iota
 	// Complete means that the whole output is there, even if the connection broke afterwards. Usage may still follow.
 	Complete
-	// Incomplete means that a stream has neither its final event nor a finish reason that no text follows, or that the
-	// server abandoned the answer.
+	// Incomplete means that the server abandoned the answer, or that a stream ended without its final event and without a
+	// finish reason after its last text.
 	Incomplete
 )
 
@@ -73,7 +73,7 @@ const (
 	FinishReasonInputRequired = "input_required"
 )
 
-// Usage has token counts with the same meaning for every server. A count is 0 if it was not reported.
+// Usage holds token counts, normalized across servers. A count is 0 if it was not reported.
 type Usage struct {
 	// InputTokens includes CachedTokens, which were read from a cache, and CacheWriteTokens. These two can overlap.
 	InputTokens, CachedTokens, CacheWriteTokens int64
@@ -81,8 +81,8 @@ type Usage struct {
 	OutputTokens, ReasoningTokens int64
 }
 
-// Metadata is what a body says about itself. It has no content and no identity. A field is zero if the body does not
-// have it. Strings are at most 1 KiB, and are otherwise not validated.
+// Metadata describes a body, without its content or the user's identity. A field is zero if the body omits it. Strings
+// are at most 1 KiB, and are otherwise not validated.
 type Metadata struct {
 	Protocol  Protocol
 	Operation Operation
@@ -217,7 +217,7 @@ func (p Payload) Input() string {
 			lastMessage = message.Text()
 		}
 	}
-	// A warm-up precedes the question, and a continuation follows it.
+	// A warm-up or a continuation lacks a user message by design, so its system prompt is not the input.
 	if lastMessage == "" && !p.IsWarmUp && p.PreviousResponseID == "" {
 		lastMessage = loneInstruction(p.Messages)
 	}
@@ -238,8 +238,8 @@ func loneInstruction(messages []llm.Message) string {
 	return last.Text()
 }
 
-// withQuestion prepends the other user messages of the turn to words that begin with a tag, because an unknown client
-// may have sent that tag after the question.
+// withQuestion prepends the turn's earlier user messages if words begins with a tag. An unknown client may have
+// inserted the tagged block after the user's real question.
 func withQuestion(earlier []llm.Message, words string) string {
 	texts := []string{words}
 	beginsWithTag := strings.HasPrefix(strings.TrimSpace(words), "<")
@@ -265,7 +265,7 @@ func (p Payload) Output() string {
 		followsText := false
 		for _, part := range message.Parts {
 			if part.Kind != llm.PartText && part.Kind != llm.PartToolCall {
-				// A source may stand inside a sentence, but the result of a tool does not.
+				// A citation may interrupt a sentence, but a tool result always ends the preceding text.
 				followsText = followsText && part.Kind != llm.PartToolResult
 				continue
 			}

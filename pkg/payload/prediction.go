@@ -62,7 +62,8 @@ func formatTensorRows(data gjson.Result, width int, flat string) string {
 	return strings.Join(rows, ", ")
 }
 
-// leadingValues returns the first elements of an array, without a scalar in which the text ends.
+// leadingValues returns up to limit elements. A truncated array loses its last element, unless that is its only element
+// and a list or an object.
 func leadingValues(array gjson.Result, limit int) (values []gjson.Result, isCut bool) {
 	for _, value := range jsonview.Elements(array) {
 		if len(values) == limit {

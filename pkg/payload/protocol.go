@@ -61,7 +61,7 @@ type nonLLMProtocol interface {
 type llmProtocol interface {
 	protocol
 
-	// merge adds a frame to the merged form, and finishMerge gives that the shape of a response without streaming.
+	// merge adds a frame to the merged form. finishMerge converts the result to a non-streaming response.
 	merge(frame gjson.Result, m *merger)
 	finishMerge(m *merger, s *summary)
 	// mergeRule says how merger.mergeFrame treats a field, at any depth.
@@ -78,7 +78,7 @@ type llmProtocol interface {
 
 // textLister is an llmProtocol in whose streams a string can continue a field that began as a list.
 type textLister interface {
-	// listText returns a list whose only element stands for the string.
+	// listText wraps the string in a list of one content block.
 	listText(text gjson.Result) gjson.Result
 }
 
@@ -135,7 +135,7 @@ func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
 func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
 func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
 
-// observeLLMFrame reports whether a frame has the shape of an LLM API, which many other APIs imitate, and reads it.
+// observeLLMFrame adds a frame to the summary if it matches any LLM API, as many other APIs do, or else returns false.
 func observeLLMFrame(frame gjson.Result, s *summary) bool {
 	for _, candidate := range llmProtocols {
 		if candidate.matchResponse(frame) {

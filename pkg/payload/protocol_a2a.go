@@ -32,7 +32,7 @@ func (a2a) describe() traits {
 		routes: []Route{
 			{"A2A", RouteDiscovery, http.MethodGet, []string{"/.well-known/agent-card.json", "/.well-known/agent.json"}},
 		},
-		// credentials are in the places of a push notification configuration.
+		// credentials lists the secrets of a push notification configuration, wherever that object can occur.
 		credentials: expandPatterns(
 			[]string{
 				"params.configuration.pushNotificationConfig", "params.configuration.taskPushNotificationConfig",
@@ -63,7 +63,7 @@ func hasFlatPushConfig(body gjson.Result) bool {
 	return body.Get("url").Exists() && jsonview.HasAnyField(body, "taskId", "task_id")
 }
 
-// expandPatterns returns each parent with each child, and the extra patterns.
+// expandPatterns returns the extra patterns, followed by PARENT.CHILD for every combination.
 func expandPatterns(parents, children []string, extra ...string) []string {
 	for _, parent := range parents {
 		for _, child := range children {
@@ -88,7 +88,7 @@ func (a2a) matchRequest(request Request) bool {
 	}
 	method := rpcMethod(request.Body.Data)
 	if method == "tasks/get" || method == "tasks/cancel" {
-		// MCP has the same methods, with a taskId.
+		// MCP uses the same method names, but with params.taskId instead of params.id.
 		return jsonview.Parse(request.Body.Data).Get("params.id").Exists()
 	}
 	return slices.Contains(a2aMethods, method) || strings.Contains(method, "ushNotificationConfig")
@@ -116,7 +116,7 @@ func (a2a) observe(frame gjson.Result, s *summary) {
 		s.hasFinalEvent = true
 	}
 
-	// Version 1.0 has TASK_STATE_INPUT_REQUIRED, and version 0.3 has input-required.
+	// Version 1.0 writes TASK_STATE_INPUT_REQUIRED where version 0.3 writes input-required.
 	state := strings.TrimPrefix(event.Get("status.state").Str, "TASK_STATE_")
 	state = strings.ToLower(strings.ReplaceAll(state, "-", "_"))
 	switch state {
@@ -144,7 +144,7 @@ func (a a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
 
 func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 	var c collector
-	// items numbers the artifacts by their IDs. Item 0 has the messages.
+	// items numbers the artifacts by their IDs. Item 0 is reserved for the messages.
 	items := map[string]int{}
 	collectArtifact := func(artifact gjson.Result) {
 		id := artifact.Get("artifactId").Str

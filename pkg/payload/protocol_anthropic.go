@@ -146,7 +146,7 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 			}
 		}
 	case "message_start":
-		// Older versions of vLLM omit these two.
+		// Older versions of vLLM omit the type and the role.
 		m.set(m.root, "type", nodeString, "message")
 		m.set(m.root, "role", nodeString, llm.RoleAssistant)
 		m.mergeFrame(frame.Get("message"))
@@ -212,7 +212,7 @@ func (anthropic) finishMerge(m *merger, _ *summary) {
 	}
 }
 
-// decodeResponse keeps the texts of withdrawn blocks for a search, because the frames may divide a name.
+// decodeResponse keeps the joined text of withdrawn blocks searchable, because a name may be split across frames.
 func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 	var withdrawn []string
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {

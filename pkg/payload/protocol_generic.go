@@ -26,12 +26,11 @@ import (
 )
 
 const (
-	// maxTextBytes limits Payload.Text.
 	maxTextBytes = 64 << 10
 	// maxFormFields limits the parsed fields of a form, and maxBoundaryBytes is the limit of RFC 2046.
 	maxFormFields    = 100
 	maxBoundaryBytes = 70
-	// minEmbeddedStringBytes is the length from which a run of printable characters in binary data is a string.
+	// minEmbeddedStringBytes is the shortest run of printable characters that is extracted from binary data.
 	minEmbeddedStringBytes = 4
 )
 
@@ -68,7 +67,7 @@ func (generic) observe(frame gjson.Result, s *summary) {
 func decodeGeneric(body Body, isStream bool, p *Payload) {
 	switch {
 	case body.IsProtobuf():
-		// A length or a tag can look like the start of a form or of JSON.
+		// Protobuf is tested first, because its lengths and tags can look like the start of a form or of JSON.
 	case isForm(body.Data):
 		p.SearchText = formText(body.Data)
 		p.setText(p.SearchText)
@@ -191,7 +190,7 @@ func joinFrames(data []byte) string {
 	return strutil.ValidUTF8(strings.Join(lines, "\n"))
 }
 
-// frameJoiner joins strings by the hash of their JSON path. The ID of a fragment is its first string.
+// frameJoiner joins the strings at the same JSON path across frames. Each fragment's id stores its first string.
 type frameJoiner struct {
 	assembler
 	seed maphash.Seed
@@ -205,7 +204,7 @@ func isRepetition(text, piece string) bool {
 	return strings.Count(text, piece)*len(piece) == len(text)
 }
 
-// splitTexts returns the texts that no single frame has, one per line.
+// splitTexts returns the joined texts, one per line. It skips a text that only repeats its first frame's value.
 func (j *frameJoiner) splitTexts() string {
 	var lines []string
 	for _, f := range j.fragments {

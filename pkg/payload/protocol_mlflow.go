@@ -26,7 +26,7 @@ func (mlflow) describe() traits {
 	return traits{inferencePaths: []string{"/invocations"}, credentials: noCredentials}
 }
 
-// matchRequest has the path too, because SageMaker containers serve any protocol at /invocations.
+// matchRequest tests the path here, not in matchPath, because SageMaker serves any protocol at /invocations.
 func (mlflow) matchRequest(request Request) bool {
 	isDataFrame := strings.HasPrefix(jsonview.FirstKey(request.Body.Data), "dataframe_")
 	return isDataFrame || strings.HasSuffix(request.Path, "/invocations")

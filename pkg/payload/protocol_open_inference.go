@@ -138,7 +138,7 @@ func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
 func (openInference) decodeResponse(d Decoder, body Body, p *Payload) {
 	switch {
 	case d.IsGRPCInfer() && hasMediaType(body.ContentType, "text/", "application/json"):
-		// It is the error of a call without messages, or a proxy's error.
+		// The body is the error of a call that returned no messages, or a proxy's error.
 	case d.IsGRPCStreamInfer():
 		decodeStreamResponses(body, p)
 	case d.isGenerate():
@@ -168,14 +168,14 @@ func decodeStreamResponses(body Body, p *Payload) {
 	p.ResponseModel, p.ResponseID = message.Model, message.ID
 	p.ErrorMessage = strings.TrimSuffix(errorLines.String(), "\n")
 	p.IsStream = true
-	// A piece can end with a word as well as within one.
+	// A streamed piece may end between words or within a word, so both readings must be searchable.
 	if separated := strings.TrimSuffix(pieces.String(), "\n"); separated != p.SearchText {
 		p.SearchText = joinLines(p.SearchText, separated)
 	}
 }
 
 // decodeGenerated reads a response of the generate extension. Triton's backends for LLMs call their text text_output.
-// Of other models, the output is all the strings in a stream that are not about the model.
+// For other models, the output is every string in the stream except the model's metadata.
 func decodeGenerated(body Body, p *Payload) {
 	hasText := false
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
@@ -337,8 +337,8 @@ func encodable(element any, number float64) any {
 	return element
 }
 
-// tensorStrings returns the elements of the binary BYTES tensors, one per line. Of an element that is not text, such as
-// an image, it returns the strings within.
+// tensorStrings returns the elements of the binary BYTES tensors, one per line. From a binary element, such as an
+// image, it extracts the printable strings.
 func tensorStrings(tensors []tensor.Tensor) string {
 	var lines strings.Builder
 	for _, t := range tensors {
@@ -418,7 +418,7 @@ func (p *ValueParser) parseTensorTexts(response any) {
 	}
 }
 
-// parseTexts does that for the data of one tensor, which is flat or nested by dimension.
+// parseTexts parses the JSON strings in one tensor's data in place. The data is flat or nested by dimension.
 func (p *ValueParser) parseTexts(data any) {
 	list, _ := data.([]any)
 	for i, element := range list {

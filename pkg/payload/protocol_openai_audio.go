@@ -82,7 +82,7 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 			collectFrame(c, frame)
 		}
 	})
-	// The formats text, srt and vtt.
+	// The response formats text, srt and vtt are plain text instead of JSON.
 	isPlainText := !p.IsStream && len(body.Data) > 0 &&
 		jsonview.IsText(body.Data) && !jsonview.IsValid(jsonview.View(body.Data))
 	if isPlainText && len(p.Messages) == 0 && p.ErrorMessage == "" {

@@ -101,7 +101,7 @@ func (openAIChat) observe(frame gjson.Result, s *summary) {
 		return
 	}
 
-	// llama.cpp has usage only on request, and reports each choice separately.
+	// llama.cpp sends usage only on request, and reports each choice separately.
 	reported := parseTimings(timings)
 	if !usage.IsObject() {
 		s.setUsage(reported)
@@ -214,14 +214,13 @@ func collectChoices(c *collector, choices gjson.Result) {
 		message, delta := choice.Get("message"), choice.Get("delta")
 		c.read(at, message)
 		c.read(at, delta)
-		// Together repeats the content of a chat in the field of a text completion.
+		// Together AI repeats a chat's content in "text", so read that field only without a message or a delta.
 		if jsonview.IsEmpty(message) && jsonview.IsEmpty(delta) {
 			c.read(at, choice.Get("text"))
 		}
 	}
 }
 
-// collectToolCalls reads the field tool_calls of a message or a delta.
 func collectToolCalls(c *collector, at cursor, calls gjson.Result) {
 	switch {
 	case calls.IsArray():

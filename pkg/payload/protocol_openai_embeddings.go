@@ -60,7 +60,7 @@ func (openAIEmbeddings) replayBlocker(Decoder, gjson.Result) ReplayBlocker { ret
 // returnedDocuments are the patterns of the fields in which a reranker repeats its input. The last is TEI's.
 var returnedDocuments = []string{"results.*.document", "data.*.document", "text"}
 
-// decodeResponse shows labels and scores as the JSON that they are, because none of their strings is a message.
+// decodeResponse keeps labels and scores as JSON, because their strings are not chat messages.
 func (openAIEmbeddings) decodeResponse(d Decoder, body Body, p *Payload) {
 	collectResponse(body, p, collectFrame)
 	if !d.Predicts() || p.ErrorMessage != "" {

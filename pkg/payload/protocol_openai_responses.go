@@ -50,7 +50,7 @@ func (openAIResponses) describe() traits {
 			"max_output_tokens": "max_tokens", "effort": "reasoning_effort", "format": "response_format",
 		},
 		historyField: "input",
-		// modelMarkers has the calls, which are items without a role.
+		// modelMarkers includes the tool calls, which are items without a role.
 		modelMarkers: []string{
 			`"role":"assistant"`, `"type":"function_call"`, `"type":"custom_tool_call"`, `"type":"computer_call"`,
 			`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`, `"type":"item_reference"`,
@@ -149,7 +149,7 @@ func observeResponseObject(response gjson.Result, s *summary) {
 
 func (openAIResponses) mergeRule(string) mergeRule { return mergeWhole }
 
-// merge ignores the other events about an item or the response, because the events that end them repeat all of it.
+// merge ignores the intermediate events of an item or a response, because the final event repeats their content.
 func (openAIResponses) merge(frame gjson.Result, m *merger) {
 	switch eventType := frame.Get("type").Str; {
 	case eventType == "response.output_item.done":

@@ -46,14 +46,14 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 // MCP server. data is a request or a response, and may be a stream or truncated. The fields of all protocols are
 // searched, because related endpoints, such as those that count tokens, accept the same fields.
 func Credentials(data []byte) []Span {
-	// Most bodies have neither kind, and are then scanned only once.
+	// Search for both sets of patterns at once, so that the usual body without credentials is scanned only once.
 	spans := findPatterns(data, credentialAndFlatPushPatterns())
 	if len(spans) > 0 && !hasFlatPushConfig(jsonview.Parse(data)) {
 		spans = findPatterns(data, credentialPatterns())
 	}
 	inTools, _ := findRemoteTools(data)
 	spans = append(spans, inTools...)
-	// A part of a form can be JSON, as the session of a realtime call and the file of a batch are.
+	// A form part can contain JSON, such as a realtime call's session or a batch's input file.
 	for part := range FormParts(data) {
 		inPart, _ := findRemoteTools(data[part.Content.Start:part.Content.End])
 		for _, span := range inPart {
@@ -125,7 +125,7 @@ func formFieldName(header string) string {
 
 var credentialPatterns = sync.OnceValue(func() []string {
 	patterns := concatLists(protocols, func(t *traits) []string { return t.credentials })
-	// FastAPI repeats a request that lacks a field in its validation error.
+	// If a required field is missing, FastAPI's validation error echoes the whole request.
 	return expandPatterns([]string{"detail.*.input"}, patterns, slices.Clone(patterns)...)
 })
 
@@ -143,7 +143,7 @@ func OutputRepeats(response []byte) []Span {
 	return findPatterns(response, concatLists(protocols, func(t *traits) []string { return t.outputRepeats }))
 }
 
-// structurePatterns returns the patterns of the protocol. An LLM has the patterns of all LLM APIs, which servers mix.
+// structurePatterns returns the patterns of the protocol. Servers mix LLM APIs, so each gets the patterns of all.
 func (d Decoder) structurePatterns() []string {
 	if d.Family() == FamilyLLM {
 		return concatLists(llmProtocols, func(t *traits) []string { return t.structure })
@@ -159,7 +159,7 @@ type SplitText struct {
 	Spans []Span
 	// Seams are the offsets in Text at which the second string and each later one begins.
 	Seams []int
-	// IsList is true for a list of pieces, which has its own spaces. The parts of a message may lack them.
+	// IsList is true for a list of pieces, which include the spaces between words. Message parts may omit them.
 	IsList bool
 }
 
@@ -225,8 +225,8 @@ const (
 	maxPieceLists = 1 << 16
 )
 
-// isPieceList reports whether a value is a list of strings of which one continues a text. Joining labels or features,
-// such as ["4111","1111"], would make up values that redaction replaces and an erasure finds.
+// isPieceList reports whether a value is a list of strings that look like pieces of one text. Joining labels or
+// features, such as ["4111","1111"], would make up values that redaction replaces and an erasure finds.
 func isPieceList(value gjson.Result) bool {
 	if !value.IsArray() {
 		return false
@@ -318,7 +318,7 @@ func findPatterns(data []byte, patterns []string) []Span {
 	return orderSpans(spans, len(data))
 }
 
-// orderSpans sorts the spans of JSON values, drops those within another, and ends a truncated one at bodyBytes.
+// orderSpans sorts the spans of JSON values, drops nested spans, and clips a truncated value's span to bodyBytes.
 func orderSpans(spans []Span, bodyBytes int) []Span {
 	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.Start, b.Start) })
 	ordered, end := spans[:0], 0

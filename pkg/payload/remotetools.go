@@ -16,7 +16,7 @@ import (
 )
 
 // mcpCredentials are the patterns of the secrets within the definition of an MCP server. OpenAI's agents and Gemini
-// have them in an object for the transport.
+// nest the secrets in a transport object.
 var mcpCredentials = []string{
 	"authorization", "authorization_token", "headers.*", "*.authorization", "*.headers.*", "transport.env.*",
 }
@@ -28,7 +28,7 @@ func isMCPServer(list string, object gjson.Result) bool {
 	case list == "mcp_servers", list == "mcpServers": // Anthropic and Gemini
 		return true
 	case objectType == "mcp", objectType == "mcp_server": // OpenAI, and Gemini's Interactions API
-		// The type alone may be a feature of a predictive model.
+		// Require a second field, because "type":"mcp" alone could be a feature of a predictive model.
 		return jsonview.HasAnyField(object, "server_label", "server_url", "url", "transport", "authorization", "headers")
 	default:
 		// A truncated tool may lack its type.
@@ -72,7 +72,7 @@ func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 	return orderSpans(credentials, len(data)), hasMCPServer
 }
 
-// remoteToolHints has a part of each shape that findRemoteTools knows, and the escape that can hide any of them.
+// remoteToolHints are substrings of the definitions that findRemoteTools detects, plus the escape that could hide them.
 var remoteToolHints = []string{"mcp", `authorization"`, `headers"`, "domain_secrets", `\u00`}
 
 // mayHaveRemoteTool is a fast check that spares most values from being parsed.

@@ -35,7 +35,6 @@ var inferencePaths = append(concatLists(protocols, func(t *traits) []string { re
 // openAIBasePaths precede the endpoints of OpenAI's API. The last two are KServe's and Azure's.
 var openAIBasePaths = []string{"", "/v1", "/openai/v1", "/openai/deployments/*"}
 
-// joinPaths returns each base followed by each suffix.
 func joinPaths(bases []string, suffixes ...string) []string {
 	var paths []string
 	for _, base := range bases {
@@ -79,11 +78,11 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 	if _, hasMCPServer := findRemoteTools(request.Data); hasMCPServer || d.Family() == FamilyAgent {
 		return ReplayAgentCall
 	}
-	// The target would call the recorded receiver again.
+	// On replay, the target would call the recorded webhook again.
 	if webhook := jsonview.Parse(request.Data).Get("webhook"); webhook.Str != "" || webhook.IsObject() {
 		return ReplayWebhook
 	}
-	// A shape can add a reason, and never removes one.
+	// Check the protocol that the path implies too: the body's shape may add a blocker, but must not remove any.
 	byPath := Detect(Request{Method: d.method, Path: d.rawPath})
 	for _, reading := range [...]Decoder{byPath, byPath.ForRequest(nil, request), d} {
 		if blocker := reading.protocol.replayBlocker(reading, jsonview.Parse(request.Data)); blocker != ReplaySafe {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// formPartBytes is how much is kept of the beginning of each part of a form: its header, and more than a label.
+	// formPartBytes is how much of each form part is kept: enough for its header and a value of maxLabelBytes.
 	formPartBytes = 2 << 10
 	// maxScannedFormBytes limits what is kept of all parts.
 	maxScannedFormBytes = 128 << 10

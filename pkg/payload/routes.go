@@ -88,9 +88,9 @@ var auxiliarySuffixes = []string{
 }
 
 // IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Unlike
-// [Routes], such a call has a user's text, and so is logged.
+// [Routes], such a call contains a user's text, and so is logged.
 func IsAuxiliary(requestPath string) bool {
-	// The last segment of such a path can be the name of a model.
+	// An inference path can end with a model's name, and a model may be called "tokenize".
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
 	return hasAnySuffix(requestPath, auxiliarySuffixes...) &&
 		!slices.ContainsFunc(ProtocolGeneric.traits().inferencePaths, matches)

@@ -68,9 +68,9 @@ func (s Settings) IsScoring() bool {
 	return s.Logprobs && s.WantsOneToken()
 }
 
-// SettingsContent has the settings that are free text, and so are as sensitive as a prompt. Each has at most 1 KiB.
+// SettingsContent holds the free-text settings, which are as sensitive as a prompt. Each is limited to 1 KiB.
 type SettingsContent struct {
-	// StopSequences has the first 64.
+	// StopSequences is limited to the first 64 sequences.
 	StopSequences []string
 	// CallID is the ID of an MCP request, if that is a string. ResourceURI is the resource that it names.
 	CallID, ResourceURI string
@@ -93,7 +93,7 @@ var taskSettings = []string{
 }
 
 // TaskSettings returns the settings of an LLM request that change what the model is asked for, such as response_format
-// and tool_choice. A name is OpenAI's if it has the setting. A value is compact JSON, in the form of the request's API.
+// and tool_choice. Keys are OpenAI's names where they exist. A value is compact JSON, in the form of the request's API.
 func TaskSettings(body Body) map[string]json.RawMessage {
 	settings := map[string]json.RawMessage{}
 	walkSettings(jsonview.Parse(body.Data), maxSettingDepth, func(name string, value gjson.Result) {
@@ -131,7 +131,7 @@ func (s *Settings) readField(name string, value gjson.Result) {
 	case "max_tokens", "max_completion_tokens":
 		s.MaxTokens = cmp.Or(wholeNumber(value), s.MaxTokens)
 	case "logprobs", "top_logprobs", "prompt_logprobs":
-		// The number counts alternatives, so 0 still asks for the probability of each chosen token.
+		// A number is how many alternative tokens to return, so even 0 requests the chosen token's probability.
 		s.Logprobs = s.Logprobs || value.Type == gjson.True || value.Type == gjson.Number
 	case "seed":
 		s.Seed = wholeNumber(value)

@@ -30,7 +30,7 @@ func mayBeLLM(data []byte) bool {
 	return hasAnyPrefix(text, "data:", "event:", "id:", "retry:", ":")
 }
 
-// mayHaveLLMShape takes constant time. What is long in a body is the value of a field, so there are names at its ends.
+// mayHaveLLMShape searches only both ends of a body, in constant time. The middle of a large body is usually one value.
 func mayHaveLLMShape(text string) bool {
 	head := text[:min(len(text), edgeBytes)]
 	if mentionsLLMField(head) {
@@ -40,8 +40,8 @@ func mayHaveLLMShape(text string) bool {
 	return len(text) > edgeBytes && mentionsLLMField(text[max(len(text)-edgeBytes, edgeBytes-maxNameBytes):])
 }
 
-// mentionsLLMField reports whether JSON has, at any depth, a field that one of the shapes in this file requires, or
-// one that can be long and precede those. Too many predictive models have a field "model".
+// mentionsLLMField reports whether JSON contains, at any depth, a field that identifies an LLM API, or a long field
+// that can precede such a field. "model" does not count, because many predictive models use it too.
 func mentionsLLMField(text string) bool {
 	for {
 		colon := strings.IndexByte(text, ':')
@@ -73,7 +73,7 @@ func mentionsLLMField(text string) bool {
 	}
 }
 
-// shape has the top-level fields of a JSON object, as views of it. It saves a scan of the object for each field.
+// shape indexes the top-level fields of a JSON object without copying them, so a lookup needs no further scan.
 type shape map[string]gjson.Result
 
 // readShape returns nil for what is not an object, or is certainly no LLM traffic. text may be truncated.
@@ -123,7 +123,7 @@ func (s shape) isResponseCreate() bool {
 // predictive models have fields with these names too.
 func (s shape) requestAPI() (llmProtocol, Operation) {
 	hasModel := s["model"].Type == gjson.String
-	// The abridger empties a long list.
+	// The abridger replaces a long list with [], so empty messages count if the request names a model.
 	hasMessages := s.first("messages").Get("role").Exists() || hasModel && s["messages"].Raw == "[]"
 	hasInput := hasModel && s.has("input")
 	switch {
@@ -190,8 +190,8 @@ func (s shape) hasTokenUsage() bool {
 	return counts != tokenCounts{}
 }
 
-// isClassification reports whether a response counts tokens, and generated none. Applications that generate text may
-// report only a total, or only the input of a chat. Then it also takes a list of results.
+// isClassification reports whether a response's usage shows no generated tokens. Text generators may report only a
+// total or only input tokens, so in those cases a list of results is required too.
 func (s shape) isClassification(requested Operation) bool {
 	var counts tokenCounts
 	counts.read(s["usage"], maxUsageDepth)

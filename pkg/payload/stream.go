@@ -52,7 +52,7 @@ type StreamOptions struct {
 type Stream struct {
 	decoder     Decoder
 	contentType string
-	// protocol follows the decoder's. It also changes if the first frames have the shape of a related protocol.
+	// protocol starts as the decoder's protocol, and changes if the first frames match a related protocol.
 	protocol protocol
 	// isRecognized reports whether a frame had the shape of protocol.
 	isRecognized bool
@@ -126,7 +126,7 @@ func (s *Stream) MemoryBytes() int64 {
 	return streamBytes + s.summary.memoryBytes() + s.splitter.MemoryBytes() + s.merger.memoryBytes()
 }
 
-// IsMerging reports whether the frames so far have a merged form.
+// IsMerging reports whether the frames so far could all be merged.
 func (s *Stream) IsMerging() bool {
 	return s.merger.err == nil
 }
@@ -182,7 +182,7 @@ func (s *Stream) Metadata() Metadata {
 	return metadata
 }
 
-// lacksChoice reports whether a call of OpenAI's chat API has had no choice so far. A GET lists stored completions.
+// lacksChoice reports whether a POST to OpenAI's chat API has returned no choice yet. A GET only lists completions.
 func (s *Stream) lacksChoice() bool {
 	d := s.decoder
 	isPost := d.method == http.MethodPost || d.method == ""
@@ -200,7 +200,7 @@ func (s *Stream) hasUnknownPath() bool {
 	return s.decoder.path == ""
 }
 
-// readsOnlyEvents reports whether the protocol takes nothing from a JSON document. ReportsError still applies.
+// readsOnlyEvents reports whether metadata comes only from server-sent events. ReportsError still applies to JSON.
 func (s *Stream) readsOnlyEvents() bool {
 	return !s.decoder.HasMetadata() && !s.hasUnknownPath()
 }
@@ -240,7 +240,7 @@ func (s *Stream) completion(isStream bool) Completion {
 		return CompletionUnknown
 	}
 
-	// An agent protocol lets a client listen with GET, and lets a server end a stream that the client is to resume.
+	// In MCP and A2A, a stream may end without a result: the client listens with GET, or is told to reconnect.
 	isOpenEnded := s.decoder.method == http.MethodGet || s.splitter.HasRetry || s.summary.isSubscription
 	if isOpenEnded && s.protocol.family() == FamilyAgent {
 		return CompletionUnknown
@@ -299,7 +299,7 @@ func (s *Stream) consumeFrame(data string, state frames.State) {
 	s.limitFrameBytes()
 }
 
-// limitFrameBytes stops buffering large frames once there is no merged form.
+// limitFrameBytes stops buffering large frames once merging has failed.
 func (s *Stream) limitFrameBytes() {
 	if s.merger.err != nil && s.splitter.MaxFrameBytes != math.MaxInt {
 		s.splitter.MaxFrameBytes = baseFrameBytes

@@ -74,7 +74,6 @@ func (p Protocol) traits() *traits {
 	return cmp.Or(traitsByProtocol[p], traitsByProtocol[ProtocolGeneric])
 }
 
-// concatLists returns the lists of some protocols as one.
 func concatLists[P protocol, E any](protocols []P, list func(*traits) []E) []E {
 	var all []E
 	for _, p := range protocols {

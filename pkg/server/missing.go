@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	// maxMissingSeries bounds the series with the name of a service, which senders choose.
+	// maxMissingSeries bounds the per-service series, because senders can invent service names.
 	maxMissingSeries = 2000
 	// countTimeout leaves most of Prometheus's default scrape timeout to the other metrics.
 	countTimeout = 3 * time.Second
-	// A count serves scrapes for reuseFactor times as long as it took, and for at most maxReuse.
+	// A count is cached for reuseFactor times its query's duration, up to maxReuse.
 	reuseFactor = 100
 	maxReuse    = 2 * time.Minute
 )

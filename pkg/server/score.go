@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// redactingDatabase is the Database that all handlers get, so that no way in can store a score as it arrived.
+// redactingDatabase redacts scores before storing them. All handlers use it, so no route can bypass redaction.
 type redactingDatabase struct {
 	Database
 	redactor *redact.Redactor
@@ -26,7 +26,7 @@ type redactingDatabase struct {
 func (d redactingDatabase) AddScores(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
 	request.Scores = slices.Clone(request.Scores)
 	for i, score := range request.Scores {
-		// Redaction would hide a text that is too long.
+		// Validate first, because redaction could shorten a text that exceeds its limit.
 		if err := cmp.Or(score.Validate(), score.CheckTime(d.now())); err != nil {
 			return nil, err
 		}

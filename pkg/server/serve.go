@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxConnections bounds the connections of each port. At the limit, one is closed for each new one.
+	// maxConnections bounds the connections of each port. At the limit, a new connection evicts an existing one.
 	maxConnections = 512
 	// drainTimeout is how long a shutdown waits for the requests in flight, before the head is flushed.
 	drainTimeout = 10 * time.Second

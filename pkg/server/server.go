@@ -43,7 +43,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
-// DefaultMemoryLimit is the GOMEMLIMIT for which a server plans if it has none. It fits a container of 1 GiB.
+// DefaultMemoryLimit is the GOMEMLIMIT that a server assumes if none is set. It fits a container of 1 GiB.
 const DefaultMemoryLimit = 800 << 20
 
 // maxReplayBytes is the memory for the results of all replays. The pod in config/table has a limit of 1 GiB.
@@ -112,7 +112,7 @@ type Server struct {
 	Ingest   *ingest.Handler
 	// Drift checks the models for drift. It needs a call of Run too.
 	Drift *monitor.Monitor
-	// Metrics has the sidenote_table_* metrics of all parts.
+	// Metrics is the registry of all sidenote_table_* metrics.
 	Metrics *prometheus.Registry
 
 	options Options
@@ -125,8 +125,7 @@ type Server struct {
 	// exporter is nil without an OTLP endpoint.
 	exporter *otlp.Exporter
 	// publisher is nil without ExchangeEvents.
-	publisher *exchangeevent.Publisher
-	// droppedConns has the label port.
+	publisher    *exchangeevent.Publisher
 	droppedConns *prometheus.CounterVec
 }
 
@@ -274,7 +273,7 @@ func (s *Server) SpanStats() otlp.Stats {
 	return s.exporter.Stats()
 }
 
-// EventHandler serves GET /healthz and GET /metrics, and takes all other requests for events.
+// EventHandler serves GET /healthz and GET /metrics, and treats all other requests as events.
 func (s *Server) EventHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", s.Ingest)
@@ -297,7 +296,7 @@ func (s *Server) metricsHandler() http.Handler {
 	gatherers := prometheus.Gatherers{s.Metrics, runtimeMetrics}
 	handler := promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// This fails only without a connection, on which nothing could block.
+		// Setting the deadline fails only without a real connection, and then no write can block.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(scrapeTimeout))
 		handler.ServeHTTP(w, r)
 	})

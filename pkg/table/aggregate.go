@@ -33,7 +33,7 @@ const (
 // all exchanges.
 type AggregateQuery struct {
 	Filter Filter
-	// GroupBy has the names of up to 9 [Field]s, other than id.
+	// GroupBy names up to 9 [Field]s, other than id.
 	GroupBy []string
 	// Step also groups by time, unless it is empty. The filter must then have Since and Until, at most 10,000 steps
 	// apart. The first and the last step can extend beyond them, but count only the exchanges between them.
@@ -82,7 +82,7 @@ func (q AggregateQuery) Validate() error {
 	return nil
 }
 
-// checkGroupField refuses the names that would otherwise be taken for an attribute, and give one group without a value.
+// checkGroupField rejects names that would be mistaken for an attribute, and so put all rows in one empty group.
 func checkGroupField(name string) error {
 	column, isColumn := LookupColumn(name)
 	switch {
@@ -120,7 +120,7 @@ type Aggregation struct {
 	// group is complete, and so are the totals of both lists.
 	Others     []Group            `json:"others,omitempty"`
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
-	// Engine has answered. It is never [EngineAuto].
+	// Engine is the engine that answered the query. It is never [EngineAuto].
 	Engine Engine `json:"engine"`
 	// CompleteUntil is set for [EngineTrino]. All servers had flushed the exchanges before this time that they had
 	// received. Later exchanges can be missing, and so can recent scores.
@@ -135,7 +135,7 @@ type Group struct {
 	Start Timestamp `json:"start,omitzero"`
 	// Last is the time of the latest exchange, rounded down to a second, or zero for a query without steps.
 	Last Timestamp `json:"last,omitzero"`
-	// Exchanges is never weighted. Weight is the same number with weights, if the query has them.
+	// Exchanges counts rows. Weight sums their sampling weights if the query is weighted, or else equals Exchanges.
 	Exchanges int   `json:"exchanges"`
 	Weight    int64 `json:"weight"`
 	// Sums and Histograms are in the order of the query's names.
@@ -201,7 +201,7 @@ func Count(ctx context.Context, querier Querier, filter Filter) (Total, error) {
 	return total, err
 }
 
-// CountBy groups the matching exchanges by one field. Its result has the largest group first, and none for NULL.
+// CountBy groups the matching exchanges by one field. The largest group comes first, and NULL is omitted.
 func CountBy(ctx context.Context, querier Querier, filter Filter, field string) (Aggregation, error) {
 	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter, GroupBy: []string{field}})
 	result.Groups = slices.DeleteFunc(result.Groups, func(group Group) bool { return group.Values[0] == "" })

@@ -37,7 +37,7 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 		return nil
 	}
 
-	// Only a name that the latest day lacks takes a pass over the whole table.
+	// Check the latest day first. The whole table is scanned only for a name that is not found there.
 	err := checkLatestDay(ctx, querier, filter, names)
 	if _, isUnknown := errors.AsType[*UnknownFieldError](err); !isUnknown {
 		return err
@@ -111,7 +111,7 @@ func findUnknown(names, attributes []string) error {
 	return nil
 }
 
-// maxNameBytes bounds the names that are compared. Senders and callers choose them, and it takes quadratic time.
+// maxNameBytes bounds the names in suggestions. The names are untrusted, and edit distance takes quadratic time.
 const maxNameBytes = 100
 
 // maxListedNames bounds the attributes or scores that an error lists.

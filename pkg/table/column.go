@@ -93,7 +93,7 @@ var SearchedColumns = func() []*Column {
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
 		for _, column := range Columns {
 			hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
-			// The table makes these up, so a word such as "ada" would occur in them by chance.
+			// Conversation IDs are generated, so a search word such as "ada" would match them by chance.
 			isGenerated := column == ConversationIDColumn || column == ParentConversationIDColumn
 			// A search for "expired" must not find, nor an erasure delete, every row whose bodies have expired.
 			isReason := column.Name == "request_omitted" || column.Name == "response_omitted" ||

@@ -37,7 +37,7 @@ const (
 // for [ToolField], it does so after [Equal] too.
 const AnyValue = "(any)"
 
-// operators has <= before <, and >= before >, so that the longest match is found first.
+// operators lists <= before <, and >= before >, so that the longest match is found first.
 var operators = []Operator{NotEqual, LessOrEqual, GreaterOrEqual, Equal, Less, Greater}
 
 // textConditionStart matches the field and the operator of a condition such as input:refund. After any other name, a
@@ -214,7 +214,7 @@ func (c Comparison) validate() error {
 	}
 }
 
-// validateValue checks that the field of a valid comparison can have its value.
+// validateValue checks that the value of an otherwise valid comparison suits its field.
 func (c Comparison) validateValue() error {
 	switch {
 	case c.searchesText():

@@ -16,14 +16,14 @@ type Engine int
 const (
 	// EngineEmbedded reads the files and the head on the table server.
 	EngineEmbedded Engine = iota
-	// EngineAuto is EngineTrino if the server has one, the filter has no words, and the files that it concerns are large.
-	// Otherwise it is EngineEmbedded. It can take seconds, so nothing that polls may use it.
+	// EngineAuto selects Trino if it is configured, the filter searches for no words, and the relevant files are large.
+	// Otherwise it selects EngineEmbedded. Trino can take seconds, so do not poll with EngineAuto.
 	EngineAuto
 	// EngineTrino reads the flushed rows of all servers that share a catalog.
 	EngineTrino
 )
 
-// ErrNoTrino is the error for [EngineTrino] where there is none. It matches [ErrInvalid].
+// ErrNoTrino is the error for [EngineTrino] if Trino is not configured. It matches [ErrInvalid].
 var ErrNoTrino = Invalidf("cannot use the engine trino: it needs a table server with --trino")
 
 var engineNames = []string{EngineEmbedded: "embedded", EngineAuto: "auto", EngineTrino: "trino"}

@@ -63,9 +63,9 @@ const MaxSearchTextBytes = MaxEventBytes
 
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
 const (
-	// OmittedSize is the only reason for which another delivery of the same event can have the omitted body.
+	// OmittedSize means that a body was too large. Only for this reason can another delivery include the body.
 	OmittedSize = "size"
-	// OmittedMedia is the only reason with which a body is stored. Notes have replaced its long runs of base64.
+	// OmittedMedia means that the body is stored, but with placeholders for its long runs of base64.
 	OmittedMedia = "media"
 	// OmittedRedaction means that the event had a body, which could not be redacted.
 	OmittedRedaction = "redaction"

@@ -277,7 +277,7 @@ func (x *Exchange) Tenant(teamBy string) Digest {
 
 // SizeBytes estimates the uncompressed size of the exchange.
 func (x *Exchange) SizeBytes() int64 {
-	// The short columns of a typical row.
+	// The estimated size of a typical row's short columns.
 	const baseBytes = 512
 
 	size := baseBytes

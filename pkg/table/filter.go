@@ -19,8 +19,8 @@ import (
 // Filter selects exchanges. All its conditions must hold, so the zero value selects everything. rowfilter.Compile
 // prepares it for use.
 type Filter struct {
-	// Where maps the name of a [Field] to values, of which it must have one. A status can also be a class, such as 5xx.
-	// Copies of a filter share the map, so change it with [Filter.With].
+	// Where maps the name of a [Field] to its accepted values. A status can also be a class, such as 5xx. Copies of a
+	// filter share the map, so change it with [Filter.With].
 	Where map[string][]string
 	// Comparisons are the conditions with an operator other than [Equal]. A field can have several.
 	Comparisons []Comparison
@@ -28,15 +28,15 @@ type Filter struct {
 	// escapes, and line breaks, punctuation or digits between its words are ignored. A body can be in UTF-8, UTF-16 or
 	// Latin-1.
 	Text string
-	// Search has up to 32 words and "quoted phrases". Each must occur as Text does, in any order and in any
-	// column. An erasure does not accept it.
+	// Search contains up to 32 words and "quoted phrases". Each must occur as Text does, in any order and in any column.
+	// An erasure does not accept it.
 	Search string
 	// Since and Until bound the time of the exchange. Since is inclusive and Until exclusive. Zero means unbounded.
 	Since, Until time.Time
 	// Scope limits the result to some teams. Nil means all teams.
 	Scope *Scope
-	// IDs limits the result to the exchanges that have one of them in one of [ExchangeIDColumns]. Nil means all
-	// exchanges, and an empty list none. A table server accepts it only for [Querier.Select].
+	// IDs limits the result to the exchanges with one of these IDs in any of [ExchangeIDColumns]. Nil means all exchanges,
+	// and an empty list none. A table server accepts it only for [Querier.Select].
 	IDs []string
 	// DerivedFrom is like IDs for the column derived_from, which has no index.
 	DerivedFrom []string
@@ -216,7 +216,7 @@ func (f Filter) Only(field string) string {
 	return ""
 }
 
-// Admits reports whether Where lists this value for a field, or none. It compares texts, so 5xx does not admit 503.
+// Admits reports whether Where omits a field, or lists this value for it. Values are literal: 5xx does not admit 503.
 func (f Filter) Admits(field, value string) bool {
 	values, isSet := f.Where[field]
 	return !isSet || slices.Contains(values, value)
@@ -250,7 +250,7 @@ func resolveDay(text string, now time.Time) string {
 	if isClock(text) {
 		day, clock = "today", text
 	}
-	// UTC has no change of the clocks that could move the result to another day.
+	// Calculate in UTC, where daylight saving time cannot shift the result to another day.
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.UTC)
 	switch day {
 	case "today":
@@ -312,7 +312,7 @@ const (
 	anyIDField = "id"
 	// ToolField stands for any of the names in [Exchange.CalledTools]. As a group, it is that whole column.
 	ToolField = "tool"
-	// MetadataPrefix selects a metadata attribute that has the name of a column or of a URL parameter.
+	// MetadataPrefix selects a metadata attribute whose name collides with a column or a URL parameter.
 	MetadataPrefix = "metadata."
 )
 

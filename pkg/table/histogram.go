@@ -53,7 +53,7 @@ func (h Histogram) Quantile(q float64) int64 {
 
 // HistogramBuilder builds a [Histogram] without searching or moving its buckets. The zero value is empty.
 type HistogramBuilder struct {
-	// counts has an element for each bucket, and isUsed a bit.
+	// counts is indexed by bucket. isUsed is a bitmap of the buckets in use.
 	counts [MaxBuckets]int64
 	isUsed [(MaxBuckets + 63) / 64]uint64
 }

@@ -32,7 +32,7 @@ func IsMissingTokens(inferenceStatus string, hasCounts bool) bool {
 	return inferenceStatus == InferenceInterrupted || isGeneration && !hasCounts
 }
 
-// HasTokenCounts reports whether the response has counted tokens. Some servers report 0 for those that they have not.
+// HasTokenCounts reports whether a token count is above 0. Some servers report 0 instead of omitting a count.
 func (x *Exchange) HasTokenCounts() bool {
 	return x.InputTokens != nil && *x.InputTokens > 0 || x.OutputTokens != nil && *x.OutputTokens > 0
 }

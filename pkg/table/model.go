@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 package table
 
-// Model says where a model takes requests, which its exchanges do not record.
+// Model holds the URLs at which a model is served. Exchanges do not record them.
 type Model struct {
 	// Namespace and Source identify the model's exchanges.
 	Namespace string `json:"namespace"`

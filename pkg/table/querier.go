@@ -21,8 +21,8 @@ type Querier interface {
 	// Select returns the matching exchanges, and reads them as the caller asks for more. The sequence continues after an
 	// [UnreadableError], and ends with any other error.
 	Select(ctx context.Context, query Query) iter.Seq2[*Exchange, error]
-	// Search is Select for a person who looks for words. It says where each exchange has them, and omits the turns of a
-	// conversation that only resend them: see [Hit]. All other methods count those turns too.
+	// Search is like Select, but adds snippets that show where the words occur, and omits the turns of a conversation that
+	// only resend them: see [Hit]. All other methods count those turns too.
 	Search(ctx context.Context, query SearchQuery) iter.Seq2[Hit, error]
 	// Aggregate groups the matching exchanges by values and by time, and returns counts, sums and histograms.
 	Aggregate(ctx context.Context, query AggregateQuery) (Aggregation, error)
@@ -81,7 +81,7 @@ type Hit struct {
 	Resent int
 }
 
-// Snippet shows where an exchange has a word of a search.
+// Snippet shows a search match in its context.
 type Snippet struct {
 	// Place is the name of a column, or one of: tool call, tool result, system, tools, history.
 	Place string `json:"place"`
@@ -160,7 +160,7 @@ type Conversation struct {
 	OutputTokens int64     `json:"output_tokens"`
 	// TurnsWithTokens counts the turns that have input tokens. If it is below Turns, the sums are lower bounds.
 	TurnsWithTokens int `json:"turns_with_tokens"`
-	// Models has the distinct models of the exchanges in ascending order, up to [MaxConversationModels].
+	// Models lists the distinct models of the exchanges in ascending order, up to [MaxConversationModels].
 	Models []string `json:"models,omitempty"`
 }
 

@@ -18,7 +18,7 @@ const RedactedValue = payload.Mask
 // a model can write the same, so it means something only in a row whose column redacted is true.
 var placeholder = regexp.MustCompile(regexp.QuoteMeta(RedactedValue) + `|<\w+>`)
 
-// HasPlaceholder reports whether a text of a redacted row may have lost a value.
+// HasPlaceholder reports whether a text of a redacted row contains a redaction placeholder.
 func HasPlaceholder(text string) bool {
 	return placeholder.MatchString(text)
 }

@@ -18,11 +18,11 @@ type RemovalCause string
 const (
 	RemovedByErasure   RemovalCause = "erasure"
 	RemovedByRetention RemovalCause = "retention"
-	// RemovedWithVolume means that a server's volume was lost, replaced or restored while it may have had events.
+	// RemovedWithVolume means that a server's volume was lost, replaced or restored while it may have held events.
 	RemovedWithVolume RemovalCause = "volume"
 )
 
-// Removals has the sorted UTC days, such as "2026-12-21", whose rows each cause has removed in whole or in part.
+// Removals maps each cause to the sorted UTC days, such as "2026-12-21", from which it removed any rows.
 type Removals map[RemovalCause][]string
 
 // RemovalLister is the part of a table that knows which rows it has removed.
@@ -37,7 +37,7 @@ func (r Removals) Add(other Removals) {
 	}
 }
 
-// Between returns the days that a period touches, without the causes that have none. The bounds are as in a [Filter].
+// Between keeps the days that overlap a period, and drops causes without such days. The bounds are as in a [Filter].
 func (r Removals) Between(since, until time.Time) Removals {
 	touched := Removals{}
 	for cause, days := range r {

@@ -61,7 +61,7 @@ func (k Key) Hash(seed uint64) float64 {
 	const (
 		// The increment of SplitMix64, which keeps a time and a seed from cancelling out.
 		seedStep = 0x9e3779b97f4a7c15
-		// What a float64 holds exactly.
+		// The number of bits that a float64 represents exactly.
 		bits = 53
 	)
 	var digest xxhash.Digest

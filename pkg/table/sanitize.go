@@ -80,7 +80,7 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 	return isTruncated
 }
 
-// toShortUTF8 returns a text that it would not change again, because a row must have the same hash at each reading.
+// toShortUTF8 clips a text to MaxShortBytes of valid UTF-8. It is idempotent, so a row's hash is stable across reads.
 func toShortUTF8(text string) string {
 	text = strutil.ValidUTF8(text[:min(len(text), MaxShortBytes)])
 	if len(text) > MaxShortBytes {

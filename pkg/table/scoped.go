@@ -22,7 +22,7 @@ func Scoped(inner Querier, scope Scope) Querier {
 	return scopedQuerier{inner: inner, scope: scope}
 }
 
-// scopedQuerier must not embed inner: a new method of Querier has to be written here before it compiles.
+// scopedQuerier must not embed inner, or a new method of Querier would bypass the scope without a compile error.
 type scopedQuerier struct {
 	inner Querier
 	scope Scope
@@ -69,7 +69,7 @@ func (s scopedQuerier) MetadataKeys(ctx context.Context, filter Filter) ([]strin
 	return keys, hideDetails(err)
 }
 
-// Removals has only the days of retention, which is the same for all teams. An erasure may concern another team.
+// Removals reports only retention, which applies to all teams. It hides erasures, which may concern another team.
 func (s scopedQuerier) Removals(ctx context.Context) (Removals, error) {
 	lister, isLister := s.inner.(RemovalLister)
 	if !isLister {
@@ -112,7 +112,7 @@ func hideDetails(err error) error {
 	return hiddenError{cause: err}
 }
 
-// hiddenError matches everything that its cause matches, but does not repeat the message.
+// hiddenError hides its cause's message, but still matches the cause in errors.Is.
 type hiddenError struct{ cause error }
 
 func (e hiddenError) Error() string {

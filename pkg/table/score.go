@@ -115,7 +115,7 @@ func isScoreText(text string) bool {
 	return len(text) <= MaxScoreTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// FormatScoreValue writes a value as the field of its score has it: with up to six decimals, and without an exponent.
+// FormatScoreValue writes a value as score.NAME shows it: with up to six decimals, and without an exponent.
 func FormatScoreValue(value float64) string {
 	millionths := int64(math.Round(value * ScoreScale))
 	return strconv.FormatFloat(float64(millionths)/ScoreScale, 'f', -1, 64)
@@ -136,8 +136,8 @@ func (x *Exchange) ScorableIDs() []string {
 	return slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id == "" })
 }
 
-// ScoreWhere returns the ScoreRequest.Where of a sender that means this row, and no other that has its correlation ID
-// as one of its IDs. KServe's logger gives a transformer and its predictor the same one.
+// ScoreWhere returns the ScoreRequest.Where that selects exactly this row. The correlation ID is not enough, because
+// KServe's logger gives a transformer and its predictor the same ID.
 func (x *Exchange) ScoreWhere() map[string]string {
 	where := map[string]string{
 		CorrelationIDColumn.Name: x.CorrelationID, "namespace": x.Namespace, "service": x.Service, "component": x.Component,
@@ -171,12 +171,12 @@ func (f Filter) ScoreWhere() (map[string]string, error) {
 type ScoreRequest struct {
 	// Scores has 1 to [MaxScoresPerRequest] valid scores. A zero Time stands for now.
 	Scores []Score `json:"scores"`
-	// Where narrows down the exchanges that the scores can name, as Filter.Where does. It picks another hop than the
+	// Where narrows down the exchanges that the scores can name, as Filter.Where does. It can select a hop other than the
 	// outermost. With a correlation ID, it means one row, so matches on different days are ambiguous too.
 	Where map[string]string `json:"where,omitempty"`
-	// Namespaces are the only ones whose exchanges the sender may score. Nil means all.
+	// Namespaces restricts which exchanges the sender may score. Nil means all namespaces.
 	Namespaces []string `json:"-"`
-	// EventID is the same for all deliveries of the event that has brought the only score. It is zero without an event.
+	// EventID deduplicates a score that arrived as a CloudEvent. It is zero for other requests.
 	EventID Digest `json:"-"`
 	// Await looks for the exchanges before it returns. Otherwise all scores are reported as waiting.
 	Await bool `json:"-"`

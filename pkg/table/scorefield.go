@@ -34,7 +34,7 @@ func IsScore(name string) bool {
 	return strings.HasPrefix(name, ScorePrefix)
 }
 
-// checkScoreName accepts every name that is not of the form score.NAME.
+// checkScoreName validates NAME in a field of the form score.NAME. Other fields always pass.
 func checkScoreName(field string) error {
 	name, isScore := strings.CutPrefix(field, ScorePrefix)
 	if isScore && name != ScoreNamesKey && !scoreNamePattern.MatchString(name) {

@@ -73,7 +73,7 @@ func adviseOnTerm(term string) string {
 	}
 }
 
-// adviseOnNegation takes what follows a minus sign.
+// adviseOnNegation returns what to write instead of -term. The argument excludes the minus sign.
 func adviseOnNegation(term string) string {
 	conditions, _ := SplitSearch(term)
 	isNegatable := func(c Comparison) bool { return c.Operator == Equal || c.Operator == Contains }

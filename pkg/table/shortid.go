@@ -25,7 +25,7 @@ func ShortID(x *Exchange) string {
 	return fmt.Sprintf("%s%0*x", strconv.FormatInt(int64(x.Time), 36), checksumDigits, checksum)
 }
 
-// FindByShortID returns the results of a query that have a [ShortID]. It replaces the query's period. Files that cannot
+// FindByShortID returns the results of a query whose [ShortID] is id. It replaces the query's period. Files that cannot
 // be read are added to unreadable, unless that is nil.
 func FindByShortID(
 	ctx context.Context, querier Querier, query Query, id string, unreadable *UnreadableFiles,

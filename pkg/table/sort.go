@@ -112,7 +112,7 @@ func (s Sort) Position(x *Exchange) Position {
 	return position
 }
 
-// Add takes the value of one of [Sort.Columns] into a position, and copies its text.
+// Add adds the value of one of [Sort.Columns] to a row's sort position. It copies the value's text.
 func (s Sort) Add(p *Position, value Value) {
 	if IsScore(s.By) && !IsScoreNumber(value, s.By) {
 		return

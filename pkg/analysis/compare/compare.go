@@ -27,7 +27,7 @@ const (
 	maxListedServices  = 5
 )
 
-// serviceFields identify a service. Two values must agree in them to be versions of the same thing.
+// serviceFields identify a service. A baseline and a candidate are paired only within one service.
 var serviceFields = []string{"namespace", "service", "component"}
 
 // Comparison is the result of [New].
@@ -48,7 +48,7 @@ type Comparison struct {
 
 // Pair compares two values within one scope.
 type Pair struct {
-	// Scope has the values of the other fields, such as "default/shop". It is empty without any.
+	// Scope joins the values of the other fields, such as "default/shop". It is empty without any.
 	Scope     string `json:"scope"`
 	Baseline  Side   `json:"baseline"`
 	Candidate Side   `json:"candidate"`
@@ -58,7 +58,7 @@ type Pair struct {
 	Summary string `json:"summary"`
 	// RuledOut is a sentence on the changes that a pass has ruled out. It is empty unless the candidate passes.
 	RuledOut string `json:"ruled_out,omitempty"`
-	// Period has the requests that Measures describes.
+	// Period is the time range that Measures covers.
 	Period   Period    `json:"period"`
 	Measures []Measure `json:"measures"`
 
@@ -85,7 +85,7 @@ func (s Side) MarshalText() ([]byte, error) {
 	return []byte(s.Value), nil
 }
 
-// scope has the sides that agree in all fields but the last. They are in ascending order, and none is for NULL.
+// scope groups the sides that differ only in the compared field. sides is sorted by that field, and excludes NULL.
 type scope struct {
 	values []string
 	sides  []*Side
@@ -160,7 +160,7 @@ func withServiceFields(by []string) []string {
 	return append(fields, compared)
 }
 
-// scopes divides the rows of the report.
+// scopes groups the report's rows by all fields except the compared field.
 func (c *Comparison) scopes() []*scope {
 	var scopes []*scope
 	var current *scope
@@ -253,7 +253,7 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 
 // evaluate returns the measures of two samples, and the verdict that takes precedence among them.
 func evaluate(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
-	// Bonferroni's correction keeps more services from giving more false alarms.
+	// Bonferroni's correction keeps the false alarm rate from growing with the number of pairs.
 	strictness := float64(pairs)
 	if min(baseline.totals.Logged, candidate.totals.Logged) < plannedRequests {
 		strictness *= earlyStrictness
@@ -359,7 +359,7 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
 		return false, c.Pairs[0].missingEvidence()
 	}
-	// Only Knative's numbers prove which value is the canary. If it is worse, its predecessor is "better".
+	// Without Revision numbers, the sides may be swapped, so "better" could mean that the canary is worse.
 	for _, pair := range c.Pairs {
 		if pair.Verdict == Better && !c.isNamed && !c.hasLatestRevision(pair) {
 			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",

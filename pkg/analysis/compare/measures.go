@@ -30,7 +30,7 @@ const (
 	// Worse and Better mean a difference that is significant, and large enough to matter.
 	Worse  Verdict = "worse"
 	Better Verdict = "better"
-	// NoDifference means that none was found, and that the requests suffice to rule out a large change for the worse.
+	// NoDifference means that no change was found, and that the sample is large enough to rule out a big regression.
 	NoDifference Verdict = "no difference"
 	// TooFewRequests means that a large change for the worse was neither found nor ruled out.
 	TooFewRequests Verdict = "too few requests"
@@ -38,7 +38,7 @@ const (
 	Silent Verdict = "silent"
 )
 
-// precedence lists first the verdict that decides over the others.
+// precedence orders verdicts by priority. The first that any measure reaches becomes the pair's verdict.
 var precedence = []Verdict{Worse, Silent, TooFewRequests, Better, NoDifference}
 
 func comparePrecedence(a, b Verdict) int {
@@ -91,8 +91,8 @@ type Measure struct {
 
 	// noun names a judged measure within a sentence.
 	noun string
-	// tolerance is what a pass rules out: a difference of two ratios, or else a share of the baseline. It is 0 for the
-	// p95, whose test bounds the share of slow requests instead.
+	// tolerance is the smallest regression that a pass rules out: absolute for ratios, otherwise relative to the baseline.
+	// It is 0 for the p95, whose test bounds the share of slow requests instead.
 	tolerance float64
 }
 
@@ -104,7 +104,7 @@ func (m Measure) describeTolerance() string {
 	return fmt.Sprintf("%s +%s", m.noun, format.Percent(m.tolerance))
 }
 
-// sample is what is known about the requests with one value.
+// sample holds the statistics of one side of a pair, such as one Revision.
 type sample struct {
 	totals usage.Totals
 	// A request that is in flight, that hangs, or whose response was lost is unanswered.
@@ -114,8 +114,8 @@ type sample struct {
 	answers share
 }
 
-// sampleFields divide the requests into rows with one outcome and one weight. The tests need the weights, because a
-// logged request that stands for 100 is the evidence of one.
+// sampleFields group requests by outcome and sampling weight. The tests need the weights, because a logged request with
+// a weight of 100 is still only one observation.
 var sampleFields = []string{"cancelled", "failed", table.InferenceStatusColumn.Name, "sampled_rate"}
 
 // add adds a row whose first values belong to [sampleFields].
@@ -165,8 +165,8 @@ func (s *sample) cancellations() share {
 	return share{bad: s.cancelled, good: s.failed.plus(s.succeeded)}
 }
 
-// measures has the figures of a pair in the order in which they are shown. Each evaluation divides its significance level by
-// the strictness.
+// measures lists a pair's statistics in display order. Each evaluation divides its significance level by the
+// strictness.
 var measures = []struct {
 	name, label string
 	unit        Unit
@@ -266,8 +266,8 @@ func scoreMeasures(baseline, candidate usage.Totals) []Measure {
 	return result
 }
 
-// evaluateFailures does not know whether an unanswered request will fail. So a candidate passes only if it does both
-// with and without counting those as failures.
+// evaluateFailures passes a candidate only if it passes both with and without counting unanswered requests as failures,
+// because their outcome is unknown.
 func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
 	answered := func(s *sample) share { return share{bad: s.failed, good: s.succeeded} }
 	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }

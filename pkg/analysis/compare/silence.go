@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// minMissedRequests is how many requests a side must miss to be silent. Chance skips so many in one of e^20 runs.
+	// minMissedRequests is how many expected requests a side must miss to count as silent. The odds by chance are e^-20.
 	minMissedRequests = 20
 	// minSilence allows for events on their way. A busy model gets 20 requests in the time that one delivery takes.
 	minSilence = 10 * time.Second
@@ -81,7 +81,7 @@ func findSilence(ctx context.Context, querier table.Querier, m match) (*silence,
 		return nil, fmt.Errorf("count the requests during a silence: %w", err)
 	}
 	share := float64(quiet.whole.Logged) / float64(quiet.whole.Logged+busyDuring.Exchanges)
-	// One request alone shows no share.
+	// A side's share of the traffic cannot be estimated from a single request.
 	if quiet.whole.Logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
 		return nil, nil
 	}

@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// A difference below these is none, however many requests prove it: a tenth, and for a share 0.1 points more.
+	// Smaller changes are ignored even if significant: 10 % relative, plus 0.1 percentage points for a share.
 	minRelativeChange, minShareChange = 0.1, 0.001
 	// "No difference" needs evidence that the candidate is not worse by this much: a share of the latency, and
 	// differences in the shares of failed requests, of slow ones, and of cut-off or empty answers.
 	latencyTolerance, failureTolerance, slowTolerance, cutOffTolerance = 0.35, 0.02, 0.1, 0.1
-	// confidenceZ is the 95th percentile of the normal distribution, and so the strength of that evidence.
+	// confidenceZ is the z-score for the one-sided 95 % confidence with which the tolerances are tested.
 	confidenceZ = 1.645
-	// A Job looks again and again until the gate can tell, and each look risks a false alarm. So the significance levels
-	// are divided by earlyStrictness while a side has logged fewer than plannedRequests.
+	// A Job reruns the gate until it reaches a verdict, and each run risks a false alarm. So the significance levels are
+	// divided by earlyStrictness while a side has logged fewer than plannedRequests.
 	plannedRequests, earlyStrictness = 500, 20
 	// minDurations is the least sample for which the normal approximation of the rank test is used.
 	minDurations = 20
 )
 
-// count counts logged requests, each of which stands for as many requests as its weight says.
+// count sums the sampling weights of logged requests, and their squares for the effective sample size.
 type count struct {
 	weight, squaredWeight float64
 }
@@ -44,7 +44,7 @@ func (c count) size() float64 {
 	return max(math.Round(c.weight*c.weight/c.squaredWeight), 1)
 }
 
-// unitWeight is what one request of the effective sample stands for. Without any, it assumes the other's sampling.
+// unitWeight is the sampling weight per request of the effective sample. If c is empty, it uses other.
 func (c count) unitWeight(other count) float64 {
 	if c = cmp.Or(c, other); c.weight == 0 {
 		return 1
@@ -52,7 +52,7 @@ func (c count) unitWeight(other count) float64 {
 	return c.weight / c.size()
 }
 
-// share divides requests in two, such as failed and successful ones.
+// share is a proportion, such as failed versus successful requests.
 type share struct {
 	bad, good count
 }
@@ -135,7 +135,7 @@ type durations struct {
 // rankTest returns the z-score of the Mann-Whitney U test, with the correction for ties. It is positive if a is slower
 // than b would be if it took factor times as long.
 func rankTest(a, b durations, factor float64) float64 {
-	// Durations are rounded down. The half millisecond lets the factor work on 0 too.
+	// Durations are rounded down, so add half a millisecond. Otherwise the factor would not affect 0.
 	least := func(h table.Histogram, factor float64) float64 {
 		if len(h) == 0 {
 			return math.Inf(1)
@@ -170,7 +170,7 @@ func (d durations) exceeds(other durations, alpha float64) bool {
 	return isNotable && math.Erfc(rankTest(d, other, 1)/math.Sqrt2)/2 < alpha
 }
 
-// evaluateLatency evaluates the typical request.
+// evaluateLatency compares typical latencies with a rank test. evaluateTail covers the slowest requests.
 func evaluateLatency(baseline, candidate durations, alpha float64) Verdict {
 	switch {
 	case min(baseline.size(), candidate.size()) < minDurations:
@@ -200,7 +200,7 @@ func (d durations) slowerThan(limit int64) share {
 	return share{bad: count{slow, slow * meanWeight}, good: count{fast, fast * meanWeight}}
 }
 
-// evaluateTail evaluates the slowest requests, which hardly move the ranks: it compares the shares beyond the lower p95.
+// evaluateTail compares the shares of requests above the smaller of both p95s. The rank test misses a slow tail.
 func evaluateTail(baseline, candidate durations, alpha float64) Verdict {
 	if min(baseline.size(), candidate.size()) < minDurations {
 		return TooFewRequests

@@ -286,8 +286,8 @@ func (f *serviceFinder) values(ctx context.Context, filter table.Filter, field s
 	return counts, err
 }
 
-// hasOnlyLLMCalls recognizes a call by its path, or else by its finish reason, because KServe's logger sends no path.
-// A call without one, such as a failure, counts if another call of the same endpoint and named model has one.
+// hasOnlyLLMCalls recognizes a call by its path, or else by its finish reason, because KServe's logger sends no path. A
+// call without a finish reason, such as a failure, counts if another call to that endpoint and model finished.
 func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (bool, error) {
 	fields := []string{"path", "namespace", "service", "component", "model", "finish_reason"}
 	result, err := f.querier.Aggregate(ctx, table.AggregateQuery{Filter: group.Filter, GroupBy: fields})

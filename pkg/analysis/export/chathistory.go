@@ -13,7 +13,7 @@ import (
 // historyDigest identifies all that a model was given, within its conversation: the system prompt, the tools, the
 // settings and the messages.
 type historyDigest struct {
-	// whole covers all messages, and each of answers those up to one of the assistant.
+	// whole covers all messages. answers[i] covers the messages up to the assistant's i-th answer.
 	whole   table.Digest
 	answers []table.Digest
 }

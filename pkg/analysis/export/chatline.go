@@ -84,7 +84,7 @@ type lineTool struct {
 
 func newChatSource(x *table.Exchange) chatSource {
 	return chatSource{
-		// Arrow takes a time without a fraction for another type.
+		// Always write the fraction, or Arrow infers a different type for whole seconds.
 		Time:           x.Time.Time().UTC().Format("2006-01-02T15:04:05.000000Z"),
 		Model:          x.Model,
 		ConversationID: x.ConversationID,
@@ -123,8 +123,8 @@ func newChatLine(d *dialogue) (line chatLine, err error) {
 	return line, err
 }
 
-// encode returns the line with the messages of a dialogue and an answer, which alone has the weight 1. It also returns
-// the offset of the digit of each other weight.
+// encode returns the JSON line for a dialogue, in which only the final answer gets the training weight 1. It also
+// returns the offsets of the earlier answers' weights, so that they can be overwritten later.
 func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOffsets []int, err error) {
 	instructions, history := d.splitInstructions()
 	var system []lineMessage
@@ -168,8 +168,8 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 	return text + "\n", weightOffsets, err
 }
 
-// pairResults gives each result the name and the ID of its call: see [llm.Part.Fit]. Parallel calls with the same
-// ID, or with none, get one each, because templates such as Gemma's pair by the ID alone.
+// pairResults gives each result the name and the ID of its call: see [llm.Part.Fit]. Parallel calls with equal or
+// missing IDs get unique IDs, because templates such as Gemma's pair by the ID alone.
 func pairResults(messages []lineMessage) {
 	type pendingCall struct {
 		sent   llm.Part

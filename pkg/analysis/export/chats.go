@@ -42,7 +42,7 @@ const (
 	// alreadyWeighted replaces the offset of an answer that has the weight 1 in some line.
 	alreadyWeighted = -1
 
-	// A line without tools has one of these fields. Their lengths are equal, so that one can overwrite the other.
+	// A line without tools contains one of these strings. They are equally long, so they can be swapped in place.
 	quotedNullTools = `"tools":"null"`
 	plainNullTools  = `"tools": null `
 )
@@ -80,7 +80,7 @@ type chatWriter struct {
 	summary *Summary
 	// weightOffsets maps the digest of each answer in out to the offset of its weight.
 	weightOffsets *lru.Cache[table.Digest, int64]
-	// hasTools is true once a line has tools. nullOffsets locates plainNullTools in the first lines before that one.
+	// hasTools is true once a line with tools was written. nullOffsets locates plainNullTools in earlier lines.
 	hasTools    bool
 	nullOffsets []int64
 	// omittedChoices counts the skipped choices of the exchanges that have another choice in the output.
@@ -189,7 +189,7 @@ func isWhollyRedacted(text string) bool {
 	return strings.HasPrefix(text, table.RedactedValue) && strings.Trim(text, "*\n") == ""
 }
 
-// write gives each good answer the weight 1: in a later line that has it, or else in a line of its own.
+// write sets each usable answer's training weight to 1, in a later turn's line that resends it, or in a new line.
 func (w *chatWriter) write(d *dialogue) error {
 	line, err := newChatLine(d)
 	if err != nil {
@@ -225,7 +225,7 @@ func (w *chatWriter) write(d *dialogue) error {
 	return nil
 }
 
-// writeLine appends a line. earlier has the digests of the answers in its history.
+// writeLine appends a line. earlier holds the digests of the answers in its history.
 func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, earlier []table.Digest) error {
 	text, weightOffsets, err := line.encode(d, answer)
 	if err != nil {
@@ -257,7 +257,7 @@ func (w *chatWriter) finish() error {
 	if !w.hasTools {
 		return nil
 	}
-	// datasets takes the type of the field from the first lines, and would refuse a string after only nulls.
+	// Hugging Face's datasets infers a field's type from the first lines, and rejects a string after only nulls.
 	for _, offset := range w.nullOffsets {
 		if _, err := w.out.WriteAt([]byte(quotedNullTools), offset); err != nil {
 			return err

@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// reasonsByInexactness has the parts for which an exchange is skipped. An annotation is only left out.
+// reasonsByInexactness gives the skip reason for each kind of inexact part. Annotations are dropped instead.
 var reasonsByInexactness = map[llm.Inexactness]string{
 	llm.Media:            "image, audio or file",
 	llm.Unsupported:      "built-in tool or unknown content",
@@ -23,7 +23,7 @@ var reasonsByInexactness = map[llm.Inexactness]string{
 	llm.Unreadable:       "unreadable body",
 }
 
-// chat is a request in the form of a line.
+// chat is a request converted to the message format of the export.
 type chat struct {
 	// instructions is the system prompt of an API that has a field for it.
 	instructions string
@@ -32,7 +32,7 @@ type chat struct {
 	settings     map[string]json.RawMessage
 }
 
-// answer is a choice of a response. If there is a reason to skip it, the message has what could be read.
+// answer is one choice of a response. If skipReason is set, message may be incomplete.
 type answer struct {
 	message    lineMessage
 	skipReason string
@@ -100,14 +100,14 @@ func newAnswer(choice llm.Answer) answer {
 	return a
 }
 
-// turnBuilder joins the parts of each message into the one text that a line has for it. It also joins consecutive
-// messages of the assistant, because some APIs spread an answer over several.
+// turnBuilder joins the parts of each message into one text. It also joins consecutive assistant messages, because some
+// APIs spread an answer over several messages.
 type turnBuilder struct {
 	turns []lineMessage
-	// skipReason belongs to the first part that has no exact form.
+	// skipReason comes from the first part that cannot be exported exactly.
 	skipReason string
 
-	// current has no role between two turns.
+	// current is the turn being built. Its Role is empty between turns.
 	current            lineMessage
 	content, reasoning strings.Builder
 }

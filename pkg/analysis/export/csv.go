@@ -31,7 +31,7 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 	if err != nil {
 		return nil, err
 	}
-	// Without the mark, Excel does not read the file as UTF-8.
+	// Without a byte order mark, Excel does not read the file as UTF-8.
 	if _, err := io.WriteString(out, byteOrderMark); err != nil {
 		return nil, fmt.Errorf("write CSV: %w", err)
 	}

@@ -29,7 +29,7 @@ const (
 )
 
 // evalCase is both a sample of Inspect AI and a test case of promptfoo. Each ignores the fields of the other, and both
-// read the metadata. It has no ID, because Inspect AI refuses a file in which two are equal, and senders choose ours.
+// read the metadata. It omits the ID, because Inspect AI rejects duplicates, and senders can repeat our IDs.
 type evalCase struct {
 	// Input and Target are for Inspect AI.
 	Input  []inspectMessage `json:"input"`
@@ -57,7 +57,7 @@ type inspectCall struct {
 	Arguments json.RawMessage `json:"arguments"`
 }
 
-// promptfooVars has no recorded text at the top level, where promptfoo would render it as a template.
+// promptfooVars nests the recorded text, because promptfoo would render a top-level string as a template.
 type promptfooVars struct {
 	// Prompt is JSON in a string: the messages in OpenAI's form, without template syntax.
 	Prompt   string `json:"prompt"`
@@ -136,7 +136,7 @@ func encodeEvalCase(x *table.Exchange, d *dialogue) (string, error) {
 	}
 	c.Vars.Recorded.Answer = c.Target
 
-	// Settings have the form of the request's API, and promptfoo sends a chat completion.
+	// promptfoo sends chat completions, so pass settings through only if they were recorded from that API.
 	c.Options.Passthrough = make(map[string]any)
 	if x.Decoder().Protocol() == payload.ProtocolOpenAIChat {
 		for name, value := range d.settings {
@@ -218,7 +218,7 @@ func newInspectCalls(calls []lineCall) []inspectCall {
 // pairs can only occur within a string.
 var templateEscaper = strings.NewReplacer(`{{`, `{\u007b`, `{%`, `{\u0025`, `{#`, `{\u0023`, `#}`, `\u0023}`)
 
-// encodePrompt returns the messages as a chat completion has them.
+// encodePrompt encodes the messages in the format of OpenAI's chat completions.
 func encodePrompt(messages []lineMessage) (string, error) {
 	converted := make([]lineMessage, len(messages))
 	for i, message := range messages {

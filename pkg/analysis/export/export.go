@@ -19,8 +19,8 @@ import (
 type Exporter struct {
 	Querier table.Querier
 	Filter  table.Filter
-	// Select optionally takes the place of Querier.Select for the exchanges to export, and may limit and reorder them.
-	// Unless they come newest first, an earlier turn of a conversation can get a chat of its own.
+	// Select optionally replaces Querier.Select for the exchanges to export, and may limit and reorder them. Unless they
+	// come newest first, an earlier turn of a conversation can get a chat of its own.
 	Select func(table.Query) iter.Seq2[*table.Exchange, error]
 	// Progress is called once for each exchange that has been read. It may be nil.
 	Progress func()

@@ -23,9 +23,9 @@ type LabelSummary struct {
 	Key string
 	// Matched labels are in one row, Unmatched labels in none, and MatchedTwice labels in two or more.
 	Matched, Unmatched, MatchedTwice int
-	// Replaced labels have the key and row of a later line, which repeats or corrects them.
+	// Replaced counts the labels that a later line with the same key and row repeats or corrects.
 	Replaced int
-	// WithoutRow counts the Unmatched labels whose ID names a batch, if the file has no column row.
+	// WithoutRow counts the Unmatched labels whose ID names a whole batch, if the file lacks the column "row".
 	WithoutRow int
 	// UnlabeledRows counts the rows that no label matched.
 	UnlabeledRows int
@@ -35,7 +35,7 @@ type LabelSummary struct {
 type labelEntry struct {
 	key         string
 	row, record int32
-	// matches stops at 2.
+	// matches counts the rows that this label matched, saturating at 2.
 	matches    uint8
 	namesBatch bool
 }
@@ -44,7 +44,7 @@ func compareEntries(a, b labelEntry) int {
 	return cmp.Or(strings.Compare(a.key, b.key), cmp.Compare(a.row, b.row))
 }
 
-// keySeparator joins the parts of a key. None contains it, because it is not UTF-8.
+// keySeparator joins the parts of a key. It is invalid UTF-8, so it cannot occur within a part.
 const keySeparator = "\xff"
 
 // keyColumn is one part of the key.
@@ -63,12 +63,12 @@ type labelJoin struct {
 	// columns are the labels, and sources their positions in the header.
 	columns []*column
 	sources []int
-	// entries is sorted, and has no two of the same key and row.
+	// entries is sorted, and unique by key and row.
 	entries []labelEntry
 	summary LabelSummary
 }
 
-// newLabelJoin needs features that have their place in the file.
+// newLabelJoin must be called after schema.place has positioned the features.
 func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	j := &labelJoin{labels: labels}
 	if err := j.assignColumns(features); err != nil {
@@ -91,7 +91,7 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	slices.SortFunc(j.entries, func(a, b labelEntry) int {
 		return cmp.Or(compareEntries(a, b), cmp.Compare(b.record, a.record))
 	})
-	// An ID is a whole key, so a later line is a correction. Features may be only a part of one.
+	// With an ID as the key, a later duplicate is a correction. With only features, a duplicate may be another row.
 	for i := 1; i < len(j.entries) && !j.hasID; i++ {
 		earlier, later := j.entries[i], j.entries[i-1]
 		if compareEntries(earlier, later) == 0 && !j.haveSameLabels(int(earlier.record), int(later.record)) {
@@ -168,7 +168,7 @@ func (j *labelJoin) joinKey(part func(keyColumn) string) string {
 	return strings.Join(parts, keySeparator)
 }
 
-// normalize makes equal numbers equal strings. Text is only rid of a zero fraction, because the IDs 1.1 and 1.10
+// normalize makes equal numbers equal strings. A text column only loses a trailing ".0", because the IDs 1.1 and 1.10
 // differ, and so do 007 and 7.
 func (c keyColumn) normalize(field string) string {
 	if c.feature != nil && c.feature.kind() == flatparquet.Number {

@@ -30,10 +30,10 @@ const byteOrderMark = "\uFEFF"
 // a name, such as the index of a pandas data frame, are ignored.
 type Labels struct {
 	header []string
-	// text has all fields of all records one after the other, and ends has where each field ends.
+	// text concatenates all fields of all records. ends holds each field's end offset.
 	text string
 	ends []uint32
-	// rows has the column row of each record. It is nil without that column.
+	// rows holds each record's value of the column "row". It is nil if the file lacks that column.
 	rows []int32
 }
 
@@ -53,7 +53,7 @@ func readLabels(in io.Reader, maxBytes int64) (*Labels, error) {
 }
 
 func parseLabels(in *bufio.Reader) (*Labels, error) {
-	// Excel writes it. A failure to read comes up again below.
+	// Skip the byte order mark that Excel writes. A read error is reported by the CSV reader below.
 	if start, _ := in.Peek(len(byteOrderMark)); string(start) == byteOrderMark {
 		_, _ = in.Discard(len(byteOrderMark))
 	}

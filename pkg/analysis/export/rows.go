@@ -22,7 +22,7 @@ import (
 
 // RowOptions are the options of [Exporter.WriteRows].
 type RowOptions struct {
-	// FeatureNames is a comma-separated list that takes the place of the metadata attribute featurenames.
+	// FeatureNames is a comma-separated list that overrides the metadata attribute featurenames.
 	FeatureNames string
 	// Labels may be nil.
 	Labels *Labels

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxColumns admits the widest exchange. Clients can invent names without end.
+	// maxColumns fits the widest possible exchange. A limit is needed, because clients can invent column names.
 	maxColumns = 2 * rows.MaxColumns
 	maxOrigins = 1000
 	// maxListed bounds the lists in notes and errors.
@@ -43,7 +43,7 @@ var fixedFields = []flatparquet.Field{
 	{Name: "sampled_rate", Kind: flatparquet.Number},
 }
 
-// role is what a column holds. It is also the prefix for a name that is taken.
+// role says whether a column is a feature, output, score or label. It prefixes the name after a collision.
 type role string
 
 const (
@@ -70,7 +70,7 @@ type column struct {
 	position  int
 }
 
-// kind is Text if any value is, so that no value is lost. Placeholders decide only if there is nothing else.
+// kind is Text if any value is text, so that none is lost. Redacted values make it Text only without numbers.
 func (c *column) kind() flatparquet.Kind {
 	if c.texts > 0 || c.redacted > 0 && c.numbers == 0 {
 		return flatparquet.Text
@@ -114,7 +114,7 @@ type schema struct {
 	// columns is in the order of their first appearance. The index of a column is its ID.
 	columns []*column
 	ids     map[columnKey]int
-	// features says for each origin and ID whether that is one of its features. The last element is true.
+	// features[origin][id] is true if column id is a feature of that origin. Slices end at their last true element.
 	features map[origin][]bool
 
 	fields     []flatparquet.Field
@@ -172,7 +172,7 @@ func (s *schema) addOrigin(x *table.Exchange, featureIDs []int) error {
 	return nil
 }
 
-// checkOrigins fails if the models have different features. If there are several with the same, it returns a note.
+// checkOrigins fails if the models have different features. If several models share features, it returns a note.
 func (s *schema) checkOrigins() (notes []string, err error) {
 	origins := maps.Clone(s.features)
 	for key := range s.features {
@@ -200,13 +200,12 @@ func (s *schema) checkOrigins() (notes []string, err error) {
 	return []string{fmt.Sprintf("The file mixes the rows of %d models. To select one:%s", len(lines), choices)}, nil
 }
 
-// withRole returns the columns that have a role.
 func (s *schema) withRole(role role) []*column {
 	return slices.DeleteFunc(slices.Clone(s.columns), func(c *column) bool { return c.role != role })
 }
 
-// place appends columns to the fields of the file. A column whose name is taken gets its role as a prefix. Case does
-// not tell names apart, because it does not in SQL.
+// place appends columns to the fields of the file. A column whose name is taken gets its role as a prefix. Names are
+// compared case-insensitively, as in SQL.
 func (s *schema) place(columns []*column) {
 	if s.fields == nil {
 		s.fields = slices.Clone(fixedFields)
@@ -215,7 +214,7 @@ func (s *schema) place(columns []*column) {
 			s.claim(field.Name)
 		}
 	}
-	// First, so that a new name never displaces a real one.
+	// Claim the original names first, so that a prefixed name never displaces an original.
 	for _, column := range columns {
 		if s.claim(column.name) {
 			column.fieldName = column.name

@@ -25,7 +25,7 @@ type batch struct {
 	correlationID, requestID, responseID, revision string
 	sampledRate                                    int64
 	rows                                           int
-	// columns has the ID of each column, and cells the values of each row in turn.
+	// columns lists the column IDs. cells is in row-major order.
 	columns []int
 	cells   []rows.Cell
 }
@@ -45,7 +45,7 @@ func createSpillFile(dir string) (*spillFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Without a name, the payloads do not outlive a process that is killed. On Windows, this is left to close.
+	// Unlink the file now, so that no payload survives a kill. On Windows this fails, and close removes the file.
 	os.Remove(file.Name())
 	stream := bufio.NewReadWriter(bufio.NewReaderSize(file, bufferBytes), bufio.NewWriterSize(file, bufferBytes))
 	return &spillFile{file: file, stream: stream}, nil

@@ -106,7 +106,7 @@ func textCell(text string) rows.Cell {
 	return rows.Cell{Kind: rows.CellCategory, Category: strutil.ValidUTF8(text)}
 }
 
-// timeCell takes the number of units since 1970.
+// timeCell formats a timestamp that is given as count units since the Unix epoch.
 func timeCell(count int64, unit time.Duration) rows.Cell {
 	perSecond := int64(time.Second / unit)
 	return textCell(time.Unix(count/perSecond, count%perSecond*int64(unit)).UTC().Format(time.RFC3339Nano))

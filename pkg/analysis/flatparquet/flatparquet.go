@@ -18,7 +18,7 @@ const (
 	Number
 	// Text is a string.
 	Text
-	// Time has the microseconds since 1970 as its Number.
+	// Time stores microseconds since the Unix epoch in Value.Number.
 	Time
 )
 

@@ -21,7 +21,7 @@ type entry struct {
 	// previousID is the response that precedes the items, or "".
 	previousID string
 	items      []item
-	// isWhole is false if the table lacks a part of it.
+	// isWhole is false if part of the entry was not logged.
 	isWhole bool
 }
 
@@ -36,7 +36,7 @@ type item struct {
 	isRedacted bool
 }
 
-// origin has the columns of an exchange that decide to which responses it can refer.
+// origin holds the columns that decide which stored responses an exchange may refer to.
 type origin struct {
 	conversation
 	key      table.Key
@@ -59,13 +59,13 @@ func newOrigin(x *table.Exchange) *origin {
 	return &origin{conversation: c, key: x.Key(), service: x.Service, metadata: x.Metadata}
 }
 
-// hasSameOwner requires equal attributes across conversations, because a command does not know which names the team.
+// hasSameOwner requires all attributes to match across conversations, as a command does not know the team attribute.
 func (o *origin) hasSameOwner(other *origin) bool {
 	hasSameUser := o.namespace == other.namespace && o.userID == other.userID
 	return o.conversation == other.conversation || hasSameUser && maps.Equal(o.metadata, other.metadata)
 }
 
-// follows accepts an equal time, since the clock of a sender may be coarse.
+// follows reports whether o comes after other. Equal times count, because a sender's clock may be coarse.
 func (o *origin) follows(other *origin) bool {
 	return other.key.Time <= o.key.Time && other.key != o.key
 }

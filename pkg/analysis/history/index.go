@@ -33,7 +33,7 @@ type index struct {
 	ahead   queue
 
 	entries map[indexKey][]*entry
-	// loaded and searched have the queries that were run.
+	// loaded and searched record the queries that have run, to avoid repeating them.
 	loaded   map[loadKey]bool
 	searched map[indexKey]bool
 	created  time.Time

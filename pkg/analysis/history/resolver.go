@@ -58,7 +58,7 @@ func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Excha
 	resolved := *x
 	var items []payload.Item
 	var size int64
-	// One missing item makes a request unusable, so it cannot cause a search for each further one.
+	// One missing item already makes a request unusable, so stop searching after the first miss.
 	maySearch := true
 	for _, turn := range slices.Backward(chain) {
 		for _, current := range turn.items {
@@ -143,7 +143,7 @@ func (r *Resolver) ResolveNewestFirst(
 	}
 }
 
-// queue has the exchanges that were read ahead.
+// queue holds the exchanges that were read ahead.
 type queue struct {
 	exchanges []*table.Exchange
 	bytes     int64

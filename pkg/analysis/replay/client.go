@@ -68,7 +68,7 @@ func (c *client) send(parent context.Context, result *Result) {
 			return
 		}
 
-		// The request's lease holds the peak of its reservations, so this one also covers the comparison.
+		// A lease keeps its peak reservation until the request ends, so this memory also covers the later comparison.
 		result.budgetErr = memory.ReserveAtLeast(parent, ResponseCopies*int64(len(response.body)))
 		if result.budgetErr != nil {
 			result.Failure = &Failure{Kind: "out of memory"}
@@ -91,7 +91,7 @@ func (c *client) send(parent context.Context, result *Result) {
 	}
 }
 
-// awaitRetry announces a refusal, and reports whether it has waited for the delay.
+// awaitRetry reports a throttled request, and waits for delay. It returns false if the request should not be retried.
 func (c *client) awaitRetry(ctx context.Context, status int, delay, waited, timeLeft time.Duration) bool {
 	refusal := Refusal{
 		Host:         c.endpoint.URL.Host,
@@ -119,7 +119,7 @@ func connectionFailure(err error) *Failure {
 	for errors.Unwrap(err) != nil {
 		err = errors.Unwrap(err)
 	}
-	// net/http quotes the malformed part of a response.
+	// Drop the quoted part of the error, in which net/http repeats a malformed response.
 	cause, _, _ := strings.Cut(err.Error(), `"`)
 	return &Failure{Kind: strings.TrimRight(cause, ": [")}
 }

@@ -24,7 +24,7 @@ const (
 	DefaultAbsoluteTolerance = 0.0001
 )
 
-// movedLabelShare is how much a label has changed if only its rank is different.
+// movedLabelShare is the amount of change, from 0 to 1, for a label that only changed its rank.
 const movedLabelShare = 0.5
 
 // Comparer compares two responses by their meaning. Two values are compared as the first of these kinds that both are,
@@ -157,7 +157,7 @@ type comparison struct {
 	Comparer
 	// isRedactedRow is true if the recorded response can have placeholders.
 	isRedactedRow bool
-	// path has the field names and list indexes from the root to the current value.
+	// path lists the field names and list indexes from the root to the current value.
 	path []pathElement
 
 	compared          int

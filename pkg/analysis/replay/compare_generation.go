@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// otherArgumentsShare is how much a call has changed if it still names the same tool.
+// otherArgumentsShare is the amount of change, from 0 to 1, for a call of the same tool with different arguments.
 const otherArgumentsShare = 0.5
 
 // generation is the output of an LLM.
@@ -58,7 +58,7 @@ func newGeneration(parts []llm.Part, bodyBytes int) generation {
 }
 
 func (c *comparison) compareGenerations(a, b generation) {
-	// An LLM writes amounts and IDs, which no rounding error changes. Nothing is compared after a generation.
+	// Numbers from an LLM are amounts and IDs, and must match exactly. Nothing later needs the tolerances.
 	c.Tolerance = 0
 	c.AbsoluteTolerance = 0
 

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxWholeFloat is where a float32 can no longer have a fraction, so that a whole number says nothing.
+	// maxWholeFloat is the magnitude from which every float32 is whole, so that being whole no longer suggests a label.
 	maxWholeFloat = 1 << 23
 	// probabilitySumTolerance is how far rounded probabilities may be from a sum of 1.
 	probabilitySumTolerance = 0.01
@@ -88,7 +88,7 @@ func (c *comparison) compareNumbers(a, b []number) {
 	c.compareRows(a, b, len(a))
 }
 
-// compareTensorData compares the data of two tensors that have a batch in one flat list, and reports whether they do.
+// compareTensorData compares two tensors whose data is a batch in one flat list. It returns false for other tensors.
 func (c *comparison) compareTensorData(a, b map[string]any) bool {
 	shape, hasShape := asNumbers(a["shape"])
 	data, _ := a["data"].([]any)
@@ -102,7 +102,7 @@ func (c *comparison) compareTensorData(a, b map[string]any) bool {
 	return compareAs(a["data"], b["data"], asNumbers, func(a, b []number) { c.compareRows(a, b, rowLength) })
 }
 
-// compareRows compares lists in which each rowLength numbers belong to one instance. That must divide the length of a.
+// compareRows compares flat lists with rowLength numbers per instance. len(a) must be a multiple of rowLength.
 func (c *comparison) compareRows(a, b []number, rowLength int) {
 	if len(a) == 1 && len(b) == 1 {
 		c.compareNumber(a[0], b[0])

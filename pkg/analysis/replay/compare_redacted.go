@@ -14,8 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// skipRedacted reports whether a recorded value a lost something, and may have been the new value b before. The two
-// are then neither the same nor changed.
+// skipRedacted reports whether the recorded value a was redacted, and may originally have equalled b. Such a pair
+// counts as neither the same nor changed.
 func (c *comparison) skipRedacted(a, b any) bool {
 	if !c.isRedactedRow {
 		return false
@@ -29,10 +29,10 @@ func (c *comparison) skipRedacted(a, b any) bool {
 func mayHaveBeen(recorded, replayed any) bool {
 	switch recorded := recorded.(type) {
 	case nil:
-		// Token IDs and log probabilities become null.
+		// Redaction replaces token IDs and log probabilities with null.
 		return replayed != nil
 	case map[string]any:
-		// A tensor also loses its data type.
+		// Redaction also changes a tensor's datatype to BYTES.
 		return recorded["datatype"] == "BYTES" && firstScalar(recorded["data"]) == any(table.RedactedValue)
 	case string:
 		switch replayed := replayed.(type) {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// reorderedTextShare is how much a text has changed at least, as when its words only moved.
+	// reorderedTextShare is the minimum amount of change, from 0 to 1, for texts that differ, even if only in word order.
 	reorderedTextShare = 0.1
 
 	// A text within both limits is taken for a label, such as "not spam", or for an ID.
@@ -87,8 +87,8 @@ func trimLabel(label string) string {
 	return strings.TrimFunc(label, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`.!*"'`, r) })
 }
 
-// findReplacedNumber returns the offset in each text of the first number that the other has less often. Both must have
-// one: a number that is only added or dropped, as in a numbered list, is a matter of wording.
+// findReplacedNumber returns the offset of each text's first number without a counterpart in the other. Both texts must
+// contain such a number: merely adding or dropping numbers, as in a numbered list, counts as wording.
 func findReplacedNumber(a, b string) (offsetA, offsetB int, isReplaced bool) {
 	numbersA := findNumbers(a)
 	numbersB := findNumbers(b)

@@ -36,7 +36,7 @@ func newRemainder(tree any) remainder {
 	return remainder{exists: true, isEmpty: isObject && len(fields) == 0, hash: hash}
 }
 
-// routeOutputs finds out whether the ignored fields were all that told the responses of one route apart. For example,
+// routeOutputs detects a route whose responses differ only in the ignored fields. For example,
 // {"task_id":"7f","status":"queued"} without task_id is the same for any request, and for any model.
 type routeOutputs struct {
 	count          int
@@ -59,7 +59,8 @@ func (r *routeOutputs) add(result Result) {
 	r.requestsDiffer = r.requestsDiffer || request != r.firstRequest
 }
 
-// isConstant is false for one request, however often it was sent, unless nothing at all is left of its response.
+// isConstant reports whether all responses were equal without the ignored fields, and were empty or answered different
+// requests.
 func (r *routeOutputs) isConstant() bool {
 	return r.firstRemainder.exists && !r.outputsDiffer && (r.requestsDiffer || r.firstRemainder.isEmpty)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Shorter values are ordinary words, such as the key "ollama" or the path segment "deployments".
+// Shorter values are not hidden, because they are ordinary words, such as the key "ollama" or "deployments".
 const (
 	minHeaderSecretBytes = 8
 	minPathSecretBytes   = 16

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// excerptLeadBytes is how much an excerpt has at most before the difference.
+	// excerptLeadBytes is the maximum context that an excerpt shows before the difference.
 	excerptLeadBytes = 60
-	// maxWholeOutputBytes is the size up to which an output is easier to read than the place of its change.
+	// maxWholeOutputBytes is the size up to which an output is shown whole instead of as an excerpt.
 	maxWholeOutputBytes = 100
 )
 
@@ -92,7 +92,7 @@ func (c change) excerpts(beforeOutput, nowOutput string) (before, now string) {
 	return c.locate(c.before, before), c.locate(c.now, now)
 }
 
-// locate says where the excerpt of a value is from.
+// locate prefixes an excerpt with its tool's name or its JSON path.
 func (c change) locate(value any, excerpt string) string {
 	if call, isCall := value.(toolCall); isCall && strings.HasPrefix(excerpt, "…") {
 		return table.Excerpt(call.name) + "(" + excerpt

@@ -55,7 +55,7 @@ func newInterval(start time.Time, x *table.Exchange) interval {
 	return interval{start: float64(start.UnixMicro()) / 1000, duration: float64(max(*x.DurationMS, 0))}
 }
 
-// add counts a request that succeeded both times. A failure can take any time.
+// add records the latencies of a request that succeeded both times. Durations of failures are not comparable.
 func (b *latencyBuilder) add(result Result) {
 	if result.Failure != nil || result.Recorded.HasFailed() || result.Recorded.DurationMS == nil {
 		return

@@ -24,7 +24,7 @@ const DefaultTimeout = 5 * time.Minute
 type Endpoint struct {
 	// URL is the base URL, as from [egress.ParseBaseURL]. The recorded path is appended to it.
 	URL *url.URL
-	// Header is sent with each request. The table records no headers, so it must have the credentials.
+	// Header is sent with each request. The table records no headers, so credentials must be set here.
 	Header http.Header
 	// Model replaces the name of the model in the path and the body of each request, unless it is empty.
 	Model string

@@ -18,7 +18,7 @@ import (
 
 const (
 	maxFindings = 10
-	// maxCounterKeys bounds the reasons and fields in a report, because a model can make each response's unique.
+	// maxCounterKeys bounds the reasons and fields in a report, which could otherwise grow with every response.
 	maxCounterKeys = 100
 	overflowKey    = "other"
 )
@@ -40,10 +40,10 @@ type ReportBuilder struct {
 	changedFields counter
 	changeKinds   counter
 	failureKinds  counter
-	// failureExamples has one message for each kind of failure. Messages often differ only by an ID.
+	// failureExamples keeps one message for each kind of failure. Messages often differ only by an ID.
 	failureExamples map[string]failureExample
-	// signTests has a test for each API of each service, so that 5 outliers of the baseline among a service's chats do
-	// not offset 3 changed embeddings.
+	// signTests keeps a separate test for each API of each service, so that 5 outliers of the baseline among a service's
+	// chats do not offset 3 changed embeddings.
 	signTests map[string]*SignTest
 	// routes has an entry for each RouteID with a compared response, if fields are ignored.
 	routes map[string]*routeOutputs
@@ -213,7 +213,7 @@ func (b *ReportBuilder) Report() *Report {
 	return report
 }
 
-// Summary is like Report, but has nothing from any request or response. So it needs no redaction.
+// Summary is like Report, but contains nothing from any request or response. So it needs no redaction.
 func (b *ReportBuilder) Summary() *Report {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -30,7 +30,7 @@ type Request struct {
 	Method string
 	// URL is not in its usual form. Its RequestURI is the request target, byte for byte.
 	URL *url.URL
-	// Header has all headers except Host, Connection and Content-Length. One with an empty value is not sent.
+	// Header holds all headers except Host, Connection and Content-Length. A header with an empty value is not sent.
 	Header http.Header
 	// Body may share its memory with the exchange, and must not be modified.
 	Body []byte
@@ -76,7 +76,7 @@ func requestMethod(recorded *table.Exchange) string {
 // newHTTPRequest does without [http.NewRequestWithContext], which would parse the URL again.
 func newHTTPRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
 	r := NewRequest(endpoint, recorded)
-	// KServe's transformer drops the origin, so only a request ID leads an erasure to the predictor's copy.
+	// KServe's transformer drops DerivedFromHeader, so an erasure needs a request ID to find the predictor's row.
 	if r.Header.Get(metadata.DerivedFromHeader) != "" && r.Header.Get("X-Request-Id") == "" {
 		r.Header.Set("X-Request-Id", "replay-"+rand.Text())
 	}
@@ -104,7 +104,7 @@ func requestURL(base *url.URL, path string) *url.URL {
 	target.RawPath = rawPath
 	target.Path, _ = url.PathUnescape(rawPath)
 	if target.EscapedPath() != rawPath {
-		// net/url would escape it. Only the absolute form of RFC 9112, section 3.2.2, keeps such a path.
+		// net/url would escape the path. Only the absolute form of RFC 9112, section 3.2.2, keeps such a path.
 		target.Opaque = "//" + base.Host + rawPath
 	}
 	return target

@@ -34,7 +34,7 @@ type Result struct {
 	// Replayed has the key, the identity and the request of Recorded, with the new response and the outcome. Its source
 	// is the target's host. Its status is 0 if there was no complete response.
 	Replayed *table.Exchange
-	// Sent is when the last attempt began. Replayed has its duration.
+	// Sent is when the last attempt began. Replayed records that attempt's duration.
 	Sent time.Time
 	// Retries is the number of earlier attempts, which the target refused.
 	Retries int
@@ -56,7 +56,7 @@ type Result struct {
 
 // Failure is the reason why a request has no usable response.
 type Failure struct {
-	// Kind is the status code, or the cause of a connection error. It has no content of the response.
+	// Kind is the status code, or the cause of a connection error. It never quotes the response.
 	Kind string
 	// Message is an excerpt of the response. It is empty for a connection error.
 	Message string

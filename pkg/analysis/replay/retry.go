@@ -22,19 +22,19 @@ const (
 	firstBackoff = time.Second
 	// maxRetryAfter keeps the delay that a server asks for from overflowing.
 	maxRetryAfter = 365 * 24 * time.Hour
-	// maxFutileWaits is how many requests in a row may wait in vain. The next ones do not wait, until the server accepts
-	// one. Otherwise, an exhausted quota would hold a run for the full wait of each request.
+	// maxFutileWaits is how many consecutive requests may wait and still fail. Later requests skip the wait until one is
+	// accepted. Otherwise an exhausted quota would delay every request by the full wait.
 	maxFutileWaits = 3
 )
 
-// Refusal is a response that asks for the request to be sent again later. It has no content of either.
+// Refusal is a response that asks for the request to be sent again later. It contains no payload.
 type Refusal struct {
 	// Host is the host and port of the endpoint that refused.
 	Host   string
 	Status int
 	// Delay is the wait before the next attempt.
 	Delay time.Duration
-	// GiveUpReason is why there is no next attempt, as a phrase. It is empty if there is one.
+	// GiveUpReason is a phrase that says why the request is not retried. It is empty if a retry follows.
 	GiveUpReason string
 }
 
@@ -54,7 +54,7 @@ type retryPolicy struct {
 	futileWaits atomic.Int64
 }
 
-// giveUpReason is empty if a request that has already waited, and has some time left, may wait for another delay.
+// giveUpReason returns why a throttled request should not wait for another delay, or "" if it should.
 func (p *retryPolicy) giveUpReason(delay, waited, timeLeft time.Duration) string {
 	var reason string
 	switch {
@@ -73,7 +73,7 @@ func (p *retryPolicy) giveUpReason(delay, waited, timeLeft time.Duration) string
 	return reason
 }
 
-// noteAccepted notes a response that is not a refusal.
+// noteAccepted re-enables waiting after a response that was not throttled.
 func (p *retryPolicy) noteAccepted() {
 	p.futileWaits.Store(0)
 }

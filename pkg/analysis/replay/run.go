@@ -60,13 +60,13 @@ func (j *job) exceedsWeight() bool {
 
 // run is the state of one call of [Replayer.Run].
 type run struct {
-	// work feeds the workers, and ordered has the same jobs for the consumer.
+	// work feeds the workers. ordered passes the same jobs to the consumer in their original order.
 	work    chan *job
 	ordered chan *job
 	memory  *semaphore.Weighted
 
 	keepsConcurrency bool
-	// running has the jobs that may be unfinished, if keepsConcurrency is set.
+	// running lists the jobs that may be unfinished, if keepsConcurrency is set.
 	running []*job
 }
 
@@ -94,7 +94,7 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 					next.result = r.Send(ctx, next.recorded)
 					exceedsWeight := next.exceedsWeight()
 					close(next.done)
-					// Each worker has at most one such result, so they cannot pile up behind a slow request.
+					// Wait until an oversized result is consumed, so that such results cannot pile up behind a slow request.
 					if exceedsWeight {
 						select {
 						case <-next.consumed:
@@ -168,8 +168,8 @@ func (r *run) dispatch(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 	return ctx.Err()
 }
 
-// awaitTurn waits for the running jobs that had ended when an exchange was recorded. Of each other job, it waits for as
-// much as had passed by then. A request without a recorded duration overlaps with none.
+// awaitTurn reproduces the recorded overlap. It waits for the jobs that had ended when the exchange began, and for the
+// recorded head start of the other jobs. A request without a recorded duration overlaps with nothing.
 func (r *run) awaitTurn(ctx context.Context, recorded *table.Exchange) error {
 	for _, earlier := range r.running {
 		offset := recorded.Time.Time().Sub(earlier.recorded.Time.Time())

@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// Severity is the kind of a change. A greater one needs more attention. Its JSON is its name.
+// Severity is the kind of a change. Higher values need more attention. JSON encodes it by name.
 type Severity int
 
 // The severities in ascending order.
@@ -50,7 +50,7 @@ func (s *Severity) UnmarshalText(name []byte) error {
 	return nil
 }
 
-// Rank has what decides the place of a result in a list. It has no content of the request or the responses.
+// Rank is the sort key of a result. It contains no payload.
 type Rank struct {
 	// Outcome is one of [Outcomes].
 	Outcome string

@@ -33,7 +33,7 @@ type SignTest struct {
 	// Margin is how many more outliers than the baseline the target may have by chance.
 	Margin int `json:"margin"`
 
-	// untied counts the responses in which exactly one of the two is an outlier.
+	// untied counts the responses in which either the target or the baseline is an outlier, but not both.
 	untied int
 	// hasNoise is false if the baseline has repeated every response, or was not asked. Each change then counts.
 	hasNoise bool

@@ -70,8 +70,8 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 	return ""
 }
 
-// isInference accepts a prefix only if the recorded server has confirmed it with a success. The lack of a refusal is
-// not enough, because a client can hang up before the response.
+// isInference accepts an inference path with an unknown prefix only if the recorded status was 2xx. The absence of an
+// error is not enough, because a client can hang up before the response.
 func isInference(x *table.Exchange) bool {
 	isListed, hasPrefix := payload.MatchInferencePath(x.Path)
 	return isListed && (!hasPrefix || x.Status/100 == 2)

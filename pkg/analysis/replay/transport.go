@@ -80,7 +80,7 @@ func (r *firstByteReader) Read(buffer []byte) (int, error) {
 	if !r.firstByte.IsZero() {
 		return r.reader.Read(buffer)
 	}
-	// A longer read of a chunked body can wait for the rest of the chunk.
+	// Read a single byte, because a longer read of a chunked body can block until the chunk is complete.
 	n, err := r.reader.Read(buffer[:min(len(buffer), 1)])
 	if n > 0 {
 		r.firstByte = time.Now()

@@ -20,7 +20,7 @@ const (
 	sourceAttribute    = "source"
 	namespaceAttribute = "namespace"
 
-	// fallbackSource stands in for a source that cannot be sent again.
+	// fallbackSource replaces a stored source that is not valid in an outgoing event.
 	fallbackSource = "sidenote-table"
 )
 
@@ -47,7 +47,7 @@ func NewEvent(attributes map[string]string, data []byte) *cloudevents.Event {
 
 	event := cloudevents.New()
 	event.SetDataContentType(cloudevents.ApplicationJSON)
-	// As from the agent, the data is in data_base64 in structured mode.
+	// Like the sidecar, use data_base64 in structured mode.
 	event.DataEncoded = data
 	event.DataBase64 = true
 

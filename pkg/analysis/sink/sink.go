@@ -29,7 +29,7 @@ const (
 	namespacePlaceholder = "{namespace}"
 
 	maxIdleConns = 64
-	// idleTimeout is shorter than the timeouts of common servers, so that none closes a connection under an event.
+	// idleTimeout is below common servers' idle timeouts, so a server does not close a connection during a send.
 	idleTimeout = time.Second
 )
 

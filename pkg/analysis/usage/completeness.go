@@ -102,7 +102,7 @@ func (r *Report) completenessWarnings() []string {
 	return warnings
 }
 
-// describeDays takes at least one day.
+// describeDays formats a sorted list of dates, which must not be empty.
 func describeDays(days []string) string {
 	if len(days) == 1 {
 		return days[0] + " (UTC)"
@@ -136,13 +136,13 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	}
 }
 
-// ListCompleteness returns the verdicts of the UTC days that a filter touches, the latest day first. Of its conditions, only
-// those for namespace and service apply. There are none for a team, or if the querier is not a [store.Store].
+// ListCompleteness returns the verdicts of the UTC days that a filter touches, the latest day first. Of its conditions,
+// only those for namespace and service apply. It returns nil for a team, or if the querier is not a [store.Store].
 func ListCompleteness(ctx context.Context, querier table.Querier, filter table.Filter) ([]completeness.Summary, error) {
 	store, isStore := querier.(interface {
 		Completeness(context.Context, time.Time) ([]completeness.Summary, error)
 	})
-	// The verdicts cover all teams.
+	// Completeness covers all teams, so a query that is scoped to a team must not see it.
 	if !isStore || filter.Scope != nil {
 		return nil, nil
 	}
@@ -156,7 +156,7 @@ func ListCompleteness(ctx context.Context, querier table.Querier, filter table.F
 	}), nil
 }
 
-// sumCompleteness looks at the limit of each verdict, because their sum keeps only the earliest, which may be harmless.
+// sumCompleteness checks each summary's ProofLimit, because a merge keeps only the earliest, which may be harmless.
 func (r *Report) sumCompleteness(verdicts []completeness.Summary) {
 	r.Completeness = new(completeness.Summary)
 	for _, verdict := range verdicts {

@@ -19,9 +19,9 @@ const maxCellBytes = 32_000
 var (
 	// plainNumber matches a number that a spreadsheet shows as it is written.
 	plainNumber = regexp.MustCompile(`^-?(0|[1-9]\d{0,10})(\.\d+)?$`)
-	// numericID matches the other texts that it would read as numbers, and so change: 007, 12e345, or 12 digits or more.
+	// numericID matches IDs that a spreadsheet would corrupt by reading them as numbers: 007, 12e345, or 12+ digits.
 	numericID = regexp.MustCompile(`^\d+([eE]\d+)?$`)
-	// formulaStart matches where it may see a formula begin: see https://owasp.org/www-community/attacks/CSV_Injection.
+	// formulaStart matches the start of a spreadsheet formula: see https://owasp.org/www-community/attacks/CSV_Injection.
 	formulaStart = regexp.MustCompile(`(^|;)([\s"]*[-=+@])`)
 )
 

@@ -110,7 +110,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		for _, m := range measures {
 			record = append(record, m.value)
 		}
-		// Error reports a failed write.
+		// A failed write is reported later, by writer.Error.
 		_ = writer.Write(append(record, last...))
 	}
 

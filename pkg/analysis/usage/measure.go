@@ -22,7 +22,7 @@ type Measure struct {
 	IsSum bool
 
 	isEstimate func(Totals) bool
-	// isExpected reports whether requests without a value should have one. If it is nil, all should.
+	// isExpected reports whether a missing value is a gap in the data. If isExpected is nil, it always is.
 	isExpected func(Totals) bool
 }
 
@@ -137,7 +137,7 @@ func newCount(name, label string, count func(Totals) table.Sum) Measure {
 	}
 }
 
-// newGap counts the requests that another measure lacks. As in the warnings, the count has no mark.
+// newGap counts the requests that another measure omits. As in the warnings, it is never marked as an estimate.
 func newGap(label string, count func(Totals) int64) Measure {
 	value := func(t Totals) (float64, bool) { return float64(count(t)), true }
 	return Measure{Label: label, Value: value, Format: format.Count[float64]}

@@ -37,7 +37,7 @@ type Price struct {
 	Service string `json:"service,omitempty"`
 	// From is a date in UTC, such as 2026-12-01. If it is empty, the price has no start.
 	From string `json:"from,omitempty"`
-	// These are per million tokens. Either all or none of them are valid.
+	// Token prices are per million tokens. Either all or none of them are valid.
 	Input      decimal.NullDecimal `json:"input,omitzero"`
 	Cached     decimal.NullDecimal `json:"cached,omitzero"`
 	CacheWrite decimal.NullDecimal `json:"cache_write,omitzero"`
@@ -48,7 +48,6 @@ type Price struct {
 	start time.Time
 }
 
-// priceKey is what a price applies to.
 type priceKey struct{ service, model string }
 
 func (p Price) key() priceKey {
@@ -94,8 +93,8 @@ func ParsePrices(data []byte) (*Prices, error) {
 
 var syntaxErrorPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
 
-// locateSyntaxError names the first line with which the file has this error. The YAML library names no line for the
-// first line or for an unknown alias, and the line before for an unclosed bracket.
+// locateSyntaxError finds an error's line by parsing ever longer prefixes of the file. The YAML library names no line
+// for the first line or for an unknown alias, and the line before for an unclosed bracket.
 func locateSyntaxError(data []byte, err error) error {
 	var number, end int
 	for line := range bytes.Lines(data) {

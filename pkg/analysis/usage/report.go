@@ -24,7 +24,7 @@ import (
 // outcome.
 var detailFields = []string{"service", "component", "model", "response_model", "failed", "cancelled"}
 
-// maxScores is how many sums an aggregation has left for scores.
+// maxScores is an aggregation's limit on sums, minus the sums that every report needs.
 const maxScores = 11
 
 // Query is the argument of [NewReport].
@@ -56,11 +56,11 @@ type Report struct {
 	// Completeness sums up the UTC days that the period touches. Of the other conditions of the filter, only those for
 	// one namespace or service apply. It is nil if it is unknown.
 	Completeness *completeness.Summary
-	// Removals has the UTC days of the period from which the table has removed rows, of any team.
+	// Removals lists the UTC days of the period from which the table has removed rows, of any team.
 	Removals table.Removals
 	// Unreadable lists the files whose rows the report lacks.
 	Unreadable table.UnreadableFiles
-	// CompleteUntil is zero unless Trino has answered: see [table.Aggregation]. Filter.Engine says which engine has.
+	// CompleteUntil is zero unless Trino has answered: see [table.Aggregation]. Filter.Engine names the engine used.
 	CompleteUntil time.Time
 
 	// uncounted says why Completeness may lack a day or a server. It is empty if it lacks none.
@@ -70,20 +70,20 @@ type Report struct {
 	// unsettled says why events of the period may be absent above the watermark, or is completeness.LimitNone.
 	unsettled completeness.ProofLimit
 
-	// scores has the names of the scores that are summed up, and omittedScores the other names.
+	// scores names the scores that are summed. omittedScores names the scores beyond maxScores.
 	scores        []string
 	omittedScores map[string]bool
 
 	zone *time.Location
 	// rowIndexes locates the elements of Rows until they are sorted.
 	rowIndexes map[rowKey]int
-	// steps has the start of each step, and the end of the last.
+	// steps lists the start of each step, followed by the end of the last step.
 	steps []table.Timestamp
-	// unpricedModels has the models of the requests that Total.WithoutPrice counts.
+	// unpricedModels names the models of the requests that Total.WithoutPrice counts.
 	unpricedModels map[string]bool
 	// origins counts the requests of each service and component.
 	origins map[hop.Origin]int64
-	// lastRequests has the Row.Last of each origin.
+	// lastRequests maps each origin to the time of its last request.
 	lastRequests map[hop.Origin]table.Timestamp
 	mix          hop.Mix
 }
@@ -248,8 +248,8 @@ func FindRequestTime(ctx context.Context, querier table.Querier, query table.Que
 	return time.Time{}, nil
 }
 
-// findFirstDay returns from when on a filter has matches, to the day, or else the zero time. It spares the table server
-// the search of the days before.
+// findFirstDay returns the first day on which a filter matches, or the zero time, so that later queries can skip the
+// earlier days.
 func findFirstDay(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
 	oldest, err := FindFirstRequest(ctx, querier, table.Filter{Since: filter.Since, Until: filter.Until})
 	if err != nil || oldest.IsZero() {
@@ -279,7 +279,7 @@ func (q Query) aggregation(period table.Filter) table.AggregateQuery {
 		IsWeighted: true,
 		Limit:      table.MaxGroups,
 	}
-	// Other steps would begin at different times in the parts before and after a change of the clocks.
+	// Only calendar steps use the time zone. Other steps would be misaligned across a daylight saving change.
 	if q.Step == table.Day || q.Step == table.Month {
 		aggregation.TimeZone = q.TimeZone
 	}
@@ -300,7 +300,7 @@ func newRowKey(values []string, start table.Timestamp, hasSteps bool) rowKey {
 	if !hasSteps {
 		start = 0
 	}
-	// Values are valid UTF-8, which never has this byte.
+	// 0xff is a safe separator, because it never occurs in valid UTF-8.
 	return rowKey{values: strings.Join(values, "\xff"), start: start}
 }
 
@@ -318,7 +318,7 @@ func (r *Report) addPeriod(ctx context.Context, querier table.Querier, period ta
 		return err
 	}
 	if len(result.Others) > 0 {
-		// The details can multiply the groups of a report whose rows would fit, so one without steps is divided too.
+		// detailFields can push the groups over the limit, so split the period by day even for a report without steps.
 		query.Step = cmp.Or(query.Step, table.Day)
 		steps, err := query.Steps()
 		if err != nil || len(steps) <= 2 {
@@ -335,7 +335,7 @@ func (r *Report) addPeriod(ctx context.Context, querier table.Querier, period ta
 
 	r.Unreadable.Add(result.Unreadable...)
 	if result.Engine == table.EngineTrino {
-		// The first aggregation has seen the least.
+		// Keep the first aggregation's time, because later aggregations can only have seen more data.
 		r.CompleteUntil = cmp.Or(r.CompleteUntil, result.CompleteUntil.Time())
 	}
 	return r.addGroups(query, result.Groups)

@@ -24,7 +24,7 @@ const (
 	// MaxFailureRate is the share of failures from which a service is failing.
 	MaxFailureRate = 0.05
 
-	// serviceSteps is into how many steps a period is divided. It can touch one more.
+	// serviceSteps is the number of steps per period. An unaligned period spans one more.
 	serviceSteps = 24
 )
 
@@ -33,22 +33,22 @@ type Service struct {
 	Namespace, Name string
 	// LastRequest is zero if the service had none in the period, nor in the [SilentDays] before.
 	LastRequest table.Timestamp
-	// Components is sorted by name, and empty if the period has no request. They have no sum, because a request that
+	// Components is sorted by name, and empty if the period has no request. They are not summed, because a request that
 	// passes a transformer and a predictor would count twice.
 	Components []Component
-	// Verdicts has the UTC days that the period touches. It is empty if the querier cannot tell.
+	// Verdicts holds the completeness of each UTC day in the period. It is empty if the querier cannot tell.
 	Verdicts []completeness.Summary
 }
 
-// Component is a part of a KServe InferenceService. Any other service has one, without a name.
+// Component is a part of a KServe InferenceService. Any other service is a single unnamed component.
 type Component struct {
 	Name string
 	Totals
-	// Steps has the steps with requests, the oldest first.
+	// Steps lists the time steps that contain requests, oldest first.
 	Steps []Row
 }
 
-// Outage counts the requests by which a component has a problem.
+// Outage counts the requests that a component's problem affects.
 type Outage struct {
 	// Start is the first of the latest steps in which most requests were affected, or zero for the whole period. The
 	// problem can be older.
@@ -105,7 +105,7 @@ func (s *Service) IsFailing() bool {
 	})
 }
 
-// IsSilent reports whether the table has no request of the period.
+// IsSilent reports whether the service logged no request in the period.
 func (s *Service) IsSilent() bool {
 	return len(s.Components) == 0
 }
@@ -185,8 +185,8 @@ func (set serviceSet) addReport(report *Report) {
 	}
 }
 
-// addHistory adds the verdicts, and the services from before the period. The verdicts know the last event of each day,
-// which saves reading a month of files of all teams. A team has no verdicts, but few files.
+// addHistory adds the completeness summaries, and the services from before the period. The summaries record each day's
+// last event, which saves reading a month of files. A team cannot see them, and reads its few files.
 func (set serviceSet) addHistory(
 	ctx context.Context, querier table.Querier, period table.Filter,
 ) ([]*table.UnreadableError, error) {

@@ -39,7 +39,7 @@ type Totals struct {
 	Cost decimal.NullDecimal
 	// Duration and FirstToken are in milliseconds. They omit failures, which are often fast.
 	Duration, FirstToken table.Histogram
-	// Scores has a sum in units of [table.ScoreScale] for each name of which a request has a numeric score.
+	// Scores maps the name of each numeric score to its sum, in units of [table.ScoreScale].
 	Scores map[string]table.Sum
 }
 
@@ -78,7 +78,7 @@ func newTotals(group table.Group, failed, cancelled string, scores []string) Tot
 	return t
 }
 
-// IsEstimate reports whether sampling or shedding has left out requests, for which the logged ones stand.
+// IsEstimate reports whether the totals are extrapolated from sampling weights, after sampling or shedding.
 func (t Totals) IsEstimate() bool {
 	return t.Requests != int64(t.Logged)
 }
@@ -126,7 +126,7 @@ func (t Totals) hasTokens() bool {
 
 // Add adds other requests. The receiver can be the zero value, and shares no memory with other.
 func (t *Totals) Add(other Totals) {
-	// A sender can forge any sampling rate.
+	// Saturate instead of overflowing, because a sender can forge any sampling rate.
 	add := func(count *int64, more int64) { *count += min(more, math.MaxInt64-*count) }
 
 	t.Logged += other.Logged

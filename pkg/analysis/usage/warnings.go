@@ -29,7 +29,7 @@ func (r *Report) Warnings() []string {
 		warn("Requests since %s may be missing, because Trino has answered, which sees only flushed rows.",
 			r.CompleteUntil.In(r.zone).Format(time.RFC3339))
 	}
-	// The rows do not tell whether a key decided the sampling. Its weights are valid only across many keys.
+	// The rows do not show whether sampling.by was used. If so, the weights are valid only across many keys.
 	const keyCaveat = " With sampling.by, the figure of one user or session is no estimate: it is multiplied or missing."
 	switch c := r.Completeness; {
 	case c != nil && c.Shed > 0:
@@ -37,7 +37,7 @@ func (r *Report) Warnings() []string {
 			"of all teams. The weights of logged requests already count them, unless those requests were erased."+keyCaveat,
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests), strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():
-		// A weight does not tell its cause, and completeness counts shed events only after its watermark.
+		// A weight can come from sampling or shedding, and recently shed events are not counted yet, so name both.
 		warn("Totals are estimates: %s of about %s requests were logged, because of sampling or shedding."+keyCaveat,
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests))
 	}

@@ -23,7 +23,7 @@ var (
 
 // arguments are the arguments of a container as its process gets them.
 type arguments struct {
-	// values has those that are known.
+	// values lists the arguments that could be fully expanded.
 	values []string
 	// hidden names the flags whose values are not in the pod, but for example in a Secret.
 	hidden []string
@@ -51,7 +51,7 @@ type expansion struct {
 // environment holds the variables of a container.
 type environment struct {
 	variables map[string]expansion
-	// hasOthers is true if envFrom may define more.
+	// hasOthers is true if envFrom may define further variables.
 	hasOthers bool
 }
 

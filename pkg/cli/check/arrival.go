@@ -35,7 +35,7 @@ type receivingTable struct {
 }
 
 // findReceivingTables returns the tables that get a model's events, in the order of their namespaces. It omits a table
-// unless all those servers have answered, because any of them may have the event in question.
+// if one of its servers did not answer, because that server may have received the event.
 func (s *Snapshot) findReceivingTables(m *Model) []receivingTable {
 	byNamespace := make(map[string]receivingTable)
 	if server := s.findTable(s.sinkDestination(m)); server != nil {
@@ -105,7 +105,7 @@ func (t receivingTable) findAbsentEvent(m *Model) (age time.Duration, isAbsent b
 		return 0, false
 	}
 
-	// An event from before one of these times may have arrived, or may not have matched.
+	// Only events after all cutoffs prove a loss. Earlier events may have arrived, or met an older filter.
 	var cutoffs []time.Time
 	for _, server := range t.servers {
 		cutoffs = append(cutoffs, server.metrics().startTime(), server.metrics().lastEvent("accepted").Add(arrivalSlack))
@@ -149,7 +149,7 @@ func (t receivingTable) getsAllExchanges() bool {
 			return trigger.compiled.Explain(events).Match == triggerfilter.Always
 		}
 		for _, digit := range "0123456789abcdef" {
-			// KServe's format lacks the attribute.
+			// KServe's format omits agentinstance, so set it only if the events carry it.
 			if slices.Contains(set.Varying, shardKey) {
 				events.Fixed[shardKey] = string(digit)
 			}

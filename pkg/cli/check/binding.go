@@ -76,7 +76,7 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 	candidates := slices.Concat(s.ClusterBindings.Items, s.Bindings.Items)
 	slices.SortFunc(candidates, func(a, b Binding) int { return selection.ComparePrecedence(&a, &b) })
 	if s.hasOptedOut() {
-		// No binding applies. A LoggerBinding shows that somebody expects events from this very namespace.
+		// No binding applies. Report a LoggerBinding first, as it shows that someone expects this namespace's events.
 		candidates = slices.Concat(s.Bindings.Items, s.ClusterBindings.Items)
 	}
 
@@ -157,7 +157,7 @@ func (m *boundModel) resolve(s *Snapshot) {
 	}
 }
 
-// hiddenBinding returns the error of a read, if there are signs that it hides the binding that applies.
+// hiddenBinding returns the error from listing bindings, if the binding that applies seems to be among those unread.
 func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	injector := m.service.Spec.Template.Annotations[bindings.BindingAnnotationKey]
 	hasClusterBinding := strings.HasPrefix(injector, "ClusterLoggerBinding ")

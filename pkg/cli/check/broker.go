@@ -17,7 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
-// The classes of Brokers that filter otherwise than Eventing's own. The names are from pkg/reconciler/broker of
+// The classes of Brokers whose filters behave differently from Eventing's. The names are from pkg/reconciler/broker of
 // eventing-rabbitmq, and control-plane/pkg/kafka/broker_class.go of eventing-kafka-broker.
 const (
 	classRabbitMQ        = "RabbitMQBroker"

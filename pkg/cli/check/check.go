@@ -77,8 +77,8 @@ func Steps() []Step {
 	}
 }
 
-// isFatal reports whether a failure of the step skips the model's later steps. The agent's deliveries can fail because
-// of a later step, which must then be found. And one Trigger or subscriber that fails says nothing about the others.
+// isFatal reports whether a failure of the step skips the model's later steps. A delivery failure does not, because a
+// later step may reveal its cause. Nor does one failing Trigger or subscriber, as others may work.
 func (s Step) isFatal() bool {
 	return s != StepDelivery && s != StepTrigger && s != StepSubscriber
 }
@@ -117,7 +117,7 @@ var routeRules = []rule{
 // Run decides every step. It reads nothing but the snapshot.
 func Run(s *Snapshot) *Report {
 	results := checkInstallation(s)
-	// logged has the results of each model that is meant to be logged.
+	// logged collects the results of each model that is meant to be logged.
 	var logged [][]Result
 	for _, model := range s.Models {
 		found := checkModel(s, model)
@@ -165,8 +165,8 @@ func checkModel(s *Snapshot, model *Model) []Result {
 	return results
 }
 
-// confirmNotLogged compares a notLogged result with the model's pods. An agent outlives its logger, and stops only when
-// a controller that it trusts says so.
+// confirmNotLogged compares a notLogged result with the model's pods. A sidecar keeps logging after its logger is
+// removed, until a trusted controller tells it to stop.
 func confirmNotLogged(model *Model, result Result) Result {
 	reported := model.reportedSettings()
 	isLogging := func(settings admin.SettingsStatus) bool { return !settings.Off }
@@ -204,8 +204,8 @@ func findBlockingStep(step Step, results []Result) (failed Step, isBlocked bool)
 	return "", false
 }
 
-// rateNotLogged gives the notLogged results their status in the report. A model that is not logged is a failure if no
-// model is. Beside a logged model it is probably meant to be so, and needs no remedy.
+// rateNotLogged sets the final status of notLogged results. They are failures if no model is logged at all. Otherwise
+// they are probably intended, and only informational.
 func rateNotLogged(results []Result, loggedModels int) {
 	for i := range results {
 		result := &results[i]

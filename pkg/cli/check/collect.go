@@ -60,7 +60,7 @@ func Collect(ctx context.Context, cluster Cluster, options Options, now time.Tim
 	s := &Snapshot{Options: options, Time: now}
 	c := newCollector(ctx, cluster)
 
-	// First the objects whose names are known.
+	// Phase 1: read the installation and the models' namespace.
 	c.readKnownObjects(s)
 	if s.Deployments.Err != nil && (s.KnativeServices.Err != nil || s.KnativeServices.IsAbsent) {
 		return nil, s.Deployments.Err
@@ -70,7 +70,7 @@ func Collect(ctx context.Context, cluster Cluster, options Options, now time.Tim
 	s.otherNames = modelNames(models)
 	s.Models = slices.DeleteFunc(models, func(m *Model) bool { return s.Name != "" && !m.hasName(s.Name) })
 
-	// Then what the models point to.
+	// Phase 2: query the models' sidecars, sinks and subscribers.
 	c.askAgents(s.Models, s.MaxPods)
 	for _, receiver := range c.readDestinations(s) {
 		if server := s.findTable(receiver); server != nil {
@@ -157,8 +157,8 @@ func (c *collector) readGroups() []string {
 	return groups
 }
 
-// isAbsent reports whether an error means that there is nothing to read. The API server checks rights first, so it
-// also forbids resources that it does not have.
+// isAbsent reports whether an error means that there is nothing to read. The API server checks rights first, so it can
+// answer 403 for a resource that is not installed.
 func (c *collector) isAbsent(r resource, err error) bool {
 	if apierrors.IsForbidden(err) {
 		groups := c.groups()
@@ -219,7 +219,7 @@ func (e *readError) Error() string {
 
 func (e *readError) Unwrap() error { return e.err }
 
-// list starts to list a resource.
+// list lists a resource in the background. c.reads tracks its completion.
 func list[T any](c *collector, into *List[T], r resource, namespace string) {
 	listSelected(c, into, r, namespace, nil)
 }
@@ -242,7 +242,7 @@ func listSelected[T any](c *collector, into *List[T], r resource, namespace stri
 	})
 }
 
-// get starts to get an object.
+// get reads an object in the background. c.reads tracks its completion.
 func get[T any](c *collector, into *Item[T], r resource, namespace, name string) {
 	c.reads.Go(func() {
 		value := new(T)
@@ -262,7 +262,7 @@ func (c *collector) read(path string, query url.Values, into any) error {
 	return c.cluster.Get(ctx, path, query, into)
 }
 
-// readPod gets a path from a port of a pod. Its error is for [unread].
+// readPod gets a path from a port of a pod. Pass an error to [unread] to turn it into a result.
 func (c *collector) readPod(pod *corev1.Pod, port int, path string) ([]byte, error) {
 	c.forwards <- struct{}{}
 	defer func() { <-c.forwards }()

@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// staleErrorAge is the age at which an error says little about the present. An idle agent tries again every minute
-	// with a report, unless its profile has none.
+	// staleErrorAge is the age from which a delivery error may be outdated. An idle sidecar still tries its sink every
+	// minute with a report, unless its profile sends no reports.
 	staleErrorAge = 5 * time.Minute
 	// hangingAge is how long a sink must have kept an agent waiting to be worth a warning.
 	hangingAge = 10 * time.Second
@@ -122,8 +122,8 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	return &result
 }
 
-// deliveries returns the attempts of an agent that has answered. A report that the sink accepts is no sign of recovery
-// if an exchange's event had the last error, because the sink may never have failed for reports.
+// deliveries returns the sidecar's delivery history. a.Status must be set. If an exchange's event caused the last
+// error, it ignores reports, because a sink can accept reports while it rejects exchanges.
 func (a *Agent) deliveries() egress.History {
 	sink := a.Status.Sink
 	if sink.Exchanges.IsFailing() && sink.Exchanges.LastError.Time.Equal(sink.LastError.Time) {
@@ -148,7 +148,7 @@ func describeFailing(agent *Agent) Result {
 	sinceSuccess := status.Time.Sub(agent.deliveries().LastSuccess)
 	switch {
 	case !status.Sink.IsFailing() && status.Events.Pending == 0:
-		// No retry will tell whether the sink has been repaired.
+		// No retry is coming, so only a new request can show whether the sink has recovered.
 		result.Status = Warning
 		result.Message += "; it has accepted only reports since, so send a request and check again"
 	case age >= staleErrorAge:
@@ -189,8 +189,8 @@ func describeFailure(failure egress.Failure) string {
 	}
 }
 
-// findLaterCause returns the step whose failure explains a delivery error, or "". The first failure of a report must
-// be the cause, although the agent notices it first.
+// findLaterCause returns the step whose failure explains a delivery error, or "". The output must show the root cause
+// as its first failure, even though the delivery step runs earlier.
 func findLaterCause(s *Snapshot, m *Model, failure egress.Failure) Step {
 	sink := s.sinkDestination(m)
 	if hasFailure(checkBroker(s, m)) {
@@ -300,7 +300,7 @@ func suspectsSubscriber(s *Snapshot, m *Model) bool {
 	})
 }
 
-// mayBePassedOn reports whether a Broker could have a failure from a subscriber.
+// mayBePassedOn reports whether a Broker's failure could have originated at a subscriber.
 func mayBePassedOn(failure egress.Failure) bool {
 	return failure.Status >= http.StatusInternalServerError || failure.Reason == egress.ReasonTimeout
 }
@@ -360,7 +360,7 @@ func describeCounts(m *Model, agents []*Agent) Result {
 	switch {
 	case fromRequests == 0:
 		result = infof("no request has been logged yet")
-		// Probes count as filtered too, so this is no proof of a mistake.
+		// Health probes are filtered by path too, so this count does not prove a misconfiguration.
 		if len(m.Settings.Paths) > 0 && filtered[event.FilteredPath] > 0 {
 			result = result.withRemedy("If the model has had one, add its path to paths in %s.", m.Logger)
 		}
@@ -377,7 +377,7 @@ func describeCounts(m *Model, agents []*Agent) Result {
 	if count := sum(filtered); count > 0 {
 		details = append(details, fmt.Sprintf("%d filtered (%s)", count, joinReasons(filtered)))
 	}
-	// What follows is over, so it is no warning.
+	// The remaining details describe past problems, so they do not cause a warning.
 	present := len(details)
 	if count := sum(lost); count > 0 {
 		details = append(details, fmt.Sprintf("%d lost earlier (%s)", count, joinReasons(lost)))

@@ -53,7 +53,7 @@ type destination struct {
 }
 
 // newDestination describes what a reference names, or else what a URL addresses. Either may be missing. namespace is
-// the sender's, which a reference or a host name without a namespace means.
+// the sender's namespace, the default for an unqualified reference or host.
 func newDestination(ref *loggerspec.ObjectReference, rawURL, namespace string) destination {
 	d := parseDestination(rawURL, namespace)
 	if ref == nil {
@@ -225,7 +225,7 @@ func (c *collector) readDestinations(s *Snapshot) []destination {
 	own.Deployments = s.Deployments
 	own.Pods = s.Pods
 
-	// A collector of its own does not wait for the agents.
+	// Use a separate collector, so that waiting for these reads does not also wait for the sidecars.
 	c = &collector{ctx: c.ctx, cluster: c.cluster, groups: c.groups, forwards: c.forwards}
 	var sinks []destination
 	for _, model := range s.Models {
@@ -250,7 +250,6 @@ func (c *collector) readDestinations(s *Snapshot) []destination {
 	return receivers
 }
 
-// findNamed returns the object with a name, or nil.
 func findNamed[T any, P interface {
 	*T
 	GetName() string

@@ -26,8 +26,8 @@ var dispatchError = regexp.MustCompile(`^unable to complete request to (\S+?)/?:
 // FilterLog is what mt-broker-filter has logged in the last minute. No status of an object says that a subscriber
 // fails, and a Broker's response does not say which one.
 type FilterLog struct {
-	// failures has a description, such as "answered 400", by the subscriber's URL without a final slash. A URL can be a
-	// secret.
+	// failures maps a subscriber's URL, without a final slash, to a description such as "answered 400". The URLs may
+	// contain secrets.
 	failures map[string]string
 	// Err is for [unread].
 	Err error

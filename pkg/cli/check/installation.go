@@ -33,7 +33,7 @@ const (
 	// llmController is the value of nameLabelKey on the Deployment and the pods of llmProject.
 	llmController = "llmisvc-controller-manager"
 
-	// minKubernetes is the oldest version on which the control plane starts, unless it has minKubernetesVariable.
+	// minKubernetes is the oldest version on which the control plane starts, unless minKubernetesVariable is set.
 	minKubernetes         = "1.34"
 	minKubernetesVariable = "KUBERNETES_MIN_VERSION"
 	// maxListedNames is the number of models that a remedy suggests.
@@ -57,7 +57,7 @@ var projects = []project{
 	{StepKServe, "KServe", kserveGroup, kserveController, "0.17"},
 }
 
-// llmProject is KServe's controller for LLMInferenceServices. It is installed separately, with or without the other.
+// llmProject is KServe's controller for LLMInferenceServices, which is installed independently of the main controller.
 var llmProject = project{StepKServe, "KServe's LLM controller", kserveGroup, llmController, "0.20"}
 
 // systemSelector selects the Deployments of Sidenote and of the projects, in whichever namespace they are installed.
@@ -105,7 +105,7 @@ func checkKubernetes(s *Snapshot) Result {
 	name := s.Version.Value.GitVersion
 	parsed, err := version.ParseGeneric(name)
 	isOld := err == nil && parsed.LessThan(version.MustParseGeneric(minKubernetes))
-	// A controller that has started shows that its minimum has been lowered.
+	// Warn only if the controller is down. If it runs on an old cluster, its minimum version was overridden.
 	controller := s.component(bindingController)
 	if isOld && controller != nil && controller.Status.ReadyReplicas == 0 {
 		return warningf("Kubernetes %s may be too old for the control plane", name).
@@ -169,7 +169,7 @@ func checkControllers(s *Snapshot) []Result {
 	}
 
 	results := []Result{checkComponent(s, bindingController)}
-	// The group also belongs to KFServing, so it does not prove that this optional controller should exist.
+	// KFServing uses the same API group, so the group's presence does not mean that this controller is expected.
 	if s.component(inferenceServiceController) != nil || s.isNeeded(inferenceServiceController) {
 		results = append(results, checkComponent(s, inferenceServiceController))
 	}
@@ -232,8 +232,8 @@ func checkModels(s *Snapshot) []Result {
 			results = append(results, unread(err))
 		}
 	}
-	// These lists matter only if nothing was found, because pods reveal most models of the other two. The API server
-	// also forbids the first where KServe has no LLMInferenceServices.
+	// Report these errors only if no model was found. Pods reveal most LLMInferenceServices and StatefulSets, and listing
+	// LLMInferenceServices is also forbidden where they are not installed.
 	if err := cmp.Or(s.LLMServices.Err, s.StatefulSets.Err, s.Pods.Err); err != nil && len(s.Models) == 0 {
 		results = append(results, unread(err))
 	}

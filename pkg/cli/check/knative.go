@@ -233,7 +233,7 @@ func lastChange(object *metav1.ObjectMeta) time.Time {
 // checkAgent decides whether every request passes an agent.
 func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	for _, problem := range m.problems {
-		// The step sink names the cause of NoSink.
+		// Skip NoSink here, because the step "sink" reports its cause.
 		if problem.Type == "SubjectsBound" || (problem.Type == "LoggerReady" && problem.Reason != "NoSink") {
 			return []Result{problem.result(Failure)}
 		}
@@ -265,7 +265,7 @@ func (m *managedModel) isStarting(s *Snapshot) bool {
 		s.Time.Sub(lastChange(&m.service.ObjectMeta)) < startGrace
 }
 
-// checkServing returns nothing if the model has routes, and each has its Revision.
+// checkServing returns nil if the model has traffic routes, and the Revision of each route was found.
 func (m *managedModel) checkServing(s *Snapshot) []Result {
 	if r := findFunc(m.routes, func(r *route) bool { return r.revision == nil }); r != nil {
 		return []Result{skippedf("Revision %s was not found: run the check again", r.RevisionName)}
@@ -281,7 +281,7 @@ func (m *managedModel) checkServing(s *Snapshot) []Result {
 		return []Result{skippedf("the first Revision is starting: run the check again")}
 	}
 
-	// The first of these that is not true is closest to the cause.
+	// Conditions are ordered so that the first one that is not True best explains the failure.
 	conditions := []*Condition{m.readyCondition}
 	if m.service != nil {
 		status := &m.service.Status
@@ -328,7 +328,7 @@ func (m *managedModel) checkTraffic(s *Snapshot) []Result {
 		"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)}
 }
 
-// checkQueueProxy covers the cases in which the controller has not said whose queue-proxy Knative runs.
+// checkQueueProxy covers the cases in which the controller has not said whether Knative runs our queue-proxy.
 func (m *managedModel) checkQueueProxy(*Snapshot) []Result {
 	needsQueueProxy := slices.ContainsFunc(m.routes, func(r route) bool { return r.container == queueProxyContainer })
 	templateContainer, _ := findAgent(&m.service.Spec.Template)
@@ -376,7 +376,7 @@ func (m *Model) explainTruncated() Result {
 
 // checkFollowed asks the agents, and falls back on the logger.
 func (m *Model) checkFollowed(s *Snapshot) Result {
-	// No other pod's warning may hide this failure.
+	// Check all pods for this failure first, so that another pod's warning cannot hide it.
 	for _, agent := range m.Agents {
 		isFailing := agent.Status != nil && agent.Status.Settings.Polls.IsFailing()
 		if isFailing && m.findIgnoredBan(s, agent.Status.Settings) != "" {
@@ -413,7 +413,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 	return result
 }
 
-// findIgnoredBan names a setting that forbids bodies which an agent sends, such as "payload: None in LoggerBinding
+// findIgnoredBan names a setting that a sidecar violates by sending bodies, such as "payload: None in LoggerBinding
 // payloads". It returns an empty string if there is none.
 func (m *Model) findIgnoredBan(s *Snapshot, settings admin.SettingsStatus) string {
 	mode := cmp.Or(m.eventSpec.Mode, agentconfig.ModeAll)
@@ -434,7 +434,7 @@ func (m *Model) findIgnoredBan(s *Snapshot, settings admin.SettingsStatus) strin
 	}
 }
 
-// cannotPoll reports whether the failed polls of an agent matter.
+// cannotPoll reports whether a sidecar's failed polls need attention, as opposed to a brief controller restart.
 func (m *Model) cannotPoll(settings admin.SettingsStatus) bool {
 	mayPass := m.controller != "" && !isCutOff(settings.Polls)
 	return settings.Polls.IsFailing() && (!mayPass || settings.Off)

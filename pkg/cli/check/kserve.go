@@ -54,7 +54,7 @@ type kserveConfig struct {
 	namespace  string
 	image      string
 	defaultURL string
-	// err is for unread.
+	// err is why the ConfigMap could not be read.
 	err error
 }
 
@@ -134,7 +134,7 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 		if known < 0 || service.Spec.Template.Annotations[kserveLoggerKey] == "" {
 			continue
 		}
-		// With KServe's own image, a binding shows that the user is migrating to it, and its status says how.
+		// A binding together with KServe's own agent image means a migration, which the binding's status explains.
 		isMigrating := models[known].controller != "" && !s.hasOptedOut() && isKServeImage(config.image)
 		if !isMigrating {
 			models[known] = newKnativeModeModel(s, config, service)
@@ -405,7 +405,7 @@ func (m *kserveModel) checkRoutes(s *Snapshot) []Result {
 	return nil
 }
 
-// checkRunning reports the state of the pods, none of which has the name of KServe's image.
+// checkRunning reports the state of the pods. checkImages has already ruled out KServe's own agent image.
 func (m *kserveModel) checkRunning(s *Snapshot) []Result {
 	const nextPod = "the image of KServe's agent is replaced"
 	switch {
@@ -446,7 +446,7 @@ func (m *kserveModel) checkSettings(s *Snapshot, _ *Model) []Result {
 		}
 	}
 	for _, err := range m.argErrs {
-		// The user wrote the logger, not KServe's flags.
+		// Describe the problem in terms of the logger, which the user wrote, instead of KServe's generated flags.
 		problem, isProblem := errors.AsType[loggerspec.Problem](err)
 		if !isProblem {
 			problem.Message = err.Error()

@@ -59,12 +59,10 @@ func desiredReplicas(replicas *int32) int32 {
 	return *replicas
 }
 
-// isRunning reports whether a pod has started and is not terminating.
 func isRunning(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil
 }
 
-// hasEnded reports whether a pod has exited or is terminating.
 func hasEnded(pod *corev1.Pod) bool {
 	hasExited := pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded
 	return hasExited || pod.DeletionTimestamp != nil

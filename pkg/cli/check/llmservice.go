@@ -76,7 +76,7 @@ func findLLMServices(s *Snapshot, models []*Model) []*Model {
 		services[s.LLMServices.Items[i].Name] = &s.LLMServices.Items[i]
 	}
 	if s.LLMServices.Err != nil {
-		// The roles view and edit do not cover LLMInferenceServices, but their pods tell most.
+		// The roles view and edit cannot list LLMInferenceServices, so infer them from their pods.
 		for i := range s.Pods.Items {
 			if name := owningLLMService(&s.Pods.Items[i].ObjectMeta); name != "" {
 				services[name] = nil
@@ -396,7 +396,7 @@ func (m *llmModel) checkConfigMap(s *Snapshot) []Result {
 	return []Result{okf("logs %s", description)}
 }
 
-// checkFallback covers a ConfigMap that is missing or invalid. It returns nothing if none is needed.
+// checkFallback reports a missing or invalid ConfigMap. It returns nil if the model needs no ConfigMap.
 func (m *llmModel) checkFallback(s *Snapshot, reported []admin.SettingsStatus) []Result {
 	problem := fmt.Sprintf("ConfigMap %s does not exist", llmConfigName)
 	remedy := fmt.Sprintf("Create it, with the URL of a table server or another sink:\n"+
@@ -412,7 +412,7 @@ func (m *llmModel) checkFallback(s *Snapshot, reported []admin.SettingsStatus) [
 	case m.config.SettingsURL != llmSettingsURL:
 		return nil
 	case slices.ContainsFunc(reported, func(r admin.SettingsStatus) bool { return r.Source == admin.SourceDynamic }):
-		// An agent does not tell its sink, so the later steps cannot be decided.
+		// A sidecar's status does not reveal its sink, so the later steps cannot be checked.
 		return []Result{
 			warningf("%s; the pods keep their last settings only until they restart", problem).withRemedy("%s", remedy),
 			skippedf("the sink of those settings is unknown").conclude(),

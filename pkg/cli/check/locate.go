@@ -55,7 +55,7 @@ func locateTables(s *Snapshot) TableLocations {
 		if sink.kind == kindBroker {
 			gap = cmp.Or(gap, s.objectsIn(sink.namespace).Triggers.Err)
 		}
-		// A Broker that namespaces share also has the Triggers of the others' tables.
+		// A shared Broker also serves other namespaces' tables, so count only the Triggers that match this model.
 		for _, match := range s.matchTriggers(m) {
 			if match.getsExchanges() {
 				receivers = append(receivers, match.subscriber())
@@ -76,7 +76,7 @@ func locateTables(s *Snapshot) TableLocations {
 	return TableLocations{Namespaces: slices.Compact(namespaces), Gap: gap}
 }
 
-// ownSubscribers returns the subscriber of each Trigger in the namespace. It may hold the events of deleted models.
+// ownSubscribers returns the subscriber of each Trigger in the namespace. These may store deleted models' events.
 func (s *Snapshot) ownSubscribers() []destination {
 	var subscribers []destination
 	for _, trigger := range s.objectsIn(s.Namespace).Triggers.Items {
@@ -85,7 +85,7 @@ func (s *Snapshot) ownSubscribers() []destination {
 	return subscribers
 }
 
-// isTable also goes by the name, because the user may have no right to read the objects of the table's namespace.
+// isTable also recognizes a table by its Service's name, because the user may be unable to read its namespace.
 func (s *Snapshot) isTable(d destination) bool {
 	hasTableName := d.kind == kindService && tableService.MatchString(d.name) && isNamespaceName(d.namespace)
 	return hasTableName || s.findTable(d) != nil

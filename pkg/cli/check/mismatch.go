@@ -58,7 +58,7 @@ func failIgnoredFilters(t *Trigger, name string) Result {
 	isShard := strings.Contains(t.formatFilter(), `"prefix":{"agentinstance":`)
 	switch {
 	case isExact:
-		// The new Trigger must not get more than the old one.
+		// Merge both filters, so that the suggested Trigger matches no more events than the old Trigger.
 		attributes := make(map[string]string)
 		maps.Copy(attributes, t.Spec.Filter.Attributes)
 		maps.Copy(attributes, exact)
@@ -78,7 +78,7 @@ func failIgnoredFilters(t *Trigger, name string) Result {
 //
 //	the filter [{"exact":{"team":"ads"}}], but team is "risk"
 func (t *triggerMatch) describeDifference() string {
-	// A filter for responses also fails requests, which is intended.
+	// Ignore the event types that the filter excludes on purpose, such as requests in a filter for responses.
 	sets := t.setsOfWantedTypes()
 	if len(sets) == 0 {
 		sets = t.sets

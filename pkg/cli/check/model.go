@@ -58,7 +58,7 @@ type Model struct {
 	controller string
 	// problems are those that the controller reports for this model.
 	problems []Problem
-	// truncated are the types of the problems that a binding's status omits, which may be this model's.
+	// truncated lists the problem types that were cut from a binding's status, and so may affect this model unseen.
 	truncated []string
 	// matches caches the result of Snapshot.matchTriggers.
 	matches []*triggerMatch
@@ -114,19 +114,17 @@ type Agent struct {
 	Err    error
 }
 
-// logCommand returns the command that prints the agent's log.
 func (a *Agent) logCommand() string {
 	return fmt.Sprintf("kubectl -n %s logs %s -c %s", a.Pod.Namespace, a.Pod.Name, a.Container)
 }
 
-// isReady reports whether the agent's container is ready.
 func (a *Agent) isReady() bool {
 	status := findContainerStatus(a.Pod, a.Container)
 	return status != nil && status.Ready
 }
 
-// finders has one function for each way to install the agent. Each gets the models that those before it have found,
-// and returns them with its own. It may replace a model that it knows better.
+// finders lists one function per way to install the sidecar. Each receives the models found so far, and returns them
+// with its own added. It may replace a model with a more specific description.
 var finders = []func(s *Snapshot, found []*Model) []*Model{
 	findInferenceServices,
 	findKnativeServices,

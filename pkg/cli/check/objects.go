@@ -5,8 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 
 package check
 
-// This file has the types that the objects of Knative, KServe and Sidenote share. Their own API packages would nearly
-// double the source that the CLI is built from, so the steps decode only the fields that they read.
+// This file defines the types that the objects of Knative, KServe and Sidenote share. Their own API packages would
+// nearly double the source that the CLI is built from, so the steps decode only the fields that they read.
 
 // Address is the address that a sink resolves to.
 type Address struct {

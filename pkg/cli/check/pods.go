@@ -49,8 +49,8 @@ func selectPods(s *Snapshot, labelSelector *metav1.LabelSelector) []*corev1.Pod 
 	return pods
 }
 
-// currentPod returns the pod whose agent stands for all: the newest one that is ready, or else the newest. It returns
-// nil if no pod has the agent.
+// currentPod picks a representative pod with the sidecar: the newest ready pod, or else the newest. It returns nil if
+// no pod runs the sidecar.
 func (m *podModel) currentPod() *corev1.Pod {
 	var newest, newestReady *corev1.Pod
 	for _, pod := range m.pods {
@@ -111,7 +111,7 @@ func checkStuck(pods []*corev1.Pod, agents []*Agent) []Result {
 		case stuck != nil:
 			result = failuref("container %s does not start: %s", stuck.Name, stuck.State.Waiting.Reason)
 		case unscheduled != nil && !slices.ContainsFunc(pods, isPodReady):
-			// Beside a ready pod, it is normal to wait for a new node or for a GPU.
+			// This is a failure only if no pod is ready. Otherwise, waiting for a node or a GPU is normal.
 			result = failuref("the pod is not scheduled: %s", unscheduled.Reason)
 		default:
 			continue

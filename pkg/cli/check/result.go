@@ -44,7 +44,7 @@ const (
 	// Skipped means that the step was not decided, because it could not be read or follows a failure.
 	Skipped Status = "skipped"
 
-	// notLogged means that nobody has asked to log the model. It is in no report: rateNotLogged replaces it.
+	// notLogged means that nobody has asked to log the model. rateNotLogged replaces it before output.
 	notLogged Status = "not logged"
 )
 
@@ -66,7 +66,7 @@ type Result struct {
 	BlockedBy Step `json:"blockedBy,omitempty"`
 
 	models []*Model
-	// isConclusion is set by conclude.
+	// isConclusion ends the model's check, so that its later steps are omitted.
 	isConclusion bool
 }
 

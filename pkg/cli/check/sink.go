@@ -42,7 +42,7 @@ func checkSink(s *Snapshot, m *Model) []Result {
 	found := okf("%s", s.describe(sink))
 	switch {
 	case sink.kind == kindBroker:
-		// The controller's message about a missing Broker only repeats what its step says.
+		// The step "broker" reports a missing Broker, so do not repeat the controller's message here.
 		if hasFailure(checkBroker(s, m)) {
 			return []Result{infof("%s", found.Message)}
 		}
@@ -59,7 +59,7 @@ func checkSink(s *Snapshot, m *Model) []Result {
 		result.Remedy = cmp.Or(result.Remedy, "Correct the sink in "+m.Logger+".")
 		return []Result{result}
 	}
-	// An agent that answers shows in the next step whether the sink works.
+	// If a sidecar's status is available, the step "delivery" shows whether the sink works.
 	hasAnswered := slices.ContainsFunc(m.Agents, func(agent *Agent) bool { return agent.Status != nil })
 	if found.Status != Failure && slices.Contains(m.truncated, "SinkResolved") && !hasAnswered {
 		return []Result{found, m.explainTruncated()}

@@ -25,8 +25,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxDetailedModels is the number of models up to which the line of a Trigger that does not match has each model's
-// attributes. With more models, it has only the filter, so that the lines merge into one.
+// maxDetailedModels is the most models for which a non-matching Trigger is shown with each model's attributes. With
+// more models, only the filter is shown, so that the lines merge into one.
 const maxDetailedModels = 3
 
 // triggerGrace is how long a Trigger may take to become ready after a change. Eventing's controllers limit their rate,
@@ -55,7 +55,7 @@ type Trigger struct {
 	compileErr error
 }
 
-// filter returns what the Trigger's Broker, which has the given class, lets pass.
+// filter compiles the Trigger's filter as a Broker of the given class would apply it.
 func (t *Trigger) filter(class string) (*triggerfilter.Filter, error) {
 	if t.compiled == nil && t.compileErr == nil {
 		t.compiled, t.compileErr = triggerfilter.CompileAll(t.effectiveFilters(class))
@@ -63,14 +63,14 @@ func (t *Trigger) filter(class string) (*triggerfilter.Filter, error) {
 	return t.compiled, t.compileErr
 }
 
-// effectiveFilters returns what a Broker of a class makes of spec.filter and spec.filters, in the form of the latter.
-// An unknown class is taken to behave as Eventing's own Broker (filterEvent in its pkg/broker/filter).
+// effectiveFilters returns the filters that a Broker of a class actually applies, in the format of spec.filters. An
+// unknown class is taken to behave as Eventing's own Broker (filterEvent in its pkg/broker/filter).
 func (t *Trigger) effectiveFilters(class string) []json.RawMessage {
 	attributes := maps.Clone(t.Spec.Filter.Attributes)
 	switch {
 	case class == classRabbitMQ:
-		// Only spec.filter becomes the binding to a headers exchange (reconcileBinding in eventing-rabbitmq). That
-		// compares an empty value literally, and has the content type under another name.
+		// Only spec.filter becomes the binding to a headers exchange (reconcileBinding in eventing-rabbitmq). RabbitMQ
+		// compares an empty value literally, and renames the content type.
 		for name, value := range attributes {
 			if value == "" || name == "datacontenttype" {
 				return []json.RawMessage{json.RawMessage(`{"cesql": "FALSE"}`)}
@@ -100,7 +100,7 @@ func (t *Trigger) subscribesTo(broker destination) bool {
 func (t *Trigger) subscriber() destination {
 	subscriber := t.Spec.Subscriber
 	if subscriber.Ref == nil {
-		// The Broker's own pods resolve a host without a namespace, so it is not a Service of the Trigger's.
+		// The Broker's pods resolve an unqualified host in their own namespace, not in the Trigger's.
 		d := parseDestination(subscriber.URI, "")
 		if d.namespace == "" {
 			return destination{origin: d.origin}
@@ -111,7 +111,7 @@ func (t *Trigger) subscriber() destination {
 	return newDestination(subscriber.Ref, t.Status.SubscriberURI, t.Namespace)
 }
 
-// visibleTriggers returns the Triggers in the namespace of a Broker, and those in the models' own, of any Broker.
+// visibleTriggers returns all Triggers in the Broker's namespace and the models' namespace, whichever Broker they use.
 func (s *Snapshot) visibleTriggers(broker destination) []*Trigger {
 	var triggers []*Trigger
 	for _, namespace := range slices.Compact([]string{broker.namespace, s.Namespace}) {
@@ -135,10 +135,10 @@ type eventSet struct {
 	triggerfilter.Events
 }
 
-// eventSets returns the events that a model causes with its settings: the agent's for exchanges, and all others.
+// eventSets predicts a model's events: the sidecar's events for exchanges, and others such as reports and drift.
 func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	settings := m.Settings
-	// An agent can have attributes that no readable object tells of, such as from a settings file.
+	// A sidecar can report attributes that appear in no readable object, for example from a settings file.
 	var unknown []string
 	for _, agent := range m.Agents {
 		if agent.Status != nil {
@@ -153,7 +153,7 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	builder := event.NewBuilder(settings, "", "")
 	for _, template := range builder.ExchangeTemplates() {
 		if isInMemory {
-			// This Broker filters an event after it has passed as HTTP headers.
+			// This Broker filters events after HTTP transport, which trims the spaces around header values.
 			for name, value := range template.Fixed {
 				template.Fixed[name] = strings.Trim(value, " ")
 			}
@@ -208,12 +208,12 @@ type triggerMatch struct {
 	class string
 	// err is why the filter cannot be evaluated.
 	err error
-	// verdict is the best one among the events of exchanges, and kinds are those that have it.
+	// verdict is the best match among the event types of exchanges. kinds lists the types that reach it.
 	verdict triggerfilter.Match
 	kinds   []string
 	// sets are the events of exchanges.
 	sets []filteredSet
-	// otherKinds has kinds such as "report" if the Trigger receives them, and excludes the agent's exchanges by type.
+	// otherKinds lists other event kinds that the Trigger receives, such as "report", if it excludes exchanges by type.
 	otherKinds []string
 }
 
@@ -238,7 +238,7 @@ func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) 
 		return match
 	}
 
-	// A filter that excludes an attribute also passes reports, which lack it, but it was not written for them.
+	// A negated filter also passes reports, which lack the attribute. Do not mistake it for a filter for reports.
 	if len(match.setsOfWantedTypes()) > 0 {
 		return match
 	}
@@ -250,7 +250,8 @@ func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) 
 	return match
 }
 
-// setsOfWantedTypes returns the sets that fail the filter for another reason than their type. No set may match.
+// setsOfWantedTypes returns the sets that the filter rejects for a reason other than their type. Call it only if none
+// matches.
 func (t *triggerMatch) setsOfWantedTypes() []filteredSet {
 	return slices.DeleteFunc(slices.Clone(t.sets), func(set filteredSet) bool {
 		return slices.Contains(set.explanation.Attributes, "type")
@@ -297,13 +298,13 @@ func checkTriggers(s *Snapshot, m *Model) []Result {
 	if !hasFailure(results) && !slices.ContainsFunc(matches, (*triggerMatch).getsExchanges) {
 		results = failUnmatched(s, m, matches, results)
 	}
-	// With many Triggers, the one that needs attention would be hard to find.
+	// Sort problems first, so that they stand out among many Triggers.
 	slices.SortStableFunc(results, compareSeverity)
 	return results
 }
 
-// checkRequiredTriggers fails for each of Options.Triggers that was not decided for every logged model, whose results
-// it gets. Otherwise a script would take a skipped step for a match.
+// checkRequiredTriggers fails for each of Options.Triggers that was not evaluated for every logged model. logged holds
+// those models' results. Otherwise a script would mistake a skipped step for a match.
 func checkRequiredTriggers(s *Snapshot, logged [][]Result) []Result {
 	var results []Result
 	for _, name := range s.Triggers {
@@ -337,7 +338,7 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 	}
 
 	ready := match.Status.Condition("Ready")
-	// The subscriber's step has more to say about a subscriber that is missing.
+	// Leave a missing subscriber to the step "subscriber", which explains it better.
 	isUnready := !ready.IsTrue() && !match.Status.Condition("SubscriberResolved").IsFalse()
 
 	var result Result
@@ -489,7 +490,7 @@ func checkSubscribers(s *Snapshot, m *Model) []Result {
 			results = append(results, result.about(trigger))
 		}
 	}
-	// Behind a Broker that waits, the agents notice a failure even if the log is unreadable.
+	// The unreadable log matters only for an asynchronous Broker. Otherwise the sidecars see subscriber failures.
 	if broker := s.findBroker(sink); s.FilterLog.Err != nil && broker.isInMemory() && !broker.waitsForSubscribers() {
 		results = append(results, unread(s.FilterLog.Err))
 	}

@@ -126,7 +126,7 @@ func (p *pipeline) runDemo(ctx context.Context, uiURL string) {
 	fmt.Fprintf(p.options.infoWriter(), demoInstructions,
 		demo.Notice, os.Args[0], example, fromFlag(uiURL), atExit, assistant.brokerURL)
 
-	// The replay bypasses the sidecar, so that it adds nothing to the bill.
+	// The replay bypasses the sidecar, so that it does not count in the usage report.
 	tableURL, err := url.Parse(uiURL)
 	if err == nil {
 		err = demo.Replay(ctx, api.NewClient(tableURL), assistant.target.baseURL)

@@ -133,7 +133,7 @@ func (p *pipeline) run(ctx context.Context) error {
 		if err := p.storeDemoHistory(p.abortCtx); err != nil {
 			return err
 		}
-		// Models then marks the broken model from its first view on.
+		// Check drift now, so that the Models page marks the broken model on the first visit.
 		p.table.Drift.Check(ctx)
 	}
 	if err := p.registerModels(); err != nil {

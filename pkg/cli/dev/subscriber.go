@@ -37,7 +37,7 @@ const (
 	maxReplyBytes = 64 << 20
 )
 
-// loopWarning takes the name of a Trigger, and the type of its subscriber's reply.
+// loopWarning is a format string for a Trigger's name and the type of its subscriber's reply.
 const loopWarning = `Warning: %s is in a reply loop: its subscriber's replies of the type %q lead back to it.
   Answer with an empty 2xx without Ce- headers, or filter on a type that the replies do not have.
   From now on, the loop is cut short here. On a cluster, it goes on until the event's TTL ends.

@@ -44,7 +44,7 @@ type brokerSink struct{ *pipeline }
 func (s brokerSink) Send(ctx context.Context, event *cloudevents.Event) error {
 	m := s.topology.findModel(extension(event, cloudevent.Namespace), event.Source())
 	if m == nil {
-		// The table of --save has it from an earlier run, so it has no Broker.
+		// The model is known only from an earlier run with --save, so no Broker exists for it.
 		return s.printer.add(event)
 	}
 	return m.brokerSink.Send(ctx, event)

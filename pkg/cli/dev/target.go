@@ -45,7 +45,7 @@ func parseTarget(rawURL string) (*target, error) {
 
 	path := strings.TrimSuffix(parsed.Path, "/")
 	baseURL := &url.URL{Scheme: parsed.Scheme, Host: parsed.Host}
-	// A server at /v1 has other routes beside it, such as Ollama's /api/chat, so its clients send whole paths.
+	// Do not treat /v1 as a base path, because such servers have routes outside it, such as Ollama's /api/chat.
 	if path != "" && path != "/v1" {
 		baseURL.Path = parsed.Path
 		baseURL.RawPath = parsed.RawPath
@@ -73,7 +73,7 @@ func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error
 	request.Trailer = inbound.Trailer // Its values arrive after the body.
 	t.addBasePath(request.URL)
 
-	// Any other host is meant for a gateway, or belongs to a web page whose name resolves to this machine.
+	// Rewrite only a local Host. Another host is meant for a gateway, or comes from a DNS rebinding page.
 	if isLocalHost(request.Host) {
 		request.Host = t.baseURL.Host
 		origin := request.Header.Get("Origin")

@@ -108,7 +108,7 @@ type driftRun struct {
 	source   *tableclient.Table
 	detector *drift.Detector
 	filter   table.Filter
-	// query lacks the service.
+	// query is a template. Its Service is set for each comparison.
 	query  drift.Query
 	stdout io.Writer
 }
@@ -183,7 +183,7 @@ func (o *driftOptions) parsePeriods(filter table.Filter, now time.Time) (drift.Q
 	if !baseline.Since.Before(baseline.Until) {
 		return drift.Query{}, errors.New("invalid --reference-since: must be before --reference-until, or else before --since")
 	}
-	// Two durations that name the same moment are resolved a little apart.
+	// Equal durations are resolved against the clock at slightly different times, so allow a small overlap.
 	const tolerance = time.Second
 	if baseline.Until.Sub(current.Since) > tolerance && current.Until.Sub(baseline.Since) > tolerance {
 		return drift.Query{}, errors.New("invalid --reference-until: the two windows must not overlap")
@@ -232,12 +232,12 @@ func (r *driftRun) compareAll(ctx context.Context) error {
 	}
 
 	if len(unreadable) > 0 {
-		// errors.New drops the exit status 1, because rows that could not be evaluated are no finding.
+		// errors.New drops exit status 1, which means "drift found". Unreadable files must exit with 2.
 		failures = append(failures, errors.New(tableclient.UnreadableFilesError(unreadable).Error()))
 	}
 	err = errors.Join(failures...)
 	if drifted > 0 {
-		// Whatever else went wrong, a script must learn of the drift.
+		// Drift decides the exit status even if other errors occurred, so that scripts notice it.
 		return exitstatus.Found(errors.Join(fmt.Errorf("found drift in %s", countColumns(drifted)), err))
 	}
 	return err

@@ -77,7 +77,7 @@ func formatFinding(finding drift.Finding) string {
 	return fmt.Sprintf("%s %s\t%s\t%s\t%s", mark, name, now, usual, oneLine(finding.Sentence))
 }
 
-// oneLine keeps a name or a value from passing for a line of the report.
+// oneLine collapses white space, so that a name or a value cannot forge a line of the report.
 func oneLine(text string) string {
 	return strings.Join(strings.Fields(text), " ")
 }

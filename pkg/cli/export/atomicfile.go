@@ -41,7 +41,7 @@ func (f *atomicFile) commit() error {
 	return os.Rename(f.Name(), f.path)
 }
 
-// discard does nothing after a successful commit.
+// discard removes the temporary file. It does nothing after a successful commit.
 func (f *atomicFile) discard() {
 	f.Close()
 	os.Remove(f.Name())

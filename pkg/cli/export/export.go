@@ -33,7 +33,7 @@ import (
 // recordNouns says for each value of --format what the summary calls one record.
 var recordNouns = map[string]string{"chats": "chat", "evals": "test case", "rows": "row"}
 
-// formatsByExtension says which format a reader expects of a file. It includes some that cannot be written.
+// formatsByExtension maps a file extension to the format that it implies. "" marks an unsupported format.
 var formatsByExtension = map[string]string{
 	".parquet": "rows", ".jsonl": "chats", ".ndjson": "chats", ".json": "chats", ".csv": "", ".tsv": "", ".xlsx": "",
 }
@@ -116,7 +116,7 @@ func (o *exportOptions) validate(command *cobra.Command) error {
 	if o.output == "" || o.output == "-" {
 		return errors.New("set --output to the name of the file to write")
 	}
-	// In other commands, this flag selects a format.
+	// Catch a likely mistake: in other commands, --output selects a format.
 	if o.output == "json" || o.output == "csv" {
 		return fmt.Errorf("invalid --output %s: must be the name of a file. To choose a format, use --format", o.output)
 	}
@@ -232,7 +232,7 @@ func printExportDetails(out io.Writer, summary *export.Summary) {
 	}
 }
 
-// reportLabels prints what became of the labels, if there are any. It returns a finding if none matched.
+// reportLabels prints how many labels matched. If none did, it returns an error with exit status 1.
 func reportLabels(out io.Writer, labels *export.LabelSummary) error {
 	if labels == nil {
 		return nil

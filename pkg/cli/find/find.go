@@ -175,7 +175,7 @@ func printCSV(command *cobra.Command, source *tableclient.Table, query table.Que
 	return nil
 }
 
-// summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those.
+// summarizeFind says how many matches were printed, and how many later turns only resend the matching text.
 func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Query, printed, resent int) string {
 	if printed == 0 {
 		return "No request matches in " + source.Name + "." + query.Filter.ExplainEmpty()

@@ -157,7 +157,7 @@ type replayLimits struct {
 	hasMaxFailed bool
 }
 
-// check returns an error for each reason why the new model does not pass. Only an exceeded limit is a finding.
+// check returns an error for each reason why the new model does not pass. Only an exceeded limit exits with 1.
 func (l replayLimits) check(report *replay.Report) error {
 	var errs, exceeded []error
 	if len(report.Problems) > 0 {

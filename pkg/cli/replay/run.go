@@ -39,7 +39,7 @@ type replayRun struct {
 	upload *resultUpload
 }
 
-// execute always returns a report. After an error it has the requests that were replayed, whose results are kept.
+// execute always returns a report. After an error, the report covers the requests replayed so far.
 func (r *replayRun) execute(ctx context.Context) (*replay.Report, error) {
 	r.report.Setup = replay.NewSetup(r.config.options, time.Now())
 	models, err := r.source.Models(ctx)
@@ -167,13 +167,13 @@ func (r *replayRun) keepResults(report *replay.Report) error {
 		fmt.Fprintf(r.stderr, "To see the results, run sidenote ui -n %s --context %s, and open /replay/%s\n",
 			r.source.Cluster.Namespace, r.source.Cluster.Context, name)
 	default:
-		// The logs and artifacts of CI are no place for a token that opens the table.
+		// Include the access token only on a terminal, to keep it out of CI logs and artifacts.
 		report.WebURL = replayPageURL(r.source.ServerURL, name, terminal.IsTerminal(os.Stdout))
 	}
 	return err
 }
 
-// replayPageURL returns the URL at which the web UI shows a replay. It never has the password of a proxy.
+// replayPageURL returns the URL at which the web UI shows a replay. It never includes the password of a proxy.
 func replayPageURL(serverURL *url.URL, name string, includeToken bool) string {
 	page := serverURL.JoinPath("replay", name)
 	page.User = nil

@@ -20,9 +20,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// scoreList collects valid scores, of which none replaces another.
+// scoreList collects valid scores, and rejects a score that would overwrite an earlier one in the list.
 type scoreList struct {
-	// defaults has the ID, the Source and the Explanation for scores without their own.
+	// defaults supplies the ID, the Source and the Explanation for scores without their own.
 	defaults table.Score
 	scores   []table.Score
 	seen     map[scoreKey]bool
@@ -69,7 +69,7 @@ func (l *scoreList) addArguments(exchange string, assignments []string) error {
 	return nil
 }
 
-// addFile tells the format by the first character, because standard input has no name.
+// addFile detects JSON lines or CSV by the first character, because standard input has no file extension.
 func (l *scoreList) addFile(path string, stdin io.Reader) error {
 	var data []byte
 	var err error
@@ -141,7 +141,7 @@ func (l *scoreList) addCSV(data []byte) error {
 	}
 }
 
-// parseRecord takes an empty cell for an absent field.
+// parseRecord converts a CSV record to a score. An empty cell means that the field is absent.
 func parseRecord(header, record []string) (table.Score, error) {
 	var score table.Score
 	var value, timestamp string

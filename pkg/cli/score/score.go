@@ -32,7 +32,7 @@ type scoreOptions struct {
 	from  tableclient.Flags
 	file  string
 	where []string
-	// defaults has the fields that the flags set.
+	// defaults holds the fields that the flags set.
 	defaults table.Score
 }
 
@@ -149,8 +149,8 @@ func parseWhere(conditions []string) (map[string]string, error) {
 	return where, nil
 }
 
-// expandShortID gives the scores of one exchange its correlation ID, if they name it as find does. No server knows that
-// form. It adds the conditions that pick this exchange to where.
+// expandShortID replaces a short ID, as the find command prints it, with the correlation ID that servers require. It
+// adds the conditions that select this exchange to where.
 func expandShortID(ctx context.Context, querier table.Querier, scores []table.Score, where map[string]string) error {
 	id := scores[0].Exchange
 	var unreadable table.UnreadableFiles
@@ -197,7 +197,7 @@ func send(
 	return states, nil
 }
 
-// report returns a finding unless all scores are attached.
+// report prints the outcome, and returns an error with exit status 1 unless all scores are attached.
 func report(out io.Writer, scores []table.Score, states []table.ScoreState) error {
 	const maxListed = 10
 

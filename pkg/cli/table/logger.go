@@ -18,7 +18,7 @@ import (
 // newLogger returns a logger that writes lines for people to a terminal, and otherwise JSON to the process's stderr.
 func newLogger(console io.Writer, isInteractive bool) (*zap.Logger, error) {
 	if !isInteractive {
-		// An error, such as an outage of the storage, is no bug that a stack trace would help to find.
+		// Omit stack traces from errors, which are usually outages rather than bugs.
 		return zap.NewProduction(zap.AddStacktrace(zap.DPanicLevel))
 	}
 	config := zap.NewDevelopmentEncoderConfig()

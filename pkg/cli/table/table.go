@@ -64,7 +64,7 @@ type tableOptions struct {
 
 	eventAddress string
 	routesPath   string
-	// hasRoutes is true even for an empty routesPath, which must not switch the routes off.
+	// hasRoutes is true if the flag was given, even with an empty value, which must not disable the routes silently.
 	hasRoutes bool
 	senders   ingest.AuthenticatorOptions
 
@@ -236,7 +236,7 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	ballast := make([]byte, ballastBytes)
 	defer runtime.KeepAlive(ballast)
 
-	// The ports come before the table, so that a mistake in them leaves no directory behind.
+	// Open the ports before the table, so that a wrong address leaves no directory behind.
 	var listeners server.Listeners
 	defer closeListeners(&listeners)
 	if err := o.listen(&listeners); err != nil {
@@ -372,7 +372,7 @@ func (o *tableOptions) openBucket(ctx context.Context, backends tableclient.Back
 	return bucket, nil
 }
 
-// listen opens the ports. After an error, listeners has those that were opened.
+// listen opens the ports. After an error, listeners holds the ports opened so far.
 func (o *tableOptions) listen(listeners *server.Listeners) (err error) {
 	if listeners.Events, err = listenOn("--listen", o.eventAddress); err != nil {
 		return err
@@ -393,7 +393,7 @@ func (o *tableOptions) listen(listeners *server.Listeners) (err error) {
 }
 
 func listenOn(flag, address string) (net.Listener, error) {
-	// net.Listen takes an empty address for a random port on all interfaces.
+	// Validate first, because net.Listen treats an empty address as a random port on all interfaces.
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		return nil, fmt.Errorf("invalid %s %q: must be HOST:PORT or :PORT", flag, address)
 	}

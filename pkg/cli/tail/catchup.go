@@ -23,7 +23,7 @@ const (
 	// maxMissedExchanges and catchUpTimeout bound the work after a reconnect, during which new exchanges wait.
 	maxMissedExchanges = 10_000
 	catchUpTimeout     = 30 * time.Second
-	// maxRemembered is far more than can be both in the result of a catch-up and waiting in the stream.
+	// maxRemembered far exceeds the number of exchanges that a catch-up query and the live stream can both deliver.
 	maxRemembered = 100_000
 )
 
@@ -34,7 +34,7 @@ type printHistory struct {
 
 	mu      sync.Mutex
 	digests map[table.Digest]struct{}
-	// queue has the exchanges in the order in which they were printed.
+	// queue lists the printed exchanges, oldest first.
 	queue []printedExchange
 	// since is later than the time of every exchange that has been forgotten, and not before the command started.
 	since time.Time
@@ -49,8 +49,8 @@ func newPrintHistory(start time.Time, limit int) *printHistory {
 	return &printHistory{limit: limit, digests: make(map[table.Digest]struct{}), since: start}
 }
 
-// rowDigest includes more than the key, because senders choose that, and the two events of an exchange can become
-// separate rows.
+// rowDigest identifies a row. The key alone is not enough, because senders choose it, and the two events of an exchange
+// can become separate rows.
 func rowDigest(x *table.Exchange) table.Digest {
 	sequences := fmt.Sprint(x.RequestSequence, x.ResponseSequence)
 	return table.NewDigest(x.Namespace, x.Service, x.Component, x.Key().String(), sequences)

@@ -32,7 +32,7 @@ const (
 	reconnectInterval = 250 * time.Millisecond
 	// clusterReconnectInterval is longer because each attempt calls the API server.
 	clusterReconnectInterval = time.Second
-	// maxRefusals is more than one because a server can publish a new token between its lookup and its use.
+	// maxRefusals allows retries, because a server can rotate its token after the command has read it.
 	maxRefusals = 4
 )
 
@@ -79,7 +79,7 @@ that completed in between, up to 10000, and says on stderr how far back it looke
 	flags := command.Flags()
 	flags.Lookup("from").Usage = "`URL` of the table's web UI. If another user or machine runs the server, use the URL " +
 		"with the access token that the server printed at startup"
-	// They remain only to be refused with a remedy.
+	// --since and --until stay defined only so that using them gives a helpful error.
 	flags.Lookup("since").Hidden = true
 	flags.Lookup("until").Hidden = true
 	options.output.AddTo(command,
@@ -106,7 +106,7 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 	}
 	defer source.Close()
 	if err := source.Resolve(ctx, &filter); err != nil {
-		// An empty table knows no attribute yet, and the user is waiting for its first request.
+		// Accept unknown attributes if the table is empty, because the user is waiting for the first request.
 		_, firstErr := table.First(ctx, source, table.Query{Projection: table.ShortColumns})
 		if !errors.Is(firstErr, table.ErrNotFound) {
 			return withRemedy(err)
@@ -184,10 +184,10 @@ func (w lockedWriter) Write(text []byte) (int, error) {
 	return w.out.Write(text)
 }
 
-// tailSource is the way to one table server.
+// tailSource connects to one table server, locally or in a cluster.
 type tailSource interface {
 	connect(ctx context.Context) (*api.Client, error)
-	// refused reacts to a refusal of the server, and adds the remedy to it.
+	// refused is called when the server denies access. It returns the error with a remedy.
 	refused(err error) error
 	retryInterval() time.Duration
 }
@@ -202,7 +202,7 @@ func (s localSource) connect(context.Context) (*api.Client, error) {
 }
 
 func (s localSource) refused(err error) error {
-	// The token of --from is out of date. Without it, the published one is used.
+	// The token in --from is stale. Dropping it makes the next attempt use the server's token file.
 	s.url.RawQuery = ""
 	return fmt.Errorf("%w. For a new token, set --from to the URL that it printed", err)
 }
@@ -272,7 +272,7 @@ func (f *follower) run(ctx context.Context) error {
 				return fmt.Errorf("reconnect: %w", err)
 			}
 		case !hasExplained && !errors.Is(err, api.ErrUnreachable):
-			// A server that answers with an error may never accept, unlike one that is still starting.
+			// Print this error once: unlike a server that is still starting, this server may never accept.
 			hasExplained = true
 			fmt.Fprintf(f.stderr, "Cannot reconnect yet: %v\n", err)
 		}
@@ -331,7 +331,7 @@ func (f *follower) printOnce(hit table.Hit) error {
 	return nil
 }
 
-// resume begins a later connection. It fails only if it cannot print, and otherwise says what may be missing.
+// resume catches up after a reconnect. It fails only if it cannot print, and otherwise says what may be missing.
 func (f *follower) resume(ctx context.Context, querier table.Querier, name string) error {
 	if f.gapStart.IsZero() {
 		f.gapStart = f.lastHeard

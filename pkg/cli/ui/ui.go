@@ -139,7 +139,7 @@ func (o *uiOptions) findServer(ctx context.Context, stderr io.Writer) (tableclie
 // authentication. So the proxy has a token of its own.
 type uiProxy struct {
 	token string
-	// launchToken stands for token once. It is an argument of the browser, which other users can read.
+	// launchToken is a single-use substitute for token, because other users can read the browser's command line.
 	launchToken string
 	isLaunched  atomic.Bool
 
@@ -153,7 +153,7 @@ func newUIProxy(server tableclient.ClusterServer) *uiProxy {
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme = "http"
 			r.Out.URL.Host = "localhost"
-			// A browser sends the cookies of all ports of localhost.
+			// Drop credentials, because a browser sends the cookies of every application on localhost.
 			r.Out.Header.Del("Cookie")
 			r.Out.Header.Del("Authorization")
 		},

@@ -26,7 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// allValues is the value of --compare if it has none.
+// allValues is the value of a bare --compare.
 const allValues = "all"
 
 type compareFlags struct {
@@ -45,7 +45,7 @@ func (f *compareFlags) addTo(command *cobra.Command) {
 		"with --compare, exit with 1 if a candidate is worse, and with 2 if the result is inconclusive")
 	command.MarkFlagsMutuallyExclusive("compare", "step")
 
-	// pflag does not record where a flag stood, but it normalizes each name when it reaches it.
+	// Find the word after --compare. pflag records no positions, but calls the normalizer as it reaches each flag.
 	var previousName string
 	var previousArgs int
 	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {

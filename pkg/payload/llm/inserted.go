@@ -16,18 +16,18 @@ type insertion struct {
 	// client and version say where the block was seen.
 	client, version string
 	kind            insertionKind
-	// start begins a line. An empty end means that the block takes the rest of the message.
+	// start must be at the start of a line. If end is empty, the block extends to the end of the message.
 	start, end string
 }
 
 type insertionKind int
 
 const (
-	// leading precedes the user's words, if there are any.
+	// leading blocks come before the text that the user wrote.
 	leading insertionKind = iota
-	// anywhere may also follow them.
+	// anywhere blocks come before or after the user's text.
 	anywhere
-	// toolResult is the result of a tool, and precedes the words as well.
+	// toolResult blocks contain a tool's result, and come before the user's text.
 	toolResult
 )
 
@@ -107,7 +107,7 @@ func SplitInserted(parts ...string) (own, results, context string) {
 
 // blockFinder finds the insertions in one text, from its beginning to its end.
 type blockFinder struct {
-	// lacksEnd keeps the text from being searched for the same end in every line.
+	// lacksEnd marks the insertions whose end marker is absent from the text, to avoid searching again on each line.
 	lacksEnd [len(insertions)]bool
 }
 

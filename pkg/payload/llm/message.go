@@ -20,8 +20,8 @@ const (
 	RoleTool      = "tool"
 )
 
-// Message is one turn of a conversation. It has at least one part. Of a file it has the name or URL. A
-// user's message with nothing but embedded media has one part without text.
+// Message is one turn of a conversation, with at least one part. A file is represented by its name or URL. A user
+// message that contains only embedded media gets one part without text.
 type Message struct {
 	Role string
 	// Name is the name of the participant, if the request has one.
@@ -59,8 +59,8 @@ const (
 	PartToolResult
 )
 
-// Inexactness says how a part of a chat differs from what the model read or wrote. A reader who wants all that can be
-// read ignores it. A reader who wants the exact chat skips an Annotation, and refuses the chat for any other value.
+// Inexactness says how a part of a chat differs from what the model read or wrote. Callers that only display text
+// ignore it. Callers that need the exact chat skip an Annotation, and reject any other inexact part.
 type Inexactness uint8
 
 // The values of Inexactness.
@@ -90,7 +90,7 @@ type Part struct {
 	// ToolName is set for a tool call, and for a result that names its tool. ToolCallID is set for both if the API has
 	// one.
 	ToolName, ToolCallID string
-	// Namespace is the group of the tool that is called. Only an exact chat has it.
+	// Namespace is the group of the tool that is called. It is set only when a chat is decoded verbatim.
 	Namespace string
 }
 
@@ -123,7 +123,7 @@ func (p Part) Fit(call Part) int {
 // Tool is a tool that a model may call.
 type Tool struct {
 	Name, Description string
-	// Namespace is the group of the tool, or "". Only its first tool has the NamespaceDescription.
+	// Namespace is the group of the tool, or "". NamespaceDescription is set only on a group's first tool.
 	Namespace, NamespaceDescription string
 	// Type is "function", "custom" for a tool that takes any text, or the type of a tool that is built into the API.
 	Type string

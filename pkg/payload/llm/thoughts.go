@@ -17,7 +17,7 @@ const thoughtName = `((?i:(?:\w+[:_])?(?:think|thinking|thoughts?|reasoning|scra
 var (
 	openingTag = regexp.MustCompile(`^<` + thoughtName + `(?: [^<>]*)?>`)
 	closingTag = regexp.MustCompile(`</` + thoughtName + `>`)
-	// otherTags are the opening and closing tags that are no XML, from the chat templates of these models.
+	// otherTags are the non-XML tags that open and close reasoning in the chat templates of the listed models.
 	otherTags = [][2]string{
 		{"[THINK]", "[/THINK]"},                                           // Magistral
 		{"◁think▷", "◁/think▷"},                                           // Kimi
@@ -26,11 +26,11 @@ var (
 		{"<|START_THINKING|>", "<|END_THINKING|>"},                        // Command A
 		{"<|begin_of_thought|>", "<|end_of_thought|>"},                    // OpenThinker
 	}
-	// framing matches the tokens that these models put around their thoughts and their answer.
+	// framing matches the special tokens that the models of otherTags put around their reasoning and their answer.
 	framing = regexp.MustCompile(`<\|(?:start\|>assistant|(?:end|return|\w+_RESPONSE|\w+_of_solution)\|>)`)
 
-	// These match the text beside a tag that is a word of a sentence, a list or a table: after another word, or after
-	// an opening bracket, quotation mark or markup.
+	// These patterns detect a tag that is only mentioned in a sentence, a list or a table. Such a tag follows a word, an
+	// opening bracket, a quotation mark or markup.
 	sentenceBefore = regexp.MustCompile(`(?:[\pL,:|-] |[/\p{Han}\p{Ps}\p{Pi}]|(?:^| )\*+|<\w+>) *$`)
 	sentenceAfter  = regexp.MustCompile(`^ \p{Ll}`)
 
@@ -85,7 +85,7 @@ func splitThoughts(text string) (thoughts, answer string) {
 	return strings.TrimSpace(thoughts), answer[len(gap.FindString(answer)):]
 }
 
-// cutOpeningTag returns a text without its leading tag, and the tag that closes it. That is "" if there is none.
+// cutOpeningTag removes a leading reasoning tag, and returns the matching closing tag, or "" if no tag leads.
 func cutOpeningTag(text string) (rest, closing string) {
 	text = strings.TrimPrefix(strings.TrimLeft(text, " \t\r\n"), "<|start|>assistant")
 	if match := openingTag.FindStringSubmatch(text); match != nil {
@@ -99,9 +99,9 @@ func cutOpeningTag(text string) (rest, closing string) {
 	return "", ""
 }
 
-// cutAtClosingTag cuts a text at the first closing tag that it does not merely mention.
+// cutAtClosingTag splits a text at the first closing tag, skipping tags that are only mentioned (see isMention).
 func cutAtClosingTag(text string) (before, after string, isFound bool) {
-	// Thoughts can quote the tags that a prompt asks for. Each takes a pass over the text.
+	// Reasoning can quote a tag many times. Checking each occurrence scans the text, so the number is bounded.
 	const maxTags = 16
 
 	cut := func(start int, opening, closing string) bool {
@@ -122,7 +122,7 @@ func cutAtClosingTag(text string) (before, after string, isFound bool) {
 	return "", "", false
 }
 
-// isMention reports whether the tag between two texts is code, a quotation or a word.
+// isMention reports whether the tag between before and after is in code, in quotes or part of a sentence.
 func isMention(before, after string) bool {
 	const contextBytes = 32
 

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// minRunChars is the length from which a run is cut. It is low because a chat resends many small screenshots.
+	// minRunChars is the shortest run of base64 that is cut. It is low because chats resend many small screenshots.
 	minRunChars = 4096
 	// minLineChars and maxLineChars bound the lengths at which encoders wrap base64, such as 76 for MIME.
 	minLineChars, maxLineChars = 60, 80
@@ -36,9 +36,9 @@ type Cutter struct {
 	savedBytes int64
 }
 
-// run is the base64 with which the input ends. The output holds its first minRunChars characters until it ends.
+// run is the unfinished base64 sequence at the end of the input. Only its first minRunChars characters are buffered.
 type run struct {
-	// chars counts all characters but line breaks, lineChars those of the last line, and padding the final "=".
+	// chars is the run's length without line breaks, lineChars its last line's length, and padding its count of "=".
 	chars, lineChars, padding int64
 	// inputBytes and outputBytes are the sizes of the run with its escapes.
 	inputBytes             int64
@@ -64,7 +64,7 @@ func (c *Cutter) Append(out, chunk []byte) []byte {
 	return out
 }
 
-// SavedBytes returns by how much the notes so far are shorter than their runs. A run that has not ended does not count.
+// SavedBytes returns how many bytes the placeholders have saved so far. An unfinished base64 run does not count.
 func (c *Cutter) SavedBytes() int64 {
 	return c.savedBytes
 }
@@ -74,8 +74,8 @@ func (c *Cutter) PendingBytes() int {
 	return c.run.outputBytes + len(c.escape)
 }
 
-// appendText copies the beginning of chunk, as far as it is too short to contain a long run, and no run crosses its
-// end. That takes one step for 4 KiB of prose, instead of one for each word.
+// appendText copies a prefix of chunk that is too short to contain a long base64 run, and does not end within a run.
+// Prose thus takes one step per 4 KiB instead of one per word.
 func (c *Cutter) appendText(out, chunk []byte) (_ []byte, consumed int) {
 	text := chunk[:base64Length(chunk)] // This is a number or a literal, outside of strings.
 	if len(text) == 0 {
@@ -92,7 +92,7 @@ func (c *Cutter) appendText(out, chunk []byte) (_ []byte, consumed int) {
 func (c *Cutter) appendBase64(out, chunk []byte) (_ []byte, consumed int) {
 	length := base64Length(chunk)
 	kept := int(min(int64(length), max(minRunChars-c.run.chars, 0)))
-	// PHP and .NET escape one character in 64. Skipping those here is several times as fast as appendEscape.
+	// PHP escapes "/" and .NET "+". Skipping these escapes here is several times as fast as appendEscape.
 	extraBytes := 0
 	for kept == 0 {
 		escapeBytes := commonEscapeLength(chunk[length:])
@@ -133,7 +133,7 @@ func (c *Cutter) appendEscape(out, chunk []byte) (_ []byte, consumed int) {
 	return append(out, escape...), consumed
 }
 
-// endRun replaces the run at the end of out by its note, if the run is long.
+// endRun replaces a long base64 run at the end of out with a placeholder that states its decoded size.
 func (c *Cutter) endRun(out []byte) []byte {
 	if c.run.chars >= minRunChars {
 		note := notePrefix + strconv.FormatInt((c.run.chars-c.run.padding)*3/4, 10) + "]"
@@ -144,7 +144,7 @@ func (c *Cutter) endRun(out []byte) []byte {
 	return out
 }
 
-// addChars adds a text that stands for count characters.
+// addChars extends the run by text, which is count characters long once unescaped.
 func (r *run) addChars(text []byte, count int) {
 	unpadded := bytes.TrimRight(text, "=")
 	if len(unpadded) > 0 {
@@ -187,7 +187,7 @@ func CutText(text string) string {
 	return text
 }
 
-// mayContainRun rules out prose by reading a few of its bytes: a long run covers a whole block of half its length.
+// mayContainRun quickly rules out prose: any long run covers an aligned block of minRunChars/2 without a space.
 func mayContainRun(text string) bool {
 	const blockBytes = minRunChars / 2
 	for ; len(text) >= blockBytes; text = text[blockBytes:] {

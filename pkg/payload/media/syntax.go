@@ -101,7 +101,7 @@ func continuesEscape(escape []byte, next byte) bool {
 	}
 }
 
-// decodeEscape returns the character of an escape sequence. It may return 0 for one that cannot be a part of a run.
+// decodeEscape returns the character of an escape sequence. It may return 0 for a character outside base64.
 func decodeEscape(escape []byte) byte {
 	name := bytes.TrimLeft(escape, `\`)
 	switch {

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// The memory of an openExchange, and of a lane without its key.
+	// The estimated sizes in memory of an openExchange, and of a lane without its key.
 	openExchangeBytes = 192
 	laneBytes         = 192
 )
 
 var hashSeed = maphash.MakeSeed()
 
-// hash stands in for a name of any length that is only compared. It is 0 for an empty name.
+// hash reduces a name of any length to a fixed size for comparisons. It returns 0 for an empty name.
 func hash(name string) uint64 {
 	if name == "" {
 		return 0
@@ -29,7 +29,6 @@ func hash(name string) uint64 {
 	return maphash.String(hashSeed, name)
 }
 
-// openExchange is an exchange that has not ended.
 type openExchange struct {
 	Exchange
 	lane *lane
@@ -44,7 +43,7 @@ type openExchange struct {
 	endless *list.Element
 }
 
-// lane has the open exchanges whose messages have the same key, oldest first.
+// lane is a queue of the open exchanges that share a key (a stream ID or a request ID), oldest first.
 type lane struct {
 	key  string
 	open []*openExchange
@@ -52,13 +51,13 @@ type lane struct {
 	unpairedRequests int
 }
 
-// laneSet has the open exchanges of a connection.
+// laneSet tracks a connection's open exchanges, grouped into lanes.
 type laneSet struct {
 	observer Observer
 	memory   *memoryAccount
-	// byKey has the lanes that have open exchanges or unpaired requests.
+	// byKey keeps a lane only while it contains open exchanges or unpaired requests.
 	byKey map[string]*lane
-	// endless has the answered exchanges without a defined end, least recently answered first.
+	// endless lists the answered exchanges whose end the server may never signal, least recently answered first.
 	endless list.List
 }
 
@@ -93,7 +92,6 @@ func (s *laneSet) start(key string, request *Message) (*openExchange, error) {
 	return x, nil
 }
 
-// respond passes on a part of a response.
 func (s *laneSet) respond(x *openExchange, part Message) {
 	x.isAnswered = true
 	switch {

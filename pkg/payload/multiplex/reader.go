@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// smallMessageBytes is the size of the buffer that a messageReader always has.
+	// smallMessageBytes is the size of a messageReader's permanent buffer.
 	smallMessageBytes = 4 << 10
 	// inflaterBytes is the memory of a decompressor, which is held only during a message.
 	inflaterBytes = 48 << 10
@@ -25,12 +25,11 @@ const (
 // messageReader reads the messages of one direction. The libraries for frames and compression pull their input from an
 // io.Reader, so they run in a coroutine that is suspended whenever it needs the next chunk.
 type messageReader struct {
-	memory *memoryAccount
-	// deliver receives each message.
+	memory  *memoryAccount
 	deliver func(Message) error
 	// maxBytes returns the size above which a message is TooLarge.
 	maxBytes func() int64
-	// isJSON says that a message that does not fit loses its media, or is abridged. Otherwise only its start is kept.
+	// isJSON shrinks an oversized message by cutting its media or abridging it. Other messages are truncated.
 	isJSON bool
 
 	resume  func() (struct{}, bool)
@@ -82,7 +81,7 @@ func (r *messageReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readMessage reads the content of one message, and delivers it. skip consumes what content has left of the frames.
+// readMessage reads the content of one message, and delivers it. skip discards the unread rest of the message's frames.
 // Only JSON is always read to its end.
 func (r *messageReader) readMessage(content io.Reader, skip func() error) error {
 	defer func() {
@@ -90,7 +89,7 @@ func (r *messageReader) readMessage(content io.Reader, skip func() error) error 
 		r.messageBytes = 0
 	}()
 
-	// The content of an uncompressed gRPC message knows its size. Any other is measured as it is read.
+	// Only an uncompressed gRPC message announces its size. Other messages are measured while they are read.
 	sized, isSized := content.(*io.LimitedReader)
 	if !isSized {
 		sized = &io.LimitedReader{R: content, N: math.MaxInt64}
@@ -159,7 +158,7 @@ func (r *messageReader) tryGrow(data *[]byte, capacity int) bool {
 	return true
 }
 
-// cutMedia reads a JSON message that begins with start, and continues in rest, as far as it fits without its media.
+// cutMedia reads a JSON message from start and then rest, removing base64 media, until the size limit is reached.
 func (r *messageReader) cutMedia(start []byte, rest io.Reader) (Message, error) {
 	var cutter media.Cutter
 	data := cutter.Append(start[:0], start)

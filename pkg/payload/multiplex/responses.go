@@ -19,9 +19,9 @@ import (
 // ResponsesClientEvent and ResponsesServerEvent of OpenAI's Python SDK 3.76.
 type responsesPairer struct {
 	*Splitter
-	// hasStreamIDs is true once a request has had a stream_id. Until then, no event is searched for one.
+	// hasStreamIDs is true once a request has set stream_id. Until then, events are not searched for that field.
 	hasStreamIDs bool
-	// failedIDHash identifies the response that an error event has ended last.
+	// failedIDHash is the hashed ID of the last response that ended with an error event.
 	failedIDHash uint64
 }
 
@@ -111,7 +111,7 @@ func (p *responsesPairer) findExchange(streamID string, responseIDHash uint64) (
 		return x, nil
 	}
 	if x != nil && x.responseIDHash != 0 && x.responseIDHash != responseIDHash {
-		// The previous response has ended in a way that is not known here. The later ones must not shift.
+		// The previous response ended without a known final event. End it, or later responses would be mispaired.
 		p.lanes.end(x, Finished)
 		x = p.lanes.oldest(streamID)
 	}
@@ -151,9 +151,9 @@ func (p *responsesPairer) onError(streamID string, event gjson.Result, m Message
 	p.lanes.end(x, Finished)
 }
 
-// asServerSentEvent returns the event that carries the JSON of m over HTTP. It overwrites m.Data.
+// asServerSentEvent wraps the JSON of m in a server-sent event, as the HTTP API would send it. It overwrites m.Data.
 func asServerSentEvent(m Message) Message {
-	// JSON has line breaks only between its tokens.
+	// An event's data must be one line. In JSON, line breaks occur only between tokens, so spaces can replace them.
 	for i, c := range m.Data {
 		if c == '\n' || c == '\r' {
 			m.Data[i] = ' '

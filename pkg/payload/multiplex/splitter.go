@@ -24,11 +24,11 @@ var (
 const (
 	// idleBytes is the memory of an idle Splitter: its two coroutines and their buffers.
 	idleBytes = 16 << 10
-	// minReservedBytes has room for a few exchanges, so that a quiet connection is followed while memory is exhausted.
+	// minReservedBytes covers a few exchanges, so that a quiet connection is still logged when memory is exhausted.
 	minReservedBytes = idleBytes + 4<<10
 )
 
-// Direction says who has sent some bytes.
+// Direction says whether the client or the server is the sender.
 type Direction int
 
 // The directions of a connection.
@@ -49,7 +49,7 @@ const (
 	NoMemory
 	// Truncated is a message during which the connection ended.
 	Truncated
-	// WithoutMedia is JSON that fits because notes have replaced its media. All its other bytes are unchanged.
+	// WithoutMedia is JSON that fits because placeholders have replaced its media. All its other bytes are unchanged.
 	WithoutMedia
 )
 
@@ -194,7 +194,7 @@ func (s *Splitter) stopReaders() {
 	}
 }
 
-// memoryAccount adds up what the parts of a Splitter hold.
+// memoryAccount tracks the total memory that a Splitter uses.
 type memoryAccount struct {
 	reservation Reservation
 	bytes       int64
@@ -202,12 +202,12 @@ type memoryAccount struct {
 	retain func(size int) bool
 }
 
-// add reserves memory without which the Splitter cannot go on.
+// add reserves essential memory. If it returns false, the Splitter must stop.
 func (a *memoryAccount) add(size int) bool {
 	return a.addWith(a.reservation.Resize, size)
 }
 
-// addForBody reserves memory without which a message only loses its body.
+// addForBody reserves memory for a message's body. If it returns false, only that body is omitted.
 func (a *memoryAccount) addForBody(size int) bool {
 	return a.addWith(a.reservation.ResizeWithHeadroom, size)
 }

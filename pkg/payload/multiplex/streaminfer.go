@@ -15,7 +15,7 @@ import (
 // finalResponseParameter is how a request asks a decoupled model to mark the end of its responses.
 const finalResponseParameter = "triton_enable_empty_final_response"
 
-// responseOrder is what a model's responses so far say about their order.
+// responseOrder says whether a model answers requests in order, as inferred from its responses so far.
 type responseOrder int
 
 // orderEntryBytes is the memory of an entry in streamInferPairer.orders.
@@ -121,8 +121,8 @@ func (p *streamInferPairer) observeOrder(response tensor.StreamResponse) error {
 	return nil
 }
 
-// findExchange returns the exchange of a response. If the request is not certain, it ends the exchanges that may be
-// meant, and returns one without a request.
+// findExchange returns the exchange of a response. If several requests could match, it ends their exchanges, and
+// returns an exchange without a request.
 func (p *streamInferPairer) findExchange(response tensor.StreamResponse) (*openExchange, error) {
 	l := p.lanes.byKey[response.ID]
 	if l == nil && len(p.lanes.byKey) == 1 {
@@ -166,8 +166,8 @@ func (p *streamInferPairer) pair(l *lane, response tensor.StreamResponse) *openE
 	return l.open[i]
 }
 
-// relieveMemory ends the exchanges that have been silent for longest, and whose end the server may never mark. It is
-// called once for each answer and ends two, so that their memory shrinks. It spares the lane that is being answered.
+// relieveMemory ends the longest-idle exchanges whose end the server may never signal, except in the current lane. Each
+// response triggers one call, which ends up to two exchanges, so memory use shrinks.
 func (p *streamInferPairer) relieveMemory(current *lane) {
 	for range 2 {
 		oldest := p.lanes.endless.Front()

@@ -31,11 +31,11 @@ const (
 	// minWindowBits is what zlib uses if it is asked for 8.
 	minWindowBits = 9
 
-	// maxEscapeRatio is how much larger than its merged form an event can be because of escapes.
+	// maxEscapeRatio is the factor by which JSON escapes can make an event larger than its merged form.
 	maxEscapeRatio = 3
 )
 
-// inflaters are shared by all connections, because most are between two messages.
+// inflaters are shared by all connections, because most connections are idle at any moment.
 var inflaters = sync.Pool{New: func() any { return flate.NewReader(nil) }}
 
 // NewWebSocket returns a Splitter for a WebSocket, given the path of its handshake and the header of the response. At
@@ -81,7 +81,7 @@ type webSocketReader struct {
 	window   slidingWindow
 }
 
-// startWebSocketReader starts messages. side is the peer that receives them.
+// startWebSocketReader makes the messageReader parse WebSocket frames. side is the peer that receives the frames.
 func startWebSocketReader(messages *messageReader, side ws.State, isCompressed bool, bits wsflate.WindowBits) {
 	r := &webSocketReader{messages: messages, frames: wsutil.Reader{Source: messages, State: side}}
 	if isCompressed {

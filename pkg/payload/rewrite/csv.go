@@ -50,7 +50,7 @@ func (p *pass) findInCSV(text string, isCSV bool, nesting int) (edits []edit, is
 	return scanner.edits, true
 }
 
-// findDelimiter returns the first of the usual delimiters that the first line has.
+// findDelimiter returns the first comma, semicolon or tab in the first line. The default is a comma.
 func findDelimiter(text string) byte {
 	firstLine, _, _ := strings.Cut(text, "\n")
 	if i := strings.IndexAny(firstLine, ",;\t"); i >= 0 {
@@ -64,7 +64,7 @@ type csvScanner struct {
 	editor
 	delimiter byte
 	position  int
-	// row has the fields of the latest row, with their quotes.
+	// row holds the spans of the fields of the latest row, with their quotes.
 	row []payload.Span
 }
 

@@ -49,7 +49,7 @@ func appendEdited(target []byte, text string, edits []edit) []byte {
 	return append(target, text[copied:]...)
 }
 
-// merge sorts edits. Those that overlap become one, with the text of the first, so that no part of either stays.
+// merge sorts edits, and combines overlapping edits into one that covers both ranges with the first edit's text.
 func merge(edits []edit) []edit {
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.start, b.start) })
 	merged := edits[:0]
@@ -63,7 +63,7 @@ func merge(edits []edit) []edit {
 	return merged
 }
 
-// editor collects the edits of one text within the memory of a pass.
+// editor collects the edits of one text, and charges them to the memory budget of its pass.
 type editor struct {
 	*pass
 	text  string
@@ -78,7 +78,7 @@ func (e *editor) replace(start, end int, replacement string) {
 	if start >= end || e.text[start:end] == replacement {
 		return
 	}
-	// Neighbours in a list of numbers share an edit, which is many times larger than a number.
+	// Combine nearby edits to save memory: in a list of numbers, an edit is far larger than the number it replaces.
 	if last := len(e.edits) - 1; last >= 0 && start >= e.edits[last].end && start-e.edits[last].end <= maxGapBytes {
 		gap := e.text[e.edits[last].end:start]
 		if strings.Trim(gap, "0123456789.,-[] ") == "" && e.spend(len(gap)+len(replacement)) {
@@ -92,7 +92,7 @@ func (e *editor) replace(start, end int, replacement string) {
 	}
 }
 
-// addAt adds the edits of the part of the text that begins at an offset.
+// addAt adds edits whose positions are relative to offset.
 func (e *editor) addAt(offset int, edits []edit) {
 	for _, change := range edits {
 		e.edits = append(e.edits, edit{start: offset + change.start, end: offset + change.end, text: change.text})

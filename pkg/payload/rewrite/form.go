@@ -59,7 +59,7 @@ func isMultipart(data []byte) bool {
 	return false
 }
 
-// findInMultipart returns the edits for a multipart form. A file that is not text stays, except for its name.
+// findInMultipart returns the edits for a multipart form. For a binary file, only the file name is redacted.
 func (p *pass) findInMultipart(data []byte) []edit {
 	e := editor{pass: p, text: jsonview.View(data)}
 	for part := range payload.FormParts(data) {

@@ -57,7 +57,7 @@ func isJSONPrefix(text string) bool {
 	if jsonview.IsValid(text) {
 		return true
 	}
-	// A NUL is invalid wherever it stands, so the error shows whether all before it was valid.
+	// NUL is invalid anywhere in JSON, so the error's offset shows whether the text before it is a valid prefix.
 	finite := jsonview.ReplaceNonFinite(text) + "\x00"
 	invalid, isInvalid := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(finite), new(json.RawMessage)))
 	return isInvalid && invalid.Offset == int64(len(finite))
@@ -97,7 +97,7 @@ func (w *walker) walkEvents() []edit {
 		data = strings.TrimPrefix(data, " ")
 		span := payload.Span{Start: start + len(line) - len(data), End: start + len(line)}
 		isData := strings.TrimPrefix(field, jsonview.ByteOrderMark) == "data" || field == "error"
-		// Only the last frame can be cut off. Before that, "{" is a piece of text.
+		// Only the last frame can be truncated JSON. In an earlier frame, an unclosed "{" is plain text.
 		isLast := end == len(w.text)
 		switch {
 		case !isData:
@@ -136,7 +136,7 @@ type piece struct {
 	isQuoted bool
 }
 
-// splitText collects the pieces of a text, with what each says.
+// splitText collects the positions and the contents of one text's pieces.
 type splitText struct {
 	pieces []piece
 	texts  []string

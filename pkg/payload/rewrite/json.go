@@ -32,19 +32,19 @@ var pathSeed = maphash.MakeSeed()
 // walker finds the edits for JSON: a body, or a string within one.
 type walker struct {
 	editor
-	// nesting is how often the strings of the JSON may be read as documents.
+	// nesting is how many more levels of documents within strings may be parsed.
 	nesting int
 
 	// The other fields are set only for a body.
 	isBody     bool
 	topColumns columns
-	// copies has the edits that remove tokens and other copies of a text, and the embedded editor those for values.
+	// copies collects the edits that remove tokens and other copies of a text. The embedded editor redacts values.
 	copies editor
-	// structure returns the values that the protocol needs. Only a body with something to replace needs it.
+	// structure returns the spans that decoding depends on, such as roles. It is lazy, as most bodies need no edit.
 	structure func() []payload.Span
 	// isStream reports that the strings at the same path in each frame are the pieces of one text.
 	isStream bool
-	// parts maps the start of each string that is a part of a message or a piece in a list to its text.
+	// parts maps the offset of each string that is a piece of a longer text to that text's key in splitTexts.
 	parts      map[int]place
 	splitTexts map[place]*splitText
 }
@@ -65,7 +65,7 @@ func (p *pass) newBodyWalker(text string) *walker {
 	hasFrames := !isJSON(text) || !p.source.IsRequest && hasSeveralFrames(decoder, text)
 	w.isStream = hasFrames && !decoder.Protocol().HasWholeFrames()
 	for i, split := range payload.SplitTexts(data) {
-		// The strings of a stream are joined across its frames, unless a list in one frame spells something to replace.
+		// In a stream, strings are joined across frames, unless a list within one frame joins to a sensitive value.
 		isJoined := !w.isStream || split.IsList && len(p.findInText(split.Text, maxNesting)) > 0
 		if isJoined && p.spend(partBytes*len(split.Spans)) {
 			for _, span := range split.Spans {
@@ -85,7 +85,7 @@ func hasSeveralFrames(decoder payload.Decoder, text string) bool {
 	return false
 }
 
-// scope is what the containers around a value say about it.
+// scope is the context that a JSON value inherits from its enclosing objects and arrays.
 type scope struct {
 	depth int
 	// key is the name of the nearest field.
@@ -222,8 +222,8 @@ func (p *pass) findListedColumns(parameters gjson.Result, fallback columns) colu
 	return fallback
 }
 
-// extendPath returns the hash of a path with one more step. The position of an object in a list is no step, because
-// it changes from frame to frame. Its field "index" is.
+// extendPath returns the hash of a JSON path extended by one step. An object in a list is identified by its "index"
+// field, because its position changes from frame to frame.
 func (w *walker) extendPath(pathHash uint64, key string, index int) uint64 {
 	if !w.isStream {
 		return 0
@@ -236,9 +236,9 @@ func (w *walker) extendPath(pathHash uint64, key string, index int) uint64 {
 	return maphash.Comparable(pathSeed, step{parent: pathHash, key: key, index: index})
 }
 
-// outline is what the fields of an object say about each other.
+// outline summarizes the fields of an object that describe their siblings, such as labels and column names.
 type outline struct {
-	// label is the name of the values beside it: {"name":"ssn","data":[1,2]} or {"key":"ssn","value":1}.
+	// label is the name of the sibling values, as in: {"name":"ssn","data":[1,2]} or {"key":"ssn","value":1}.
 	label string
 	// columns come from a list of names: {"columns":["age","ssn"],"data":[[41,1]]}.
 	columns  columns
@@ -332,7 +332,7 @@ func (w *walker) walkTensors(list gjson.Result, s scope) {
 	}
 }
 
-// isValueField reports whether a field has the values that a label or a list of column names describes.
+// isValueField reports whether a field contains the values that a label or a list of column names describes.
 func isValueField(name string) bool {
 	switch name {
 	case "data", "value", "values", "rows", "ndarray", "tensor", "instances", "inputs", "features", "dataframe_split":

@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// maxNesting is how often a text is read as a document of its own, as JSON in a string is. Below that it is text.
+	// maxNesting limits the levels of embedded documents, such as JSON in a string. Deeper levels are plain text.
 	maxNesting = 3
 	// A body may take memoryFactor times its size plus memoryBaseBytes for its edits.
 	memoryFactor, memoryBaseBytes = 4, 4 << 20
 )
 
-// ErrUnsafe means that a body may have something to replace, but cannot be read well enough to replace only that.
+// ErrUnsafe means that a body may contain a sensitive value, but cannot be parsed well enough to replace it.
 var ErrUnsafe = errors.New("the body cannot be rewritten safely")
 
 // Rules decide what is replaced.
@@ -118,9 +118,9 @@ type pass struct {
 	source Source
 	// features are the sensitive positions among the feature names.
 	features columns
-	// hasName remembers the answers for names, because each record of a batch repeats them.
+	// hasName caches the results of isSensitive, because each record of a batch repeats the same names.
 	hasName map[[2]string]bool
-	// sparesNames is true while a text is read to which sensitive names do not apply.
+	// sparesNames disables redaction by field name, for example within a tool's description.
 	sparesNames bool
 
 	remainingBytes int
@@ -171,7 +171,7 @@ func (p *pass) isSensitive(parent, name string) bool {
 	return isSensitive
 }
 
-// clipName returns the end of a name that is read again for each value under it, which must not take quadratic time.
+// clipName keeps the end of a long name. A parent's name is rescanned for each child, which would take quadratic time.
 func clipName(name string) string {
 	const maxNameBytes = 128
 	return name[max(0, len(name)-maxNameBytes):]
@@ -203,7 +203,7 @@ func (p *pass) findInFile(text string, isCSV bool, nesting int) []edit {
 	return p.findInText(text, nesting)
 }
 
-// refuseIfSensitive is for JSON that is malformed or too deep. It does not show which value belongs to a name.
+// refuseIfSensitive fails the pass if malformed or too deeply nested JSON may contain a sensitive name or value.
 func (p *pass) refuseIfSensitive(raw string) {
 	mayHaveEscapedName := strings.Contains(raw, `\u`)
 	hasValue := p.features != nil || len(p.findInText(raw, 0)) > 0
@@ -229,7 +229,7 @@ func (p *pass) findColumns(names []string) columns {
 	return found
 }
 
-// findHeader is findColumns for a first row, which may be data. A sentence that mentions a name is no header.
+// findHeader is findColumns for a first row that may be data. It ignores cells that look like sentences.
 func (p *pass) findHeader(cells []string) columns {
 	const maxSpaces = 2
 

@@ -235,7 +235,7 @@ func (p *pass) rewriteMessage(data []byte, rewrite func(element, string) string)
 		if message.IsMalformed {
 			p.fail()
 		}
-		// These are rare, so no code rewrites them.
+		// Sensitive parameters are rare in gRPC, so the pass fails instead of rewriting them.
 		for name, text := range message.Parameters() {
 			listsColumn := name == "feature_names" && p.rules.HasName(text)
 			if listsColumn || p.isSensitive("", name) || len(p.findInText(text, maxNesting)) > 0 {

@@ -15,18 +15,18 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
-// minFileChars is the length from which base64 is a file or a vector, and no key or token. Its characters look like a
-// phone number or an IBAN now and then, so it is not searched.
+// minFileChars is the length from which base64 is treated as a file or a vector rather than a secret. Such data is not
+// searched, because it would match phone numbers and IBANs by chance.
 const minFileChars = 512
 
-// escapedBreaks gives the line breaks of JSON that is quoted in prose their meaning, and changes no offset.
+// escapedBreaks turns \n, \r and \t in quoted JSON into real white space of the same length, so offsets stay valid.
 var escapedBreaks = strings.NewReplacer(`\n`, "\r\n", `\r`, " \r", `\t`, " \t")
 
 func (p *pass) rewriteText(text string, nesting int) string {
 	return applyToText(text, p.findInText(text, nesting))
 }
 
-// findInText returns the edits for a decoded string, in order. It may read the string as a document nesting times.
+// findInText returns the edits for a decoded string, in order. nesting limits the depth of embedded documents.
 func (p *pass) findInText(text string, nesting int) []edit {
 	if text == "" {
 		return nil
@@ -51,8 +51,8 @@ func (p *pass) findInText(text string, nesting int) []edit {
 	return merge(e.edits)
 }
 
-// findInProse applies the rules to a range of the text. They see it with and without its escapes, because 50%dana@x.test
-// has one only by chance.
+// findInProse applies the rules to a range of the text, both raw and unescaped. The raw form matters because text can
+// resemble an escape by chance, as "%da" does in 50%dana@x.test.
 func (e *editor) findInProse(start, end int) {
 	prose := e.text[start:end]
 	if strings.Contains(prose, `\`) {
@@ -75,7 +75,7 @@ func (e *editor) replaceFound(start, end int, replacement string) {
 	}
 }
 
-// findAfterLabel returns the edits for digits that only the name of their field explains: {"phone":"4155552671"}.
+// findAfterLabel returns the edits for digits that match only with their field's name: {"phone":"4155552671"}.
 func (p *pass) findAfterLabel(label, text string) []edit {
 	const maxLabelledBytes = 64
 
@@ -99,7 +99,7 @@ func (p *pass) rewritePieces(pieces []string, nesting int) {
 		whole = strings.Join(pieces, "")
 	}
 	edits := p.findInText(whole, nesting)
-	// A piece can end with a word as well as within one. A piece of JSON means nothing by itself.
+	// A piece may end at a word boundary, so it is also checked alone, unless it is a fragment of JSON.
 	mayStandAlone := !isCumulative && !isJSON(whole)
 
 	start := 0
@@ -115,7 +115,7 @@ func (p *pass) rewritePieces(pieces []string, nesting int) {
 	}
 }
 
-// clipEdits returns what ordered edits do to a range, with offsets from its start.
+// clipEdits restricts sorted edits to a range, and makes their offsets relative to start.
 func clipEdits(edits []edit, start, end int) []edit {
 	first, _ := slices.BinarySearchFunc(edits, start+1, func(change edit, offset int) int { return change.end - offset })
 	var clipped []edit

@@ -21,14 +21,14 @@ var tokenFieldEndings = []string{
 	"tokens", "tokenids", "tokenstrs", "tokenstrings", "inputids", "outputids", "completionprobabilities",
 }
 
-// tokenSettings list tokens that are no text.
+// tokenSettings are request settings that list tokens, but do not encode the prompt or the answer.
 var tokenSettings = []string{"stop_token_ids", "allowed_token_ids", "preserved_tokens"}
 
 // isTokenField reports whether a list or a tensor with this name has tokens or log probabilities.
 func isTokenField(name string) bool {
 	plain := strings.ReplaceAll(strings.ToLower(name), "_", "")
 	hasEnding := slices.ContainsFunc(tokenFieldEndings, func(end string) bool { return strings.HasSuffix(plain, end) })
-	// Triton takes its settings as tensors.
+	// Triton passes settings such as max_tokens as tensors, which must not be mistaken for tokens.
 	isCount := strings.Contains(plain, "max") || strings.HasPrefix(plain, "min") || strings.HasPrefix(plain, "num")
 	isSetting := isCount || strings.HasPrefix(plain, "return") || slices.Contains(tokenSettings, name)
 	return (hasEnding || strings.Contains(plain, "logprob")) && !isSetting
@@ -80,7 +80,7 @@ func isTokenObject(value gjson.Result) bool {
 	return hasTokenField && value.Get("text").Exists()
 }
 
-// mayHaveTokens is for JSON that cannot be read.
+// mayHaveTokens approximates hasTokens by a substring search, for JSON that cannot be parsed.
 func mayHaveTokens(raw string) bool {
 	return isLogProbability(raw) || strings.Contains(raw, `_ids"`) || strings.Contains(raw, `"tokens"`)
 }

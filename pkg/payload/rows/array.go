@@ -24,7 +24,7 @@ type array struct {
 	isFlat bool
 }
 
-// oddArray stands for an array that cannot be read. It becomes one odd column, whatever the number of rows.
+// oddArray returns the placeholder for an unreadable array: one column of cellOdd that fits any number of rows.
 func oddArray(name string, problem Problem) array {
 	return array{name: name, cells: []Cell{oddCell(problem)}, width: 1, isFlat: true}
 }
@@ -37,7 +37,7 @@ func (a array) problem() Problem {
 	return ProblemNone
 }
 
-// rowCount is 0 for an odd array.
+// rowCount returns 0 for an unreadable array (see oddArray).
 func (a array) rowCount() int {
 	if a.problem() != ProblemNone {
 		return 0
@@ -58,7 +58,7 @@ func (a array) cost(rowCount int) int {
 	return rowCount * (a.width + textBytes/cellBytes)
 }
 
-// arraySet is arrays that stand side by side.
+// arraySet holds the arrays whose columns together form one table.
 type arraySet struct {
 	arrays         []array
 	hasTensorNames bool
@@ -125,8 +125,8 @@ func (s arraySet) join() table {
 	return s.fit(rowCount)
 }
 
-// fit returns a table of rowCount rows, which one of the arrays must have. An array of one row is repeated. An array
-// of another length, or one that leaves no room for the others, becomes an odd column.
+// fit returns a table of rowCount rows, the length of at least one array. A single-row array is repeated. An array of
+// any other length, or too large for the limits, is replaced by oddArray.
 func (s arraySet) fit(rowCount int) table {
 	t := table{hasTensorNames: s.hasTensorNames}
 	arrays := slices.Clone(s.arrays)

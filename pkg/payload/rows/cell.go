@@ -18,7 +18,7 @@ import (
 const (
 	// maxExactInteger is the end of the range in which a float64 holds every integer.
 	maxExactInteger = 1 << 53
-	// maxInternedStrings and maxInternedBytes limit the strings that an interner shares, and each of them.
+	// maxInternedStrings limits the number of an interner's strings, and maxInternedBytes the length of each.
 	maxInternedStrings = 1 << 13
 	maxInternedBytes   = 128
 )

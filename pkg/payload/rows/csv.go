@@ -59,7 +59,7 @@ func csvLayouts(firstLine []string, cells []Cell) layouts {
 	}
 	withoutHeader := arraySet{arrays: []array{{cells: cells, width: width}}, maxCells: len(cells)}.join()
 	first, rest := cells[:width], cells[width:]
-	// Redaction masks no header, and hides whether a value was a number.
+	// A redacted cell may have been a number. Headers are never redacted, so a line with such a cell is data.
 	if len(rest) == 0 || slices.Contains(firstLine, payload.Mask) {
 		return layouts{preferred: withoutHeader}
 	}

@@ -98,7 +98,7 @@ func (p *parser) parseDataFrame(object gjson.Result) dataFrame {
 	for name, values := range jsonview.Fields(object) {
 		start := len(p.cells)
 		values.ForEach(func(key, value gjson.Result) bool {
-			// pandas aligns columns by their keys, so positions are right only if all columns agree in them.
+			// pandas aligns columns by row key. Reading by position is correct only if all columns list the same keys.
 			switch row := len(p.cells) - start; {
 			case key.Type != gjson.String:
 			case row == len(frame.rowKeys):
@@ -116,7 +116,7 @@ func (p *parser) parseDataFrame(object gjson.Result) dataFrame {
 	return frame
 }
 
-// stackFrames puts the rows of each frame below the rows of the frame before.
+// stackFrames concatenates the rows of all data frames.
 func stackFrames(builder *recordBuilder, frames []dataFrame) table {
 	for _, frame := range frames {
 		for row := range frame.series[0].cells {

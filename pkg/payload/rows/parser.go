@@ -15,7 +15,7 @@ import (
 
 // parser parses one body at a time.
 type parser struct {
-	// problem is the first problem with the whole body. It takes the place of whatever layouts the values would have had.
+	// problem is the first problem that affects the whole body. If set, it is returned instead of any layouts.
 	problem  Problem
 	maxCells int
 
@@ -69,7 +69,6 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	return result
 }
 
-// fail records a problem, unless there is one already.
 func (p *parser) fail(problem Problem) {
 	if p.problem == ProblemNone {
 		p.problem = problem
@@ -90,8 +89,8 @@ func (p *parser) addCell(cell Cell) bool {
 	return !p.hasFailed()
 }
 
-// endList returns the cells that were added since start. If the list has a problem, has only odd cells or did not fit,
-// they are removed, and one odd cell stands for them.
+// endList returns the cells added since start. If the list is invalid, wholly unreadable or too large, its cells are
+// replaced by a single cellOdd.
 func (p *parser) endList(start int, problem Problem) []Cell {
 	cells := p.cells[start:]
 	isReadable := func(cell Cell) bool { return cell.Kind != cellOdd }
@@ -121,7 +120,6 @@ func (p *parser) addArray(a array) {
 	}
 }
 
-// arraySet returns the arrays that were added.
 func (p *parser) arraySet(hasTensorNames bool) arraySet {
 	return arraySet{arrays: p.arrays, hasTensorNames: hasTensorNames, maxCells: p.maxCells}
 }

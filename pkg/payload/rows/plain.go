@@ -84,7 +84,7 @@ func isBatchBesideOptions(fields iter.Seq2[string, gjson.Result], response layou
 		if !value.IsArray() || seriesLength(value) != rowCount {
 			continue
 		}
-		// Unlike records and a matrix, a flat list also fits into one row.
+		// A flat list is ambiguous: unlike records or a matrix, it could also be the features of a single row.
 		isFlat := value.Get("0").Type != gjson.JSON
 		if !isFlat || rowCount > 1 && !isProbabilities(response.preferred) {
 			return true
@@ -104,7 +104,7 @@ func isProbabilities(t table) bool {
 	return len(t.columns) == 1 && slices.ContainsFunc(t.cells, isFraction) && math.Abs(sum-1) < roundingError
 }
 
-// splitRecord reads a record as a batch beside options. It overwrites the record's first layout.
+// splitRecord rereads a record as a batch with shared options (see isBatchBesideOptions), overwriting its first layout.
 func (p *parser) splitRecord(record gjson.Result, rowCount int) table {
 	for name, value := range p.leaves(record) {
 		if startsWith(value.Raw, "[{") && seriesLength(value) == rowCount {
@@ -120,7 +120,7 @@ func (p *parser) splitRecord(record gjson.Result, rowCount int) table {
 	return p.arraySet(false).fit(rowCount)
 }
 
-// addColumns adds each column of a table as an array. A table with a problem becomes one odd array with the name.
+// addColumns adds each column of a table as an array. A table with a problem becomes a single oddArray.
 func (p *parser) addColumns(name string, t table) {
 	if t.problem != ProblemNone {
 		p.addArray(oddArray(name, t.problem))

@@ -17,9 +17,9 @@ import (
 // Reader turns exchanges into batches. It reuses its memory, so use one for many exchanges, in one goroutine. It holds
 // payload, so do not keep it beyond a query. The zero value is ready to use.
 type Reader struct {
-	// FeatureNames is a comma-separated list that takes the place of Source.FeatureNames, unless it is empty.
+	// FeatureNames is a comma-separated list that overrides Source.FeatureNames, unless it is empty.
 	FeatureNames string
-	// MaxCells takes the place of the constant, unless it is 0. A cell takes 32 bytes.
+	// MaxCells overrides the package's MaxCells, unless it is 0. A cell takes 32 bytes.
 	MaxCells int
 
 	request, response parser
@@ -67,7 +67,7 @@ func (r *Reader) Read(source Source) *Batch {
 	if isBatchBesideOptions(r.request.leaves(request.record), response) {
 		features = r.request.splitRecord(request.record, response.likelyRows())
 	}
-	// If the inputs differ in length, the response says which is the batch's, or else most of them do.
+	// If the inputs differ in length, the batch size is the response's row count, or else the most common length.
 	for _, rowCount := range []int{response.likelyRows(), request.likelyRows()} {
 		if features.problem == ProblemRagged && request.arrays.hasRowCount(rowCount) {
 			features = request.arrays.fit(rowCount)
@@ -103,7 +103,7 @@ func isUnreadableInput(problem Problem) bool {
 	}
 }
 
-// outputsAlone returns the rows of an exchange whose features have a problem. requestRows is 0 if it is unknown.
+// outputsAlone returns rows without features, for a request that cannot be read. requestRows is 0 if unknown.
 func (r *Reader) outputsAlone(problem Problem, response layouts, requestRows int) *Batch {
 	if !isUnreadableInput(problem) {
 		return r.noRows(problem)
@@ -153,7 +153,7 @@ func chooseFeatures(request, response layouts, nameCount int) table {
 	isOneList := other.rowCount == 1 && len(preferred.columns) == 1 && preferred.acceptsFeatureNames()
 	hasNamePerValue := isOneList && nameCount == preferredRows
 	alternativesAgree := response.alternative.rowCount == other.rowCount
-	// Two CSV bodies of text agree in their number of rows whether both have a header or neither.
+	// If both CSV bodies are all text, equal row counts do not show whether both or neither start with a header.
 	mayBothLackHeader := alternativesAgree && other.rowCount > preferredRows && response.alternative.isAsLikely
 	switch {
 	case other.isAsLikely && hasNamePerValue:

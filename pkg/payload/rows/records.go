@@ -11,10 +11,10 @@ import "slices"
 type recordBuilder struct {
 	columns   []column
 	positions map[column]int
-	// nextPosition follows the field that was set last. Most records have the same order, so it saves a lookup.
+	// nextPosition predicts the next field's column, which saves a map lookup when records share their field order.
 	nextPosition int
 
-	// cells has the rows one after the other. A row ends with the last column that it sets.
+	// cells is in row-major order. Rows vary in length: each ends at the last column that it sets.
 	cells     []Cell
 	rowStarts []int
 	maxCells  int

@@ -19,7 +19,7 @@ const (
 	CellMissing CellKind = iota
 	CellNumber
 	CellCategory
-	// cellOdd is a value that cannot be read, with the Problem as its Category. No Frame has one: its column is omitted.
+	// cellOdd marks an unreadable value, with the Problem as its Category. Its column is omitted from the Frame.
 	cellOdd
 )
 
@@ -61,7 +61,7 @@ const (
 	ProblemNoBody Problem = "no body stored"
 	// ProblemFormat is a body that is not JSON, CSV or a message of the Open Inference Protocol.
 	ProblemFormat Problem = "unknown format"
-	// ProblemMalformed is a body that is cut off, has bad syntax, or has other data than its shape says.
+	// ProblemMalformed is a body that is truncated, is syntactically invalid, or does not match its declared shape.
 	ProblemMalformed Problem = "malformed body"
 	// ProblemHighRank is a tensor with more than one dimension per row.
 	ProblemHighRank Problem = "image or other tensor of high rank"
@@ -110,7 +110,7 @@ type Frame struct {
 	Omitted []Omission
 }
 
-// Omission is a column that cannot be read, beside others that can. A list or a tensor counts as one column.
+// Omission is an unreadable column in an otherwise readable frame. A list or a tensor counts as one column.
 type Omission struct {
 	Name    string
 	Problem Problem
@@ -133,6 +133,6 @@ type Batch struct {
 	Count int
 	// Features and Outputs each have Count rows, or else a Problem. The rows of an image classifier have only outputs.
 	Features, Outputs Frame
-	// NamesProblem is why the given names were not applied. The features then have their positions as names.
+	// NamesProblem is why the given names were not applied. The features are then named by position.
 	NamesProblem Problem
 }

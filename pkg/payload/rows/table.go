@@ -36,7 +36,7 @@ func listColumn(name string, index, length int) column {
 	return column{name: name, index: index}
 }
 
-// table is the values of one body in rows and columns. A table with a problem has nothing else.
+// table holds the values of one body in rows and columns. If problem is set, the other fields are empty.
 type table struct {
 	columns []column
 	// cells is in row-major order.
@@ -68,7 +68,7 @@ func (t table) acceptsFeatureNames() bool {
 	return true
 }
 
-// frame returns the table without the columns that have an odd cell. It overwrites the table's cells.
+// frame returns the table without the columns that contain an unreadable cell. It overwrites the table's cells.
 func (t table) frame(names []string) Frame {
 	if !hasKind(t.cells, cellOdd) {
 		return Frame{Names: names, Cells: t.cells, Problem: t.problem}
@@ -138,18 +138,18 @@ type layouts struct {
 	preferred   table
 	alternative alternative
 	// record is set if the body is an object that was read as a single row, and not as a batch of one. It may still be a
-	// batch beside options: see [parser.splitRecord].
+	// batch with shared options: see [parser.splitRecord].
 	record gjson.Result
-	// isScalar reports that a response is a bare value, and so no batch of one.
+	// isScalar reports that a response is a bare value rather than a batch of size 1.
 	isScalar bool
-	// arrays are set if the body consists of them. If they differ in length, some may still form a table.
+	// arrays holds the body's lists or tensors. If their lengths differ, a subset may still form a table.
 	arrays arraySet
 	// declaredRows is the first dimension of the first tensor, or the number of instances or predictions, even if their
 	// values cannot be read. It is 0 if the body has neither.
 	declaredRows int
 }
 
-// likelyRows returns the number of rows that a body has by itself, or 0.
+// likelyRows returns the row count that a body suggests without the other body of its exchange, or 0.
 func (l layouts) likelyRows() int {
 	if l.preferred.problem == ProblemRagged {
 		return l.arrays.commonRowCount()
@@ -170,7 +170,7 @@ func (l layouts) batchRows() int {
 	return l.likelyRows()
 }
 
-// alternative is the second layout of a body. The zero value has no rows, and stands for a body with one layout.
+// alternative is a second way to arrange an ambiguous body in rows. The zero value means that the body is unambiguous.
 type alternative struct {
 	rowCount int
 	// isAsLikely reports that the body itself gives no reason to prefer the other layout.

@@ -86,7 +86,7 @@ func (p *parser) parseScores(results gjson.Result, documents int) layouts {
 	return layouts{preferred: p.arraySet(false).join()}
 }
 
-// firstList returns the first of the gjson paths that has a list.
+// firstList returns the first array that is found at one of the gjson paths.
 func firstList(value gjson.Result, paths ...string) gjson.Result {
 	for _, path := range paths {
 		if list := value.Get(path); list.IsArray() {

@@ -66,8 +66,8 @@ func (t Text) String() string {
 	return t.decoded
 }
 
-// Source maps a range of bytes in the decoded text to the range of the source that it came from. An escape of which
-// the range has a part is included as a whole.
+// Source maps a range of bytes in the decoded text to the range of the source that it came from. A partly covered
+// escape is included in full.
 func (t Text) Source(start, end int) (int, int) {
 	for i := len(t.layers) - 1; i >= 0; i-- {
 		start, _ = t.layers[i].locate(start)

@@ -105,7 +105,7 @@ func (c *Client) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 
 // Aggregate implements [table.Querier].
 func (c *Client) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
-	// An empty name, or one with a comma, would arrive as another query.
+	// Validate before encoding: the server would parse an empty name, or a name with a comma, as a different query.
 	if _, err := groupby.NewAggregator(query); err != nil {
 		return table.Aggregation{}, err
 	}
@@ -137,7 +137,7 @@ func (c *Client) MetadataKeys(ctx context.Context, filter table.Filter) ([]strin
 
 // Completeness implements [store.Store].
 func (c *Client) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
-	// A filter has no way to say "since the zero time".
+	// In a filter, the zero time means "unset", so send the earliest plausible time instead.
 	if since.Before(table.MinPlausibleTime) {
 		since = table.MinPlausibleTime
 	}
@@ -285,8 +285,8 @@ func (c *Client) call(ctx context.Context, req request, mediaType string) (io.Re
 	return nil, c.responseError(response)
 }
 
-// do sends a request again, unless its body is a stream, if the server asks for that, as it does when it has no
-// memory to spare.
+// do sends a request, and retries when the server asks for it, for example when out of memory. A request with a
+// streamed body is not retried.
 func (c *Client) do(request *http.Request) (*http.Response, error) {
 	const maxAttempts, maxDelaySeconds = 4, 60
 
@@ -333,7 +333,7 @@ func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request
 		httpRequest.SetBasicAuth(c.user.Username(), password)
 	}
 	if c.token != "" {
-		// The Authorization header may be taken by the proxy's credentials.
+		// Send the token as a cookie, because a proxy's credentials may occupy the Authorization header.
 		httpRequest.AddCookie(access.Cookie(c.host, c.token))
 	}
 	return httpRequest, nil

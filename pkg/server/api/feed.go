@@ -15,8 +15,8 @@ import (
 
 const (
 	maxSubscribers = 32
-	// maxQueuedRows and maxQueuedBytes bound what waits for one subscriber. The last row may exceed the bytes, so that
-	// no row is too large.
+	// maxQueuedRows and maxQueuedBytes bound one subscriber's queue. The last row may exceed the byte limit, so that even
+	// a very large row can be delivered.
 	maxQueuedRows  = 4096
 	maxQueuedBytes = 8 << 20
 )

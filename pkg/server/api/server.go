@@ -295,7 +295,7 @@ func (s *Server) removals(w http.ResponseWriter, r *http.Request, _ parameters) 
 	if err != nil {
 		return err
 	}
-	// This leaves out the causes without days, which JSON would have as null.
+	// Between drops the causes without days, which JSON would encode as null.
 	return writeJSON(w, http.StatusOK, removals.Between(time.Time{}, time.Time{}))
 }
 
@@ -376,8 +376,8 @@ func startStream(w http.ResponseWriter, r *http.Request) recordEncoder {
 	return newRecordEncoder(w, mediaType)
 }
 
-// writeStream returns an error that precedes the first record. A later one becomes the last record, because the status
-// has been sent by then.
+// writeStream returns an error only if no record has been sent. After that, the HTTP status is fixed, so an error is
+// sent as the last record.
 func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.Seq2[table.Hit, error]) error {
 	connection := http.NewResponseController(w)
 	encoder := startStream(w, r)
@@ -438,7 +438,7 @@ func writeBody(w http.ResponseWriter, status int, mediaType string, body []byte)
 	_, _ = w.Write(body)
 }
 
-// emptyIfNil makes JSON have [] instead of null.
+// emptyIfNil makes a nil slice encode as [] instead of null.
 func emptyIfNil[T any](list []T) []T {
 	if list == nil {
 		return []T{}

@@ -114,7 +114,7 @@ func (e jsonEncoder) Encode(value any) error {
 		_, _ = w.WriteString(`",`)
 	}
 
-	// Each exchange has a time, so a field follows the comma.
+	// The trailing comma is valid, because at least the exchange's time still follows.
 	piece.Reset()
 	if err := encodeJSON(&piece, next); err != nil {
 		return err
@@ -134,7 +134,7 @@ var cborDecoding, _ = cbor.DecOptions{UTF8: cbor.UTF8DecodeInvalid}.DecMode()
 
 // streamReader decodes a stream of records in CBOR.
 type streamReader struct {
-	// limited is refilled before each record.
+	// limited enforces maxRecordBytes. Its limit is reset before each record.
 	limited *io.LimitedReader
 	decoder *cbor.Decoder
 	// report is the Report of the last record, once exchanges has reached it.

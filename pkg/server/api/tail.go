@@ -31,7 +31,7 @@ const (
 
 // TailUpdate is one element of [Client.Tail]. The zero value only says that the connection is alive.
 type TailUpdate struct {
-	// Hit has no Exchange unless one has completed.
+	// Hit.Exchange is nil unless this update delivers a completed exchange.
 	Hit table.Hit
 	// Dropped is the number of further rows, matching or not, that the server left out because the client was too slow.
 	Dropped int64
@@ -154,7 +154,7 @@ func (c *Client) Tail(
 				fail(err)
 				return
 			}
-			// The time that the caller takes is not the server's silence.
+			// Pause the watchdog, so that a slow caller is not mistaken for a silent server.
 			watchdog.Stop()
 			if !yield(update, nil) {
 				return

@@ -17,7 +17,7 @@ const (
 	// maxEvidence bounds the evidence of all tenants. A first turn leaves about four entries, and a later turn three,
 	// and one for each ID in its response.
 	maxEvidence = 200_000
-	// recentPeriod is how long a quote counts, and how long evidence is ambiguous after two conversations have had it.
+	// recentPeriod is how long a quote can link turns, and how long a digest that two conversations share stays ambiguous.
 	recentPeriod = time.Hour
 )
 
@@ -36,15 +36,15 @@ type evidence struct {
 	quoteLengths uint64
 }
 
-// evidenceState is ordered: a claim never lowers it.
+// evidenceState says who has used a digest. The values are ordered, and claim never lowers a state.
 type evidenceState uint8
 
 const (
 	evidenceUnknown evidenceState = iota
-	// evidenceAwaited was referred to, and not offered.
+	// evidenceAwaited means that a request referred to the digest, but no logged response has produced it.
 	evidenceAwaited
 	evidenceOffered
-	// evidenceAmbiguous was offered by several conversations, as the ID "call_0" is.
+	// evidenceAmbiguous means that several conversations produced the digest, as with the call ID "call_0".
 	evidenceAmbiguous
 )
 
@@ -74,7 +74,7 @@ func (i evidenceIndex) merge(from, into table.Digest) {
 	i.entries.Add(mergeKey(from), evidence{conversation: into})
 }
 
-// resolve returns the conversation into which one was merged, or else that one.
+// resolve follows merges to a conversation's final ID. An unmerged conversation resolves to itself.
 func (i evidenceIndex) resolve(conversation table.Digest) table.Digest {
 	for {
 		merged, isMerged := i.entries.Get(mergeKey(conversation))
@@ -85,7 +85,7 @@ func (i evidenceIndex) resolve(conversation table.Digest) table.Digest {
 	}
 }
 
-// mergeKey differs from the ID, which can be the key of evidence.
+// mergeKey derives a separate key for a merge record, because a conversation ID can itself be a key of the index.
 func mergeKey(conversation table.Digest) table.Digest {
 	return table.NewDigest("merged", string(conversation[:]))
 }
@@ -95,7 +95,7 @@ func (i evidenceIndex) refer(key, conversation table.Digest, now table.Timestamp
 	i.entries.ContainsOrAdd(key, evidence{conversation: conversation, time: now, state: evidenceAwaited})
 }
 
-// offer records that a response of a conversation has evidence.
+// offer records that a conversation's response produced a digest, to which later requests can refer.
 func (i evidenceIndex) offer(key, conversation table.Digest, now table.Timestamp) {
 	offered := evidence{conversation: conversation, time: now, state: evidenceOffered}
 	earlier := i.get(key)
@@ -179,7 +179,7 @@ func (i evidenceIndex) agree(keys []table.Digest) (conversation table.Digest, ex
 	return conversation, exists
 }
 
-// forget removes quotes that have served, so that a repetition of the run, with the same answer, is not ambiguous.
+// forget removes quotes that have linked a turn, so that a rerun with the same answer is not ambiguous.
 func (i evidenceIndex) forget(keys []table.Digest) {
 	for _, key := range keys {
 		i.entries.Remove(key)

@@ -21,8 +21,8 @@ const (
 	minLongAnswerBytes = 50
 )
 
-// history is the evidence in the messages that a request resends. It counts only if a logged turn has offered it,
-// because unrelated requests share their few-shot examples. Its digests are not scoped.
+// history holds digests of the messages that a request resends. A digest links turns only if a logged turn produced it,
+// because unrelated requests share few-shot examples. The digests do not include the tenant.
 type history struct {
 	// opening identifies the opening turn, and then each of its calls.
 	opening []table.Digest
@@ -31,7 +31,7 @@ type history struct {
 	prefixes []table.Digest
 	// endsWithQuestion is false in a loop of tool calls, whose steps all have the same prefixes.
 	endsWithQuestion bool
-	// answers identify the long answers and the calls with random IDs, whatever became of their questions.
+	// answers identify the long answers and the calls with random IDs, even if their questions were dropped.
 	answers []table.Digest
 }
 

@@ -127,7 +127,7 @@ func (l *Linker) Assign(x *table.Exchange) {
 	}
 	decoder := x.Decoder()
 	t := chatTurn{Exchange: x, scope: l.scope(x)}
-	// The IDs of other APIs cannot be continued, and would only displace those that can.
+	// Index a response ID only if a later request can refer to it. Other IDs would evict useful entries.
 	canBeContinued := x.ResponseID != "" && decoder.Protocol().StoresResponses()
 	if canBeContinued {
 		t.offers = append(t.offers, responseDigest(x.ResponseID))
@@ -182,12 +182,12 @@ func (l *Linker) recordEvidence(t *chatTurn, id table.Digest) {
 	}
 }
 
-// chatTurn is the link of a row, completed by its response.
+// chatTurn combines what a row's request and response reveal about its conversation.
 type chatTurn struct {
 	*table.Exchange
 	link
 	scope table.Digest
-	// offers are the IDs and calls of the response.
+	// offers are digests of the response's IDs and tool calls, to which later requests can refer.
 	offers []table.Digest
 	// asked is the opening turn or the longest prefix, and answered is a long answer. Each has at most one digest.
 	asked, answered []table.Digest
@@ -206,7 +206,7 @@ func (t *chatTurn) complete(link link, answer answer) {
 	for _, call := range answer.calls {
 		t.offers = append(t.offers, call.evidence(link.question))
 	}
-	// A model that repeats a few-shot example has not written that example.
+	// If the answer only repeats a few-shot example from the request, it must not identify this conversation.
 	t.offers = slices.DeleteFunc(t.offers, link.history.resends)
 	if answer.isLong && !link.history.resends(answer.digest) {
 		t.answered = []table.Digest{answer.digest}
@@ -229,7 +229,7 @@ func (t *chatTurn) complete(link link, answer answer) {
 func (l *Linker) identify(t *chatTurn) table.Digest {
 	ownID := l.ownID(t.Exchange)
 	defaultID := combine(t.scope, t.digest)
-	// A row keeps the ID that evidence has given to one of its events.
+	// If one of the row's events was already linked to a conversation, keep that conversation's ID.
 	if id, isKnown := parseID(t.ConversationID); isKnown && id != ownID && id != defaultID {
 		return id
 	}
@@ -273,7 +273,7 @@ func (l *Linker) findPredecessor(scope table.Digest, link link) (id table.Digest
 func (l *Linker) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 	for _, offer := range slices.Concat(t.offers, t.asked, t.answered) {
 		entry := l.index.get(combine(t.scope, offer))
-		// An answer that was resent before this turn began is a canned one.
+		// If another request resent this answer before this turn began, the answer is canned and proves no link.
 		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
 		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer)
 		if isRepeated || entry.state == evidenceAwaited && !isCanned {
@@ -292,7 +292,7 @@ func (l *Linker) findQuotedTurn(t *chatTurn) (id table.Digest, exists bool) {
 		}
 	}
 	id, exists = l.index.agree(keys)
-	// A request that failed is sent again, and so is a prefill.
+	// Keep the quotes after a failure or a prefill, because the client will send the same request again.
 	if exists && (t.kind == linkComplete || t.kind == linkHistory) && !t.hasPrefill {
 		l.index.forget(keys)
 	}

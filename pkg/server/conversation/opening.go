@@ -23,7 +23,7 @@ const (
 	maxEarlierQuestions = 64
 )
 
-// link is what a request says about its conversation. Its digests are not scoped.
+// link holds the digests that connect a request to its conversation. They do not include the tenant yet.
 type link struct {
 	kind linkKind
 	// digest identifies the conversation for linkComplete and linkHistory, and the predecessor for linkPrevious.
@@ -50,7 +50,7 @@ const (
 	linkHistory
 	// linkPrevious names a stored response or item, and has no opening turn.
 	linkPrevious
-	// linkQuestion has the question of an opening turn, which the response answers.
+	// linkQuestion is a request that contains only the first question, which the response answers.
 	linkQuestion
 	// linkPrefill is linkQuestion with an answer that begins in the request, and continues in the response. A ReAct
 	// client that appends its observations to the answer sends all its steps like this.
@@ -87,12 +87,12 @@ func newLink(request payload.Payload, body payload.Body) link {
 		result.kind = linkPrefill
 	case opening.hasQuestion:
 		result.kind = linkQuestion
-		// ADK tells an agent what another one has answered in further messages of the user.
+		// ADK passes one AI agent's answer to the next as additional user messages.
 		result.earlierQuestions = slices.DeleteFunc(opening.questions, func(question table.Digest) bool {
 			return question == opening.question
 		})
 	}
-	// A client that resends calls as calls has kept their IDs, and other IDs belong to another run.
+	// Match by quote only if the resent answer contains no tool calls. Resent calls are matched by their IDs.
 	if len(opening.answer) > 0 && !slices.ContainsFunc(opening.answer, isToolCall) {
 		result.earlierQuestions = opening.questions
 	}
@@ -103,7 +103,7 @@ func isUsableID(id string) bool {
 	return id != "" && id != table.RedactedValue
 }
 
-// answer is what a response says about its conversation. Its digests are not scoped.
+// answer holds the digests by which later requests can refer to a response. They do not include the tenant yet.
 type answer struct {
 	// digest is the answer's part of an opening turn.
 	digest table.Digest
@@ -111,13 +111,13 @@ type answer struct {
 	items  []table.Digest
 	calls  []call
 	quotes []quote
-	// isLong is true if the digest is evidence without the question.
+	// isLong is true if the answer is long enough to identify a conversation without its question.
 	isLong    bool
 	beginning quote
 }
 
-// interrupted returns what counts of an answer that was stopped or broke off: a long text, of which the client may
-// have received or spoken only the beginning.
+// interrupted reduces an answer that was stopped or broke off to what can still link turns: a long text and its
+// beginning, which may be all that the client received.
 func (a answer) interrupted() answer {
 	if !a.isLong {
 		return answer{}
@@ -173,8 +173,8 @@ func findCalls(answer []llm.Part) []call {
 	return calls
 }
 
-// evidence needs only the ID if that is random, so it survives a client that drops or summarizes the question. Any
-// other call recurs in unrelated runs, and counts only with the same question, name and arguments.
+// evidence returns a call's key in the index. A random call ID suffices, even if the client drops the question. Other
+// calls recur in unrelated runs, so their key also covers the question, name and arguments.
 func (c call) evidence(question table.Digest) table.Digest {
 	if c.hasRandomID {
 		return c.digest
@@ -199,9 +199,9 @@ type opening struct {
 	// parts are the texts of the question. questions[i] is the digest of the question up to parts[i].
 	parts     []string
 	questions []table.Digest
-	// answer has the texts and tool calls of the assistant's messages that follow.
+	// answer holds the texts and tool calls of the assistant's messages that follow.
 	answer []llm.Part
-	// later has the messages after the answer.
+	// later holds the messages after the answer.
 	later []llm.Message
 }
 

@@ -19,7 +19,7 @@ const (
 	maxQuoteWords = 32
 	// interruptedQuoteWords is how much of an interrupted answer a client has to resend.
 	interruptedQuoteWords = 10
-	// maxContinuationWords is how far behind the question a quote is sought. ADK 2.17 puts 80 words before it.
+	// maxContinuationWords is how many words after the question are searched for a quote. ADK 2.17 inserts 80 words.
 	maxContinuationWords = 256
 )
 
@@ -38,7 +38,7 @@ func newQuote(words []string) quote {
 }
 
 // answerQuotes returns the beginnings of what clients keep of an answer: its text, and the ID and the arguments of its
-// first call. A call without arguments has its name instead.
+// first call. For a call without arguments, it uses the tool's name.
 func answerQuotes(answer []llm.Part) []quote {
 	candidates := [][]string{firstWords(maxQuoteWords, texts(answer)...)}
 	if i := slices.IndexFunc(answer, isToolCall); i >= 0 {
@@ -64,7 +64,7 @@ func answerQuotes(answer []llm.Part) []quote {
 
 var trailingZeros = regexp.MustCompile(`(":-?\d+\.\d+?)0+\b`)
 
-// asPython changes the words of compact JSON to those that Python prints for it, as ADK does.
+// asPython respells null and numbers in compact JSON as Python prints them, to match ADK's transcripts.
 func asPython(arguments string) string {
 	return trailingZeros.ReplaceAllString(strings.ReplaceAll(arguments, `":null`, `":None`), "$1")
 }

@@ -98,7 +98,7 @@ func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 type database struct {
 	*db.DB
 
-	// unreadable maps the name of each file that a query has skipped to the time at which one last did.
+	// unreadable maps a file's name to the last time that a query skipped the file.
 	unreadable *sync.Map
 	now        func() time.Time
 }
@@ -123,8 +123,8 @@ func openDatabase(options Options, given server.DatabaseOptions) (database, erro
 	return database{DB: opened, unreadable: unreadable, now: storage.Now}, nil
 }
 
-// Completeness implements [store.Store]. The database counts what has arrived, so this withdraws the proof of each day
-// whose files may no longer have it.
+// Completeness implements [store.Store]. The database counts only arrivals, so this method also marks each day with a
+// damaged file as unproven.
 func (d database) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	verdicts, err := d.DB.Completeness(ctx, since)
 	directories := make(map[string]bool)

@@ -25,7 +25,7 @@ import (
 const Type = cloudevent.TypeExchange
 
 const (
-	// maxDataBytes is the agent's default for a body. It fits Kafka's limit of 1 MiB, also in base64.
+	// maxDataBytes is the sidecar's default body limit. It fits Kafka's limit of 1 MiB, even in base64.
 	maxDataBytes = 700 << 10
 	omittedSize  = "size"
 )
@@ -49,7 +49,7 @@ func newRow(x *table.Exchange) *row {
 	return r
 }
 
-// omitLargest omits the largest body or text, and returns false if none is left. A body goes before a text of its size.
+// omitLargest omits the largest body or text, and returns false if none is left. On a tie, it omits the body.
 func (r *row) omitLargest() bool {
 	requestBytes := len(r.Request) + len(r.RequestBinary)
 	responseBytes := len(r.Response) + len(r.ResponseBinary)
@@ -73,7 +73,7 @@ func (r *row) omitLargest() bool {
 	return true
 }
 
-// encode returns the row as JSON. Escapes and base64 can make a row too large that newRow has let pass.
+// encode returns the row as JSON. It omits further columns if escapes and base64 push the row over the limit.
 func (r *row) encode() ([]byte, error) {
 	for {
 		var data bytes.Buffer
@@ -95,14 +95,14 @@ func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
 		return nil, err
 	}
 
-	// The team is added first, so that it fits. The data has the metadata that cannot be an attribute.
+	// Add the team first, so that it fits the limits. Metadata that cannot be an attribute is still in the data.
 	attributes := make(metadata.Set)
 	for _, name := range append([]string{teamBy}, slices.Sorted(maps.Keys(r.Metadata))...) {
 		_ = attributes.Add(name, r.Metadata[name])
 	}
 	maps.Copy(attributes, sink.ModelAttributes(&r.Exchange))
 	attributes[cloudevent.CorrelationID] = r.CorrelationID
-	// The chart's Triggers shard by it, so a reply that keeps it reaches the server that has the row.
+	// The Helm chart's Triggers shard by this attribute, so a reply that copies it reaches the row's server.
 	attributes[cloudevent.AgentInstance] = r.Agent
 	if r.Status != 0 {
 		attributes[cloudevent.StatusCode] = strconv.FormatInt(r.Status, 10)

@@ -24,11 +24,11 @@ import (
 )
 
 const (
-	// maxPendingBytes bounds the weight of the rows that wait or are being sent. One namespace gets a quarter, so that
-	// its slow Broker leaves room for the others.
+	// maxPendingBytes bounds the memory of the rows that wait or are being sent. One namespace gets a quarter, so that its
+	// slow Broker leaves room for the others.
 	maxPendingBytes   = 64 << 20
 	maxNamespaceBytes = maxPendingBytes / 4
-	// rowOverheadBytes is the weight of a row's goroutine.
+	// rowOverheadBytes estimates the memory of the goroutine that delivers a row.
 	rowOverheadBytes = 8 << 10
 	// maxSends bounds the requests in flight, each with its encoded event. By default, the in-memory Broker responds
 	// only after its subscribers have, so a request lasts as long as a judge's model takes.
@@ -70,17 +70,17 @@ type Publisher struct {
 	options Options
 	sent    prometheus.Counter
 	lost    *prometheus.CounterVec
-	// sends has an element for each request in flight.
+	// sends is a semaphore for the requests in flight.
 	sends chan struct{}
 	// Canceling ctx drops all pending rows.
 	ctx   context.Context
 	abort context.CancelFunc
-	// deliveries has a goroutine for each pending row.
+	// deliveries tracks one goroutine per pending row.
 	deliveries sync.WaitGroup
 
 	// mu guards the fields below, and the pendingBytes of each lane.
 	mu sync.Mutex
-	// lanes has the namespaces that have pending rows.
+	// lanes is keyed by namespace. An entry exists only while rows are pending.
 	lanes        map[string]*lane
 	pendingBytes int64
 	stats        Stats
@@ -162,7 +162,7 @@ func (p *Publisher) addPendingLocked(namespace string, weight int64) {
 	}
 }
 
-// deliver waits for a row's turn, and counts it as sent or lost. After an abort, all turns end at once.
+// deliver waits for a free send slot, sends a row, and counts it as sent or lost. An abort frees all slots quickly.
 func (p *Publisher) deliver(l *lane, r *row, erasures uint64) {
 	l.sends <- struct{}{}
 	defer func() { <-l.sends }()
@@ -229,7 +229,7 @@ func (p *Publisher) Close() {
 	defer time.AfterFunc(closeTimeout, p.abort).Stop()
 	p.deliveries.Wait()
 	p.abort()
-	// Nobody scrapes the metrics any more.
+	// Log the loss, because the metrics are not scraped again after shutdown.
 	if lost := p.Stats().Lost - lostBefore; lost > 0 {
 		p.options.Logger.Error("lost exchange events at shutdown", zap.Uint64("count", lost))
 	}

@@ -21,7 +21,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Audience is the audience of the senders' tokens. A Trigger has it in subscriber.audience.
+// Audience is the audience of the senders' tokens. A Trigger sets it in subscriber.audience.
 const Audience = "sidenote-table"
 
 const (
@@ -40,7 +40,7 @@ type AuthenticatorOptions struct {
 	// Subjects may send events. A service account, such as system:serviceaccount:team-a:my-sender, carries its own
 	// namespace. SUBJECT=NAMESPACE[,NAMESPACE...] carries those instead, and SUBJECT=* carries any.
 	Subjects []string
-	// ServiceAccountDir has the optional files ca.crt and token, with which the issuer is contacted. It defaults to
+	// ServiceAccountDir contains the optional files ca.crt and token, with which the issuer is contacted. It defaults to
 	// where Kubernetes mounts them.
 	ServiceAccountDir string
 	// Now defaults to time.Now.
@@ -80,7 +80,7 @@ func NewAuthenticator(options AuthenticatorOptions) (*Authenticator, error) {
 	if discovery.now == nil {
 		discovery.now = time.Now
 	}
-	// The log shows a wrong --issuer before the first event does. The client's timeout ends the goroutine.
+	// Run discovery now, to log a wrong --issuer before the first event. The client's timeout ends the goroutine.
 	go func() { _, _ = discovery.verifier() }()
 	return &Authenticator{grants: grants, discovery: discovery, transport: transport}, nil
 }
@@ -104,7 +104,7 @@ func parseSubjects(values []string) (map[string]grant, error) {
 	return grants, nil
 }
 
-// splitSubject returns no namespaces for a subject that lists none and is no service account.
+// splitSubject parses SUBJECT=NAMESPACES. Without a list, only a service account gets a namespace: its own.
 func splitSubject(value string) (subject, namespaces string) {
 	if i := strings.LastIndexByte(value, '='); i >= 0 {
 		return value[:i], value[i+1:]

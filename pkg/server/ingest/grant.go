@@ -49,8 +49,8 @@ func newGrant(holder, flag, list string) (grant, error) {
 	return g, nil
 }
 
-// team names the share of memory for an event that has not been read yet. A sender with a list of namespaces cannot get
-// more shares by making up teams. Events in structured mode name none in their headers, and so share one.
+// team returns the memory account for an event, from its headers alone. A sender with a list of namespaces cannot gain
+// accounts by inventing teams. A sender's events in structured mode all share one account.
 func (g grant) team(header http.Header, teamBy string) string {
 	namespace, _ := g.admit(header.Get("Ce-Namespace"))
 	team := g.holder + "/" + namespace
@@ -60,7 +60,7 @@ func (g grant) team(header http.Header, teamBy string) string {
 	return team
 }
 
-// admit returns the namespace under which to store an event that claims one, or claims none.
+// admit returns the namespace in which to store an event. claimed is the event's namespace attribute, or "".
 func (g grant) admit(claimed string) (string, *refusalError) {
 	var message string
 	switch {
@@ -72,7 +72,7 @@ func (g grant) admit(claimed string) (string, *refusalError) {
 		message = fmt.Sprintf("%s carries several namespaces, and the event names none: set its attribute namespace",
 			g.holder)
 	case !namespacePattern.MatchString(claimed):
-		// The value may be anything, so it stays out of the log.
+		// The value is untrusted, so it is not logged.
 		message = fmt.Sprintf("%s may not carry the event's namespace, which is no Kubernetes name: "+
 			"correct its attribute namespace", g.holder)
 	default:

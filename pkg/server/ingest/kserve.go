@@ -27,13 +27,13 @@ var (
 	deniedHeaderValues = metadata.DefaultDeniedValues()
 )
 
-// isFromKServeLogger is false for an agent with the profile kserve, which sends its usual attributes too.
+// isFromKServeLogger is false for a sidecar with the profile kserve, which still sends its own attributes.
 func isFromKServeLogger(x *table.Exchange) bool {
 	return x.Agent == "" && x.Path == ""
 }
 
-// setKServeColumns sets the columns for which an agent sends attributes, and KServe's logger does not. Like an
-// agent, it reads the bodies before redaction.
+// setKServeColumns derives the columns that a sidecar sends as attributes, but KServe's logger does not. Like a
+// sidecar, it reads the bodies before redaction.
 func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipeline) {
 	x := &event.Exchange
 	headers := parseLoggedHeaders(attributes.text(cloudevent.KServeMetadata))

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// metrics count the outcomes of events. Each event has exactly one, and truncated is a subset of accepted.
+// metrics count each event under exactly one outcome, except that truncated is a subset of accepted.
 type metrics struct {
 	accepted, truncated, ignored, rejected, invalid, tooLarge prometheus.Counter
 	unauthorized                                              *prometheus.CounterVec

@@ -121,7 +121,7 @@ func parseEvent(header http.Header, body []byte) (*cloudevents.Event, error) {
 	if err := checkAttributeNames(header); err != nil {
 		return nil, err
 	}
-	// The SDK would copy the body.
+	// Pass only the headers, because the SDK would copy the body.
 	event, err := cehttp.NewEventFromHTTPRequest(&http.Request{Header: header})
 	if err != nil {
 		return nil, err

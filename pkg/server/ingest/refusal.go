@@ -31,7 +31,7 @@ type refusalError struct {
 	reason string
 	// holder names the holder of the sender's grant. It is empty if the sender has no grant.
 	holder string
-	// message has the remedy, and no secret. The sender and the log both get it.
+	// message states the remedy. It is returned to the sender and logged, so it must contain no secret.
 	message string
 }
 
@@ -46,7 +46,6 @@ type refusalLimiter struct {
 	loggedAt map[[2]string]time.Time
 }
 
-// allow reports whether to log a refusal.
 func (l *refusalLimiter) allow(refusal *refusalError, now time.Time) bool {
 	key := [2]string{refusal.reason, refusal.holder}
 
@@ -62,11 +61,11 @@ func (l *refusalLimiter) allow(refusal *refusalError, now time.Time) bool {
 	return true
 }
 
-// minRefusalStreak is how long a table that has accepted events must refuse all before it says so. A shorter streak is
-// usually one bad sender between the events of the others.
+// minRefusalStreak is how long a previously working table must refuse every event before it reports that. A shorter
+// streak is usually a single bad sender.
 const minRefusalStreak = time.Minute
 
-// refusalStreak has the events that were refused since the last one that was accepted. It is safe for concurrent use.
+// refusalStreak counts the events refused since the last accepted event. It is safe for concurrent use.
 type refusalStreak struct {
 	mu          sync.Mutex
 	hasAccepted bool
@@ -75,7 +74,7 @@ type refusalStreak struct {
 	explanation string
 }
 
-// add takes the reason and the remedy of a refusal. They must not quote the event.
+// add records a refusal. explanation gives the reason and the remedy, and must not quote the event.
 func (s *refusalStreak) add(now time.Time, explanation string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

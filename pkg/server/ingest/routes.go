@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// routePathPattern asks for as many characters as 128 random bits have in base64.
+// routePathPattern requires at least 22 characters, the length of 128 random bits in base64.
 var routePathPattern = regexp.MustCompile(`^/[A-Za-z0-9_-]{22,}$`)
 
 // Routes admits the senders that know a secret path. Each path names the namespaces that it may carry.

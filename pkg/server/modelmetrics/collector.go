@@ -28,7 +28,7 @@ const (
 	idleTimeout = 24 * time.Hour
 )
 
-// labelSet has the values of labelNames, from the widest scope to the narrowest.
+// labelSet holds the values of labelNames, from the widest scope to the narrowest.
 type labelSet [5]string
 
 const modelIndex = 4
@@ -54,7 +54,7 @@ type scope struct {
 	prefix labelSet
 }
 
-// Collector has the metrics sidenote_table_model_*. It is safe for concurrent use.
+// Collector exports the metrics sidenote_table_model_*. It is safe for concurrent use.
 type Collector struct {
 	teamBy string
 	now    func() time.Time
@@ -102,9 +102,9 @@ func (c *Collector) Observe(x *table.Exchange) {
 	series.add(x, c.now())
 }
 
-// admit returns the totals for a row whose labels have none yet.
+// admit returns the totals for a row with a new label set, within the cardinality limits.
 func (c *Collector) admit(labels labelSet, x *table.Exchange) *totals {
-	// Until the server has answered for a model, its name is only some text from a request.
+	// A model name is untrusted client input until a request for that model has succeeded.
 	isUnconfirmed := x.Model != "" && classify(x) != resultSuccess
 	isAlias := x.ResponseModel != "" && x.ResponseModel != x.Model
 	served := table.NewDigest(x.Namespace, x.Service, x.Component, x.Team(c.teamBy), x.ResponseModel)

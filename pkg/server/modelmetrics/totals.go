@@ -64,7 +64,7 @@ type totals struct {
 	tokens               [len(tokenTypes)]float64
 	hasTokens            [len(tokenTypes)]bool
 	duration, firstToken histogram
-	// aliasOf identifies the model that first answered for the label set, if that has another name.
+	// aliasOf identifies the model that first answered, if its name differs from the requested name in the labels.
 	aliasOf table.Digest
 }
 
@@ -81,7 +81,7 @@ func (t *totals) add(x *table.Exchange, now time.Time) {
 			t.hasTokens[i] = true
 		}
 	}
-	// Quick refusals would make a failing model look fast.
+	// Observe only successes, because quick errors would make a failing model look fast.
 	if classify(x) == resultSuccess {
 		t.duration.observe(x.DurationMS, weight)
 		t.firstToken.observe(x.FirstTokenMS, weight)

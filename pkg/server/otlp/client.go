@@ -27,7 +27,6 @@ import (
 )
 
 const (
-	// attemptTimeout bounds one request.
 	attemptTimeout = 10 * time.Second
 	// The waits between attempts double from minBackoff to maxBackoff, and take about a minute in all.
 	minBackoff = 250 * time.Millisecond

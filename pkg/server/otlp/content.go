@@ -21,7 +21,7 @@ import (
 const (
 	// maxTextBytes limits an attribute that is plain text, and the texts of one message together.
 	maxTextBytes = 64 << 10
-	// minPartBytes is what a part keeps although earlier ones have used up maxTextBytes.
+	// minPartBytes is the minimum that each part keeps, even after earlier parts have used up maxTextBytes.
 	minPartBytes = 1 << 10
 	// maxListBytes limits an attribute that is a JSON array.
 	maxListBytes = 256 << 10
@@ -40,7 +40,7 @@ const (
 	toolsRole = "tools"
 )
 
-// content collects the attributes that have the text of a payload.
+// content collects the attributes that contain payload text.
 type content struct {
 	attributes
 	truncated []string
@@ -136,8 +136,8 @@ func (c *content) addInputMessages(request payload.Payload) {
 	c.addList(inputMessagesName, slices.Concat(first.elements, note.elements, latest.elements))
 }
 
-// separateResults gives each tool result a message of its own, because Phoenix shows nothing else of a message that has
-// one. The texts of one result are joined.
+// separateResults gives each tool result a message of its own, because Phoenix hides the other parts of a message with
+// a tool result. The texts of one result are joined.
 func separateResults(m llm.Message) []llm.Message {
 	isResult := func(p llm.Part) bool { return p.Kind == llm.PartToolResult }
 	if m.Role == llm.RoleAssistant {
@@ -199,7 +199,7 @@ func standardFinishReason(reason string) string {
 	return reason
 }
 
-// addToolDefinitions exports only the names if the definitions are too long, since those say most.
+// addToolDefinitions falls back to exporting only the tools' names if the definitions exceed maxListBytes.
 func (c *content) addToolDefinitions(tools []llm.Tool) {
 	whole := jsonList{freeBytes: maxListBytes}
 	names := jsonList{freeBytes: maxListBytes}
@@ -303,7 +303,7 @@ type jsonList struct {
 	freeBytes int
 }
 
-// add reports whether the value fits. One that is nested too deeply to be encoded does not.
+// add appends a value. It returns false if the value is too large, or too deeply nested to encode.
 func (l *jsonList) add(value any) bool {
 	encoded, err := strutil.JSON(value)
 	size := len(encoded) + len(",")

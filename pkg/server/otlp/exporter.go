@@ -41,7 +41,7 @@ const (
 const (
 	// maxPendingBytes bounds the rows that are queued or being sent.
 	maxPendingBytes = 64 << 20
-	// minRowBytes is the weight of a row without any strings.
+	// minRowBytes is the estimated memory of a row without any strings.
 	minRowBytes = 1 << 10
 	// maxBatchBytes is the size at which a batch is sent. OpenTelemetry's Collector accepts requests of 20 MiB.
 	maxBatchBytes = 4 << 20
@@ -184,7 +184,7 @@ func (e *Exporter) Close() {
 // batch is the content of one request.
 type batch struct {
 	spans []*tracepb.ResourceSpans
-	// weight is the total weight of the rows from which the spans were made.
+	// weight is the estimated memory of the batch's rows, which counts against maxPendingBytes.
 	weight int
 	// encodedBytes can exceed weight, because a span repeats its input and output.
 	encodedBytes int

@@ -66,7 +66,7 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 	row.Request, row.RequestBinary = "", nil
 	row.Response, row.ResponseBinary = "", nil
 	row.Input, row.Output = "", ""
-	// A user that no attribute names comes from the body, where it is often an email address.
+	// Drop a user ID that came from the body instead of an attribute, because it is often an email address.
 	if row.UserID != x.Metadata[cloudevent.UserID] {
 		row.UserID = ""
 	}
@@ -185,7 +185,7 @@ func spanAttributes(r *record) attributes {
 
 	a.addString("user.id", x.UserID)
 	a.addString("gen_ai.conversation.id", x.ConversationID)
-	// Backends group traces by their session, and most clients name none.
+	// Backends group traces by session. Most clients send no session ID, so fall back to the conversation ID.
 	a.addString("session.id", cmp.Or(x.SessionID, x.ConversationID))
 	a.addString("url.path", x.Path)
 	if x.Status != 0 {

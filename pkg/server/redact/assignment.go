@@ -85,7 +85,7 @@ func findAssigned(text string) (start, end int) {
 	return start, start + bareLength(rest)
 }
 
-// quotedLength returns where a quote stands again without a further escape, or else the length of the text.
+// quotedLength returns the offset of the closing quote, skipping escaped quotes, or len(text) if none is found.
 func quotedLength(text, quote string) int {
 	for end := 0; ; end += len(quote) {
 		distance := strings.Index(text[end:], quote)

@@ -48,7 +48,7 @@ var ErrRuledOut = errors.New("the index rules out all rows")
 // The file stays open until the owner has called [Block.Close] and every reader has called [Block.Release], so a cache
 // can evict a block that queries still use.
 type Block struct {
-	// name is the object's name in its bucket, and path is how errors call the file.
+	// name is the object's name in its bucket, and path names the file in error messages.
 	name   string
 	path   string
 	reader objstore.Reader

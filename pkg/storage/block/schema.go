@@ -73,8 +73,8 @@ func columnNode(column *table.Column) parquet.Node {
 	return parquet.Optional(node)
 }
 
-// hasDictionary reports whether a column is dictionary-encoded. conversation_id is, so that its bloom filter is sized
-// by conversations instead of rows.
+// hasDictionary reports whether a column is dictionary-encoded. That includes conversation_id, so that its bloom filter
+// is sized by conversations instead of rows.
 func hasDictionary(column *table.Column) bool {
 	isLabel := column.Class == table.ClassLabel && column.Type != table.TypeBool
 	return isLabel || column == table.ConversationIDColumn

@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// formatError is a fault of a file. Its text never contains stored data.
+// formatError reports a malformed file. Its text never contains stored data.
 type formatError string
 
 const errCorrupt formatError = "truncated or corrupt Parquet file: restore or delete it"
@@ -24,7 +24,7 @@ func (e formatError) Error() string {
 	return string(e)
 }
 
-// source reads a block's file for the duration of one call, and decides whose fault a failure is.
+// source reads a block's file for the duration of one call, and tells corruption from bucket errors.
 type source struct {
 	ctx   context.Context
 	block *Block
@@ -119,7 +119,7 @@ func (s *source) explain(err error) error {
 	return &table.UnreadableError{File: s.block.path, Reason: string(reason)}
 }
 
-// bucketError blames the file for an error such as a bad sector or a missing permission, so that queries continue.
+// bucketError marks the file as unreadable after an error such as a bad sector or denied access, so queries skip it.
 func bucketError(name string, err error) error {
 	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 		return unreadable

@@ -121,8 +121,8 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 	return entries, nil
 }
 
-// scoreID returns the ID by which a score is deduplicated: that of its CloudEvent, or else a digest of its content. The
-// content of an event will not do, because a score without a time gets a new time at each delivery.
+// scoreID returns the ID by which a score is deduplicated: its CloudEvent's ID, or else a digest of its content. An
+// event's content is unsuitable, because a score without a time gets a new time at each delivery.
 func scoreID(request table.ScoreRequest, score table.Score) table.Digest {
 	if isEvent := request.EventID != (table.Digest{}); isEvent {
 		score = table.Score{}

@@ -76,7 +76,7 @@ func (c *caches) evict(object objstore.Object) {
 	c.summaries.Remove(conversationFilterKey(object))
 }
 
-// close closes the open blocks, and keeps no further ones.
+// close closes the open blocks, and stops caching new blocks.
 func (c *caches) close() {
 	c.isClosed.Store(true)
 	c.blocks.Purge()

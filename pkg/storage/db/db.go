@@ -267,7 +267,7 @@ func (db *DB) erase(
 ) (erasure.Result, error) {
 	holdScores := db.HoldScores
 	if request.SkipsCascade {
-		// No query follows, so the tables of other teams need no reload.
+		// Only pause the attacher. No query follows, so other teams' tables need no reload.
 		holdScores = db.attacher.exclude
 	}
 	release, err := holdScores(ctx)

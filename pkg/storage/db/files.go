@@ -56,7 +56,7 @@ func (l fileList) find(name string) (file, bool) {
 type fileStore struct {
 	bucket objstore.Bucket
 	caches *caches
-	// cached is for queries.
+	// cached reads through the caches, and may be stale. Queries use it.
 	cached cachedBucket
 }
 

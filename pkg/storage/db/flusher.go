@@ -88,7 +88,7 @@ func (f *flusher) refresh(ctx context.Context) error {
 	return f.lock.betweenFlushes(ctx, func() error { return f.catchUp(ctx) })
 }
 
-// ensureCaughtUp reconciles the head with the journal, once after a start. An earlier query could see a row twice.
+// ensureCaughtUp reconciles the head with the journal, once after a start. Until then, a query could see duplicates.
 func (f *flusher) ensureCaughtUp(ctx context.Context) error {
 	if f.hasCaughtUp.Load() {
 		return nil

@@ -53,7 +53,7 @@ func (c Chunked) Open(ctx context.Context, object Object) (Reader, error) {
 type chunkReader struct {
 	bucket Chunked
 	object Object
-	// owner is the reader itself if no other may use its chunks.
+	// owner makes the cache keys private to this reader. It is nil if readers share their chunks.
 	owner *chunkReader
 }
 
@@ -84,7 +84,7 @@ func (r *chunkReader) ReadAt(buffer []byte, offset int64) (int, error) {
 		}
 		laterChunks := (r.Size() - 1 - position) / ChunkBytes
 		end := r.Size() - laterChunks*ChunkBytes
-		// The bucket sets a deadline.
+		// The background context is safe, because the bucket applies its own deadline.
 		chunk, err := r.chunk(context.Background(), end, r.bucket.Chunks)
 		if err != nil {
 			return n, err

@@ -55,8 +55,8 @@ func (t *fileTree) listObjects(_ context.Context, prefix string) ([]Object, erro
 	return objects, nil
 }
 
-// appendObjects appends the objects under dir, which is empty or ends in a slash. Another process can replace files by
-// a new one while the directory is read, so it reads the directory until that shows nothing new.
+// appendObjects appends the objects under dir, which is empty or ends in a slash. Another process can merge files
+// during the listing, so it rereads the directory until no new name appears.
 func (t *fileTree) appendObjects(objects []Object, dir, prefix string) ([]Object, error) {
 	isVisited := make(map[string]bool)
 	for numVisited := -1; numVisited < len(isVisited); {

@@ -52,7 +52,7 @@ func (c *ListingCache) Invalidate() {
 
 // ListCached calls list, unless the context's [ListingCache] holds a result for key. It is for implementations of [Bucket].
 func ListCached[T Object | string](ctx context.Context, key string, list func() ([]T, error)) ([]T, error) {
-	// This estimates an Object with its name and version.
+	// The estimated memory of an Object, including its name and version.
 	const objectBytes = 320
 
 	cache, isAttached := ctx.Value(listingCacheKey{}).(*membudget.Cache)

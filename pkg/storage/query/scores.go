@@ -73,7 +73,7 @@ func (j *scoreJoin) addScores(ctx context.Context, requiresScore bool) error {
 			return err
 		}
 		if len(sources) > 0 && requiresScore {
-			// Other queries read the scores of only their few matches. After compaction, there is mostly one source.
+			// Prefetch scores only if the filter needs them. After compaction, the first source is usually the only one.
 			partition.Download = joinDownloads(partition.Download, sources[0].Download)
 		}
 		if len(sources) > 0 || !requiresScore {

@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// LossReason is why the table lacks something of an event that has arrived.
+// LossReason is why the body or the row of a received event is missing from the table.
 type LossReason string
 
 // Values of LossReason. All but LossStorage mean that the event came without its body.
@@ -62,8 +62,8 @@ func (r LossReason) Explain() string {
 	}
 }
 
-// Losses counts events by the reason of their loss, and for LossStorage rows. It has no zero counts, and is nil if it
-// is empty. Copies share the map, so it is never modified.
+// Losses counts lost bodies by reason, and lost rows under LossStorage. It omits zero counts, and is nil if empty.
+// Copies share the map, so it is never modified.
 type Losses map[LossReason]uint64
 
 // Plus returns the sum of two counts.
@@ -78,7 +78,7 @@ func (l Losses) Plus(other Losses) Losses {
 	return sum
 }
 
-// With returns the counts with one of them replaced.
+// With returns a copy in which the count for reason is replaced.
 func (l Losses) With(reason LossReason, count uint64) Losses {
 	changed := Losses{}
 	maps.Copy(changed, l)

@@ -53,7 +53,7 @@ func Response(x *table.Exchange) payload.Payload {
 	fillIdentity(x, response.Identity)
 	addSearchText(x, body, response.SearchText, x.Output)
 	if response.IsStream {
-		// The frames can divide an escape.
+		// An escape sequence can be split across frames, so decode the joined output too.
 		addSearchLines(x, search.Reveal(x.Output+"\n"+x.Reasoning))
 	}
 	if response.Protocol.Family() == payload.FamilyPredictive {
@@ -76,7 +76,7 @@ func joinCalledTools(messages []llm.Message, mcpTool string) string {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.Contains(name, ",") })
 	slices.Sort(names)
-	// A single name would share the memory of the body, which a short column outlives.
+	// Join does not copy a single name, which would keep the whole body in memory.
 	return strings.Clone(strings.Join(slices.Compact(names), ","))
 }
 
@@ -87,8 +87,8 @@ func Bodies(x *table.Exchange) {
 	Response(x)
 }
 
-// Reconcile repairs a row whose events were decoded one by one, if the response has changed the meaning of the
-// request or the other way round. See [payload.Decoder.ForResponse].
+// Reconcile repairs a row whose events were decoded separately, if the request and the response together reveal another
+// protocol. See [payload.Decoder.ForResponse].
 func Reconcile(x *table.Exchange) {
 	request, response := x.RequestBody(), x.ResponseBody()
 	byPath := payload.ForPath(x.Path)
@@ -128,8 +128,8 @@ func fillIdentity(x *table.Exchange, claimed payload.Identity) {
 	}
 }
 
-// addSearchText adds the strings of an event that a search could miss, unless the readable form of its body has them.
-// embedded has those that the decoder found in binary data.
+// addSearchText adds the strings that a search of the raw body could miss, unless readable already contains them.
+// embedded holds the strings that the decoder found in binary data.
 func addSearchText(x *table.Exchange, body payload.Body, embedded, readable string) {
 	var lines []string
 	for _, value := range x.Metadata {
@@ -158,7 +158,7 @@ func addSearchLines(x *table.Exchange, lines []string) {
 	for i := range lines {
 		lines[i] = strings.ToValidUTF8(lines[i], "")
 		if size += len("\n") + len(lines[i]); size > table.MaxSearchTextBytes {
-			// The text must not end below the limit, by which it is recognized.
+			// Clip just above the limit, because a truncated search text is recognized by its length.
 			lines[i] = strutil.Clip(lines[i], len(lines[i])-(size-table.MaxSearchTextBytes)+utf8.UTFMax)
 			lines = lines[:i+1]
 			break

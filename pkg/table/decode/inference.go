@@ -25,7 +25,7 @@ const (
 // InferenceStatus returns [table.Exchange.InferenceStatus] for a row or a request event whose bodies are decoded.
 func InferenceStatus(x *table.Exchange) string {
 	hasOutputTokens := x.OutputTokens != nil && *x.OutputTokens > 0
-	// A client chooses the path, which therefore must not hide generated tokens from the bill.
+	// Clients choose the path, so an auxiliary path must not exclude generated tokens from usage reports.
 	if payload.IsAuxiliary(x.Path) && !hasOutputTokens {
 		return table.InferenceAuxiliary
 	}
@@ -45,7 +45,7 @@ func InferenceStatus(x *table.Exchange) string {
 		operation = x.Decoder().Operation()
 	}
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
-	// Another method fetches or deletes a stored response.
+	// Methods other than POST only fetch or delete a stored response.
 	isPost := x.Method == "POST" || x.Method == ""
 	isGeneration := (namesLLM || operation != payload.OperationNone) && isPost
 	switch {
@@ -87,13 +87,13 @@ func isOneTokenAnswer(x *table.Exchange) bool {
 	}
 	request := x.RequestBody()
 	if len(request.Data) == 0 {
-		// Without the request, only the count tells what the limit was.
+		// Without the request body, the token limit must be inferred from the number of output tokens.
 		return x.OutputTokens != nil && *x.OutputTokens <= 1
 	}
 	return x.Decoder().RequestSettings(request).WantsOneToken()
 }
 
-// isCutOff agrees with what an export skips as unfinished.
+// isCutOff reports whether the answer ended early, by the same rule by which exports skip unfinished answers.
 func isCutOff(x *table.Exchange) bool {
 	if x.FinishReason != "" {
 		return slices.ContainsFunc(strings.Split(x.FinishReason, ","), payload.IsCutOff)

@@ -16,7 +16,7 @@ import (
 // maxBatchRows keeps the IDs of a batch below the 10,000 parameters that net/url parses.
 const maxBatchRows = 8192
 
-// batches groups rows so that a server accepts each group at once. An error ends the sequence.
+// batches splits rows into groups that each fit into one request to a server. An error ends the sequence.
 func batches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange, error] {
 	return func(yield func([]*table.Exchange, error) bool) {
 		var batch []*table.Exchange
@@ -26,7 +26,7 @@ func batches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange
 				yield(nil, err)
 				return
 			}
-			// A query can continue only after all rows of a key.
+			// The next query resumes after a key, so rows with the same key must stay in one batch.
 			hasMaxRows := len(batch) >= maxBatchRows && batch[len(batch)-1].Key() != x.Key()
 			if hasMaxRows || size >= table.MaxScoreTargetBytes {
 				if !yield(batch, nil) {
@@ -43,7 +43,6 @@ func batches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange
 	}
 }
 
-// inBatches calls handle with each batch of some rows, until it fails.
 func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) error {
 	all := func(yield func(*table.Exchange, error) bool) {
 		for _, x := range rows {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// clockMargin is how long before its origin a derived exchange is looked for, in case that a clock was wrong.
+	// clockMargin extends the search for derived exchanges to before their origin's time, to allow for wrong clocks.
 	clockMargin = 24 * time.Hour
 	// maxOriginBytes keeps a batch of IDs within the size of a query. A client chooses the values of derived_from.
 	maxOriginBytes = 256
 )
 
-// followDerived does not compare users. A judge calls its model in its own name, and only the sender of a request can
-// make it name an origin.
+// followDerived erases the replays and judgments of origins, whichever user they name. A judge calls its model under
+// its own user ID, and only a request's sender can set derived_from.
 func (w *walker) followDerived(ctx context.Context, origins []*table.Exchange, depth int) error {
 	if w.isConfined() {
 		w.origins = append(w.origins, origins...)
@@ -38,7 +38,7 @@ func (w *walker) followDerived(ctx context.Context, origins []*table.Exchange, d
 }
 
 // keepDerivedInOtherTeams lists the rows that other teams have derived from w.origins. It ignores unreadable files,
-// because followDerived has reported those of the erasure's team.
+// because followDerived has reported the unreadable files of the erasure's own team.
 func (w *walker) keepDerivedInOtherTeams(ctx context.Context) error {
 	origins := w.origins
 	w.origins = nil
@@ -47,8 +47,8 @@ func (w *walker) keepDerivedInOtherTeams(ctx context.Context) error {
 	})
 }
 
-// readDerived searches among the matches of a filter for the rows that are derived from origins. It passes those of
-// their origin's tenant to handle, and lists the others as kept.
+// readDerived searches among the matches of a filter for the rows that are derived from origins. Rows in the same
+// tenant as their origin go to handle. Rows in other tenants are reported as kept.
 func (w *walker) readDerived(
 	ctx context.Context, among table.Filter, origins []*table.Exchange, unreadable *table.UnreadableFiles,
 	handle func([]*table.Exchange) error,

@@ -15,15 +15,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
-// followFetches erases the GETs of the responses that rows have created. For a request in the background, only such a
-// GET has the answer, and a GET has no body that could name the user.
+// followFetches erases the GET requests that fetched the stored responses of rows. For a background request, only the
+// GET contains the answer, and a GET lacks a body that could name the user.
 func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, depth int) error {
 	creators := make(map[string][]*table.Exchange)
 	earliest := table.MaxTimestamp
 	for _, x := range rows {
 		// A request with the ID in its path reads or cancels a response, which can be another person's.
 		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !strings.Contains(x.Path, x.ResponseID)
-		// An erasure of a month of chats must not search the later files for each batch.
+		// Search only where GETs are likely, or erasing a month of chats would rescan the later files for each batch.
 		isWorthSearch := w.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")
 		if isCreator && isWorthSearch && x.Method != "GET" {
 			creators[x.ResponseID] = append(creators[x.ResponseID], x)

@@ -19,7 +19,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-// maxReasonBytes bounds Request.Reason.
 const maxReasonBytes = 1024
 
 // Request is the argument of store.Erasable.Erase.
@@ -33,8 +32,8 @@ type Request struct {
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Result.Remains.
 	AllServers bool
-	// SkipsCascade declares that the caller has erased what goes with the matching exchanges, on all servers: see
-	// [Table.Erase]. One server alone does not see the links to the heads of the others.
+	// SkipsCascade declares that the caller has already erased the linked rows and scores on all servers: see
+	// [Table.Erase]. A single server cannot see links to other servers' unflushed rows.
 	SkipsCascade bool
 	// IsCascadeIncomplete declares that the caller's cascade has found something that remains. The list of erasures
 	// then does not call this erasure complete.
@@ -55,7 +54,7 @@ type Stage string
 const (
 	// StageScores erases scores. It counts exchanges instead of files.
 	StageScores Stage = "scores"
-	// StageWaiting lasts until other erasures, retention and merges have made way, and the head is flushed.
+	// StageWaiting lasts until other erasures, retention and merges have finished, and the head is flushed.
 	StageWaiting   Stage = "waiting"
 	StageSearching Stage = "searching"
 	StageRewriting Stage = "rewriting"
@@ -125,13 +124,13 @@ func (r Request) Validate() error {
 			return table.Invalidf("refusing to erase by several values of %.100s: erase by one at a time", clause[0].Field)
 		}
 	}
-	// An event that waits for the other one has NULL where its exchange will have a value: status!=200 matches each
-	// request in flight. A misspelled value would match everything.
+	// A request that awaits its response still has NULL columns, so status!=200 would match every request in flight. A
+	// negation with a misspelled value would match everything.
 	if negations := r.Filter.Negations(); len(negations) > 0 {
 		return table.Invalidf("refusing to erase by %.100q, which also matches requests that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
-	// The scores go first, so a repeated erasure would not find their exchanges.
+	// Scores are deleted before their exchanges, so a retried erasure could no longer find those exchanges.
 	if len(r.Filter.ScoreConditions()) > 0 {
 		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
 	}

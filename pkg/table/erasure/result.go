@@ -71,7 +71,7 @@ const (
 	KeptCandidate KeptReason = "a candidate for a hop"
 	KeptOtherTeam KeptReason = "a hop or a copy in another namespace or team"
 	KeptOtherUser KeptReason = "a hop or a GET that names another user"
-	// KeptIndirect is for an exchange that only a kept one leads to, or too many links.
+	// KeptIndirect is for an exchange that is reachable only through a kept exchange, or through too many links.
 	KeptIndirect KeptReason = "linked only indirectly"
 )
 

@@ -64,8 +64,7 @@ func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) err
 // errNoScores means that no server of a table has ever had a score.
 var errNoScores = errors.New("the table has no scores")
 
-// countScores returns how many current scores the exchanges that match a filter have, and how many scores have its
-// text.
+// countScores counts the current scores of the matching exchanges, and the scores that contain the filter's text.
 func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, withText int, err error) {
 	found := make(map[table.Digest]bool)
 	for row, err := range table.SkipUnreadable(t.findScoresByText(ctx, filter), nil) {
@@ -88,8 +87,8 @@ func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, 
 	return attached, len(found), nil
 }
 
-// findScoresByText returns the scores that have the filter's text, unless their exchanges fail its other conditions.
-// The sequence ends with [errNoScores] if that applies.
+// findScoresByText returns the scores that contain the filter's text, unless their exchanges fail its other conditions.
+// It yields [errNoScores] if the table has never stored a score.
 func (t Table) findScoresByText(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		conditions := filter
@@ -122,7 +121,7 @@ func (t Table) findScoresByText(ctx context.Context, filter table.Filter) iter.S
 }
 
 func (t Table) hasMatchingExchange(ctx context.Context, row *table.Exchange, matcher *rowfilter.Matcher) (bool, error) {
-	// With the erasure's equalities, the query reads no file of another team.
+	// Add the erasure's field=value conditions, so that the query skips other teams' files.
 	filter := row.Key().Filter()
 	maps.Copy(filter.Where, matcher.Filter().Where)
 	for x, err := range t.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns}) {

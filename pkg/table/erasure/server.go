@@ -12,19 +12,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Server is the part that one table server has in [Table.Erase]. Its methods take the short columns of exchanges that
-// the caller has found, perhaps on another server, within [table.MaxScoreTargetBytes].
+// Server is what [Table.Erase] needs from each table server. Its methods take the short columns of exchanges that the
+// caller has found, perhaps on another server, within [table.MaxScoreTargetBytes].
 type Server interface {
 	table.Querier
 
-	// DropOtherEvents takes requests without a response, and responses without a request. It drops the other event of
-	// each when that arrives.
+	// DropOtherEvents makes the server drop the missing event of each unpaired request or response in halves, should that
+	// event arrive later.
 	DropOtherEvents(ctx context.Context, halves []*table.Exchange) error
 	// EraseRows permanently deletes exchanges, but neither their scores nor what is linked to them. The reason is as in
 	// a [Request].
 	EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (Result, error)
 	// PurgeCaches drops all that the server has read from the storage. Call it for each server after the last one has
-	// erased: a server that has finished earlier may since have read what a later one flushed, and then erased.
+	// erased: until then, a server may cache rows that another server flushes and then erases.
 	PurgeCaches(ctx context.Context) error
 
 	// FindScores returns a scoring.Row, without the explanation, for each version of a score in the filter's period that

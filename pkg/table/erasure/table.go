@@ -77,7 +77,7 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 		err = w.walk(ctx)
 	}
 	if err == nil {
-		// Without targets, this finishes what an earlier erasure has left, whose exchanges may be gone.
+		// A call without targets finishes the score deletions of an earlier erasure, whose exchanges may be gone.
 		err = w.eraseScores(ctx, nil)
 	}
 	if err == nil {
@@ -103,7 +103,7 @@ func (w *walker) dropOtherEvents(ctx context.Context, halves []*table.Exchange) 
 	return nil
 }
 
-// eraseRows erases one of the [batches] of linked rows. It leaves the matches to the caller of [Table.Erase].
+// eraseRows erases one batch of linked rows. Rows that match the filter are left to the caller of [Table.Erase].
 func (w *walker) eraseRows(ctx context.Context, rows []*table.Exchange) error {
 	rows, err := w.withoutMatches(ctx, rows)
 	if err != nil || len(rows) == 0 {

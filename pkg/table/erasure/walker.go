@@ -19,28 +19,28 @@ import (
 )
 
 const (
-	// maxDepth bounds the links from a match to an erased row, and so the batches in memory. A judgment of a replay
-	// behind a gateway has four.
+	// maxDepth bounds the links from a match to an erased row, and so the batches in memory. A judgment of a replay behind
+	// a gateway is four links away.
 	maxDepth = 8
-	// maxKept bounds the memory for the exchanges that are listed.
+	// maxKept bounds the list of linked exchanges that are reported as not erased.
 	maxKept = 10_000
-	// chainRows bounds the rows whose candidates are in memory at once.
+	// chainRows is the number of rows whose hops are looked up at once, which bounds memory.
 	chainRows = 200
 )
 
 // walker follows the links of the rows that match a filter, depth first. Each step reaches all servers before the next
-// begins, because the head of any of them can have a score or a half of a row.
+// begins, because any server's head can hold a score, or an unpaired request or response.
 type walker struct {
 	Table
 	request Request
 	matcher *rowfilter.Matcher
-	// team has the conditions of the request on the namespace and the team. Links are followed only among its matches.
+	// team is the namespace and team part of the request's filter. Links are followed only to rows that match it.
 	team table.Filter
 	// origins are the rows whose derived rows in other teams have not been looked for yet.
 	origins []*table.Exchange
 	// isLarge is set if the matches fill more than one batch.
 	isLarge bool
-	// isOpen has the rows whose links are being followed. Links can form a circle.
+	// isOpen marks the rows whose links are being followed, to break cycles.
 	isOpen map[hop.Ref]bool
 
 	// A preview changes nothing, and adds the linked rows to previewed instead.
@@ -49,7 +49,7 @@ type walker struct {
 	// matchedTurns counts the matches by their conversation ID.
 	matchedTurns map[string]int
 	hasScores    bool
-	// scoreTargets counts the rows whose scores are gone.
+	// scoreTargets counts the rows whose scores have been erased.
 	scoreTargets int
 
 	result     Result
@@ -147,7 +147,7 @@ func (w *walker) open(rows []*table.Exchange) (closeRows func()) {
 	}
 }
 
-// withoutOpen also omits repeated rows.
+// withoutOpen drops duplicates, and the rows whose links are already being followed.
 func (w *walker) withoutOpen(rows []*table.Exchange) []*table.Exchange {
 	isListed := make(map[hop.Ref]bool)
 	return slices.DeleteFunc(slices.Clone(rows), func(x *table.Exchange) bool {
@@ -163,11 +163,11 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 	if len(halves) == 0 {
 		return nil, nil
 	}
-	// This precedes the search, or an event could arrive in between.
+	// Drop the outstanding events before searching for their rows, or an event could arrive between the two steps.
 	if err := w.dropOtherEvents(ctx, halves); err != nil {
 		return nil, err
 	}
-	// Two halves can have the same key, and the union of the servers would take them for one row.
+	// Query each server separately: two halves can share a key, and a merged query would deduplicate them.
 	set := split.NewSet(w.TeamBy, halves)
 	var others []*table.Exchange
 	for _, server := range w.Servers {
@@ -180,16 +180,16 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 	return split.NewSet(w.TeamBy, others).Rows(), nil
 }
 
-// followHops reads all chains before it erases a hop, which could make a candidate look like the only row that fits.
+// followHops reads all chains before erasing any hop, because a deletion could make an ambiguous link look unique.
 func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth int) error {
-	// levels has the inner hops by their position in the chain.
+	// levels groups the inner hops by their position in the chain.
 	levels := make(map[int][]*table.Exchange)
 	for some := range slices.Chunk(rows, chainRows) {
 		chains, err := hop.FindAmong(ctx, w.Querier, w.team, some, &w.unreadable)
 		if err != nil {
 			return err
 		}
-		// The chains across all teams only add rows to the list, so another team cannot change what is erased.
+		// Chains across all teams are only used to report kept rows, so another team cannot affect what is erased.
 		wider := chains
 		if w.isConfined() {
 			if wider, err = hop.Find(ctx, w.Querier, some, nil); err != nil {
@@ -227,7 +227,7 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 	return nil
 }
 
-// mayErase reports whether an inner hop goes. taken has the row whose chain it is, and then its hops that go.
+// mayErase reports whether inner hop x may be erased. taken is the chain's starting row, then the hops already chosen.
 func (w *walker) mayErase(taken []*table.Exchange, x *table.Exchange) bool {
 	isSameTenant := x.Tenant(w.TeamBy) == taken[0].Tenant(w.TeamBy)
 	isDirect := slices.ContainsFunc(taken, func(outer *table.Exchange) bool { return hop.Fit(outer, x) })
@@ -254,7 +254,7 @@ func namesOtherUser(x, erased *table.Exchange) bool {
 	return x.UserID != "" && x.UserID != erased.UserID
 }
 
-// take erases linked rows after all that depends on them.
+// take erases linked rows, after first erasing the rows and scores that depend on them.
 func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) error {
 	if depth > maxDepth {
 		return w.keep(ctx, rows, KeptIndirect)
@@ -267,7 +267,7 @@ func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) er
 	})
 }
 
-// keep lists linked rows that stay, unless another link erases them later.
+// keep records linked rows as not erased. Another link may still erase them later.
 func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason KeptReason) error {
 	rows, err := w.withoutMatches(ctx, w.withoutOpen(rows))
 	for _, x := range rows {
@@ -290,7 +290,7 @@ func (w *walker) listKept() []KeptExchange {
 	})
 }
 
-// withoutMatches omits the rows that the erasure deletes anyway. The short columns do not show whether one has a text.
+// withoutMatches omits the rows that match the erasure's filter. A text filter needs a query, as rows lack bodies.
 func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]*table.Exchange, error) {
 	filter := w.request.Filter
 	if !filter.HasWords() {

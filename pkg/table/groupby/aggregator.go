@@ -22,7 +22,7 @@ import (
 // nullNumber stands for NULL among the results of [rowset.ReadNumbers], which are never negative.
 const nullNumber = -1
 
-// second is in the unit of a [table.Timestamp].
+// second is one second in microseconds, the unit of [table.Timestamp].
 const second = 1_000_000
 
 var sampledRateColumn = table.MustColumn("sampled_rate")
@@ -77,7 +77,7 @@ func (a *Aggregator) EstimateBytes(rows int) int {
 
 // Aggregate returns the result for some rows that match the filter. Besides the groups, it takes a few MiB while it runs.
 func (a *Aggregator) Aggregate(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
-	// A scan takes about 40 bytes for each row, and a query has many at once.
+	// A scan takes about 40 bytes for each row, and a query runs many scans at once.
 	const maxScanRows = 1 << 16
 
 	total := a.NewPartial()
@@ -95,7 +95,7 @@ func (a *Aggregator) Aggregate(ctx context.Context, set rowset.RowSet, rows rows
 	return total, nil
 }
 
-// scan aggregates at least one row.
+// scan aggregates the selected rows. The selection must not be empty.
 func (a *Aggregator) scan(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
 	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
 	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
@@ -136,13 +136,13 @@ type aggregateScan struct {
 	// query has none.
 	groups           []*partialGroup
 	numbers, weights []int64
-	// counted has each of the groups once, at its index.
+	// counted lists the distinct groups, by partialGroup.index.
 	counted []*partialGroup
 }
 
 func (s *aggregateScan) splitByField(ctx context.Context, field table.Field) error {
 	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
-	// Most rows are like the one before them.
+	// Consecutive rows usually fall into the same group, so remember the last lookup.
 	var parent, child *partialGroup
 	var lastValue, values []byte
 	next := 0
@@ -186,13 +186,13 @@ func (s *aggregateScan) splitByStep(ctx context.Context) ([]int64, error) {
 		return nil, err
 	}
 	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
-	// The last split in each step saves most lookups, because a file has the rows of one team.
+	// Cache the last group of each time step. A file holds one team's rows, so this saves most lookups.
 	type split struct{ parent, child *partialGroup }
 	splits := make([]split, len(s.steps))
 	step := 0
 	for i, micros := range times {
 		if t := table.Timestamp(micros); t < s.steps[step] || t >= s.steps[step+1] {
-			// Only a file with a wrong name has a time outside the steps. It gets the nearest.
+			// Only a misnamed file contains a time outside all steps. Such a row counts in the nearest step.
 			step, _ = slices.BinarySearch(s.steps[1:len(s.steps)-1], t+1)
 		}
 		switch parent := s.groups[i]; {
@@ -264,7 +264,7 @@ func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
 	return nil
 }
 
-// weigh returns the sum of a number that occurs weight times.
+// weigh returns number times weight as a Sum, saturating on overflow.
 func weigh(number, weight int64) table.Sum {
 	overflow, product := bits.Mul64(uint64(max(number, -number)), uint64(weight))
 	if overflow > 0 || product > math.MaxInt64 {
@@ -319,7 +319,6 @@ func fillWithNull(numbers []int64) {
 	}
 }
 
-// readMissingTokens reads [table.MissingTokens] into s.numbers.
 func (s *aggregateScan) readMissingTokens(ctx context.Context) error {
 	hasCounts := make([]bool, len(s.rows))
 	for _, column := range table.TokenColumns {

@@ -20,7 +20,7 @@ const (
 	// make keys sort as the lists of their values do.
 	valueEnd   = "\x00\xfe"
 	escapedNUL = "\x00\xff"
-	// valueBytesPerGroup is the length of values that counts against the limit as a further group does.
+	// valueBytesPerGroup weighs long keys: this many bytes of values count as one more group against the limit.
 	valueBytesPerGroup = 256
 
 	// These estimate the memory of a group without its values, of one of its sums, and of a bucket of its histograms.
@@ -33,10 +33,10 @@ const (
 // it in all rows, so partials give the same result in whichever order they are merged.
 type Partial struct {
 	limit int
-	// size is what the groups count against the limit. It can be twice the limit, because trimming sorts them.
+	// size is the groups' total weight against the limit. Trimming needs a sort, so it waits for twice the limit.
 	size   int
 	groups map[groupKey]*partialGroup
-	// cutoff is the first values that are beyond the limit. It is nil until there are any.
+	// cutoff is the lowest key that was trimmed, or nil. Keys from cutoff on are counted in others.
 	cutoff *string
 	others map[table.Timestamp]*partialGroup
 }
@@ -65,9 +65,9 @@ func newPartial(limit int, cutoff *string) *Partial {
 	}
 }
 
-// appendValue appends a value to those of a groupKey.
+// appendValue appends one escaped and terminated value to groupKey.values.
 func appendValue(values []byte, value string) []byte {
-	// Only Read sanitizes what a foreign file holds.
+	// A file from another writer may contain invalid UTF-8, which Read repairs but a scan does not.
 	values = append(values, strings.ReplaceAll(strutil.ValidUTF8(value), "\x00", escapedNUL)...)
 	return append(values, valueEnd...)
 }
@@ -121,7 +121,7 @@ func (p *Partial) other(start table.Timestamp) *partialGroup {
 	return p.others[start]
 }
 
-// trim moves the groups beyond the limit to the others.
+// trim moves the groups beyond the limit into p.others.
 func (p *Partial) trim() {
 	if p.size <= p.limit {
 		return
@@ -135,7 +135,7 @@ func (p *Partial) trim() {
 	}
 }
 
-// cut moves the groups from some values on to the others.
+// cut merges every group whose key sorts at or after values into p.others.
 func (p *Partial) cut(values string) {
 	if p.cutoff != nil && *p.cutoff <= values {
 		return
@@ -146,7 +146,7 @@ func (p *Partial) cut(values string) {
 			delete(p.groups, key)
 			p.size -= key.size()
 			p.other(key.start).add(group)
-			// A scan still points to the group for its rows. The copy has isOther, which leads the scan to the others.
+			// A running scan may still point to this group. Overwriting it sets isOther, which redirects the scan.
 			*group = *p.other(key.start)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxDuration is how long before a row its outer hop is looked for. A longer row counts as ending then.
+	// maxDuration is how far back the search for an outer hop goes. Longer durations are capped to it.
 	maxDuration = time.Hour
 	// maxRounds bounds the links between a row and its farthest hop.
 	maxRounds = 8
@@ -43,7 +43,7 @@ func FindAmong(
 	unreadable *table.UnreadableFiles,
 ) ([]Chain, error) {
 	fitting := make(map[Ref][]*table.Exchange)
-	// Whether a row is linked also depends on what fits the other row, which can have further IDs.
+	// A link also depends on the other row's candidates, which may share other IDs. So search in rounds.
 	unread := rows
 	for range maxRounds {
 		unread = slices.DeleteFunc(slices.SortedFunc(slices.Values(unread), compareKeys), func(x *table.Exchange) bool {
@@ -68,7 +68,7 @@ func FindAmong(
 	return chains, nil
 }
 
-// readFitting adds the rows that fit each row of a batch, which is in the order of time.
+// readFitting adds the candidate hops of each row in batch to fitting. The batch must be sorted by time.
 func readFitting(
 	ctx context.Context, querier table.Querier, filter table.Filter, batch []*table.Exchange,
 	fitting map[Ref][]*table.Exchange, unreadable *table.UnreadableFiles,
@@ -102,7 +102,7 @@ func readFitting(
 				if !Fit(x, other) || Contains(known, other) {
 					continue
 				}
-				// The rows of later attempts come first, and must leave room for the nested ones.
+				// Rows of later retries are read first, so reserve half the limit for rows that are nested in time.
 				count := countOrigin(known, other)
 				if count < maxFitsPerOrigin/2 || count < maxFitsPerOrigin && isNested(x, other) {
 					fitting[NewRef(x)] = append(known, other)
@@ -113,8 +113,8 @@ func readFitting(
 	return nil
 }
 
-// decisiveFits returns the rows whose own fits decide a link of one of rows. Two nested rows of one origin rule out a
-// link to that origin.
+// decisiveFits returns the candidates whose own candidates must be read to decide a link. If two nested candidates
+// share an origin, the link to that origin is ambiguous anyway.
 func decisiveFits(rows []*table.Exchange, fitting map[Ref][]*table.Exchange) []*table.Exchange {
 	var decisive []*table.Exchange
 	for _, x := range rows {

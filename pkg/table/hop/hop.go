@@ -31,7 +31,7 @@ const (
 // Request, and Gateway Timeout.
 var timeoutStatuses = []int64{408, 499, 504}
 
-// Origin is what has logged a row. The hops of one request have different origins.
+// Origin identifies the service and component that logged a row. The hops of one request have different origins.
 type Origin struct {
 	Namespace, Service, Component string
 }
@@ -60,14 +60,13 @@ func NewRef(x *table.Exchange) Ref {
 	return Ref{Origin: NewOrigin(x), Key: x.Key()}
 }
 
-// Chain is what is known about the request of one row.
+// Chain holds the rows that one client request produced, such as at a gateway and at a model.
 type Chain struct {
-	// Hops has the row and all that are linked to it, directly or through another hop, from the outermost to the
-	// innermost.
+	// Hops lists the row and all rows linked to it, directly or through another hop, from the outermost to the innermost.
 	Hops []*table.Exchange
 	// Index is the position of the row itself in Hops.
 	Index int
-	// Candidates fit one of the hops, but are not linked because other rows fit too. The oldest is first.
+	// Candidates could be hops too, but are not linked because the match is ambiguous. The oldest is first.
 	Candidates []*table.Exchange
 }
 
@@ -108,14 +107,14 @@ func Link(x *table.Exchange, fitting map[Ref][]*table.Exchange) Chain {
 
 	chain.Candidates = slices.DeleteFunc(chain.Candidates, chain.Has)
 	slices.SortFunc(chain.Candidates, compareKeys)
-	// The first sort makes the order the same from whichever hop it was found.
+	// Sort by key first, so that the order does not depend on the hop from which the search began.
 	slices.SortFunc(chain.Hops, compareKeys)
 	slices.SortStableFunc(chain.Hops, compareDepth)
 	chain.Index = slices.Index(chain.Hops, x)
 	return chain
 }
 
-// plausibleFits returns the rows that fit x, without the pairs of two attempts. For example, a client gives up and
+// plausibleFits returns the candidate hops of x, except rows of another attempt. For example, a client gives up and
 // retries with the same ID. The model's second row fits both rows of the gateway, but is nested only in the second.
 func plausibleFits(x *table.Exchange, fitting map[Ref][]*table.Exchange) []*table.Exchange {
 	return slices.DeleteFunc(slices.Clone(fitting[NewRef(x)]), func(other *table.Exchange) bool {
@@ -146,8 +145,8 @@ func isSameResponse(a, b *table.Exchange) bool {
 	return a.ResponseID != "" && a.ResponseID == b.ResponseID && isTrusted
 }
 
-// isCutShort reports whether the work for a row can have gone on after its end: its response is pending or lost, or
-// the client or the server has stopped waiting. After a disconnect, the status is absent, or is that of a stream.
+// isCutShort reports whether an inner hop may have kept working after x ended: x's response is pending or lost, or a
+// peer stopped waiting. After a disconnect, the status is absent, or is the stream's initial success.
 func isCutShort(x *table.Exchange) bool {
 	const minErrorStatus = 400
 	return x.Failed == nil || *x.Failed && (x.Status < minErrorStatus || slices.Contains(timeoutStatuses, x.Status))

@@ -16,14 +16,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The sample of [FindMix] has the newest rows of the busiest origins, so that one does not hide the others.
+// [FindMix] samples the newest rows per origin, so that the busiest origin does not crowd out the others.
 const (
 	sampledOrigins       = 10
 	sampledRowsPerOrigin = 25
 )
 
-// Mix has the conditions that leave the outer hops out of a selection, so that it has each request once. It is empty
-// if the selection is not known to have a request twice.
+// Mix lists the conditions that exclude outer hops, so that a selection counts each request once. It is empty if no
+// request is known to be counted twice.
 type Mix []table.Comparison
 
 // CountOrigins returns how many rows of a selection each service and component has. The origins have no namespace.
@@ -52,7 +52,7 @@ func FindMix(
 	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
 	})
-	// A search for hops reads the time between its rows, so origins that end on different days are searched apart.
+	// A hop search scans the whole period of its rows, so origins that end on different days are searched separately.
 	samples := make(map[int64][]*table.Exchange)
 	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
 		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}

@@ -8,8 +8,8 @@ package membudget
 import "context"
 
 const (
-	// largeRowBytes is the size of the bodies from which a row counts in background work. The memory outside the budget
-	// covers batches of smaller ones.
+	// largeRowBytes is the body size from which background work reserves memory for a row. Batches of smaller rows fit
+	// into the memory outside the budget.
 	largeRowBytes = 4 << 20
 	// rewriteCopies is the memory for reading, indexing and compressing a row, in multiples of its bodies.
 	rewriteCopies = 12
@@ -32,12 +32,12 @@ func Throttle(ctx context.Context, bytes int64) (release func()) {
 		return func() {}
 	}
 	ctx, lease := b.Open(ctx, backgroundAccount.kind, backgroundAccount.team)
-	// This fits beside the eighth that events keep while it waits, and the eighth that stays free.
+	// Reserve at most 3/4 of the budget: ingestion keeps 1/8 while this lease waits, and 1/8 stays free.
 	_ = Reserve(ctx, min(bytes, b.sizeBytes/4*3))
 	return lease.Close
 }
 
-// ThrottleRow is [Throttle] for writing a row whose bodies have some bytes.
+// ThrottleRow is [Throttle] for writing a row whose bodies total bodyBytes.
 func ThrottleRow(ctx context.Context, bodyBytes int64) (release func()) {
 	if bodyBytes < largeRowBytes {
 		return func() {}

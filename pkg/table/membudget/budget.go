@@ -61,7 +61,7 @@ const (
 	Read   Kind = "read"
 )
 
-// account holds the leases of one team's senders, or of its readers.
+// account identifies whom a lease is charged to: one team's ingestion, or one team's reads.
 type account struct {
 	kind Kind
 	team string
@@ -89,17 +89,16 @@ func (u *usage) add(a account, bytes int64) {
 
 // Budget is a weighted semaphore of bytes. It is safe for concurrent use. A nil Budget has no limit.
 type Budget struct {
-	sizeBytes int64
-	metrics   *metrics
-	// leaseCount numbers the leases.
+	sizeBytes  int64
+	metrics    *metrics
 	leaseCount atomic.Uint64
 
 	mu      sync.Mutex
 	used    usage
 	holders map[*Lease]bool
-	// waiters has the oldest lease first.
+	// waiters is ordered oldest first.
 	waiters []*Lease
-	// overdrafts has the lease of each account that may exceed its share.
+	// overdrafts maps an account to its only lease that may exceed the account's share.
 	overdrafts map[account]*Lease
 	caches     []*Cache
 }
@@ -121,7 +120,7 @@ func (b *Budget) cachedBytes() float64 {
 	return float64(bytes)
 }
 
-// freeBytes returns what leases of a kind could get in addition to some usage.
+// freeBytes returns how many more bytes leases of a kind could get, given the usage.
 func (b *Budget) freeBytes(kind Kind, used usage) int64 {
 	free := b.sizeBytes - used.total
 	if kind == Read {
@@ -153,7 +152,7 @@ func (b *Budget) outranks(waiter, other *Lease) bool {
 	return waiter.account == other.account || b.used.byAccount[waiter.account] < b.used.byAccount[other.account]
 }
 
-// acquire waits until a lease holds some more bytes. Calls for one lease must not overlap.
+// acquire blocks until the lease is granted the additional bytes. Calls for one lease must not overlap.
 func (b *Budget) acquire(ctx context.Context, l *Lease, bytes int64) error {
 	outcome := make(chan error, 1)
 	b.mu.Lock()
@@ -192,7 +191,7 @@ func (b *Budget) acquire(ctx context.Context, l *Lease, bytes int64) error {
 	}
 }
 
-// abandon ends the wait of a lease with an error, unless it has just ended.
+// abandon fails a waiting lease with err. It does nothing if the wait has already ended.
 func (b *Budget) abandon(l *Lease, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -224,11 +223,11 @@ func (b *Budget) release(l *Lease) {
 	b.dispatch()
 }
 
-// dispatch ends every wait that it can. It needs the lock, like all methods below.
+// dispatch grants memory to every waiter that can proceed. The caller must hold b.mu, as for all methods below.
 func (b *Budget) dispatch() {
 	var passed []*Lease
 	for _, l := range slices.Clone(b.waiters) {
-		// New requests queue up, so that small ones cannot starve a large one. Those that hold memory must finish.
+		// New requests queue, so small requests cannot starve a large one. Holders skip the queue in order to finish.
 		isQueued := !b.holders[l] && slices.ContainsFunc(passed, func(older *Lease) bool { return b.precedes(older, l) })
 		if isQueued || !b.grant(l) {
 			passed = append(passed, l)
@@ -241,18 +240,18 @@ func (b *Budget) dispatch() {
 
 // precedes reports whether a new request must queue behind a waiting one.
 func (b *Budget) precedes(older, l *Lease) bool {
-	// Senders that take turns would starve a flush, until it goes on without memory.
+	// Without priority, a steady flow of events would starve a flush until it proceeds without a reservation.
 	if older.account == backgroundAccount && b.rivalBytes(l) > b.sizeBytes/8 {
 		return true
 	}
 	if older.account.kind == l.account.kind {
 		return b.outranks(older, l)
 	}
-	// Readers make room for an event, unless that is waiting for its own team.
+	// Reads queue behind a waiting event, unless that event is blocked by its own team's usage.
 	return older.account.kind == Ingest && b.mayOverdraw(older)
 }
 
-// rivalBytes returns what events hold, without the large ones unless a lease is large too.
+// rivalBytes returns the memory held for incoming events. Large leases count only if l is large too.
 func (b *Budget) rivalBytes(l *Lease) (bytes int64) {
 	for other := range b.holders {
 		isEvent := other.account.kind == Ingest && other.account != backgroundAccount
@@ -297,7 +296,7 @@ func (b *Budget) findDeadlock() *Lease {
 		return nil
 	}
 
-	// The first in this order is always spared, so that it finishes. Of the others, the greediest team loses its latest.
+	// Spare the first lease, so that it finishes. At the lowest priority, refuse the largest account's newest lease.
 	slices.SortStableFunc(stuck, func(x, y *Lease) int { return cmp.Compare(y.priority(), x.priority()) })
 	victim := stuck[len(stuck)-1]
 	for _, l := range slices.Backward(stuck[1:]) {

@@ -123,8 +123,8 @@ func (c *Cache) get(key any) (any, bool) {
 	return nil, false
 }
 
-// Add stores or replaces a value of some bytes. purged is what [Cache.NextPurge] returned before the value's sources
-// were read. The cache declines the value if it has been purged since, or if the value does not fit.
+// Add stores or replaces a value of the given size. purged is what [Cache.NextPurge] returned before the value's
+// sources were read. The cache declines the value if it has been purged since, or if the value does not fit.
 func (c *Cache) Add(purged context.Context, key, value any, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,7 +166,7 @@ func (c *Cache) NextPurge() context.Context {
 	return c.purged
 }
 
-// Purge drops all values, and keeps out those that are being read or computed.
+// Purge drops all values, and prevents loads in progress from storing their results.
 func (c *Cache) Purge() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// A client is slow once the server has waited for it gracePeriod longer than its bytes take at minBytesPerSecond.
+// A client is slow once its transfer falls more than gracePeriod behind a rate of minBytesPerSecond.
 const (
 	gracePeriod       = 5 * time.Second
 	minBytesPerSecond = 1 << 20
 )
 
-// client tracks how long a request waits for its client. The zero value stands for a request that has none.
+// client tracks how long a request waits for its client. The zero value is for work without a client.
 type client struct {
 	hasResponded atomic.Bool
 
@@ -26,7 +26,7 @@ type client struct {
 	delay time.Duration
 	// slowAt is when the client becomes slow. It is zero unless the server is waiting for it.
 	slowAt time.Time
-	// setDeadline ends that wait.
+	// setDeadline interrupts the blocked read or write.
 	setDeadline func(time.Time) error
 }
 
@@ -42,7 +42,7 @@ func (l *Lease) AwaitRead(setDeadline func(time.Time) error, read func() (int, e
 	return l.await(0, setDeadline, read)
 }
 
-// await calls transfer, which waits until the client has taken some bytes, or has sent any.
+// await runs transfer, a blocking read from or write to the client, and tracks how far the client lags.
 func (c *client) await(bytes int, setDeadline func(time.Time) error, transfer func() (int, error)) (int, error) {
 	transferTime := func(bytes int) time.Duration { return time.Duration(bytes) * time.Second / minBytesPerSecond }
 

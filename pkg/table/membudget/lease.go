@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// readBaseBytes is what a page or a query takes apart from the rows and pages that it reads.
+	// readBaseBytes is the fixed memory of a web page or a query, excluding the data that it reads.
 	readBaseBytes = 16 << 20
 	// growthBytes is the least by which a lease grows, so that few reservations need the budget's lock.
 	growthBytes = 256 << 10
@@ -48,7 +48,7 @@ type Lease struct {
 	client
 }
 
-// Open returns an empty lease, and a context that has it. The caller must close the lease when nothing uses that
+// Open returns an empty lease, and a context that carries it. The caller must close the lease when nothing uses that
 // context any more.
 func (b *Budget) Open(ctx context.Context, kind Kind, team string) (context.Context, *Lease) {
 	if b == nil {
@@ -88,7 +88,7 @@ func (l *Lease) priority() int {
 	}
 }
 
-// growTo waits until the lease holds some bytes, or the most that one lease can.
+// growTo blocks until the lease holds bytes in total, capped at the maximum for one lease.
 func (l *Lease) growTo(ctx context.Context, bytes int64) error {
 	maxBytes := l.budget.overdraftBytes(l.account.kind, usage{})
 	if min(bytes, maxBytes) <= l.held.Load() {
@@ -112,7 +112,7 @@ type Scope struct {
 	bytes    atomic.Int64
 }
 
-// NewScope returns a new scope in the lease of a context, or nil if that has none.
+// NewScope returns a new scope in the context's lease, or nil if the context carries no lease.
 func NewScope(ctx context.Context) *Scope {
 	outer, exists := ctx.Value(scopeKey{}).(*Scope)
 	if !exists {
@@ -149,7 +149,7 @@ func (s *Scope) Reserve(ctx context.Context, bytes int64) error {
 	return s.lease.growTo(ctx, total)
 }
 
-// ReserveAtLeast reserves what the scope lacks to have some bytes, as for a buffer that is reused.
+// ReserveAtLeast grows the scope's reservation to bytes if it is smaller, as for a reused buffer.
 func (s *Scope) ReserveAtLeast(ctx context.Context, bytes int64) error {
 	if s == nil || bytes <= s.bytes.Load() {
 		return nil

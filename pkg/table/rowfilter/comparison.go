@@ -47,7 +47,7 @@ func textCondition(c table.Comparison) (condition, error) {
 		isNegated: c.Operator == table.NotContains,
 	}
 	if c.Field == outputColumn.Name {
-		// The output of such a response is the server's error. A stream that fails later still has an answer.
+		// Skip responses with an error status, whose output is an error message. Streams that fail later still match.
 		hasErrorStatus := table.Comparison{Field: "status", Operator: table.GreaterOrEqual, Value: "400"}
 		compiled.unless = new(clauseCondition([]table.Comparison{hasErrorStatus}))
 	}
@@ -57,7 +57,7 @@ func textCondition(c table.Comparison) (condition, error) {
 	return compiled, nil
 }
 
-// clauseLookup returns what an index lists for each row that meets a clause on indexed columns, or nil.
+// clauseLookup returns the index lookup that finds all candidates for a clause, or nil if the index cannot help.
 func clauseLookup(clause []table.Comparison) *rowset.Lookup {
 	var ids []string
 	for _, c := range clause {
@@ -67,7 +67,7 @@ func clauseLookup(clause []table.Comparison) *rowset.Lookup {
 		case c.Operator == table.NotEqual && c.Value != table.AnyValue:
 			return nil // Both NULL and other values match.
 		default:
-			// NULL is the only match of !=(any), and never a match of an order such as >.
+			// Only NULL matches !=(any), and NULL never matches < or >, so look up whether the column is set.
 			for _, column := range c.ParsedField().Columns {
 				ids = append(ids, rowset.PresenceID(column, c.Operator.HasOrder()))
 			}
@@ -117,8 +117,8 @@ func scorePredicate(c table.Comparison) func(table.Value) bool {
 	}
 }
 
-// holds reports whether an operator accepts the result of comparing a stored value with its operand. It takes NotEqual
-// for Equal, because that condition is negated as a whole.
+// holds reports whether an operator accepts the result of comparing a stored value with its operand. It treats NotEqual
+// as Equal, because that condition is negated as a whole.
 func holds(operator table.Operator, order int) bool {
 	switch operator {
 	case table.Less:

@@ -34,9 +34,9 @@ type condition struct {
 	predicate func(table.Value) bool
 	// newPredicate is set instead of predicate if each scan needs a predicate of its own.
 	newPredicate func(*table.Column) func(table.Value) bool
-	// unless optionally selects rows in which no value counts.
+	// unless, if set, selects rows that are treated as if no value satisfied the predicate.
 	unless *condition
-	// isNegated makes the condition hold for all other rows instead.
+	// isNegated inverts the condition.
 	isNegated bool
 	// lookup is set if an index can rule out rows first.
 	lookup *rowset.Lookup
@@ -96,7 +96,7 @@ func (m *Matcher) Filter() table.Filter {
 	return m.filter
 }
 
-// Lookups returns questions to an index. A row that one of them rules out does not match.
+// Lookups returns the filter's index lookups. A row that any lookup rules out cannot match.
 func (m *Matcher) Lookups() []rowset.Lookup {
 	var lookups []rowset.Lookup
 	for _, c := range m.conditions {
@@ -167,7 +167,7 @@ func (m *Matcher) Matches(x *table.Exchange) bool {
 	return len(rows) == 1
 }
 
-// apply reads each column only in the rows that the columns before it did not match.
+// apply returns the rows that meet the condition. Once a row matches in one column, its other columns are not read.
 func (c condition) apply(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
 	if indexed, hasIndex := set.(rowset.IndexedRowSet); hasIndex && c.lookup != nil && len(rows) > 0 {
 		var err error
@@ -209,7 +209,7 @@ func (c condition) apply(ctx context.Context, set rowset.RowSet, rows rowset.Sel
 	return matched, nil
 }
 
-// unite returns the rows of two selections that have none in common.
+// unite returns the sorted union of two disjoint selections.
 func unite(s, other rowset.Selection) rowset.Selection {
 	switch {
 	case len(other) == 0:

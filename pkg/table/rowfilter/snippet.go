@@ -19,7 +19,7 @@ import (
 
 const maxSnippets = 3
 
-// The places of snippets that are not named after a column.
+// Labels for where a snippet was found. All other labels are column names.
 const (
 	placeToolCall   = "tool call"
 	placeToolResult = "tool result"
@@ -52,8 +52,8 @@ func (s *Search) Snippets(x *table.Exchange) (snippets []table.Snippet, isComple
 	return snippets, false
 }
 
-// AddExcerpts appends a snippet for the input and for the output, if they have a word and no snippet yet. A list shows
-// both anyway, and their beginnings could lack the word.
+// AddExcerpts adds snippets for the input and the output, if they contain a search word and lack a snippet. A list
+// always shows both columns, and a plain excerpt could miss the word.
 func (s *Search) AddExcerpts(snippets []table.Snippet, x *table.Exchange) []table.Snippet {
 	for _, column := range []*table.Column{inputColumn, outputColumn} {
 		if slices.ContainsFunc(snippets, func(snippet table.Snippet) bool { return snippet.Place == column.Name }) {

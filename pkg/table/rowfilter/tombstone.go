@@ -27,7 +27,7 @@ var (
 )
 
 // Tombstone recognizes the exchanges that an erasure by user or session would have deleted, had they arrived in time.
-// It has the names of the filter's fields, but only keyed hashes of their values.
+// It stores the names of the filter's fields, but only keyed hashes of their values.
 type Tombstone struct {
 	// Identity is the hash of the condition on the user or the session.
 	Identity []byte `json:"identity"`
@@ -98,7 +98,7 @@ func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
 	return t
 }
 
-// conditionHash includes the identity, so that two tombstones do not show that they have the same team.
+// conditionHash is salted with the identity, so equal hashes cannot reveal that two tombstones share a team.
 func (t Tombstone) conditionHash(key []byte, name, value string) []byte {
 	return keyedHash(key, string(t.Identity), name, value)
 }
@@ -109,7 +109,7 @@ func (t Tombstone) Covers(other Tombstone) bool {
 	return hasSameFilter && t.MinTime <= other.MinTime && other.MaxTime <= t.MaxTime
 }
 
-// matches checks all but the identity.
+// matches checks the tombstone's period and conditions, but not its identity.
 func (t Tombstone) matches(key []byte, x *table.Exchange) bool {
 	if int64(x.Time) < t.MinTime || int64(x.Time) > t.MaxTime {
 		return false

@@ -13,7 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// BodySizeColumns have the recorded sizes of a row's bodies, which tell how much memory it takes before it is read.
+// BodySizeColumns record the sizes of a row's bodies, so that its memory is known before it is read.
 var BodySizeColumns = []*table.Column{table.MustColumn("request_bytes"), table.MustColumn("response_bytes")}
 
 // These bound a batch of [ReadEach], in which each row counts as at least minRowBytes.
@@ -37,7 +37,7 @@ func ReadEach(
 	}
 	batchBytes := int64(minBatchBytes)
 	if !slices.Equal(rows, ascending) {
-		// Each batch can touch every page of the set, so there should be few.
+		// Each batch can touch every page of the set, so keep the number of batches low.
 		const wantedBatches = 16
 		var totalBytes int64
 		for _, row := range ascending {

@@ -25,7 +25,7 @@ type IndexedRowSet interface {
 type Lookup struct {
 	// Terms must each occur in one of [table.SearchedColumns].
 	Terms search.Terms
-	// IDHashes must have the [HashID] of the value of one of [table.IndexedColumns], or of its [PresenceID].
+	// IDHashes must contain the [HashID] of the value of one of [table.IndexedColumns], or of its [PresenceID].
 	IDHashes map[uint32]bool
 }
 

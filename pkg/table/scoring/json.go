@@ -77,6 +77,6 @@ func explainDecodeError(err error) error {
 	if isMismatch && mismatch.Type.Kind() == reflect.String {
 		return table.Invalidf("invalid %s: must be a string", strings.TrimPrefix(mismatch.Field, "Score."))
 	}
-	// Only the time has a decoder of its own.
+	// Any other error comes from the time, the only field with a custom JSON decoder.
 	return table.Invalidf("invalid time: must be an RFC 3339 timestamp, such as 2026-12-21T14:00:00Z")
 }

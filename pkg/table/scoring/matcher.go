@@ -130,7 +130,7 @@ func (m *Matcher) isTargeted(score table.Score, isOwner func(*table.Exchange) bo
 	})
 }
 
-// HasSameTenant goes by the team attribute that a score's row has, because the server's may have changed since.
+// HasSameTenant compares by the team attribute stored in the score's row, because --team-by may have changed since.
 func HasSameTenant(row, x *table.Exchange) bool {
 	for name, value := range row.Metadata {
 		if isTeam := !SetAttribute(new(table.Score), name, value); isTeam && x.Metadata[name] != value {

@@ -47,7 +47,7 @@ func Row(x *table.Exchange, score table.Score, teamBy string) *table.Exchange {
 	}
 	maps.DeleteFunc(metadata, func(_, value string) bool { return value == "" })
 	if teamBy != "" {
-		// Even if it is empty, because a reader of the files learns from it which attribute to join by.
+		// Store the team attribute even if it is empty: its name tells readers of the files what to join by.
 		metadata[teamBy] = x.Team(teamBy)
 	}
 	return &table.Exchange{
@@ -62,7 +62,7 @@ func Row(x *table.Exchange, score table.Score, teamBy string) *table.Exchange {
 	}
 }
 
-// searchText returns the decoded form of the escapes and the base64 in a score, as an exchange has it for its bodies.
+// searchText decodes the escapes and the base64 in a score to make them searchable, as Exchange.SearchText does.
 func searchText(score table.Score) string {
 	lines := slices.Concat(search.Reveal(score.Explanation), search.Reveal(score.Label), search.Reveal(score.ID))
 	return strings.ToValidUTF8(strings.Join(lines, "\n"), "")
@@ -78,7 +78,7 @@ func ParseRow(row *table.Exchange) (table.Score, bool) {
 	return score, score.IsComplete()
 }
 
-// SetAttribute takes one metadata attribute of a [Row]. It returns false for the team attribute.
+// SetAttribute copies one metadata attribute of a [Row] into s. It returns false for the team attribute.
 func SetAttribute(s *table.Score, name, text string) bool {
 	switch name {
 	case NameAttribute:

@@ -26,15 +26,15 @@ func (t *Term) occursInDecoded(value string) bool {
 	return needsDecoding && t.phrase.occursIn(decode(singleByteEncoding, value))
 }
 
-// CannotRead reports whether a body could contain the term in a form that a search does not find: the body is not
-// text, or has base64 that is not.
+// CannotRead reports whether a body could contain the term in a form that a search does not find: the body is binary,
+// or contains binary data in base64.
 func (t *Term) CannotRead(body string) bool {
 	text, isText := readText(body)
 	mayBeOtherEncoding := !t.isLatin && detectUTF16(body) == nil && !utf8.ValidString(body)
 	return !isText || mayBeOtherEncoding || hasBinaryBlob(text)
 }
 
-// readText returns a body in UTF-8, unless it is binary. A PDF is, although it can encode its text in ASCII.
+// readText converts a text body to UTF-8. isText is false for binary data, including a PDF that is all ASCII.
 func readText(body string) (text string, isText bool) {
 	const pdfHeader = "%PDF-"
 	if wide := detectUTF16(body); wide != nil {
@@ -62,7 +62,7 @@ func Decode(value string) (text string, isDecoded bool) {
 	return "", false
 }
 
-// isBinaryControl reports whether a character is a control character of ASCII that texts do not have.
+// isBinaryControl reports whether r is an ASCII control character other than white space, a sign of binary data.
 func isBinaryControl(r rune) bool {
 	return r < ' ' && !unicode.IsSpace(r)
 }

@@ -16,11 +16,11 @@ const (
 	// maxEscapeDepth allows for JSON inside a JSON string.
 	maxEscapeDepth = 2
 
-	// A backslash and a byte of shortEscapes stand for the byte of shortEscaped that has the same index.
+	// shortEscapes lists the bytes that can follow a backslash in JSON, and shortEscaped what each decodes to.
 	shortEscapes = `"\/bfnrt`
 	shortEscaped = "\"\\/\b\f\n\r\t"
 
-	// invalidByteBase plus a byte stands for that byte where it is not valid UTF-8, so that it matches only itself.
+	// invalidByteBase is added to an invalid UTF-8 byte to form a pseudo-rune that matches only the same byte.
 	invalidByteBase = unicode.MaxRune + 1
 )
 

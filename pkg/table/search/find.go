@@ -65,7 +65,7 @@ func (a *phraseAutomaton) find(text string, limit int) []Range {
 	return ranges
 }
 
-// matchLength returns the length of the shortest suffix that has the phrase. The automaton does not track where a
+// matchLength returns the length of the shortest suffix that contains the phrase. The automaton does not track where a
 // match began, because that would slow down every search.
 func (a *phraseAutomaton) matchLength(text string) int {
 	isEnough := func(length int) bool { return a.occursIn(text[len(text)-length:]) }

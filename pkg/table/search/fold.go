@@ -15,7 +15,7 @@ import (
 	"golang.org/x/text/cases"
 )
 
-// extraVariants has the whole sets of variants that Unicode's case folding divides: Turkish pairs i with İ and ı with
+// extraVariants lists characters that match each other beyond Unicode's case folding: Turkish pairs i with İ and ı with
 // I, a Greek word in capitals has no accent, and phones and models write the typographic apostrophe.
 var extraVariants = []string{
 	"iIİı", "αΑάΆ", "εΕϵέΈ", "ηΗήΉ", "ιΙ\u0345\u1fbeίΊ", "οΟόΌ", "υΥύΎ", "ωΩ\u2126ώΏ", "'’",
@@ -35,7 +35,7 @@ func caseVariants(r rune) []rune {
 	return variants
 }
 
-// leastVariant returns the character that stands for all cases of one.
+// leastVariant returns the canonical case of r: its variant with the lowest code point.
 func leastVariant(r rune) rune {
 	return slices.Min(caseVariants(r))
 }
@@ -56,7 +56,7 @@ var expansions = sync.OnceValue(func() map[rune][]rune {
 	return table
 })
 
-// expand replaces each letter of a text that has an expansion with it.
+// expand applies expansions to a text, so that ß becomes SS.
 func expand(text string) string {
 	var expanded []byte
 	for _, r := range splitChars(text) {
@@ -78,7 +78,7 @@ var expandingLetters = sync.OnceValue(func() map[rune][]rune {
 	return letters
 })
 
-// contractions returns the letters whose expansion is at the beginning of one or more characters, in any case.
+// contractions returns the letters whose expansion is a prefix of chars, ignoring case, such as ß for "ss".
 func contractions(chars []rune) []rune {
 	isVariant := func(r, least rune) bool { return leastVariant(r) == least }
 	var letters []rune

@@ -7,10 +7,10 @@ package search
 
 const minSlots = 1 << 10
 
-// hashSet is a set of random 64-bit values. A Vocabulary looks up every word of a table in one, which takes several
-// times as long with a map. The zero value is empty.
+// hashSet is a set of random 64-bit values. A Vocabulary looks up every word of a table in this set, which is several
+// times as fast as a map. The zero value is empty.
 type hashSet struct {
-	// slots has a power of two as its length, and 0 where it is free. A collision takes the next free slot.
+	// slots is a hash table with linear probing. Its length is a power of two, and 0 marks a free slot.
 	slots []uint64
 	count int
 }
@@ -44,7 +44,7 @@ func (s *hashSet) grow() {
 	}
 }
 
-// reset takes time in proportion to the count, because it can follow every row.
+// reset may run after every row, so it drops a sparse table instead of clearing it.
 func (s *hashSet) reset() {
 	if isSparse := len(s.slots) > max(16*s.count, minSlots); isSparse {
 		s.slots = nil

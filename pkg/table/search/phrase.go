@@ -19,7 +19,7 @@ import (
 const (
 	// maxPhraseLength bounds the characters of a phrase, and with them the work for each byte of a search.
 	maxPhraseLength = 1000
-	// maxGapLength bounds the characters between two words of a phrase. Further white space is free.
+	// maxGapLength bounds the characters between two words of a phrase. Extra white space does not count.
 	maxGapLength = 15
 	// minSelectiveBytes is the length from which a word is unlikely to occur in every line.
 	minSelectiveBytes = 4
@@ -82,13 +82,13 @@ func (s stateSet) add(state int) {
 // if the text so far ends with the phrase up to there.
 type phraseAutomaton struct {
 	prefilter *prefilter
-	// longestWord is set if the first word is so short that the prefilter would stop too often. It rules out most texts.
+	// longestWord is searched first to rule out most texts. It is set if the first word is too short to prefilter.
 	longestWord *phraseAutomaton
 	finalState  int
-	// parts are what a Vocabulary has if the phrase occurs in one of its values.
+	// parts are substrings that a Vocabulary must contain if the phrase occurs in one of its values.
 	parts [][]byte
-	// charStates holds the states that each character of the phrase can enter. asciiStates is a faster copy of a part.
-	// A letter with an expansion enters the state of the last character of that.
+	// charStates maps each character of the phrase to the states that it can enter. asciiStates is the fast path for
+	// ASCII. A letter such as ß enters the state of its expansion's last character.
 	charStates  map[rune]stateSet
 	asciiStates [utf8.RuneSelf]stateSet
 	// gapStates are the states of all gaps, and gapEnds the last state of each.
@@ -183,14 +183,14 @@ type phraseSearch struct {
 	automaton *phraseAutomaton
 	text      string
 	states    []uint64
-	// lengths has the number of elements of each set that are in use. The cost of a step does not depend on the rest.
+	// lengths counts the words in use in each state set, so that a step can skip the unused words.
 	lengths [searchSlots]uint16
 	// lastActive is the last position that has active states.
 	lastActive int
 }
 
-// run lets a match begin at each position from start, and goes on beyond end for as long as one is possible. It returns
-// the first position that it has not tried.
+// run tries a match at each position from start, and continues past end while a partial match is active. It returns the
+// first position that it has not tried.
 func (s *phraseSearch) run(start, end int) (position int, isFound bool) {
 	for position = start; position < len(s.text) && (position < end || position <= s.lastActive); position++ {
 		active := s.activeStates(position)

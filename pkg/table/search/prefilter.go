@@ -85,7 +85,7 @@ func shortEscape(r rune) string {
 	return ""
 }
 
-// hasIrregularEscape reports whether a character has an escape that does not show its code.
+// hasIrregularEscape reports whether r can be escaped other than by its own code point, as a newline is by \n.
 func hasIrregularEscape(r rune) bool {
 	return shortEscape(r) != "" || r == unicode.ReplacementChar
 }

@@ -57,7 +57,7 @@ func hasBinaryBlob(text string) (isFound bool) {
 // decodeEscapes returns the decoded text around each escape, with a single level of JSON escapes.
 func decodeEscapes(text string) []string {
 	var offsets []int
-	// One pass for each byte is several times faster than one for all. Source code has more backslashes than u's.
+	// Three single-byte searches are far faster than one combined. Look for u, as source code is full of backslashes.
 	for _, sign := range []byte("%&u") {
 		for position := 0; position < len(text); position++ {
 			distance := strings.IndexByte(text[position:], sign)
@@ -95,7 +95,7 @@ func isEscapeAt(text string, position int) bool {
 	return strings.HasSuffix(text[:position+1], deepEscape) || isAmpersand && unescape.Index("&"+name) == 0
 }
 
-// visitValue calls visit for the base64 in one unescaped value, and for that within it, down to a depth.
+// visitValue calls visit for each base64 blob in an unescaped value, and for nested blobs down to depth.
 func visitValue(key, value string, depth int, visit func(unescape.Blob)) {
 	for blob := range unescape.Blobs(key, value) {
 		blob.IsText = blob.IsText && depth > 0

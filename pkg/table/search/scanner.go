@@ -13,7 +13,7 @@ import (
 const (
 	// compareBytes is how much of two texts is compared at a time. A shorter text is not worth remembering.
 	compareBytes = 1 << 10
-	// unescapedLetters are the ASCII letters that no JSON escape has: all but the hexadecimal digits, n, r, t and u.
+	// unescapedLetters are the ASCII letters that occur in no JSON escape: all but the hexadecimal digits, n, r, t and u.
 	unescapedLetters = "ghijklmopqsvwxyzGHIJKLMNOPQRSTUVWXYZ"
 )
 

@@ -91,7 +91,7 @@ func CutTerm(text string) (term, rest string) {
 	return strings.TrimSpace(text[:end]), text[end:]
 }
 
-// OccursIn reports whether a text has any of the terms.
+// OccursIn reports whether a text contains any of the terms.
 func (ts Terms) OccursIn(text string) bool {
 	return slices.ContainsFunc(ts, func(term *Term) bool { return term.OccursIn(text) })
 }
@@ -148,7 +148,7 @@ func (t *Term) String() string {
 	return t.text
 }
 
-// OccursIn reports whether a text in UTF-8 has the term.
+// OccursIn reports whether a text in UTF-8 contains the term.
 func (t *Term) OccursIn(text string) bool {
 	return t.phrase.occursIn(text)
 }

@@ -50,7 +50,7 @@ func (t *Term) Snippet(text string) (line string, isFound bool) {
 	return strings.TrimSpace(string(head) + singleLine(matched) + string(tail)), true
 }
 
-// unescapeJSON decodes one level of JSON escapes, and keeps a backslash that begins none.
+// unescapeJSON decodes one level of JSON escapes, and keeps invalid escapes unchanged.
 func unescapeJSON(text string) string {
 	decoded := make([]byte, 0, len(text))
 	for {

@@ -12,8 +12,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// excerptMarginBytes is how much a supplement has on each side of a spot across which a search of the raw body cannot
-// match. A phrase of up to this length is always found. Whole texts would be a second copy of a chat's history.
+// excerptMarginBytes is the context that is stored on each side of a point where a search of the raw body cannot match.
+// Phrases up to this length are always found. Storing whole texts would duplicate a chat's history.
 const excerptMarginBytes = 256
 
 // Supplement returns the excerpts that must be stored beside a raw body, so that a search finds a phrase in a text that
@@ -41,8 +41,8 @@ func Supplement(body []byte, readable string) []string {
 	return lines
 }
 
-// separateParts returns a split text with each part on its own line, because a part can end with a word as well as
-// within one. seams has the offsets of the line breaks that make a difference to a search.
+// separateParts returns a split text with each part on its own line, because a part may end at a word boundary. seams
+// lists the offsets of the line breaks that make a difference to a search.
 func separateParts(split payload.SplitText) (text string, seams []int) {
 	var separated strings.Builder
 	start := 0

@@ -26,7 +26,7 @@ const (
 	escapeTailBytes = 5
 	// maxHeadBytes bounds the head of a term's word: see splitWords.
 	maxHeadBytes = 24
-	// minPieceBytes is the length from which a part of a text is worth recognizing when it repeats.
+	// minPieceBytes is the shortest piece of text that is worth deduplicating.
 	minPieceBytes = 64
 )
 
@@ -34,14 +34,13 @@ const (
 // of letters, marks and digits, unescaped and in one case. A list of words, unlike a bloom filter, can be searched for a
 // part of one. The zero value is empty. It is not safe for concurrent use.
 type Vocabulary struct {
-	// Words and HexWords have one word in each line. HexWords has those of only hexadecimal digits. They are mostly IDs,
-	// which take most of the space, and which most searches need not read.
+	// Words and HexWords list one word per line. HexWords lists the purely hexadecimal words. They are mostly IDs, which
+	// take most of the space, and which most searches need not read.
 	Words, HexWords []byte
 
-	// These have the hashes of the words, and of the pieces of text that they came from.
+	// These sets deduplicate the words, and the pieces of text that the words came from.
 	seenWords, seenPieces hashSet
-	// word and tail are buffers.
-	word, tail []byte
+	word, tail            []byte
 }
 
 // hashSeed is random, so nobody can choose a text that collides with another.
@@ -64,7 +63,7 @@ func (v *Vocabulary) Reset() {
 // false if the lists would exceed maxBytes, if the value is not UTF-8, or if a letter's escape has further escapes
 // inside. Reset must then follow.
 func (v *Vocabulary) Add(value string, maxBytes int) bool {
-	// Splitting an image or a tensor into words takes 40 times as long as storing it, and gives too many.
+	// Splitting an image or a tensor into words takes 40 times as long as storing it, and yields too many words.
 	if !utf8.ValidString(value) {
 		return false
 	}
@@ -86,8 +85,8 @@ func (v *Vocabulary) addText(text string, maxBytes int) bool {
 	return true
 }
 
-// firstPiece cuts a text at a quote, which is in no word. A long string of JSON is a piece by itself, so that it is
-// recognized in every body and column that has it.
+// firstPiece cuts a text at a quote, which never splits a word. A long JSON string becomes its own piece, so that it is
+// deduplicated across bodies and columns.
 func firstPiece(text string) string {
 	if len(text) <= minPieceBytes {
 		return text
@@ -183,8 +182,8 @@ func readWordChar(text string, position int) (char rune, next int) {
 	return 0, afterLiteral
 }
 
-// foldChar returns the least of the characters that a phrase takes for the same, or 0 if they are in no word. That
-// includes all beyond 16 bits, whose escapes are pairs.
+// foldChar returns the canonical case of a letter, mark or digit, and 0 for other characters. It also returns 0 above
+// U+FFFF, where JSON escapes are surrogate pairs.
 func foldChar(r rune) rune {
 	least := leastVariant(r)
 	if least >= 1<<16 || !unicode.In(least, unicode.Letter, unicode.Mark, unicode.Digit) {
@@ -193,7 +192,7 @@ func foldChar(r rune) rune {
 	return least
 }
 
-// foldedChars has the results of foldChar.
+// foldedChars is a lookup table for foldChar.
 var foldedChars = sync.OnceValue(func() *[1 << 16]uint16 {
 	var folded [1 << 16]uint16
 	for r := range folded {
@@ -241,7 +240,7 @@ func (ts Terms) MayOccurIn(words []byte, hexWords func() []byte) bool {
 	})
 }
 
-// lackPart reports whether there is a term of which each form has a part that is missing.
+// lackPart reports whether some term cannot match, because each of its forms needs a part that is missing.
 func (ts Terms) lackPart(isMissing func(part []byte) bool) bool {
 	isComplete := func(form *phraseAutomaton) bool { return !slices.ContainsFunc(form.parts, isMissing) }
 	return slices.ContainsFunc(ts, func(term *Term) bool { return !slices.ContainsFunc(term.phrase, isComplete) })

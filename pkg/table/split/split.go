@@ -37,7 +37,7 @@ func IsRequest(half *table.Exchange) bool {
 	return half.Failed == nil
 }
 
-// MayComplete reports whether a half can be the other one of a half with the same IDs at a time.
+// MayComplete reports whether half can belong to the same exchange as an event with the same IDs at otherTime.
 func MayComplete(half *table.Exchange, otherTime table.Timestamp) bool {
 	if half.Agent != "" {
 		return true // An agent uses an ID once.
@@ -92,7 +92,7 @@ func (s *Set) key(x *table.Exchange) rowKey {
 	return rowKey{exchangeKey: shared, time: x.Time, isRequest: IsRequest(x)}
 }
 
-// Contains reports whether a row is an element, or is what an element has become by a join. It needs only the short
+// Contains reports whether a row is in the set, or is the joined row of a half in the set. It needs only the short
 // columns.
 func (s *Set) Contains(x *table.Exchange) bool {
 	key := s.key(x)
@@ -137,8 +137,8 @@ func (s *Set) Filter() table.Filter {
 	return filter
 }
 
-// FindOthers returns the other halves that a table has. The elements must be halves, and need not be in that table. If
-// an ID was reused, a response belongs to the last request before it. The set must not be empty.
+// FindOthers searches a table for the missing half of each element. The elements must be halves, and need not be in
+// that table. If an ID was reused, a response belongs to the last request before it. The set must not be empty.
 func (s *Set) FindOthers(
 	ctx context.Context, exchanges table.Querier, unreadable *table.UnreadableFiles,
 ) (*Set, error) {

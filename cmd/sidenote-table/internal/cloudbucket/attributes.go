@@ -61,7 +61,7 @@ func parseVersion(object objstore.Object) attributes {
 	return attributes{size: object.Size, modTime: time.Unix(0, nanos)}
 }
 
-// describes reports whether a response has bytes of this version. Without an ETag, it cannot tell two versions apart
+// describes reports whether a response was read from this version. Without an ETag, it cannot tell two versions apart
 // that have the same size and were written within one second.
 func (a attributes) describes(response *blob.Reader) bool {
 	var get s3.GetObjectOutput

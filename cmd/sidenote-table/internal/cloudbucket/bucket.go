@@ -117,7 +117,7 @@ func (b *Bucket) Path(object objstore.Object) string {
 	return b.prefix + object.Name
 }
 
-// checkNoneHidden costs a request only until it has succeeded once.
+// checkNoneHidden calls objstore.CheckNoneHidden until it has succeeded once, which saves later requests.
 func (b *Bucket) checkNoneHidden(ctx context.Context) error {
 	if b.parent == nil || b.parent.isNoneHidden.Load() {
 		return nil
@@ -246,7 +246,7 @@ func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 	if err := objstore.ValidateName(name); err != nil {
 		return err
 	}
-	// Some services that are compatible with S3 ignore the condition of the upload.
+	// Check first, because some S3-compatible services ignore an upload's "if not exists" condition.
 	switch _, err := b.stat(ctx, name); {
 	case err == nil:
 		return fmt.Errorf("create %s: %w", name, table.ErrConflict)
@@ -330,7 +330,7 @@ func (s *Storage) AcquireOwnership(ctx context.Context, candidate string) (strin
 	if gcerrors.Code(err) == gcerrors.NotFound {
 		options := &blob.WriterOptions{ContentType: "text/plain", IfNotExist: true}
 		err = client.WriteAll(ctx, objstore.OwnerName, []byte(candidate), options)
-		// Another server may have been faster, so what is stored decides.
+		// Read the owner back, because another server may have written it first.
 		if err == nil || gcerrors.Code(err) == gcerrors.FailedPrecondition {
 			owner, err = client.ReadAll(ctx, objstore.OwnerName)
 		}

@@ -23,7 +23,7 @@ func init() {
 			transport.MaxIdleConnsPerHost = maxIdleConnections
 		},
 	})
-	// iceberg-go 0.7.0 builds its own clients. For S3 they keep 256 connections, but these if AWS_CA_BUNDLE is set.
+	// iceberg-go 0.7.0 builds its own S3 clients, which fall back to these defaults if AWS_CA_BUNDLE is set.
 	awshttp.DefaultHTTPTransportMaxIdleConns = maxIdleConnections
 	awshttp.DefaultHTTPTransportMaxIdleConnsPerHost = maxIdleConnections
 }

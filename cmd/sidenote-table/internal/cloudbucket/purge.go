@@ -146,8 +146,8 @@ func (p *s3Purge) describeRemaining() error {
 	return fmt.Errorf("cannot delete %d noncurrent versions: %w%s", p.remaining, shorten(p.lastError), p.describeLock())
 }
 
-// classifyListError tells the lasting answers to a listing of versions from an outage. It returns nil for a store that
-// has no versions, such as Garage.
+// classifyListError separates permanent errors in listing versions from outages. It returns nil for a store that has no
+// versions, such as Garage.
 func classifyListError(err error) error {
 	response, hasResponse := errors.AsType[*smithyhttp.ResponseError](err)
 	answer, isAnswer := errors.AsType[smithy.APIError](err)
@@ -192,7 +192,7 @@ func (p *s3Purge) describeLock() string {
 	}
 }
 
-// shorten keeps what S3 answered, and drops the request IDs.
+// shorten reduces an S3 error to its code and message, without the request IDs.
 func shorten(err error) error {
 	if answer, isAnswer := errors.AsType[smithy.APIError](err); isAnswer {
 		return fmt.Errorf("%s: %s", answer.ErrorCode(), answer.ErrorMessage())

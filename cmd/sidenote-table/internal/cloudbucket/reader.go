@@ -48,7 +48,7 @@ func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset in
 		return readError(err)
 	}
 	if err != nil {
-		// A range beyond the end of a shorter replacement is refused, with an error that differs between services.
+		// If a shorter object replaced this version, the range error differs between services, so compare the sizes.
 		if current, err := b.stat(ctx, object.Name); err == nil && current.size != object.Size {
 			return replacedError(object.Name)
 		}

@@ -72,14 +72,14 @@ type Bucket struct {
 	catalog  Catalog
 	tables   *tableCache
 	fallback objstore.Bucket
-	// schema has the field IDs that blocks are written with.
+	// schema defines the field IDs that blocks are written with.
 	schema *iceberg.Schema
 	logger *zap.Logger
 	now    func() time.Time
 
 	failures failureLog
 	diverted atomic.Uint64
-	// purgedMetadata has, by table name, the metadata location at which the table's history was last purged.
+	// purgedMetadata maps a table's name to the metadata location at which its history was last purged.
 	purgedMetadata sync.Map
 }
 
@@ -168,7 +168,7 @@ func (b *Bucket) Path(object objstore.Object) string {
 // listed as one object in each day that is asked for, and opening that returns a table.UnreadableError. So it fails
 // only the callers that need its rows.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
-	// This comes first, because a merge deletes from the fallback bucket after its commit.
+	// List the fallback bucket first. A merge commits before it deletes there, so this order misses no block.
 	inFallback, err := b.fallback.List(ctx, prefix)
 	if err != nil || !mayMatchBlocks(prefix) {
 		return inFallback, err
@@ -260,7 +260,8 @@ func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset in
 	})
 }
 
-// readDataFile calls read with the place of one version of a block. Its errors are as for objstore.Bucket.Open.
+// readDataFile calls read with the bucket and the key of one version of a block. Its errors are as for
+// objstore.Bucket.Open.
 func (b *Bucket) readDataFile(
 	ctx context.Context, name block.Name, version string, read func(storage *cloudbucket.Bucket, key string) error,
 ) error {

@@ -67,7 +67,7 @@ func (c *restClient) connect(ctx context.Context) (*session, error) {
 	return current, nil
 }
 
-// do repeats a request that was refused for its token, and so has had no effect.
+// do retries a request once if the catalog rejected the token. That is safe, as the request had no effect.
 func (c *restClient) do(ctx context.Context, request func(Catalog) error) error {
 	err := c.doOnce(ctx, request)
 	if errors.Is(err, rest.ErrUnauthorized) || errors.Is(err, rest.ErrAuthorizationExpired) {

@@ -38,8 +38,8 @@ var errOutcomeUnknown = errors.New("the outcome of the commit is unknown")
 type change struct {
 	operation icebergtable.Operation
 	uploads   []*upload
-	// removed has the version that each name must have. That can be a version in the fallback bucket, from which the
-	// caller removes the object afterwards. If this is empty, an upload whose name is taken is skipped.
+	// removed maps each block to remove to its expected version. If that version is in the fallback bucket, the caller
+	// deletes the object afterwards. If removed is empty, an upload whose name is taken is skipped.
 	removed map[block.Name]string
 }
 
@@ -122,8 +122,8 @@ func (b *Bucket) resolve(ctx context.Context, team *teamTable, c change) (_ *tea
 	return team, removed, err
 }
 
-// findRemoved returns table.ErrConflict unless each name has its version. So it does if the table has delete files,
-// because a rewrite would bring their rows back.
+// findRemoved returns the data files to remove. It returns table.ErrConflict if a version differs, or if the table
+// contains delete files, because a rewrite would restore the deleted rows.
 func (b *Bucket) findRemoved(ctx context.Context, team *teamTable, versions map[block.Name]string) ([]dataFile, error) {
 	var files []dataFile
 	for name, version := range versions {
@@ -156,7 +156,7 @@ func (b *Bucket) uploadFile(ctx context.Context, team *teamTable, u *upload) (ic
 	entry, err := team.describeFile(ctx, location, u)
 	if err != nil {
 		b.discard(ctx, team, location)
-		// A caller would take table.ErrNotFound for the fate of one of its own objects.
+		// Do not wrap err: a caller would read table.ErrNotFound as meaning that one of its own objects is gone.
 		return nil, unavailable(fmt.Errorf("read the footer of %s: %s", location, err.Error()))
 	}
 	return entry, nil
@@ -192,7 +192,7 @@ func (t *teamTable) describeFile(ctx context.Context, location string, u *upload
 	return icebergtable.DataFileFromMetadata(args)
 }
 
-// commit tries again while other processes commit first.
+// commit commits a change, and retries after conflicts with other processes' commits.
 func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
 	for attempt := 1; ; attempt++ {
 		var removed []dataFile
@@ -247,11 +247,11 @@ func (b *Bucket) tryCommit(
 		return nil, false, b.outcomeUnknown(before, errors.Join(commitErr, err))
 	}
 	if commitErr != nil && after.SnapshotByID(writer.snapshot.SnapshotID) == nil {
-		// Once the table has another snapshot, even a request that is still on its way cannot succeed.
+		// While the snapshot is unchanged, a commit request that is still in flight may yet succeed.
 		if !errors.Is(commitErr, icebergtable.ErrCommitFailed) && after.snapshotID() == before.snapshotID() {
 			return nil, false, b.outcomeUnknown(before, commitErr)
 		}
-		// The snapshot can also have been committed and expired already.
+		// Keep the manifests that are in use: our snapshot may have been committed, and already expired.
 		b.discard(ctx, before, slices.DeleteFunc(writer.written, after.hasManifest)...)
 		return after, false, nil
 	}
@@ -259,7 +259,7 @@ func (b *Bucket) tryCommit(
 	for _, u := range c.pending() {
 		u.isCommitted = true
 	}
-	// The change is durable, so this is no error for the caller.
+	// The commit is already durable, so a failed cleanup is only logged.
 	if err := b.deleteExpired(ctx, before, after); err != nil {
 		b.logger.Warn("failed to delete the files of expired snapshots", zap.String("table", after.name), zap.Error(err))
 	}

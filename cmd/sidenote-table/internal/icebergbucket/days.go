@@ -38,7 +38,7 @@ var (
 	allDays = dayRange{math.MinInt32, math.MaxInt32}
 	// unknownDay overlaps only allDays.
 	unknownDay = dayRange{math.MinInt32, math.MinInt32}
-	// namedDays are those for which a directory can be named.
+	// namedDays is the range of dates that a directory name can express.
 	namedDays = dayRange{
 		toDate(time.Date(1, time.January, 2, 0, 0, 0, 0, time.UTC)),
 		toDate(time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)),
@@ -69,7 +69,7 @@ func (r dayRange) midnight() time.Time {
 	return r.first.ToTime()
 }
 
-// directory returns where the files of a day are, or those without a day.
+// directory returns the directory of a single day's files. For any other range, it returns the one for undated files.
 func (r dayRange) directory() string {
 	return block.NewCompactedName("", r.midnight(), "").Directory()
 }
@@ -86,7 +86,7 @@ func (r dayRange) split() []dayRange {
 	return days
 }
 
-// nameDays returns the days that the rows of a file can have.
+// nameDays returns the days that a file's rows can fall on, judging by its name.
 func nameDays(name block.Name) dayRange {
 	if midnight, hasDay := name.Day(); hasDay {
 		return newDayRange(toDate(midnight), toDate(midnight))
@@ -94,8 +94,8 @@ func nameDays(name block.Name) dayRange {
 	return allDays
 }
 
-// prefixDays returns a range that overlaps each manifest that can have a name with this prefix. It is narrow for the
-// prefix of a day.
+// prefixDays returns the days whose manifests can list a name with this prefix. If the prefix includes a full date,
+// that is a single day.
 func prefixDays(prefix string) dayRange {
 	date, _, isComplete := strings.Cut(strings.TrimPrefix(prefix, block.DayPrefix), "/")
 	if midnight, err := time.Parse(time.DateOnly, date); err == nil {
@@ -116,7 +116,7 @@ func isByDay(spec *iceberg.PartitionSpec) bool {
 	return field.SourceID() == table.TimeColumn.ID && field.Transform.Equals(iceberg.DayTransform{})
 }
 
-// manifestDays returns the bounds that a manifest list has for a manifest that was written with spec.
+// manifestDays returns a manifest's range of days, from the partition bounds in the manifest list.
 func manifestDays(file iceberg.ManifestFile, spec *iceberg.PartitionSpec) dayRange {
 	summaries := file.Partitions()
 	if !isByDay(spec) || len(summaries) != 1 || summaries[0].ContainsNull {

@@ -134,7 +134,7 @@ func (t *teamTable) statisticsFiles() []string {
 }
 
 // addExpiredManifests adds the manifests, data files and delete files of snapshots that the table no longer has, unless
-// a remaining snapshot needs them. What is missing has been deleted by another process, with all that it refers to.
+// a remaining snapshot needs them. A missing file means that another process already deleted it and its children.
 func (t *teamTable) addExpiredManifests(
 	ctx context.Context, snapshots []icebergtable.Snapshot, expired map[string]bool,
 ) error {

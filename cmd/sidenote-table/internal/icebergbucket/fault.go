@@ -22,22 +22,21 @@ import (
 )
 
 const (
-	// faultPrefix begins the version of the object that stands for a table that cannot be loaded. The cause follows.
+	// faultPrefix marks the version of a placeholder object for a table that cannot be loaded. The error text follows.
 	faultPrefix = "iceberg-fault:"
 	// divertAfter is how long a table must have refused blocks before they go to the fallback bucket. They stay there, so
 	// a brief fault must not send them there.
 	divertAfter = 5 * time.Minute
 )
 
-// faultObject has the name of a compacted file, which can have any of the table's rows of a day.
+// faultObject is the placeholder for an unreadable table. Its name is a compacted file's, so it covers the whole day.
 func faultObject(tableName string, day dayRange, fault error) objstore.Object {
 	cause := strings.TrimPrefix(fault.Error(), table.ErrUnavailable.Error()+": ")
 	name := block.NewCompactedName(tableName, day.midnight(), "")
 	return objstore.Object{Name: name.String(), Version: faultPrefix + cause}
 }
 
-// unlessReplaced returns a fault of an object, unless the cause may be that another process has just replaced and
-// purged it.
+// unlessReplaced returns fault, a read error, unless another process may have just replaced and purged the object.
 func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version string, fault error) error {
 	_, current, err := b.findCurrent(ctx, name)
 	switch {

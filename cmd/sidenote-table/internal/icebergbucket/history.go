@@ -42,7 +42,7 @@ func (b *Bucket) dropHistory(
 	return team, keptID, nil
 }
 
-// hasValues reports whether an entry has the bounds of a column other than the time.
+// hasValues reports whether a manifest entry stores the minimum or maximum of a column other than the time.
 func hasValues(entry iceberg.ManifestEntry) bool {
 	file := entry.DataFile()
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(file.LowerBoundValues())), maps.Keys(file.UpperBoundValues()))
@@ -52,13 +52,13 @@ func hasValues(entry iceberg.ManifestEntry) bool {
 // stageFunc adds a change to a transaction, if one is needed.
 type stageFunc func(context.Context, *teamTable, *icebergtable.Transaction) error
 
-// commitStaged tries again while other processes commit first. It returns the new state of the table.
+// commitStaged commits what stage adds, and retries after conflicts. It returns the table's new state.
 func (b *Bucket) commitStaged(ctx context.Context, team *teamTable, stage stageFunc) (*teamTable, error) {
 	for attempt := 1; team.CurrentSnapshot() != nil; attempt++ {
 		var transaction *icebergtable.Transaction
 		before, err := b.tables.read(ctx, team, func(team *teamTable) error {
 			transaction = team.NewTransaction()
-			// Otherwise a table property can make iceberg-go replay the change on a newer snapshot.
+			// Pin the snapshot, or a table property could make iceberg-go replay the change on a newer snapshot.
 			if err := transaction.AssertRefSnapshotID(icebergtable.MainBranch); err != nil {
 				return err
 			}
@@ -82,7 +82,7 @@ func (b *Bucket) commitStaged(ctx context.Context, team *teamTable, stage stageF
 	return team, nil
 }
 
-// findRevealing returns the locations of the manifests that have values of a file that was removed.
+// findRevealing returns the locations of the manifests that still store column bounds of a removed file.
 func (t *teamTable) findRevealing(ctx context.Context) ([]string, error) {
 	var locations []string
 	for _, m := range t.manifests {
@@ -100,7 +100,7 @@ func (t *teamTable) findRevealing(ctx context.Context) ([]string, error) {
 	return locations, nil
 }
 
-// stageDeletedEntries rewrites the manifests that have values of a removed file, which drops its entry.
+// stageDeletedEntries rewrites the manifests from findRevealing, which drops the entries of removed files.
 func stageDeletedEntries(ctx context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
 	revealing, err := team.findRevealing(ctx)
 	if err != nil || len(revealing) == 0 {

@@ -31,7 +31,7 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 	if err != nil {
 		return append(errs, fmt.Errorf("cannot check old snapshots: %w", err))
 	}
-	// A compacted file can have any row of its table. If none may match, the table belongs to another team.
+	// A compacted file's name covers its whole table. If even that name cannot match, the table is another team's.
 	isIgnored := func(tableName string) bool {
 		return !mayMatch(block.NewCompactedName(tableName, time.Time{}, "").String())
 	}
@@ -79,8 +79,8 @@ func (b *Bucket) finishTablePurge(ctx context.Context, tableName string, mayMatc
 	return nil
 }
 
-// dropMatchingHistory expires the old snapshots of a table, unless they add nothing to the current snapshot that may
-// match. A team's time travel and tags are then no concern of the erasure. It returns the new state of the table.
+// dropMatchingHistory expires a table's old snapshots only if they may retain matching data that the current snapshot
+// lacks. Otherwise the team keeps its time travel and tags. It returns the table's new state.
 func (b *Bucket) dropMatchingHistory(
 	ctx context.Context, team *teamTable, mayMatch func(name string) bool,
 ) (*teamTable, error) {
@@ -109,8 +109,8 @@ func (b *Bucket) dropMatchingHistory(
 	return team, nil
 }
 
-// purgeLeftovers deletes Sidenote's data files below a prefix that no snapshot has, and the noncurrent
-// versions of all such files. The error names what remains.
+// purgeLeftovers deletes Sidenote's data files below a prefix that no snapshot references, and the noncurrent versions
+// of all such files. The error names what remains.
 func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix string, mayMatch func(string) bool) error {
 	// Listing comes first, so that a file that is committed meanwhile does not look abandoned.
 	files, err := team.storage.List(ctx, prefix)
@@ -135,7 +135,7 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 		case !team.allowsDeletion():
 			return errDeletionDisabled
 		case uploaded.IsZero():
-			// Another engine may yet commit a file of its own, however old.
+			// Report another engine's file instead of deleting it: however old, it may still be committed.
 			remainsErr = fmt.Errorf("orphan files such as %s may contain it: "+
 				"once no other engine is writing to the table, delete them, and erase again", location)
 		case b.now().Sub(uploaded) < cloudbucket.WriteTimeout:

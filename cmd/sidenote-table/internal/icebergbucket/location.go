@@ -41,7 +41,7 @@ func parseLocation(tableName, location string, days dayRange) (block.Name, time.
 	return block.NewCompactedName(tableName, days.midnight(), location), time.Time{}
 }
 
-// uploadPrefix returns how the locations of all uploads of a name begin.
+// uploadPrefix returns the location prefix that all uploads of a block share.
 func (t *teamTable) uploadPrefix(name block.Name) (string, error) {
 	provider, err := t.LocationProvider()
 	if err != nil {
@@ -56,7 +56,7 @@ func (t *teamTable) uploadLocation(name block.Name, now time.Time) (string, erro
 	return prefix + strconv.FormatInt(now.UnixNano(), 10) + objstore.Extension, err
 }
 
-// keyPrefixes returns where the files of a table are.
+// keyPrefixes returns the object key prefixes under which the table's files are stored.
 func (t *teamTable) keyPrefixes() ([]string, error) {
 	provider, err := t.LocationProvider()
 	if err != nil {

@@ -31,21 +31,21 @@ var errDeleteFiles = errors.New("another engine has added delete files, which Si
 type manifest struct {
 	iceberg.ManifestFile
 	days dayRange
-	// cache holds the content, or nil until it is first needed. Whoever reads the file takes the value out meanwhile. A
-	// manifest never changes, so the states of a table share this.
+	// cache holds the content, or nil until it is first needed. The channel also acts as a lock while the file is read.
+	// Manifests are immutable, so all states of a table share the cache.
 	cache chan *manifestContent
 }
 
-// manifestContent has the entries of a manifest that are not marked as deleted.
+// manifestContent holds the entries of a manifest that are not marked as deleted.
 type manifestContent struct {
 	// files are sorted by name.
 	files []dataFile
-	// isRevealing is set if the manifest has values of a file that was removed. Sidenote writes no such values, but
+	// isRevealing is set if the manifest stores column bounds of a removed file. Sidenote writes no such bounds, but
 	// another engine may ignore metricsProperties.
 	isRevealing bool
 }
 
-// dataFile is an object in a table. The zero value stands for one that does not exist.
+// dataFile is an object in a table. The zero value means that the object does not exist.
 type dataFile struct {
 	name, location string
 	days           dayRange
@@ -78,7 +78,6 @@ func (t *teamTable) hasDeleteFiles() bool {
 	return slices.ContainsFunc(t.manifests, func(m manifest) bool { return m.hasDeletes() && !m.isEmpty() })
 }
 
-// locations returns where the files are.
 func (c *manifestContent) locations() []string {
 	var locations []string
 	for _, file := range c.files {
@@ -122,7 +121,7 @@ func (t *teamTable) find(ctx context.Context, name block.Name) (dataFile, error)
 	return dataFile{}, err
 }
 
-// listDays returns ranges that include the day of each data file, and allDays if one has no day.
+// listDays returns ranges that include the day of each data file, and allDays if a file's day is unknown.
 func (t *teamTable) listDays(ctx context.Context) ([]dayRange, error) {
 	var days []dayRange
 	for _, m := range t.manifests {
@@ -206,7 +205,7 @@ func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestCon
 	if err != nil {
 		return nil, err
 	}
-	// The statistics of the columns are most of a manifest.
+	// Column statistics are most of a manifest, so decode them only if removed files must be checked.
 	projection := iceberg.ManifestEntryProjection{IncludePruningStats: m.DeletedDataFiles() != 0}
 	reader, err := iceberg.NewManifestReaderWithProjection(m.ManifestFile, file, projection)
 	if err != nil {
@@ -237,7 +236,7 @@ func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestCon
 	return content, err
 }
 
-// visitEntries closes the reader.
+// visitEntries calls visit for each entry, and closes the reader.
 func visitEntries(reader *iceberg.ManifestReader, visit func(iceberg.ManifestEntry) error) error {
 	defer reader.Close()
 	for {

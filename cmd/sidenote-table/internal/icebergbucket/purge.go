@@ -87,7 +87,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 	if err := b.purgeDataFiles(ctx, team, name, current); err != nil || isPurged {
 		return err
 	}
-	// Expiry has deleted manifests and statistics, in which other engines may have put values.
+	// Purge old versions of the expired manifests and statistics, where other engines may have stored column values.
 	err = team.storage.PurgeMatching(ctx, objectKey(team.Location()+"/metadata/"), func(string) bool { return true })
 	if err == nil && team.snapshotID() == keptID {
 		b.purgedMetadata.Store(team.name, team.MetadataLocation())
@@ -95,7 +95,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 	return err
 }
 
-// oldSnapshots returns all but the snapshot keptID, and what has been committed on top of it.
+// oldSnapshots returns all snapshots except keptID and its descendants.
 func (t *teamTable) oldSnapshots(keptID int64) []icebergtable.Snapshot {
 	old := slices.Clone(t.Metadata().Snapshots())
 	for recent := t.CurrentSnapshot(); recent != nil; recent = t.SnapshotByID(*recent.ParentSnapshotID) {
@@ -107,7 +107,7 @@ func (t *teamTable) oldSnapshots(keptID int64) []icebergtable.Snapshot {
 	return old
 }
 
-// checkOldSnapshots fails if one of [teamTable.oldSnapshots] has a data file of some days that the current one lacks.
+// checkOldSnapshots fails if one of [teamTable.oldSnapshots] still references a removed data file within days.
 func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days dayRange) error {
 	old := t.oldSnapshots(keptID)
 	removed, err := t.removedFiles(ctx, old, days)
@@ -118,7 +118,7 @@ func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days da
 	return err
 }
 
-// removedFiles returns the names of the data files of some days that old snapshots have, and the current one lacks.
+// removedFiles returns the data files within days that old snapshots reference, but the current snapshot does not.
 func (t *teamTable) removedFiles(ctx context.Context, old []icebergtable.Snapshot, days dayRange) ([]string, error) {
 	manifests, err := t.readManifestLists(ctx, t.manifests, old...)
 	if err != nil {

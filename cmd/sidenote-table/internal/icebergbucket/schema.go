@@ -37,7 +37,7 @@ var metricsProperties = iceberg.Properties{
 // initialProperties are set when a table is created. Its administrator may change them.
 var initialProperties = iceberg.Properties{
 	managedProperty: "inference table",
-	// Each commit writes a new metadata file.
+	// Each commit writes a new metadata file, so old files must be deleted.
 	icebergtable.MetadataDeleteAfterCommitEnabledKey: "true",
 	icebergtable.MetadataPreviousVersionsMaxKey:      "10",
 	// These are for other engines. Only a page that holds many turns of a conversation compresses its resent history: with

@@ -21,8 +21,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// New files join the manifests that have fewer than fullManifestFiles files, and a day within nearbyDays of theirs. So
-// a commit copies few entries, a table has few manifests, and each has a narrow range of days.
+// New files are merged into manifests with fewer than fullManifestFiles files and a day within nearbyDays. This keeps
+// commits cheap, manifests few, and each manifest's range of days narrow.
 const (
 	fullManifestFiles = 128
 	nearbyDays        = 31
@@ -37,9 +37,9 @@ type snapshotWriter struct {
 	added    []iceberg.DataFile
 	removed  []dataFile
 
-	// counts become the summary.
+	// counts holds the counters for the snapshot's summary.
 	counts map[string]int64
-	// written has the locations of the new files.
+	// written lists the locations of the new files.
 	written []string
 }
 
@@ -61,7 +61,7 @@ func newSnapshotWriter(
 	return &snapshotWriter{team: team, snapshot: snapshot, added: added, removed: removed, counts: map[string]int64{}}
 }
 
-// write returns the request that makes the new snapshot the current one, if the table has no other commit first.
+// write stores the snapshot's files, and returns a commit request that fails if another commit comes first.
 func (w *snapshotWriter) write(ctx context.Context) (request icebergtable.TableCommit, err error) {
 	manifests, err := w.writeManifests(ctx)
 	if err != nil {

@@ -41,11 +41,10 @@ var errUnmanaged = errors.New("this Iceberg table exists and is not managed by S
 // teamTable is the Iceberg table of one team at one moment. It is immutable.
 type teamTable struct {
 	*icebergtable.Table
-	name string
-	// manifests are the current snapshot's manifests.
+	name      string
 	manifests []manifest
 
-	// storage is the cloud bucket that has the data files.
+	// storage is the cloud bucket that stores the data files.
 	storage     *cloudbucket.Bucket
 	connectedAt time.Time
 }
@@ -69,7 +68,7 @@ type tableCache struct {
 	entries map[string]cacheEntry
 	// loads counts the loads that have begun.
 	loads uint64
-	// generation counts invalidations. A refresh that began before one does not make the cache fresh.
+	// generation counts invalidations. A refresh that began before an invalidation does not make the cache fresh.
 	generation int
 	freshUntil time.Time
 	refreshErr error
@@ -78,7 +77,7 @@ type tableCache struct {
 type cacheEntry struct {
 	// table is nil if it does not exist.
 	table *teamTable
-	// load orders the results of concurrent loads. A slow one must not hide a commit that a later one has seen.
+	// load is a sequence number, so that a slow load cannot overwrite the result of a later load.
 	load uint64
 	// fault is why the last refresh could not load the table. table is then its last known state, if there is one.
 	fault error
@@ -104,7 +103,7 @@ func (c *tableCache) cached(name string) *teamTable {
 	return c.entries[name].table
 }
 
-// invalidate makes the next call of all ask the catalog.
+// invalidate makes the next call of [tableCache.all] reload from the catalog.
 func (c *tableCache) invalidate() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,8 +117,8 @@ func (c *tableCache) invalidateIfNotFound(err error) {
 	}
 }
 
-// all returns the tables that Sidenote manages, and by name the faults of those that cannot be loaded. It fails only if
-// the catalog does not list its tables.
+// all returns the tables that Sidenote manages, and the error of each table that cannot be loaded. It fails only if the
+// catalog does not list its tables.
 func (c *tableCache) all(ctx context.Context) ([]*teamTable, map[string]error, error) {
 	if err := c.refreshIfStale(ctx); err != nil {
 		return nil, nil, err
@@ -187,7 +186,7 @@ func collect[T any](
 	return slices.Concat(results...), faults, nil
 }
 
-// refreshIfStale shares one refresh between concurrent callers. It continues if they give up, to serve the next ones.
+// refreshIfStale shares one refresh between concurrent callers. The refresh continues even if all callers cancel.
 func (c *tableCache) refreshIfStale(ctx context.Context) error {
 	c.mu.Lock()
 	isFresh, err, generation := c.now().Before(c.freshUntil), c.refreshErr, c.generation
@@ -361,7 +360,7 @@ func (c *tableCache) newTeamTable(
 
 // connect gives a table's storage the credentials that came with the table.
 func (c *tableCache) connect(ctx context.Context, team *teamTable) error {
-	// The client outlives this call, and Google's requests its tokens with this context.
+	// The client outlives this call, and Google's SDK keeps this context to request tokens.
 	fileIO, err := team.FS(context.WithoutCancel(ctx))
 	if err != nil {
 		return err

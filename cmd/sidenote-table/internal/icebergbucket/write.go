@@ -105,7 +105,7 @@ func (b *Bucket) flushTable(ctx context.Context, tableName string, uploads []*up
 	return nil
 }
 
-// merge never diverts the merged block. Other engines, and servers that cannot see it, would go on using its inputs.
+// merge never writes to the fallback bucket: other engines and servers would miss the block, and keep its inputs.
 func (b *Bucket) merge(ctx context.Context, merged *upload, inputs []objstore.Object) error {
 	c := change{operation: icebergtable.OpReplace, uploads: []*upload{merged}, removed: map[block.Name]string{}}
 	var diverted []objstore.Object
@@ -119,7 +119,7 @@ func (b *Bucket) merge(ctx context.Context, merged *upload, inputs []objstore.Ob
 			diverted = append(diverted, input)
 		}
 	}
-	// Other engines skip a replace when they look for new rows, and the rows of the fallback bucket are new to them.
+	// Incremental readers skip "replace" snapshots, but rows from the fallback bucket are new to the table.
 	if len(diverted) == len(inputs) {
 		c.operation = icebergtable.OpAppend
 	} else if len(diverted) > 0 {
@@ -135,7 +135,7 @@ func (b *Bucket) merge(ctx context.Context, merged *upload, inputs []objstore.Ob
 	}
 	for _, input := range diverted {
 		if err := b.fallback.Delete(ctx, input); err != nil {
-			// table.ErrConflict would say that nothing has changed.
+			// Do not wrap err: table.ErrConflict would tell the caller that the merge did not happen.
 			return unavailable(fmt.Errorf("delete %s after its merge: %s", input.Name, err.Error()))
 		}
 	}
@@ -228,7 +228,7 @@ func (b *Bucket) deleteInFallback(ctx context.Context, name block.Name, object o
 	return err
 }
 
-// mayHaveRows reports whether this is the block with a name, or may have been merged from it.
+// mayHaveRows reports whether f may contain rows of source, either as that block or as the result of a merge.
 func (f dataFile) mayHaveRows(source block.Name) bool {
 	if !f.days.overlaps(nameDays(source)) {
 		return false

@@ -41,7 +41,7 @@ func (c *Client) Aggregate(
 	size := 0
 	err = c.run(ctx, statement, func(rows *sql.Rows) (bool, error) {
 		group, err := scanGroup(ctx, rows, query)
-		// Without GroupBy there are no values, and the cutoff must still be set.
+		// cutoff must become non-nil even without GroupBy, when group.Values is empty.
 		if size += groupby.Size(&group); size > query.Limit {
 			cutoff = append([]string{}, group.Values...)
 		}

@@ -164,8 +164,8 @@ func (c *Client) run(ctx context.Context, statement fragment, scan func(*sql.Row
 	return c.explain(ctx, rows.Err())
 }
 
-// start returns when a statement has its first rows. Every statement sorts, so it has read all files by then. It starts
-// over if it cannot read one, because an erasure, retention or a server's start deletes old snapshots at once.
+// start returns when a statement has its first rows. Every statement sorts, so it has read all files by then. It
+// retries if a file is unreadable, because an erasure, retention or a server's start deletes old snapshots at once.
 func start(ctx context.Context, connection *sql.Conn, statement fragment) (*sql.Rows, error) {
 	for attempt := 1; ; attempt++ {
 		rows, err := connection.QueryContext(ctx, statement.text, statement.parameters...)
@@ -177,7 +177,7 @@ func start(ctx context.Context, connection *sql.Conn, statement fragment) (*sql.
 	}
 }
 
-// explain replaces an error of the driver. Trino's messages and a proxy's pages can quote the statement.
+// explain sanitizes a driver error, because Trino's messages and a proxy's error pages can quote the statement.
 func (c *Client) explain(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

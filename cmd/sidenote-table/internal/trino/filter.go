@@ -54,7 +54,7 @@ func filterCondition(filter table.Filter) (fragment, error) {
 	return join(" AND ", conditions), nil
 }
 
-// operators takes NotEqual for Equal, because that condition is negated as a whole.
+// operators maps NotEqual to "=", because that condition is negated as a whole.
 var operators = map[table.Operator]template{
 	table.Equal:          "? = ?",
 	table.NotEqual:       "? = ?",
@@ -124,8 +124,8 @@ func periodCondition(period table.TimeRange) fragment {
 	return build("? BETWEEN ? AND ?", column(table.TimeColumn), instant(period.Min), instant(period.Max))
 }
 
-// instant returns a parameter that compares with all exchanges as t does, and has a year that Trino can parse. It has
-// whole microseconds: with a finer time, Trino would read all files.
+// instant clamps t to years that Trino can parse, without changing how it compares with any exchange. The result is in
+// whole microseconds, because a finer time would make Trino read all files.
 func instant(t table.Timestamp) time.Time {
 	return min(max(t, -1), table.MaxTimestamp+1).Time()
 }

@@ -17,15 +17,15 @@ import (
 // namePattern matches the names that a statement may quote.
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 
-// template is SQL from this package. A constant converts to it, and a string variable does not.
+// template is trusted SQL. Only constants convert to it implicitly, which keeps user input out of statements.
 type template string
 
 // fragment is a part of a statement. Only templates and checked names become its text.
 type fragment struct {
 	text string
-	// parameters has a value for each question mark in the text.
+	// parameters holds a value for each question mark in the text.
 	parameters []any
-	// columns has the columns of the exchanges that the text reads.
+	// columns lists the exchange columns that text references.
 	columns []string
 }
 
@@ -63,13 +63,13 @@ func column(c *table.Column) fragment {
 	return fragment{text: quoted, columns: []string{quoted}}
 }
 
-// union returns a relation with the columns that some fragments read, and the rows of one or more tables.
+// union returns the union of the tables' rows, with only the columns that readers reference.
 func union(tables [][]string, readers ...fragment) (fragment, error) {
 	columns := slices.Compact(slices.Sorted(slices.Values(join("", readers).columns)))
 	var branches []string
 	for _, identifier := range tables {
 		last := len(identifier) - 1
-		// This is how Trino names a nested namespace.
+		// Trino joins the levels of a nested Iceberg namespace with dots.
 		schema, name := strings.Join(identifier[:last], "."), identifier[last]
 		if !namePattern.MatchString(schema) || !namePattern.MatchString(name) {
 			return fragment{}, fmt.Errorf("cannot query the table %q through Trino: "+

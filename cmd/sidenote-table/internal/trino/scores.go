@@ -17,7 +17,7 @@ import (
 // scoreNamesField is the field by which [table.ScoreNames] groups.
 const scoreNamesField = table.ScorePrefix + "*"
 
-// scoreVersion is [scoring.ParseRow]. The order of its fields is the order of the versions of a score. No field is
+// scoreVersion is [scoring.ParseRow] in SQL. Comparing these rows field by field orders a score's versions. No field is
 // NULL, because Trino cannot order such rows.
 const scoreVersion = `CAST(ROW(
 	coalesce(?, ''), coalesce(?, ''), coalesce(round(try_cast(? AS DOUBLE) * ?), -infinity()), coalesce(?, ''), ?,
@@ -27,14 +27,14 @@ const scoreVersion = `CAST(ROW(
 	team ROW(attribute VARCHAR, name VARCHAR)
 ))`
 
-// currentScores is [scoring.Current] for the versions that have the team of their exchange.
+// currentScores is [scoring.Current] in SQL. It ignores versions whose team differs from the exchange's team.
 const currentScores = `map_values(transform_values(
 	multimap_from_entries(transform(
 		filter(versions, v -> v.team.name = coalesce(element_at(?, v.team.attribute), '')),
 		v -> ROW(ROW(v.name, v.id), v))),
 	(id, same) -> array_max(same)))`
 
-// scoreFields is [table.VisitScores]. It maps each name to the mean of the numbers and the newest label.
+// scoreFields is [table.VisitScores] in SQL. It maps each name to the mean of the numbers and the newest label.
 const scoreFields = `transform_values(
 	multimap_from_entries(transform(?, s -> ROW(s.name, s))),
 	(name, same) -> CAST(ROW(
@@ -51,8 +51,8 @@ func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment)
 		return build("(SELECT *, "+noScores+" AS scores FROM ?)", rows), err
 	}
 
-	// The team is no key, because each score row says which attribute it is. With one list of versions for each key, the
-	// join never repeats an exchange.
+	// The team cannot be a join key, because each score row names its own team attribute. currentScores checks it later.
+	// Scores are grouped into one list per key, so the join never duplicates an exchange.
 	namespace := build("coalesce(?, '')", column(table.NamespaceColumn))
 	keys, keyNames := defineKeys("owner", column(table.TimeColumn), column(table.CorrelationIDColumn), namespace)
 	versions, err := listVersions(tables.scores, period, keys, join(", ", keyNames))
@@ -65,7 +65,7 @@ func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment)
 		fields, rows, keys, versions, join(", ", keyNames)), err
 }
 
-// listVersions returns a query for the column versions, which has all score rows with the same keys.
+// listVersions returns a query that groups score rows by keys into an array column named versions.
 func listVersions(tables [][]string, period table.TimeRange, keys, keyNames fragment) (fragment, error) {
 	name := attribute(scoring.NameAttribute)
 	value := attribute(scoring.ValueAttribute)

@@ -15,12 +15,12 @@ import (
 
 var maxBigint = fragment{text: fmt.Sprint(int64(math.MaxInt64))}
 
-// tables has the Iceberg identifiers of all tables that a statement may name.
+// tables lists the Iceberg identifiers of all tables that a statement may name.
 type tables struct {
 	exchanges, scores [][]string
 }
 
-// from returns the relation of the exchanges, with all that some fragments read.
+// from returns the FROM relation with the columns that readers reference, joined with scores if the query needs them.
 func (t tables) from(query table.AggregateQuery, readers ...fragment) (fragment, error) {
 	if !query.HasScores() && len(query.Filter.ScoreConditions()) == 0 {
 		return union(t.exchanges, readers...)
@@ -86,7 +86,7 @@ func fieldText(name string) fragment {
 	}
 }
 
-// stepStart returns [table.Group.Start] for the result of [table.AggregateQuery.Steps]. So Trino needs no time zone.
+// stepStart returns the SQL for [table.Group.Start]. The steps are precomputed, so Trino needs no time zone.
 func stepStart(steps []table.Timestamp) fragment {
 	if len(steps) == 0 {
 		return build("0")

@@ -108,7 +108,7 @@ func reply(model string, messages []Message) Message {
 	}
 }
 
-// policyReply is the part of the sub-agent.
+// policyReply returns the next message of the sub-agent that checks the refund policy.
 func policyReply(known facts, order string) Message {
 	if known.Rule == "" {
 		return callTools(order, "The handbook should cover this.", function{"search_handbook", `{"query":"damaged"}`})

@@ -25,7 +25,7 @@ func Register(command *cobra.Command) {
 	}
 	command.Flags().VisitAll(func(flag *pflag.Flag) {
 		if complete := flagCompletion(flag); complete != nil {
-			// The only possible error is that the flag has a completion.
+			// The only possible error is that the flag already has a completion function.
 			_ = command.RegisterFlagCompletionFunc(flag.Name, complete)
 		}
 	})

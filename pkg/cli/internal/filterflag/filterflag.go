@@ -48,7 +48,7 @@ func (f *Flags) AddTo(command *cobra.Command) {
 	flags.StringVar(&f.until, "until", "",
 		"end `time`, exclusive, in the same formats as --since. By default there is no upper bound")
 
-	// People guess flags such as --user.
+	// Explain the filter syntax when a user guesses a flag such as --user.
 	command.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
 		if !isUnknown {
@@ -68,7 +68,7 @@ func (f *Flags) AddTo(command *cobra.Command) {
 func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 	terms := slices.Clone(args)
 	for i, arg := range args {
-		// The shell has removed the quotes of a phrase. With a condition, they were around a whole search.
+		// The shell removes quotes. An argument with spaces was a phrase, or a whole search if it contains a condition.
 		conditions, _ := table.SplitSearch(arg)
 		hasLostQuotes := len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, `"“„`)
 		whole, _ := table.ParseComparison(arg)

@@ -15,7 +15,7 @@ func AddFlags(command *cobra.Command, flags *Flags) {
 	completeContext := func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		return flags.Contexts(), cobra.ShellCompDirectiveNoFileComp
 	}
-	// They fail only for a flag that does not exist, or that has a completion.
+	// Registration fails only for a missing flag, or a flag that already has a completion function.
 	_ = command.RegisterFlagCompletionFunc("context", completeContext)
 	_ = command.RegisterFlagCompletionFunc("namespace", cobra.NoFileCompletions)
 }

@@ -144,7 +144,7 @@ func parseUIPort(args []string) (int, error) {
 	return int(port), nil
 }
 
-// findTableContainer returns the table server's container, or an empty one. A mesh may have put its own first.
+// findTableContainer returns the table server's container, or an empty one. A service mesh's proxy may come first.
 func findTableContainer(pod corev1.Pod) corev1.Container {
 	for _, container := range pod.Spec.Containers {
 		if slices.Contains(container.Args, "table") {

@@ -40,7 +40,7 @@ func RenameCommands(root *cobra.Command, host string) {
 		command.Example = rename(command.Example)
 		command.Flags().VisitAll(func(flag *pflag.Flag) { flag.Usage = rename(flag.Usage) })
 	}
-	// Not stdout, where the payloads are.
+	// Rewrite only stderr. Stdout carries payloads, which must stay unchanged.
 	root.SetErr(rewritingWriter{out: root.ErrOrStderr(), rewrite: rename})
 }
 

@@ -130,7 +130,7 @@ func markSnippet(snippet table.Snippet) string {
 	var marked strings.Builder
 	position := 0
 	for _, mark := range snippet.Marks {
-		// The marks come from a server.
+		// Check the bounds, because the marks come from a remote server.
 		if position <= mark.Start && mark.Start <= mark.End && mark.End <= len(snippet.Text) {
 			marked.WriteString(snippet.Text[position:mark.Start] + "«" + snippet.Text[mark.Start:mark.End] + "»")
 			position = mark.End

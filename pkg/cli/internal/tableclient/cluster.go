@@ -161,8 +161,8 @@ func (t *ClusterTable) Restrict(filter table.Filter) (table.Filter, error) {
 	return filter.With(column, t.Namespace), nil
 }
 
-// namespaceQuerier reads one namespace of a shared table. It must not embed inner: a new method of Querier has to be
-// written here before it compiles.
+// namespaceQuerier reads one namespace of a shared table. It must not embed inner: a new method of Querier would then
+// bypass the namespace without a compile error.
 type namespaceQuerier struct {
 	inner table.Querier
 	table *ClusterTable

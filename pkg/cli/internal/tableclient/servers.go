@@ -57,8 +57,8 @@ func ConnectAll(ctx context.Context, locations []string) ([]*Server, error) {
 	return identifyAll(ctx, servers, "Add a --from for each, or check their --shard")
 }
 
-// identifyAll returns each of the servers once. It fails if one is unreachable, or, with the remedy, if one that shares
-// their catalog is not among them.
+// identifyAll returns the servers without duplicates. It fails if a server is unreachable. If a server that shares
+// their catalog is missing, it fails with remedy.
 func identifyAll(ctx context.Context, given []*Server, remedy string) ([]*Server, error) {
 	givenInfos := make([]table.ServerInfo, len(given))
 	errs := make([]error, len(given))

@@ -68,7 +68,7 @@ func chooseSummaries(verdicts []completeness.Summary) []completeness.Summary {
 		return cmp.Or(
 			completeness.Compare(a, b),
 			b.CountedUntil.Compare(a.CountedUntil),
-			// Of two servers that have counted the whole day, only one may know of a late event yet.
+			// On a tie, prefer fewer missing events, because only one server may have received a late event yet.
 			cmp.Compare(a.Missing, b.Missing),
 		)
 	})

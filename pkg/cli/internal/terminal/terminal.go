@@ -40,7 +40,7 @@ func (w *escapingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// appendEscaped needs the lock.
+// appendEscaped must be called with the writer's lock held.
 func (w *escapingWriter) appendEscaped(escaped, p []byte) []byte {
 	input := append(w.partialRune, p...)
 	for utf8.FullRune(input) {

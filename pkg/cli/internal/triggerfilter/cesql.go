@@ -63,7 +63,7 @@ func newAnalyzer(source string, depth int) analyzer {
 		return newOperandAnalyzer(source)
 	}
 
-	// The logical operators have the lowest precedence, all the same, and associate to the right.
+	// AND, OR and XOR share the lowest precedence, and associate to the right.
 	tokens := topLevelTokens(source)
 	for _, token := range tokens {
 		operator := strings.ToLower(source[token[0]:token[1]])

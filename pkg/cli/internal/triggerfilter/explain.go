@@ -77,7 +77,7 @@ func (f *Filter) Explain(events Events) Explanation {
 	explanation := f.root.explain(events)
 	sample := events.sample()
 	if explanation.Match == Always && !f.Matches(&sample) {
-		// An expression panics, which "not" does not turn into a match.
+		// An expression that panics never matches, even inside a "not" filter.
 		explanation.Match = Never
 	}
 

@@ -57,7 +57,7 @@ type Splitter struct {
 	pending  []byte
 	abridger *jsonview.Abridger
 
-	// What the body had besides frames.
+	// These flags record the syntax that was seen around the frames.
 	HasEvents, HasErrorEvent, HasRetry, HasOtherText bool
 	IsArray, IsArrayOpen                             bool
 }
@@ -312,7 +312,7 @@ func yieldEventData(text string, yield func(gjson.Result) bool) {
 			frame.Raw += `"` // It ends a truncated string.
 		}
 		if kind == lineError {
-			// Only the position of the inner object is right, which is enough for the spans within it.
+			// The wrapper is not in the body. Shift Index so that offsets within the inner object stay correct.
 			frame.Raw = errorPrefix + data + "}"
 			frame.Index -= len(errorPrefix)
 		}

@@ -29,7 +29,7 @@ type Abridger struct {
 	output  []byte
 	scanner StringScanner
 	depth   int
-	// starts has where each open container begins in output, and stringStart where the current string does.
+	// starts holds the offset in output of each open container. stringStart is the current string's offset.
 	starts      [maxAbridgedDepth]int
 	stringStart int
 	// isSkippingString and skippedDepth are set while the rest of a string or of a container is dropped.

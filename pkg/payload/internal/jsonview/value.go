@@ -91,7 +91,7 @@ func SetLabel(target *string, value gjson.Result) {
 // SetID is SetLabel for a field of an object that may be truncated. It ignores a part of an ID.
 func SetID(target *string, object gjson.Result, name string) {
 	id := object.Get(name)
-	// In a whole object, at least a brace follows the ID.
+	// A complete ID is followed by at least a closing brace, so an ID at the very end is truncated.
 	isTruncated := strings.HasSuffix(strings.TrimRight(object.Raw, `"`), strings.TrimRight(id.Raw, `"`))
 	if !isTruncated {
 		SetLabel(target, id)
@@ -121,7 +121,7 @@ func Compact(text string) string {
 }
 
 var (
-	// unicodeEscapes have more than one backslash in JSON that is nested in a JSON string.
+	// unicodeEscapes matches runs of \uXXXX, with the extra backslashes of JSON that is nested in a JSON string.
 	unicodeEscapes = regexp.MustCompile(`(\\+u[0-9a-fA-F]{4})+`)
 	backslashes    = regexp.MustCompile(`\\+`)
 )

@@ -32,7 +32,7 @@ type Protobuf struct {
 	IsMalformed bool
 
 	message []byte
-	// rawField has the raw contents of the tensors, in the order of the tensors.
+	// rawField is the number of the protobuf field that repeats once per tensor with its raw contents.
 	rawField protowire.Number
 }
 
@@ -183,7 +183,6 @@ func decodeVarints(kind Kind, packed []byte) iter.Seq[Value] {
 	}
 }
 
-// findField returns the value of the first field with the given number, or nil.
 func findField(message []byte, number protowire.Number) []byte {
 	fields := fieldScanner{rest: message}
 	if !fields.scanTo(number) {
@@ -203,7 +202,6 @@ type fieldScanner struct {
 	isMalformed bool
 }
 
-// scan advances to the next field, and reports whether there is one.
 func (s *fieldScanner) scan() bool {
 	if len(s.rest) == 0 {
 		return false
@@ -229,7 +227,6 @@ func (s *fieldScanner) scan() bool {
 	return true
 }
 
-// scanTo advances to the next field with the given number, and reports whether there is one.
 func (s *fieldScanner) scanTo(number protowire.Number) bool {
 	for s.scan() {
 		if s.number == number {

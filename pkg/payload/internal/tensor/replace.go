@@ -87,8 +87,8 @@ func (p Protobuf) Replace(replace func(Tensor) (Contents, bool)) []byte {
 	return append(message, rawFields...)
 }
 
-// replaceContents returns an InferInputTensor or InferOutputTensor with a new datatype. It has the elements too,
-// unless they are among the raw contents of its message.
+// replaceContents returns an InferInputTensor or InferOutputTensor with a new datatype. The result includes the
+// elements, unless isRaw says that the enclosing message stores them.
 func replaceContents(original []byte, contents Contents, isRaw bool) []byte {
 	var message []byte
 	for fields := (fieldScanner{rest: original}); fields.scan(); {

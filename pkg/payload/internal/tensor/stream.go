@@ -15,7 +15,7 @@ import (
 const (
 	// MaxJoinedTensors limits the result of JoinOutputs.
 	MaxJoinedTensors = 100
-	// maxJoinedTexts limits the elements of a joined BYTES tensor. The last one takes the rest.
+	// maxJoinedTexts limits the elements of a joined BYTES tensor. Any excess is appended to the last element.
 	maxJoinedTexts = 128
 )
 
@@ -29,8 +29,8 @@ type StreamResponse struct {
 	Error string
 	// IsWrapped reports that the message is a ModelStreamInferResponse, and not a bare ModelInferResponse.
 	IsWrapped bool
-	// IsFinal and MayContinue report that Triton's parameter triton_final_response is true, or is false. If it is
-	// true, the request gets no further response. A rejected request and MLServer have no such parameter.
+	// IsFinal is set if Triton's parameter triton_final_response is true, so no further response follows. MayContinue is
+	// set if it is false. MLServer and rejected requests omit the parameter.
 	IsFinal, MayContinue bool
 }
 
@@ -76,10 +76,10 @@ func StreamResponses(body []byte) iter.Seq[StreamResponse] {
 	}
 }
 
-// JoinOutputs returns the outputs of StreamResponses. The pieces of an output that several responses have
-// become one tensor: BYTES are joined element by element, and numbers form one row.
+// JoinOutputs returns the outputs of StreamResponses. An output that is split across responses becomes one tensor:
+// BYTES are joined element by element, and numbers form one row.
 func JoinOutputs(body []byte) []Tensor {
-	// A body has the responses to several requests if the agent could not pair them.
+	// A body contains responses to several requests if the sidecar could not pair them with their requests.
 	type outputKey struct{ model, id, name, datatype string }
 	var keys []outputKey
 	joiners := map[outputKey]*joiner{}
@@ -104,7 +104,7 @@ func JoinOutputs(body []byte) []Tensor {
 
 // joiner joins the pieces of one output.
 type joiner struct {
-	// tensor is the first piece. Once there are several, it has the numbers so far, and texts has the BYTES.
+	// tensor starts as the first piece. Further pieces append numbers to tensor, and BYTES elements to texts.
 	tensor     Tensor
 	hasSeveral bool
 	texts      [][]byte

@@ -24,14 +24,14 @@ const maxRank = 16
 // Tensor is an input or an output of a model.
 type Tensor struct {
 	Name, Datatype string
-	// Shape has the first 16 dimensions.
+	// Shape is truncated to 16 dimensions.
 	Shape []int64
 	// IsBinary reports that Values yields the elements. Otherwise they are in JSON.
 	IsBinary bool
 	// JSON is the field "data": a list that is flat or nested by dimension.
 	JSON gjson.Result
 
-	// raw has the elements in the encoding of Datatype, and contents has them as the message InferTensorContents.
+	// raw holds the elements in Datatype's binary encoding. contents holds them as an InferTensorContents message.
 	raw, contents []byte
 	// isTruncated reports that the body ends before binary_data_size.
 	isTruncated bool

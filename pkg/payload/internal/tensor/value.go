@@ -61,7 +61,7 @@ func float64Value(number float64) Value { return Value{Kind: Float64, Float: num
 
 var littleEndian = binary.LittleEndian
 
-// numberFormats has the width in bytes and the decoder of each datatype except BYTES.
+// numberFormats maps each datatype except BYTES to its width in bytes and its decoder.
 var numberFormats = map[string]struct {
 	width  int
 	decode func([]byte) Value
@@ -112,7 +112,7 @@ func Decode(datatype string, data []byte) iter.Seq[Value] {
 // lengthBytes is the size of the length that precedes each element of a BYTES tensor.
 const lengthBytes = 4
 
-// bytesElementEnd returns where the first element of a BYTES tensor claims to end.
+// bytesElementEnd returns the end offset of a BYTES tensor's first element, according to its length prefix.
 func bytesElementEnd(data []byte) int64 {
 	return lengthBytes + int64(littleEndian.Uint32(data))
 }

@@ -56,7 +56,7 @@ type Replay struct {
 	Name string
 
 	cache *Cache
-	// results has the worst first, and loses results only at its end.
+	// results is sorted worst first. Eviction removes results only from the end.
 	results    []result
 	report     []byte
 	isFinished bool
@@ -126,7 +126,7 @@ func (c *Cache) start() *Replay {
 }
 
 func (c *Cache) add(running *Replay, added result) error {
-	// Sanitize may have cut these from longer strings.
+	// Clone the strings, because Sanitize may have sliced them from longer strings that would stay in memory.
 	added.key.CorrelationID = strings.Clone(added.key.CorrelationID)
 	added.rank.Outcome = strings.Clone(added.rank.Outcome)
 
@@ -180,7 +180,7 @@ func (c *Cache) dropUnfinished(r *Replay) {
 	}
 }
 
-// evict restores the budget. It needs the lock.
+// evict drops results of the oldest replays until the cache fits maxBytes. The caller must hold c.mu.
 func (c *Cache) evict() {
 	hasBytes := func(r *Replay) bool { return len(r.results) > 0 || r.isFinished }
 	for c.usedBytes > c.maxBytes {
@@ -193,7 +193,7 @@ func (c *Cache) evict() {
 	}
 }
 
-// truncate keeps the first results of a replay. It needs the lock.
+// truncate keeps the first results of a replay. The caller must hold c.mu.
 func (c *Cache) truncate(r *Replay, length int) {
 	for _, dropped := range r.results[length:] {
 		c.usedBytes -= dropped.sizeBytes()
@@ -204,7 +204,7 @@ func (c *Cache) truncate(r *Replay, length int) {
 	}
 }
 
-// drop removes a replay. It needs the lock.
+// drop removes a replay. The caller must hold c.mu.
 func (c *Cache) drop(r *Replay) {
 	c.truncate(r, 0)
 	if r.isFinished {
@@ -260,7 +260,7 @@ type Entry struct {
 	position int
 }
 
-// Entries returns the results that have an outcome, or all results if outcome is empty. The worst is first.
+// Entries returns the results with the given outcome, or all results if outcome is empty. The worst is first.
 func (r *Replay) Entries(outcome string) []Entry {
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()

@@ -23,8 +23,8 @@ import (
 const (
 	// maxThreads bounds the histories that can alternate in a conversation, as when each sub-agent has its own.
 	maxThreads = 8
-	// A turn waits for its results until this many turns or bytes have queued up. A later result becomes a part of
-	// the input of its own turn.
+	// A turn is held back for its tool results until this many turns or bytes are queued. A result that arrives later is
+	// shown as input of the turn that carries it.
 	maxQueuedTurns = 100
 	maxQueuedBytes = 16 << 20
 )
@@ -37,7 +37,7 @@ type Builder struct {
 
 	cache payload.HistoryCache
 	added int
-	// threads has the most recent one first.
+	// threads is ordered newest first.
 	threads     []*thread
 	queue       []queuedTurn
 	queuedBytes int
@@ -125,7 +125,7 @@ func (b *Builder) addUnknown(turn *Turn) {
 	b.threads[0].addAnswer(turn)
 }
 
-// addChat returns the size of the results that it has added to earlier turns.
+// addChat adds a chat request, and returns the size of the tool results that it attached to earlier turns.
 func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int) {
 	next := newThread(request)
 	parent, diff := b.findParent(next)
@@ -151,8 +151,8 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	}
 	next.addAnswer(turn)
 
-	// After an edit, the old history may still go on. So may a response that the server has stored, and a history that a
-	// side request has continued with other settings.
+	// Keep the parent thread if it can still be continued: after an edit, if the server stores its response, or if this
+	// may be a side request with other instructions or tools.
 	mayBranch := next.isStateful || turn.HasNewInstructions || turn.HasNewTools
 	isReplaced := diff.relation == Repeats || diff.relation == Continues && !mayBranch
 	parent.isContinued = parent.isContinued || diff.relation == Continues
@@ -171,7 +171,8 @@ func (b *Builder) findParent(next *thread) (*thread, difference) {
 	parent, best := &thread{}, difference{relation: Starts}
 	for _, candidate := range b.threads {
 		diff := compare(candidate, next.items)
-		// A request that has lost the answer of a continued turn is an edit of the later turn, as after a compaction.
+		// If a thread was already continued and the request lacks its answer, the request edits the later turn instead, as
+		// after a history compaction.
 		isOutdated := candidate.isContinued && len(diff.repeated) == 0
 		if diff.score > best.score && !isOutdated {
 			parent, best = candidate, diff
@@ -180,7 +181,7 @@ func (b *Builder) findParent(next *thread) (*thread, difference) {
 	return parent, best
 }
 
-// findStoredParent is findParent for a request that has only what the server does not have yet.
+// findStoredParent is findParent for a request that sends only new messages, because the server stores the history.
 func (b *Builder) findStoredParent(next *thread) (*thread, difference) {
 	for _, candidate := range b.threads {
 		isSameState := candidate.isStateful && candidate.previousResponseID == next.previousResponseID

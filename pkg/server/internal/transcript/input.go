@@ -74,7 +74,7 @@ func separateInserted(input []Message) []Message {
 			separated = append(separated, Message{Role: role, Parts: []*Part{{Kind: kind, Text: text}}})
 		}
 	}
-	// Adjacent contexts become one part. joined is the text of the last, which ends at the index joinedEnd.
+	// Merge adjacent context blocks. joined is the text of the latest merged block, which ends at index joinedEnd.
 	var joined strings.Builder
 	joinedEnd := -1
 	for _, message := range input {
@@ -160,7 +160,7 @@ type pendingCalls []pendingCall
 type pendingCall struct {
 	turn *Turn
 	part *Part
-	// id is the ID that the client uses. Some give a call a new one.
+	// id is the call ID that the client uses. Some clients replace the model's ID.
 	id       string
 	appended int
 }
@@ -183,8 +183,8 @@ func (c pendingCalls) rename(part *Part, id string) {
 	}
 }
 
-// resolve gives a result to its call: see [llm.Part.Fit]. A further part of a result with an ID is appended. It reports
-// whether there is such a call.
+// resolve attaches a tool result to its call (see [llm.Part.Fit]), and returns false if no call matches. Further parts
+// with the same call ID are appended.
 func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 	best, bestFit := 0, 0
 	for i, call := range c {

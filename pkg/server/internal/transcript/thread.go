@@ -23,12 +23,12 @@ type thread struct {
 	instructions []llm.Message
 	tools        []llm.Tool
 	items        []item
-	// isStateful is true if the server has the earlier messages.
+	// isStateful is true if the server stores the earlier messages.
 	isStateful         bool
 	previousResponseID string
 	// inheritsTools is set for a continued thread of Anthropic's, whose tools the server keeps.
 	inheritsTools bool
-	// isWarmUp is true if the request only precedes another, with which it need not share an item.
+	// isWarmUp is true if the request only prepares the next request, which need not repeat any of its items.
 	isWarmUp bool
 
 	lastTurn   int
@@ -64,7 +64,7 @@ func (i item) keyWithoutMedia() itemKey {
 	return itemKey{i.role, withoutMedia(i.part)}
 }
 
-// withoutMedia returns a part as a later request has it, once the history has become too large.
+// withoutMedia cuts base64 media, so that a part equals its copy in a later request that exceeded the size limit.
 func withoutMedia(part llm.Part) llm.Part {
 	part.Text = media.CutText(part.Text)
 	return part
@@ -164,7 +164,7 @@ func (t *thread) awaitsResults(turn *Turn) bool {
 	})
 }
 
-// question returns the items before the first one of the assistant, or nil if there is no such item.
+// question returns the items before the assistant's first item, or nil if the assistant has not spoken.
 func (t *thread) question() []item {
 	for i, current := range t.items {
 		if current.role == llm.RoleAssistant {
@@ -174,7 +174,7 @@ func (t *thread) question() []item {
 	return nil
 }
 
-// forgetCalls keeps a turn from changing after it was returned.
+// forgetCalls drops a turn's pending calls, so that late results cannot modify a turn that was already returned.
 func (t *thread) forgetCalls(turn *Turn) {
 	t.calls = slices.DeleteFunc(t.calls, func(call pendingCall) bool { return call.turn == turn })
 }
@@ -182,21 +182,21 @@ func (t *thread) forgetCalls(turn *Turn) {
 // difference is how the items of a request differ from a thread.
 type difference struct {
 	relation Relation
-	// score is higher the more the two have in common, and 0 if that is nothing.
+	// score grows with the overlap between the request and the thread. It is 0 without overlap.
 	score   int
 	dropped int
-	// The first prefix items are old, and so are those in repeated. That maps an index to the call of the answer that
-	// the item repeats, or else to nil.
+	// The first prefix items, and the items in repeated, are already in the thread. repeated maps an item's index to the
+	// tool call that the item resends, or to nil for other items.
 	prefix   int
 	repeated map[int]*Part
-	// remainders has the rest of the items that only begin with the answer, or with one of textResults.
+	// remainders holds, by index, the new text of items that begin with the resent answer or with a textResult.
 	remainders  map[int]string
 	textResults []textResult
-	// lastInput is the index of the first item after the last one of the assistant.
+	// lastInput is the index just after the assistant's last item.
 	lastInput int
 }
 
-// textResult is the result of a call that the client has sent as a text of the user.
+// textResult is a tool result that the client sent as the text of a user message.
 type textResult struct {
 	call pendingCall
 	text string
@@ -223,13 +223,13 @@ func compare(old *thread, items []item) difference {
 	d.findAnswer(old.answer, items)
 	d.findTextResults(old, items)
 	if len(d.textResults) > 0 && d.lastInput <= d.prefix {
-		// The client has retold all that the model did as a text of the user, as ADK does for the next agent.
+		// The client has rewritten the model's turns as a user message, as ADK does for the next AI agent.
 		d.relation, d.dropped = Continues, 0
 	}
 
 	d.score = 2 * (d.prefix + len(d.repeated))
 	if d.relation == Edited {
-		// What the model is asked to answer is shown even if it is old.
+		// Always show the last input, even if an earlier request already contained it.
 		d.prefix = min(d.prefix, d.lastInput)
 	} else if d.score > 0 || old.isWarmUp {
 		d.score++
@@ -310,8 +310,8 @@ func cutNormalPrefix(text, prefix string) (rest string, isFound bool) {
 	return "", false
 }
 
-// findTextResults pairs the last response's calls with the results among the last texts of the user. Those of earlier
-// calls may precede them. A text that names no tool has the results of all calls.
+// findTextResults pairs the last response's tool calls with results in the last user messages. Results of earlier calls
+// may come first. A text that names no tool counts as the result of all calls.
 func (d *difference) findTextResults(old *thread, items []item) {
 	calls := slices.DeleteFunc(slices.Clone(old.calls), func(call pendingCall) bool {
 		return call.part.Result != nil || call.turn.Number != old.lastTurn

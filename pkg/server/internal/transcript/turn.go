@@ -33,7 +33,7 @@ type Turn struct {
 	Tools              []Tool    `json:"tools,omitempty"`
 	HasNewTools        bool      `json:"new_tools,omitempty"`
 
-	// Input has the messages of the request that no earlier turn has. The result of a call is with that call instead.
+	// Input lists the request's new messages. Tool results are attached to their calls instead.
 	Input []Message `json:"input,omitempty"`
 	// Output has one message for each choice of the response.
 	Output []Message `json:"output,omitempty"`
@@ -96,7 +96,7 @@ const (
 	Text      Kind = "text"
 	Reasoning Kind = "reasoning"
 	ToolCall  Kind = "tool_call"
-	// Context stands beside the user's words: a text that the client has inserted, or a part that is only XML.
+	// Context is text in a user message that the user did not write: a client's insertion, or a part that is only XML.
 	Context Kind = "context"
 	// ToolResult is a result whose call is in no recent turn, or already has another result.
 	ToolResult Kind = "tool_result"

@@ -36,7 +36,7 @@ type body struct {
 	text       string
 	binary     []byte
 	isProtobuf bool
-	// readable is the input or the output.
+	// readable is the decoded text: the column input or output.
 	readable string
 }
 
@@ -163,7 +163,7 @@ func (v *bodyView) mark(marker *markup.Marker) {
 	}
 }
 
-// embeddedImage has either data, if the whole body is an image, or a base64 string from JSON.
+// embeddedImage sets data if the whole body is an image, or encoded for a base64 string within JSON.
 type embeddedImage struct {
 	contentType string
 	data        []byte

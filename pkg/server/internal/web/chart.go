@@ -24,7 +24,7 @@ import (
 // How a chart draws its series.
 const (
 	asLines = "lines"
-	// asBars puts each series in front of the one before it, and asStack on top.
+	// asBars overlays the series. asStack stacks them.
 	asBars  = "bars"
 	asStack = "stack"
 )
@@ -54,7 +54,7 @@ func (c chart) JSON() (string, error) {
 
 // chartSeries is the bars or the line of one color.
 type chartSeries struct {
-	// Label is for the tooltip and the table. Legend is empty if the chart's name says it all.
+	// Label is for the tooltip and the table. Legend is empty if the chart's name already names the series.
 	Label  string `json:"label"`
 	Legend string `json:"-"`
 	// Class is a CSS class. Group identifies the group, if any: with it, chart.js keeps the color from page to page.
@@ -78,7 +78,7 @@ func (s chartSeries) measured(measure usage.Measure, steps []usage.Totals) chart
 
 // newGroupSeries names and colors the group that has these values. Its rank is from 0 to 7.
 func newGroupSeries(rank int, values []string) chartSeries {
-	// The browser stores the ID, and should not keep the names of users.
+	// Hash the values, because the browser stores the ID and must not retain user names.
 	id := sha256.Sum256(fmt.Appendf(nil, "%q", values))
 	name := formatGroup(values)
 	return chartSeries{Label: name, Legend: name, Class: fmt.Sprint("series-", rank+1), Group: hex.EncodeToString(id[:4])}
@@ -92,7 +92,7 @@ func formatGroup(values []string) string {
 	return strings.Join(names, ", ")
 }
 
-// addOthers puts on top of a stack what its series lack of all requests.
+// addOthers adds a series "others" to a stack: the total of all requests minus the existing series.
 func (c *chart) addOthers(count int, measure usage.Measure, all []usage.Totals) {
 	label := strutil.Count(count, "other")
 	others := chartSeries{Label: label, Legend: label, Class: "series-others"}.measured(measure, all)
@@ -103,7 +103,7 @@ func (c *chart) addOthers(count int, measure usage.Measure, all []usage.Totals) 
 		for _, series := range c.Series {
 			*rest -= *cmp.Or(series.Values[i], new(0.0))
 		}
-		// Costs leave a rounding error.
+		// Subtracting costs leaves a floating-point residue.
 		if *rest < 1e-9 {
 			*rest = 0
 		}
@@ -114,7 +114,7 @@ func (c *chart) addOthers(count int, measure usage.Measure, all []usage.Totals) 
 
 // timeAxis divides the range of a page into steps.
 type timeAxis struct {
-	// Bounds has the start of each step, and the end of the last. They can reach beyond Since and Until.
+	// Bounds lists the start of each step, and the end of the last. They can reach beyond Since and Until.
 	Bounds []time.Time `json:"bounds"`
 	Since  time.Time   `json:"since"`
 	Until  time.Time   `json:"until"`
@@ -203,7 +203,7 @@ func (a *timeAxis) totals(report *usage.Report, values ...string) []usage.Totals
 	return steps
 }
 
-// chartTable has the numbers of charts with one axis, for those who cannot see or point at them.
+// chartTable shows the numbers of charts that share an axis, for users of screen readers and keyboards.
 type chartTable struct {
 	Columns []string
 	// Rows omits the steps without requests.

@@ -25,7 +25,7 @@ const (
 	// tokensByParameter names the field by which tokens are grouped.
 	tokensByParameter = "_tokens_by"
 	defaultTokensBy   = "model"
-	// maxTokenGroups have a color. The others share one.
+	// maxTokenGroups is how many groups get their own color. The rest are combined as "others".
 	maxTokenGroups = 3
 )
 
@@ -68,7 +68,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.now.Location().String()}
 	report, err := axis.report(ctx, r.querier, query)
 	if errors.Is(err, table.ErrInvalid) {
-		// The field has too many values, which must not cost the totals.
+		// The field has too many values to group by. Retry without it, so that the totals are still shown.
 		query.By = nil
 		report, err = axis.report(ctx, r.querier, query)
 	}

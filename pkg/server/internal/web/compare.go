@@ -39,10 +39,10 @@ type compareFormView struct {
 	// Requests is how many exchanges the form selects, and HasMore whether the filter selects older ones too.
 	Requests int
 	HasMore  bool
-	// Target is nil if none of them can be replayed, for the SkipReason if there are any.
+	// Target is nil if no selected exchange can be replayed. SkipReason then says why, unless the selection is empty.
 	Target     *targetForm
 	SkipReason string
-	// Models narrow the selection to one recorded model each. There are none unless it has several.
+	// Models are links that each select one recorded model. The list is empty unless several models occur.
 	Models []link
 	// Command is followed by the Arguments that name the target.
 	Command, Arguments string
@@ -75,7 +75,7 @@ func (s *operatorServer) handleCompareForm(w http.ResponseWriter, r *request) er
 		if err != nil {
 			return err
 		}
-		// The form suits a request that is sent by default, if there is one.
+		// Prefer to prefill the form from a request that replay would not skip.
 		view.SkipReason = replay.SkipReason(x)
 		needsUnknownPath := view.SkipReason == replay.ReasonUnknownPath && !latest.hasKnownPath
 		if view.SkipReason != "" && !needsUnknownPath {
@@ -111,9 +111,9 @@ type latestExchanges struct {
 	keys    map[table.Key]bool
 	count   int
 	hasMore bool
-	// models has the names that the requests ask for.
+	// models is the set of requested model names.
 	models map[string]bool
-	// unknownPaths has the paths that are not known as inference, and hasKnownPath is whether there are others.
+	// unknownPaths is the set of paths not known to be inference. hasKnownPath is true if any other path occurs.
 	unknownPaths map[string]bool
 	hasKnownPath bool
 }
@@ -153,8 +153,8 @@ func selectLatest(r *request) (latestExchanges, error) {
 	return latest, nil
 }
 
-// read yields the exchanges with all columns and their histories. It picks them by their keys: within a shorter period,
-// a search takes a resent turn for the first of its conversation.
+// read yields the exchanges with all columns and their histories. It selects by key, because repeating the search in a
+// shorter period could match a turn that only resends the words.
 func (l latestExchanges) read(
 	ctx context.Context, querier table.Querier, isOldestFirst bool,
 ) iter.Seq2[*table.Exchange, error] {
@@ -179,8 +179,8 @@ func (l latestExchanges) read(
 	}
 }
 
-// filterCommand returns a command with the flags that select the exchanges of the request's filter. It has no token,
-// which the command finds by itself on the server's machine.
+// filterCommand returns a command with the flags that select the exchanges of the request's filter. It omits the access
+// token, which the command finds by itself on the server's machine.
 func filterCommand(r *request, name string) string {
 	words := append([]string{"sidenote", name}, fromFlag(r)...)
 	written := map[string]string{
@@ -200,7 +200,7 @@ func filterCommand(r *request, name string) string {
 	return strings.Join(words, " ")
 }
 
-// fromFlag returns the words that point a command at this server. There are none for the default address.
+// fromFlag returns the arguments that point a command at this server, or nil for the default address.
 func fromFlag(r *request) []string {
 	if r.Host == fmt.Sprint("localhost:", access.DefaultPort) || r.Host == fmt.Sprint("127.0.0.1:", access.DefaultPort) {
 		return nil
@@ -212,7 +212,7 @@ func fromFlag(r *request) []string {
 	return []string{"--from", strutil.ShellWord(scheme + r.Host)}
 }
 
-// whereFlag returns the two words for a URL parameter of a filter.
+// whereFlag converts a filter's URL parameter to the arguments --where CONDITION.
 func whereFlag(name, value string) []string {
 	if table.IsComparisonParameter(name) {
 		return []string{"--where", strutil.ShellWord(table.ParameterComparison(name, value).String())}
@@ -273,7 +273,7 @@ func (s *operatorServer) handleCompare(w http.ResponseWriter, r *request) error 
 	return nil
 }
 
-// replayableExchanges counts the others in the report.
+// replayableExchanges yields the exchanges that can be replayed, and counts the skipped exchanges in report.
 func replayableExchanges(
 	exchanges iter.Seq2[*table.Exchange, error], allowedPaths []string, report *replay.ReportBuilder,
 ) iter.Seq2[*table.Exchange, error] {

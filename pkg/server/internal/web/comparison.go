@@ -71,7 +71,7 @@ func newComparisonView(recorded, replayed *table.Exchange, d *markup.Differ) com
 		Recorded: comparedOutput{Title: "Recorded", Exchange: withoutTexts(recorded)},
 		Replayed: comparedOutput{Title: "Replayed", Exchange: withoutTexts(replayed)},
 	}
-	// Without the recorded exchange, nothing is marked.
+	// Without the recorded exchange, compare the replayed exchange with itself, so that nothing is highlighted.
 	before := cmp.Or(recorded, replayed)
 
 	textBefore, callsBefore := splitOutput(before)
@@ -111,7 +111,7 @@ func withoutTexts(x *table.Exchange) *table.Exchange {
 	}
 }
 
-// toolCall has the arguments of a call by their names, each in a form that is equal for equal JSON.
+// toolCall holds a call's arguments by name, normalized so that equal JSON gives equal strings.
 type toolCall struct {
 	name      string
 	arguments map[string]string
@@ -165,7 +165,7 @@ func formatArgument(value any) string {
 	return encoded
 }
 
-// callPair has nil for a call that only one response has.
+// callPair matches the tool calls of two responses. A side is nil if that response lacks the call.
 type callPair struct {
 	before, after *toolCall
 }

@@ -35,7 +35,7 @@ func conversationURL(filter urlFilter, id string, at time.Time) string {
 
 const (
 	turnsPerPage = 250
-	// contextTurns are read before the first turn of a later page, to know what is new in it.
+	// contextTurns is how many turns are read before a page's first turn, to tell its new messages from resent history.
 	contextTurns = 50
 	// turnPageParameter numbers the pages of a conversation from 1.
 	turnPageParameter = "_page"
@@ -43,7 +43,7 @@ const (
 	dayParameter = "_day"
 )
 
-// turnPage returns the page that has a turn.
+// turnPage returns the number of the page that shows a turn.
 func turnPage(number int) int {
 	return (number-1)/turnsPerPage + 1
 }
@@ -55,12 +55,12 @@ type conversationReader struct {
 	totals  table.Conversation
 	// day is the value of dayParameter, and period names the days that were searched. Both are empty for all days.
 	day, period string
-	// unreadable grows with each query.
+	// unreadable accumulates the files that any query had to skip.
 	unreadable table.UnreadableFiles
 }
 
-// openConversationAround searches the days around one on which a conversation has a turn. It widens the period until
-// its first and its last day have none.
+// openConversationAround searches the days around at, the time of a known turn. It widens the period until the first
+// and the last day contain no turn.
 func openConversationAround(
 	ctx context.Context, querier table.Querier, id string, at time.Time,
 ) (*conversationReader, error) {
@@ -112,7 +112,7 @@ func openConversation(
 	return &conversationReader{querier: querier, id: id, totals: totals, unreadable: summary.Unreadable}, nil
 }
 
-// pageURL names the page if there are several, because a search would otherwise choose it.
+// pageURL includes the page number if there are several pages, or a search would jump to its first match instead.
 func (c *conversationReader) pageURL(filter urlFilter, page int) string {
 	if c.totals.Turns <= turnsPerPage {
 		return filter.url(conversationPath(c.id), dayParameter, c.day)
@@ -192,7 +192,7 @@ func (s *costSum) addCost(prices *usage.Prices, x *table.Exchange) {
 	}
 }
 
-// outline is what the short columns say about a whole conversation.
+// outline summarizes a whole conversation without reading any bodies.
 type outline struct {
 	// ElapsedMS is the time from the first request to the end of the last response, and ModelMS the sum of the
 	// durations. Both are nil if no exchange has a duration.
@@ -265,12 +265,12 @@ type conversationView struct {
 	Period, AllDaysURL string
 
 	Turns []*turnView
-	// Range names the turns of this page, unless it has all. ToolCalls and ToolsMS cover only those.
+	// Range names this page's turns, if there are several pages. ToolCalls and ToolsMS cover only this page.
 	Range     string
 	ToolCalls int
 	ToolsMS   *int64
 	Timeline  []timelineSpan
-	// Related has the requests of the same traces that began before the first turn.
+	// Related lists the requests of the same traces that began before the first turn.
 	Related      []relatedView
 	RelatedNotes []string
 	// MissesMatch is true if the page was opened from a search, and shows none of its words.
@@ -333,7 +333,7 @@ func (c *conversationReader) choosePage(r *request, isSearch bool) (int, error) 
 	return min(turnPage(number), lastPage), err
 }
 
-// readView reads as many turns as the formatter takes, from the one with the number first.
+// readView reads turns, starting at the turn number first, until the formatter's limits are reached.
 func (c *conversationReader) readView(
 	ctx context.Context, formatter *turnFormatter, first int, prices *usage.Prices,
 ) (conversationView, error) {

@@ -73,7 +73,7 @@ func curlTarget(request replay.Request) []string {
 	return arguments
 }
 
-// curlHeaders returns the arguments for the headers. One without a value removes a header that curl would add.
+// curlHeaders returns the arguments for the headers. An empty value suppresses a default header of curl.
 func curlHeaders(request replay.Request) []string {
 	header := http.Header{"Accept": {""}}
 	if len(request.Body) > maxBytesWithoutExpect {

@@ -62,7 +62,7 @@ var loadInlineStyle = sync.OnceValues(func() (inlineStyle, error) {
 func (s *Server) parseDownloadTemplates() *template.Template {
 	return s.parseTemplates().Funcs(template.FuncMap{
 		"isDownload": func() bool { return true },
-		// A file is read on another day.
+		// Always include the date, because a download may be read on another day.
 		"clock": func(t table.Timestamp) string { return t.Time().Format("2 Jan 2006 15:04:05 UTC") },
 	})
 }

@@ -21,7 +21,6 @@ import (
 // errNoResponse means that a request was sent again, and the model did not respond.
 var errNoResponse = errors.New("no response")
 
-// statusCode maps an error to an HTTP status.
 func statusCode(err error) int {
 	if errors.Is(err, errNoResponse) {
 		return http.StatusBadGateway
@@ -31,7 +30,7 @@ func statusCode(err error) int {
 
 type errorView struct {
 	Title, Message string
-	// Search is a filter to correct, and Hidden has its range and order.
+	// Search is the invalid filter for the user to correct. Hidden preserves its time range and sort order.
 	Search string
 	Hidden url.Values
 }
@@ -85,7 +84,7 @@ func (s *Server) logError(err error) {
 		return
 	}
 
-	// A team is told to ask the operator, who needs the cause that the team's message hides.
+	// Log the root cause. The team's error page hides it, and refers the team to the operator.
 	cause := err
 	for errors.Unwrap(cause) != nil {
 		cause = errors.Unwrap(cause)

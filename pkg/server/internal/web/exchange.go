@@ -182,7 +182,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 	case len(batch.Features.Names) > 0:
 		formats = []exchangeFormat{rowsFormat, jsonFormat, rawFormat}
 		if formatName == "" && filter.HasWords() {
-			// The table shows only a part of the bodies, which may not have the words.
+			// The table format shows only part of the bodies, and could hide the search match.
 			formatName = jsonFormat.name
 		}
 	}
@@ -240,7 +240,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	if request.Operation == payload.OperationChat {
 		view.InputTitle, view.OutputTitle = "User", "Assistant"
 	}
-	// The most important texts get the budget first, but the page opens at the snippet of the list.
+	// Format texts by importance, as they share a budget, but anchor the page at the match that the list showed.
 	marker := formatter.marker
 	place := marker.FirstPlace(x)
 	outputRole := llm.RoleAssistant

@@ -19,9 +19,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The URL parameters for the usual period, with which the range is compared.
+// The URL parameters for the baseline, which the UI calls the "usual" period.
 const (
-	// usualParameter is one of the following values. Without it, the first that has a request is usual.
+	// usualParameter selects one of the baselines below. The default is the first that contains a request.
 	usualParameter = "_usual"
 	// usualDays is the same hours of the days before the range.
 	usualDays = "days"
@@ -34,7 +34,7 @@ const (
 	usualUntilParameter = "_usual_until"
 )
 
-// periodChoice is what the user has said about the periods. A zero field is left to resolve.
+// periodChoice holds the periods that the user chose. The method resolve fills in the zero fields.
 type periodChoice struct {
 	current, window drift.Period
 	usual           string
@@ -74,7 +74,7 @@ func writtenUsualPeriod(r *request) []string {
 	return pairs
 }
 
-// driftPeriods is what is compared.
+// driftPeriods holds the current period and the baseline of a drift comparison.
 type driftPeriods struct {
 	Current drift.Period
 	// Window is the usual period if HasWindow is true. Otherwise the days before Current are.
@@ -153,7 +153,7 @@ func sampleTimes(ctx context.Context, querier table.Querier, filter table.Filter
 	query := table.Query{Filter: filter, Sample: sample, OldestFirst: true, Limit: 2 * wantedTimes}
 	query.Projection = table.ShortColumns
 	var times []time.Time
-	// The comparison reports unreadable files.
+	// Ignore unreadable files here, because the drift comparison reports them.
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
 			return nil, err
@@ -167,7 +167,7 @@ func sampleTimes(ctx context.Context, querier table.Querier, filter table.Filter
 // Whoever tries a model by hand sends one kind of traffic, stops, and sends another.
 func chooseSplit(times []time.Time) (_ time.Time, isAtPause bool) {
 	const (
-		// A side has at least one part in this many, so that a single test request is not a period.
+		// Each side gets at least 1/minSideDivisor of the requests, so a single test request is not a period.
 		minSideDivisor = 10
 		minPause       = time.Second
 		// A pause is this many times the median gap, which random arrivals rarely reach.
@@ -215,7 +215,7 @@ type usualMenu struct {
 	Presets []link
 	// Since and Until fill the calendars with the window, if the user has chosen one.
 	Since, Until string
-	// Hidden has the parameters that the form keeps.
+	// Hidden holds the parameters that the form resubmits as hidden inputs.
 	Hidden url.Values
 }
 

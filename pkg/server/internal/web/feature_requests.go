@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// featureParameter or outputParameter has the name of a column.
+	// featureParameter or outputParameter names the column to show.
 	featureParameter = "_feature"
 	outputParameter  = "_output"
-	// binParameter is the index of a bin of the histogram. Without it, the page lists what is behind the sentence.
+	// binParameter selects a histogram bin by index. By default, the page lists the requests that caused the finding.
 	binParameter = "_bin"
 
 	maxFeatureRequests = 100

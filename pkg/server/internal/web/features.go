@@ -25,18 +25,18 @@ const (
 	featuresPath = "/features"
 	featurePath  = "/features/requests"
 
-	// serviceParameter has a serviceID.
+	// serviceParameter is the URL parameter that selects a service. Its value comes from serviceID.
 	serviceParameter = "_service"
 
 	// driftTimeout includes the wait for memory.
 	driftTimeout = time.Minute
 )
 
-// driftPage is what both pages about features are made of.
+// driftPage holds the data that the list of features and the page of one feature share.
 type driftPage struct {
 	detector *drift.Detector
 	services *drift.ServiceList
-	// hasService is false if the chosen service, or any, has no requests. The fields below are then unset.
+	// hasService is false if no matching service received requests. The fields below are then unset.
 	hasService bool
 	service    drift.Service
 	periods    driftPeriods
@@ -90,7 +90,7 @@ func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, err
 	return page, err
 }
 
-// serviceID is unique, which the name of a service is not.
+// serviceID identifies a service in URLs. The name alone can repeat across namespaces, teams and components.
 func serviceID(service drift.Service) string {
 	parts := []string{service.Namespace, service.Team, service.Name, service.Component, service.Model}
 	for i, part := range parts {
@@ -99,7 +99,7 @@ func serviceID(service drift.Service) string {
 	return strings.Join(parts, "/")
 }
 
-// chooseService returns the service with an ID, or without an ID the busiest one.
+// chooseService returns the service with the given ID, or the busiest service if id is empty.
 func chooseService(services []drift.Service, id string) (_ drift.Service, exists bool) {
 	if id == "" && len(services) > 0 {
 		return slices.MaxFunc(services, func(a, b drift.Service) int { return a.Exchanges - b.Exchanges }), true
@@ -119,7 +119,7 @@ func (p *driftPage) url(filter urlFilter, path string, pairs ...string) string {
 
 type featuresView struct {
 	Services []link
-	// Service is the name of the chosen one, or empty.
+	// Service is the name of the selected service, or empty.
 	Service string
 	// Conditions is the filter without its period.
 	Conditions           string
@@ -127,7 +127,7 @@ type featuresView struct {
 	Menu                 usualMenu
 	Periods              driftPeriods
 
-	// Result has no Findings, which are in Lines.
+	// Result omits its Findings, which are moved to Lines.
 	Result  *drift.Result
 	Verdict string
 	Lines   []featureLine

@@ -32,7 +32,7 @@ type urlFilter struct {
 	parameters url.Values
 	period     timeRange
 	sort       table.Sort
-	// page is the path to which the menus lead, and options are its own parameters, which they keep.
+	// page is the path that the filter menus link to. options are that page's own parameters, which the links keep.
 	page    string
 	options url.Values
 }
@@ -63,8 +63,8 @@ func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 	return filter, nil
 }
 
-// filterParameters returns what the form has submitted as links have it: without blank inputs and repeated values, and
-// with the conditions of the search box as parameters. A range in the box replaces the picker's.
+// filterParameters normalizes a submitted form: it drops blank inputs and duplicates, and turns the search box's
+// conditions into parameters. A time range in the box overrides the range picker.
 func filterParameters(query url.Values) url.Values {
 	typed := table.ExpandSearch(url.Values{table.SearchParameter: query[table.SearchParameter]})
 	hasTypedRange := len(rangeParameters(typed)) > 0
@@ -131,12 +131,12 @@ func (f urlFilter) query(pairs ...string) url.Values {
 	return parameters
 }
 
-// url returns a path with the result of query.
+// url appends the filter's parameters to path. pairs override them, as in query.
 func (f urlFilter) url(path string, pairs ...string) string {
 	return strings.TrimSuffix(path+"?"+f.query(pairs...).Encode(), "?")
 }
 
-// allTimeURL leads to the page without a range. It is empty if the page has none.
+// allTimeURL links to the same page for all time. It is empty if the page already shows all time.
 func (f urlFilter) allTimeURL() string {
 	if f.period.since == allTime {
 		return ""
@@ -144,7 +144,7 @@ func (f urlFilter) allTimeURL() string {
 	return f.url(f.page, table.SinceParameter, allTime, table.UntilParameter, "")
 }
 
-// bounded returns the filter with an end.
+// bounded returns the filter with Until set to now if it was open-ended.
 func (f urlFilter) bounded(now time.Time) table.Filter {
 	filter := f.Filter
 	if filter.Until.IsZero() {
@@ -234,7 +234,7 @@ type fieldMenu struct {
 // commonFields always have a menu.
 var commonFields = []string{"service", "status", "failed", "model", table.ToolField, "user_id"}
 
-// newFilterForm has menus for the common fields, for the fields in the filter, and for the given metadata attributes
+// newFilterForm builds menus for the common fields, for the fields in the filter, and for the given metadata attributes
 // and other fields.
 func newFilterForm(filter urlFilter, attributes []string, fields ...string) filterForm {
 	cleared := urlFilter{period: filter.period, options: filter.options}

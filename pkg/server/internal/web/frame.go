@@ -17,7 +17,7 @@ type tab struct {
 	// sections are the first path segments of its other pages.
 	sections       []string
 	isOperatorOnly bool
-	// sharesFilter marks the tabs with a search box. The conditions survive a step between two of them.
+	// sharesFilter marks the tabs with a search box. Switching between such tabs keeps the filter.
 	sharesFilter bool
 }
 
@@ -29,7 +29,7 @@ var tabs = []tab{
 	{label: "Replays", path: "/replays", sections: []string{"replay", "compare"}, isOperatorOnly: true},
 }
 
-// findTab returns the tab of a page. The list has all pages that no other tab has.
+// findTab returns the tab that a path belongs to. The default is the tab of the request list.
 func findTab(path string) tab {
 	section, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	for _, candidate := range tabs {
@@ -40,7 +40,7 @@ func findTab(path string) tab {
 	return findTab("/")
 }
 
-// frameView is what every page begins with.
+// frameView is the header that all pages share: the title, the tabs and the range picker.
 type frameView struct {
 	Title, HomeURL string
 	Tabs           []tabLink

@@ -97,7 +97,7 @@ func drawBar(path *strings.Builder, center, width, fraction float64) {
 
 // newAxisLabels labels each category, and as many numbers as fit. The label of a range is at its lower edge.
 func newAxisLabels(bins []drift.Bin, slotWidth float64) []axisLabel {
-	// Numbers are spaced evenly, for the widest of them.
+	// Space the numeric labels evenly, by the width of the widest label.
 	numberWidth := 0.0
 	for _, bin := range bins {
 		if bin.Condition.Min != nil {

@@ -29,9 +29,9 @@ const (
 	rowsPerPage = 50
 	// maxRowTags bounds the metadata attributes of a row, each of which is a link that repeats the filter.
 	maxRowTags = 20
-	// sessionTagRunes is how much a row shows of a long session ID. It is the end, since many begin with the time.
+	// sessionTagRunes is how many trailing runes of a long session ID are shown. Many IDs begin with a timestamp.
 	sessionTagRunes = 6
-	// maxAttributeMenus bounds the menus for metadata attributes, which go to those that most rows have.
+	// maxAttributeMenus bounds the menus for metadata attributes. The most common attributes are chosen.
 	maxAttributeMenus = 30
 	maxScoreMenus     = 10
 
@@ -39,7 +39,7 @@ const (
 	// server busy for at most one part in pollIntervalFactor.
 	minPollInterval    = 2 * time.Second
 	pollIntervalFactor = 20
-	// scoreMenusTimeout bounds the search for the names of scores, for which the rows wait.
+	// scoreMenusTimeout bounds the query for score names, which delays the list.
 	scoreMenusTimeout = 3 * time.Second
 )
 
@@ -59,7 +59,7 @@ type listView struct {
 	Download downloadMenu
 	// IsByCost is true for the list of the most expensive requests.
 	IsByCost, HasPrices bool
-	// EmptyMessage explains why there are no rows, unless the table has none.
+	// EmptyMessage explains why no row matches. It is "" if the whole table is empty.
 	EmptyMessage string
 	Unreadable   unreadableView
 	// SummedSince is zero unless the rows leave out the turns before it.
@@ -72,12 +72,12 @@ type listView struct {
 	ToggleURL        string
 	IsLive, IsPaused bool
 	PollIntervalMS   int64
-	// AsOf is the key of the latest exchange on the page, and NewExchanges the number of those that are held back.
+	// AsOf is the key of the latest exchange on the page, and NewExchanges counts the newer exchanges not shown.
 	AsOf         string
 	NewExchanges int
-	// Losses leads to the missing events of the range, if it has a label.
+	// Losses links to the missing events of the time range. It is hidden if its label is empty.
 	Losses link
-	// LostBodies takes the place of that in the UI for teams.
+	// LostBodies replaces Losses in the team UI.
 	LostBodies []link
 }
 
@@ -96,7 +96,7 @@ type listRow struct {
 	// Tokens is the sum of the input and output tokens, which TokenParts names.
 	Tokens, TokenParts string
 	Cost               string
-	// Service, Models and Tags narrow the filter. The first model is the one of Latest.
+	// Service, Models and Tags are links that narrow the filter. Latest's model comes first.
 	Service      link
 	Models, Tags []link
 	// Scores are the scores of Latest.
@@ -205,7 +205,7 @@ func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string,
 	return costs, nil
 }
 
-// atLeast marks a sum that lacks some of its parts.
+// atLeast returns the prefix that marks an incomplete sum as a lower bound.
 func atLeast(isLowerBound bool) string {
 	if isLowerBound {
 		return "≥ "
@@ -322,14 +322,14 @@ func commonAttributes(rows []table.Conversation) []string {
 	return attributes
 }
 
-// newListForm has menus for the attributes of the rows, and for the scores of the whole range, because few rows may
-// have one.
+// newListForm builds menus for the attributes of the listed rows, and for the scores of the whole time range, because
+// the listed rows may all be unscored.
 func newListForm(r *request, rows []table.Conversation) filterForm {
 	var scoreFields []string
 	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
 		ctx, cancel := context.WithTimeout(r.Context(), scoreMenusTimeout)
 		defer cancel()
-		// Without the menus, a score is still a link in its row.
+		// Ignore errors: without the menus, users can still filter by clicking a score in a row.
 		names, _ := table.ScoreNames(ctx, r.querier, table.Filter{Since: r.filter.Since, Until: r.filter.Until})
 		for _, name := range names[:min(len(names), maxScoreMenus)] {
 			scoreFields = append(scoreFields, table.ScorePrefix+name)

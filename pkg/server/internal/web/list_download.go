@@ -63,7 +63,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return fmt.Errorf("create a temporary file: %w", err)
 	}
-	// Without a name, the payloads do not outlive a process that is killed. Windows removes only a closed file.
+	// Unlink the file now, so that no payload survives a kill. Windows needs the deferred Remove after Close.
 	os.Remove(file.Name())
 	defer os.Remove(file.Name())
 	defer file.Close()
@@ -90,7 +90,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("read a temporary file: %w", err)
 	}
 
-	// The name is the only place where a browser shows that the file lacks requests.
+	// Put the counts into the file name, the only place where a download can show that it is incomplete.
 	name := chosen.FileName
 	if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(summary.Exchanges) + "-of"
@@ -114,7 +114,7 @@ func (s *Server) selectDownload(
 		return table.Exchanges(s.searchMostExpensive(ctx, r, query))
 	}
 	query.Sort, query.OldestFirst, query.Limit = r.filter.sort, false, maxDownloadRows
-	// Turns merge into one chat only if the latest comes first, so the order is dropped unless it selects the rows.
+	// Merging turns into chats needs newest-first order. Keep the user's sort only if it decides which rows fit.
 	if chosen.Name == "chats" && r.filter.isSorted() {
 		if total, err := table.Count(ctx, r.querier, query.Filter); err == nil && total.Exchanges <= maxDownloadRows {
 			query.Sort = table.Sort{}
@@ -156,7 +156,7 @@ func checkDownload(summary *export.Summary, chosen downloadFormat, filter table.
 	}
 }
 
-// downloadLimit returns how many requests of a list a download has at most.
+// downloadLimit returns the maximum number of requests in a download.
 func downloadLimit(filter urlFilter) int {
 	if filter.sort == costSort {
 		return mostExpensiveRows
@@ -167,7 +167,7 @@ func downloadLimit(filter urlFilter) int {
 // downloadMenu is the view of the button Download.
 type downloadMenu struct {
 	Options []downloadOption
-	// Default is the option that one click gives.
+	// Default is the format that the button downloads without opening the menu.
 	Default downloadOption
 	MaxRows int
 	// Command writes all requests that match in the default format.

@@ -27,7 +27,7 @@ type lossesView struct {
 	// Service is empty for all services.
 	Service  string
 	Verdicts []completeness.Summary
-	// VolumeDays may lack events of services that have no verdict.
+	// VolumeDays lists the days that a lost volume affects. Services without a summary may lack events then too.
 	VolumeDays            []string
 	ModelsURL, AllTimeURL string
 }
@@ -54,7 +54,7 @@ func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// lossesLink returns the list's link to the losses of the days that its range touches. It can have no label.
+// lossesLink returns the list's link to the losses of the days that its range touches. The label may be empty.
 func (s *operatorServer) lossesLink(r *request) link {
 	const layout = "2 Jan"
 
@@ -65,7 +65,7 @@ func (s *operatorServer) lossesLink(r *request) link {
 		result.Label = "Whether events are missing is unknown"
 		return result
 	}
-	// A proof for the whole day would name a time outside the range.
+	// Completeness is tracked per day, so ProvenUntil can lie after the end of the page's range.
 	for i, verdict := range verdicts {
 		endsEarlier := !r.filter.Until.IsZero() && r.filter.Until.Before(verdict.ProvenUntil)
 		if endsEarlier && !verdict.NeedsAttention() {
@@ -73,7 +73,7 @@ func (s *operatorServer) lossesLink(r *request) link {
 		}
 	}
 	result.Label = summarizeLosses(verdicts, r.now.Location())
-	// The days can be longer than the range, so a count names those that it comes from.
+	// Losses are counted per day, which can exceed the range, so the label names the affected days.
 	verdicts = slices.DeleteFunc(verdicts, func(c completeness.Summary) bool { return len(c.Findings()) == 0 })
 	switch last := len(verdicts) - 1; {
 	case last < 0:
@@ -120,7 +120,7 @@ func (s *Server) lostBodies(r *request) []link {
 func summarizeLosses(verdicts []completeness.Summary, zone *time.Location) string {
 	const timeFormat = "2 Jan 15:04:05"
 
-	// A sum keeps only the earliest limit, which may be harmless.
+	// Check each summary before merging, because Merge keeps only the earliest ProofLimit, which may be harmless.
 	needsAttention := slices.ContainsFunc(verdicts, completeness.Summary.NeedsAttention)
 	var total completeness.Summary
 	for _, verdict := range verdicts {

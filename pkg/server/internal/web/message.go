@@ -35,7 +35,7 @@ func newMessage(role, text string, markdown *markup.MarkdownBudget, marker *mark
 	if markdown != nil && text != "" {
 		formatted.HTML = marker.MarkHTML(markdown.Render(role, text))
 	}
-	// Markup can split a word or a phrase, which only the plain text then shows.
+	// If markup splits the search match, fall back to plain text so that the match is highlighted.
 	if !hasMark(formatted.HTML) && marker.Matches(text) {
 		formatted.HTML, formatted.Marked = "", marker.MarkText(text)
 	}
@@ -51,7 +51,7 @@ func hasMark(rendered template.HTML) bool {
 	return strings.Contains(string(rendered), "<mark")
 }
 
-// messages can be folded as a whole.
+// messages is a group of messages that the page can collapse together.
 type messages []message
 
 // HasMatch reports whether a word of the search is marked in one of the messages.
@@ -59,8 +59,8 @@ func (m messages) HasMatch() bool {
 	return slices.ContainsFunc(m, message.HasMatch)
 }
 
-// messageFormatter prepares the messages of one page. The first ones use up its budgets, so begin with the most
-// important.
+// messageFormatter prepares the messages of one page. They share its budgets, so format the most important message
+// first.
 type messageFormatter struct {
 	// isPlain turns Markdown off.
 	isPlain bool
@@ -128,7 +128,7 @@ func (f *messageFormatter) formatResults(originals []llm.Message, names map[stri
 	return results
 }
 
-// maxResultTools bounds the names above one message.
+// maxResultTools bounds the tool names in the heading of one message.
 const maxResultTools = 20
 
 // toolNames maps the ID of each call to its tool. If an ID is reused, the latest call counts.

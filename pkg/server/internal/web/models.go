@@ -47,7 +47,7 @@ type modelRow struct {
 	Drift                                  []driftLabel
 	// Annotations lead to the requests of all services with the same value.
 	Annotations []link
-	// Lines has one element for each component, and none for a silent service.
+	// Lines lists the service's components. It is empty for a service without requests.
 	Lines []modelLine
 	// Missing is the count of missing events, and Losses the most serious finding, if any.
 	Missing link
@@ -84,7 +84,7 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	// Drift comes after failures, and before the other problems.
+	// Sort failing services first, then drifting services, then services with other problems.
 	rank := func(service *usage.Service) int {
 		hasDrifted := len(analyses.drifted[serviceKey{service.Namespace, service.Name}]) > 0
 		return slices.Index([]bool{service.IsFailing(), hasDrifted, true}, true)
@@ -211,7 +211,7 @@ func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
 	return link{Label: label, URL: affected.url("/", table.SinceParameter, formatInstant(outage.Start))}
 }
 
-// describeMissing returns the sum of the metric sidenote_table_missing_events. It says 0 only if a gap could be seen.
+// describeMissing returns the sum of the metric sidenote_table_missing_events. It shows 0 only if gaps are detectable.
 func describeMissing(verdicts []completeness.Summary) string {
 	var total completeness.Summary
 	mayHideGap := usage.CountedUntil(verdicts).IsZero()

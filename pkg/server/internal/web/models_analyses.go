@@ -78,7 +78,7 @@ func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period
 		if !isVisible[tenantKey{componentKey{key, verdict.Service.Component}, verdict.Service.Team}] {
 			continue
 		}
-		// Only its bodies tell that a model at a path of its own has features.
+		// A custom path does not reveal a predictive model, but a drift check proves that the model has features.
 		found.hasFeatures[key] = true
 		if verdict.Drifted > 0 && period.Until.After(verdict.Period.Since) {
 			found.drifted[key] = append(found.drifted[key], verdict)

@@ -24,11 +24,11 @@ import (
 const (
 	annotationRequests = 10
 	annotationWindow   = time.Hour
-	// annotationBatch is after how many rows the search drops the services with enough requests.
+	// annotationBatch is how many rows are read before services with enough requests are dropped from the query.
 	annotationBatch = 500
 )
 
-// annotationSample has the attributes on which some requests of a service agree.
+// annotationSample holds the attributes whose values are equal in all sampled requests of a service.
 type annotationSample struct {
 	attributes map[string]string
 	requests   int
@@ -36,7 +36,7 @@ type annotationSample struct {
 	since, until table.Timestamp
 }
 
-// needs reports whether the sample lacks the requests of a time.
+// needs reports whether the sample is still incomplete, and t lies within its window.
 func (s *annotationSample) needs(t table.Timestamp) bool {
 	return s.requests < annotationRequests && t > s.since
 }

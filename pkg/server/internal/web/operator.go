@@ -37,7 +37,7 @@ func New(options Options) *Server {
 	s.handle("GET "+comparePath, s.handleCompareForm)
 	s.handle("POST "+comparePath, s.handleCompare)
 
-	// The results of a replay are not in the table, and have a field of their own.
+	// Replay results are not stored in the table, and are filtered by their own field, outcome.
 	s.handleRoute("GET /replays", route{handler: s.handleReplays, hasOwnFields: true})
 	s.handleRoute("GET /replay/{name}", route{handler: s.handleReplay, hasOwnFields: true})
 	s.handleRoute("GET /replay/{name}/{key}", route{handler: s.handleReplayResult, hasOwnFields: true})

@@ -33,8 +33,8 @@ func formatKey(key *table.Key) string {
 	return key.String()
 }
 
-// maxPageOverflow bounds the exchanges that a full page still takes because they share its last key, after which the
-// next page starts. Only forged events have more of them.
+// maxPageOverflow bounds the extra rows of a full page. Rows that share the last key must stay on the page, because the
+// next page starts after that key. Only forged events exceed the bound.
 const maxPageOverflow = 50
 
 // readPage returns a page with a row for each of the first hits of a search, and keeps the hits.

@@ -62,7 +62,7 @@ func filterAround(field, value string, first, last table.Timestamp) table.Filter
 	}
 }
 
-// relatedFilter is filterAround for the turns of a view, which are not empty. It leaves out the time of other pages.
+// relatedFilter is filterAround for the turns of one page, excluding other pages' time. view.Turns must not be empty.
 func (c *conversationReader) relatedFilter(view *conversationView, field, value string) table.Filter {
 	first, last := view.Turns[0], view.Turns[len(view.Turns)-1]
 	filter := filterAround(field, value, first.Exchange.Time, last.Exchange.Time)
@@ -148,19 +148,19 @@ func turnDuration(turn *turnView) time.Duration {
 type contextView struct {
 	// ConversationURL is empty for an exchange without a conversation.
 	ConversationURL string
-	// Turn is "Turn 3 of 7", or empty if the exchange is the only one. Period names the days that it counts.
+	// Turn is "Turn 3 of 7", or empty if the exchange is the only one. Period names the days that were searched.
 	Turn, Period         string
 	PreviousURL, NextURL string
 
-	// Hops has the hops from the outermost to the innermost, including this one, or none if there are no others.
+	// Hops lists the request's hops, outermost first, including this exchange. It is empty without other hops.
 	Hops, HopCandidates []relatedView
 
 	TraceURL string
-	// Trace has the nearest requests of the trace, including this one, or none if there are no others.
+	// Trace lists this request and its nearest neighbours in the trace. It is empty without other requests.
 	Trace          []relatedView
 	IsTracePartial bool
 
-	// Error says why some of this is missing.
+	// Error says why part of the context could not be loaded.
 	Error      string
 	Unreadable unreadableView
 }

@@ -25,7 +25,7 @@ const (
 	// afterResultParameter is the key of the last result on the previous page.
 	afterResultParameter = "_after"
 
-	// Each row of these pages takes a query.
+	// These pages are short, because each row costs a query.
 	replaysPerPage = 25
 	resultsPerPage = 25
 
@@ -91,7 +91,7 @@ type replayView struct {
 	reportView
 	BackURL  string
 	Outcomes []link
-	// Rows has the worst result first.
+	// Rows is sorted worst first.
 	Rows              []replayRow
 	FirstURL, NextURL string
 }

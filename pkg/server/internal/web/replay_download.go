@@ -37,7 +37,7 @@ func (s *savedReplay) fileName(extension string) string {
 
 type replayDownloadView struct {
 	reportView
-	// Results has the worst first. Omitted is the number of further ones.
+	// Results is sorted worst first. Omitted counts the results that did not fit.
 	Results []downloadedResult
 	Omitted int
 }
@@ -127,7 +127,7 @@ func (s *operatorServer) handleReplayJSON(w http.ResponseWriter, r *request) err
 	setAttachment(w, "application/json", saved.fileName(".json"))
 	if err := writeReplayJSON(r.Context(), w, saved); err != nil {
 		s.logError(err)
-		// The browser must not keep a part of the file as if it were the whole.
+		// Abort the connection, so that the browser does not save a partial file as complete.
 		panic(http.ErrAbortHandler)
 	}
 	return nil

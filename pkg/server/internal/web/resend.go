@@ -68,12 +68,12 @@ func (s *operatorServer) handleResendForm(w http.ResponseWriter, r *request) err
 	return nil
 }
 
-// withHistory returns an exchange as it is sent again.
+// withHistory returns the exchange as replay would send it, with any server-side history inlined.
 func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
 	return history.NewResolver(r.Context(), r.querier).Resolve(r.Context(), x)
 }
 
-// editableRequest returns "" if a text area would change the body: it has one kind of line break, and no NUL.
+// editableRequest returns "" if a <textarea> would corrupt the body, which happens with mixed line endings or NUL.
 func editableRequest(x *table.Exchange) string {
 	text := markup.IndentJSON(x.Request)
 	crlfs := strings.Count(text, "\r\n")
@@ -84,8 +84,8 @@ func editableRequest(x *table.Exchange) string {
 	return text
 }
 
-// withEdits returns an exchange whose request is the content of the text area. If the user has not changed that, it has
-// the recorded bytes, and not those that were formatted for reading.
+// withEdits returns an exchange with the submitted text as its request. If the user changed nothing, the request keeps
+// the recorded bytes instead of the indented form.
 func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 	shown := editableRequest(recorded)
 	// Browsers submit every line break as CRLF.

@@ -31,19 +31,19 @@ const (
 
 // rowsView is an exchange with a predictive model, as a table.
 type rowsView struct {
-	// Summary has the size of the whole table, and says if only a part is shown.
+	// Summary states the size of the whole table, and says if only a part is shown.
 	Summary string
 	Header  rowView
 	Rows    []rowView
 	// OutputsProblem and NamesProblem are empty if there is none.
 	OutputsProblem, NamesProblem rows.Problem
-	// Omitted has the first columns that cannot be read.
+	// Omitted lists the first columns that cannot be read.
 	Omitted []rows.Omission
 	// LacksNames reports that the features are only numbered.
 	LacksNames bool
 }
 
-// rowView has the outputs first, so that they are visible however many features there are.
+// rowView lists the outputs first, so that they are visible however many features there are.
 type rowView struct {
 	Outputs, Features []cellView
 }
@@ -128,8 +128,8 @@ func listInput(x *table.Exchange) string {
 	return x.Input
 }
 
-// listOutput returns the text for the output of an exchange in the list. Of a predictive model that is the prediction,
-// which the rest of the response would push out of sight. An LLM's answer stays as it is, even if it looks like one.
+// listOutput returns the output that the list shows. For a predictive model, it extracts the prediction, which the
+// surrounding JSON would push out of sight. Nothing is extracted from an LLM's answer.
 func listOutput(x *table.Exchange) string {
 	if !isLLMExchange(x) && !x.HasFailed() {
 		if prediction := payload.Prediction(x.Output); prediction != "" {

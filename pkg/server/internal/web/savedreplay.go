@@ -168,7 +168,7 @@ func (s *savedReplay) find(entries []replaycache.Entry, key table.Key) (int, err
 	}
 }
 
-// read returns a result with its recorded exchange, which has its bodies if needsBodies is true or the output changed.
+// read returns a result with its recorded exchange. Bodies are loaded if needsBodies is set or the output changed.
 func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBodies bool) (resultPair, error) {
 	replayed, err := s.cached.Read(entry)
 	if err != nil {

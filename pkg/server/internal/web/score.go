@@ -16,10 +16,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// A thumb is the score with this name and ID. The UI does not know its users, so they share one thumb per exchange.
+// A thumbs-up or thumbs-down is stored as this score. The UI has no logins, so all users share one per exchange.
 const thumbName, thumbID = "helpful", "ui"
 
-// thumbLabels explain the values in the menu of that score.
+// thumbLabels explain 0 and 1 in the filter menu of the score thumbName.
 var thumbLabels = map[string]string{"0": "0 (thumbs down)", "1": "1 (thumbs up)"}
 
 // maxRowScores bounds the scores in a row of the list.
@@ -39,7 +39,7 @@ type scoresView struct {
 	Scores []table.Score
 	// Omitted is the number of further scores.
 	Omitted int
-	// Thumbs is nil unless the user can give one. Scores then lacks the score that it shows.
+	// Thumbs is nil unless the user may rate the exchange. If it is set, Scores omits that rating.
 	Thumbs *thumbsView
 }
 
@@ -115,7 +115,7 @@ func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// saveThumb reads the thumb back, because its note may have been redacted.
+// saveThumb stores a rating, and reads it back, because redaction may have changed its note.
 func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 	value, isValid := map[string]float64{"0": 0, "1": 1}[r.PostFormValue("value")]
 	if !isValid {

@@ -13,7 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// listHits has what a search says about each exchange of a list.
+// listHits maps each listed exchange to its search hit.
 type listHits map[*table.Exchange]table.Hit
 
 // countHitsAfter is countAfter for a filter with words.
@@ -39,7 +39,7 @@ type rowMatch struct {
 	// Input and Output replace the row's input and output, if they are set.
 	Input, Output template.HTML
 	Snippets      []snippetView
-	// Resent counts the later turns that have no row.
+	// Resent counts the later turns that are hidden because they only resend the match.
 	Resent int
 }
 
@@ -52,7 +52,7 @@ type snippetView struct {
 func (row *listRow) showHit(filter urlFilter, hit table.Hit) {
 	row.Match.Resent = hit.Resent
 	if len(hit.Snippets) > 0 {
-		// A page that shows a chat has only its messages.
+		// The chat format shows only messages, so a match elsewhere in a body links to the JSON format.
 		if slices.Contains([]string{"request", "response", "tools"}, hit.Snippets[0].Place) {
 			row.URL = filter.url(exchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
 		}

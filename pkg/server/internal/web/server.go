@@ -88,8 +88,8 @@ type Server struct {
 	// downloadTemplates are the same templates, for files that leave the server.
 	downloadTemplates func() *template.Template
 
-	// authorize returns the part of the table that the sender of a request may read, and the name of their share of the
-	// budget. The operator's is empty.
+	// authorize returns a Querier limited to what the request's user may read, and the team to charge memory to. The team
+	// is empty for the operator.
 	authorize func(*http.Request) (querier table.Querier, team string, err error)
 	teamBy    string
 	prices    *usage.Prices
@@ -139,7 +139,7 @@ func newServer(options Options) *Server {
 	s.handle("GET "+featuresPath, s.handleFeatures)
 	s.handle("GET "+featurePath, s.handleFeature)
 
-	// The page that says that the server is busy needs its style sheet, so these wait for no memory.
+	// Static files bypass the memory budget, because the "server busy" page needs its style sheet too.
 	s.mux.HandleFunc("GET /static/{name}", func(w http.ResponseWriter, r *http.Request) {
 		if _, _, err := s.authorize(r); err != nil {
 			http.Error(w, err.Error(), statusCode(err))
@@ -170,13 +170,13 @@ type request struct {
 	*http.Request
 	// querier reads only the exchanges that the user may see.
 	querier table.Querier
-	// filter has the range and the conditions of the page. A page that they do not limit keeps them for its links.
+	// filter is the page's time range and conditions. A page that ignores them still passes them on in its links.
 	filter urlFilter
 	// now is the current time in the user's time zone.
 	now time.Time
 }
 
-// timeZoneCookie has the IANA name of the browser's time zone. app.js sets it.
+// timeZoneCookie stores the IANA name of the browser's time zone. app.js sets it.
 const timeZoneCookie = "sidenote-time-zone"
 
 // userTimeZone is UTC unless the browser has named another.
@@ -211,7 +211,7 @@ func (s *Server) handleRoute(pattern string, route route) {
 	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		querier, team, err := s.authorize(r)
 		if err != nil {
-			// This user cannot load the style sheet of the error page.
+			// Respond in plain text, because an unauthorized user cannot load the error page's style sheet.
 			http.Error(w, err.Error(), statusCode(err))
 			return
 		}
@@ -246,8 +246,8 @@ func (s *Server) handleRoute(pattern string, route route) {
 	})
 }
 
-// redirectToPortableRange puts a typed range into the address bar as links have it, so that the address can be shared.
-// It waits for the cookie, with which app.js loads the page again.
+// redirectToPortableRange redirects a typed time range to a URL that means the same in every time zone, for sharing. It
+// does nothing until app.js has set the time zone cookie and reloaded the page.
 func (r *request) redirectToPortableRange(w http.ResponseWriter) (isRedirected bool) {
 	query := r.URL.Query()
 	typed := filterParameters(query)

@@ -22,7 +22,7 @@ import (
 // sortParameter is a [table.Sort]. A sorted list has a row for each exchange, and is not live.
 const sortParameter = "_sort"
 
-// costSort is no order of the table, which stores no cost. Its list has only the mostExpensiveRows, on one page.
+// costSort is applied by the UI, because the table stores no cost. The list then shows one page of mostExpensiveRows.
 var costSort = table.Sort{By: "cost", IsDescending: true}
 
 const mostExpensiveRows = 100
@@ -65,7 +65,7 @@ func newSortHeaders(filter urlFilter) sortHeaders {
 	}
 }
 
-// parseListSort returns the zero value for the list's own order.
+// parseListSort returns the zero value for the default order, newest first.
 func parseListSort(text string) (table.Sort, error) {
 	if text == costSort.String() {
 		return costSort, nil

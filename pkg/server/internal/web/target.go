@@ -70,7 +70,7 @@ func (s *operatorServer) newTargetForm(r *request, x *table.Exchange) (targetFor
 	return form, nil
 }
 
-// modelURL prefers the server behind a running agent, which would record the requests again as further turns.
+// modelURL prefers the model server's own URL, because a sidecar would log the replayed requests as further turns.
 func modelURL(models []table.Model, x *table.Exchange) string {
 	for _, model := range models {
 		isRunning := model.Namespace == x.Namespace && model.Source == x.Source && model.AgentURL != ""
@@ -132,7 +132,7 @@ func authorizationHeader(apiKey string) http.Header {
 // replayJob sends exchanges to a target as "sidenote replay" does, and saves the results as a replay.
 type replayJob struct {
 	target replay.Endpoint
-	// exchanges may count those that it skips in report.
+	// exchanges yields the requests to send. It may count skipped exchanges in report.
 	exchanges iter.Seq2[*table.Exchange, error]
 	report    replay.ReportBuilder
 	// onResult may be nil.

@@ -43,7 +43,7 @@ type TeamOptions struct {
 	// PlainGroups means that the proxy does not encode the groups. That is safe only if no group's name can contain a
 	// comma, or begin or end with white space.
 	PlainGroups bool
-	// Budget admits the pages. Users with the same teams have one share of it. If it is nil, all pages run at once.
+	// Budget limits the memory of pages. Users with the same teams share one account. Nil means no limit.
 	Budget *membudget.Budget
 	// Now defaults to time.Now, and Logger to no logging.
 	Now    func() time.Time

@@ -49,7 +49,7 @@ func rangeParameters(parameters url.Values) url.Values {
 	return bounds
 }
 
-// parseTimeRange is the only reader of the range. A time without an offset is in the time zone of now.
+// parseTimeRange parses the time range for all pages. A time without an offset is in now's time zone.
 func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
 	bounds := rangeParameters(parameters)
 	isDefault := len(bounds) == 0
@@ -76,8 +76,8 @@ func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
 	return period, nil
 }
 
-// formatBound returns the written value that a bound comes from, if that is a duration or has an offset. Otherwise it
-// returns the bound with the offset of the time zone of now.
+// formatBound keeps a bound as the user wrote it, if that was a duration or included a UTC offset. Otherwise it formats
+// the bound with now's UTC offset.
 func formatBound(bound time.Time, written []string, now time.Time) string {
 	if bound.IsZero() {
 		return ""
@@ -101,7 +101,7 @@ func (t timeRange) parameters() url.Values {
 	return parameters
 }
 
-// describe omits the year of now, the date of an end on the day of the start, and seconds that are zero.
+// describe formats the range. It omits the current year, an end date that equals the start date, and zero seconds.
 func (t timeRange) describe(now time.Time) string {
 	since, until := t.Since.In(now.Location()), t.Until.In(now.Location())
 	clock := "15:04"

@@ -32,7 +32,7 @@ var (
 
 const (
 	minTurnBytes = 8 << 10
-	// partBytes is what the markup of a part counts.
+	// partBytes is charged against the limits for each part's HTML.
 	partBytes = 200
 )
 
@@ -57,15 +57,15 @@ type turnView struct {
 	ToolsMS     *int64
 	IsTruncated bool
 	Scores      scoresView
-	// Related has the other requests of the same traces that began before the next turn.
+	// Related lists the other requests of the same traces that began before the next turn.
 	Related []relatedView
-	// SubAgents has the conversations that this turn began.
+	// SubAgents lists the sub-agents' conversations that this turn started.
 	SubAgents []relatedView
 
 	toolCalls int
 }
 
-// partView has one of Text, Folded and Call.
+// partView is one part of a message. Only one of Text, Folded and Call is set.
 type partView struct {
 	// Role labels a text, unless it is what the user asks or the model answers.
 	Role   string
@@ -75,14 +75,14 @@ type partView struct {
 	Call   *callView
 }
 
-// callView has no Arguments for a result whose call is not known, and no Result for a call without one.
+// callView is a tool call with its result. Arguments is nil if the call is unknown, and Result if none arrived.
 type callView struct {
 	Name, ID          string
 	MarkedName        template.HTML
 	Arguments, Result *foldedText
 }
 
-// foldedText is a plain text that can be folded. It is open if it has a word of the search.
+// foldedText is collapsible plain text. It starts expanded if it contains a search word.
 type foldedText struct {
 	Title string
 	HTML  template.HTML
@@ -105,7 +105,7 @@ type turnFormatter struct {
 	textBytes   int
 	isTruncated bool
 
-	// instructions is the system prompt that was shown last, and hasInstructions has the numbers of its turns.
+	// instructions is the system prompt that was shown last. hasInstructions marks the turns that use it.
 	instructions    string
 	hasInstructions map[int]bool
 	// warmUp is the number of the last warm-up, or 0.
@@ -120,7 +120,7 @@ func (f *turnFormatter) isFull() bool {
 	return f.turns >= f.limits.turns
 }
 
-// isOpening reports whether a turn continues nothing, or only a warm-up. Its settings are then no change.
+// isOpening reports whether a turn is the first, apart from a warm-up. Its settings are then not shown as changed.
 func (f *turnFormatter) isOpening(turn *transcript.Turn) bool {
 	return turn.Parent == 0 || turn.Parent == f.warmUp
 }
@@ -155,7 +155,7 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 	if len(view.Output) == 0 && turn.Error == "" {
 		view.Missing = describeMissingOutput(turn)
 	}
-	// These come last, so that a search opens at a message if it can.
+	// Format instructions and tools last, so that a search prefers to scroll to a match in a message.
 	view.Instructions = f.formatInstructions(turn)
 	f.formatTools(turn, view, maxParts)
 	view.IsTruncated = f.isTruncated
@@ -193,7 +193,7 @@ func shareBytes(turn *transcript.Turn, budget, limit int) int {
 	return limit
 }
 
-// clip cuts a text to its share: around the first word of the search, or else at the end.
+// clip shortens a text to f.textBytes. It keeps the part around the first search match, or else the beginning.
 func (f *turnFormatter) clip(text string) string {
 	f.bytes += min(len(text), f.textBytes)
 	if len(text) <= f.textBytes {
@@ -348,7 +348,7 @@ func (f *turnFormatter) formatInstructions(turn *transcript.Turn) *foldedText {
 }
 
 // changedLines returns a text with an ellipsis in place of the first and last lines that it shares with an older one.
-// One of them remains on each side.
+// One line of context remains on each side.
 func changedLines(older, text string) string {
 	old, lines := strings.Split(older, "\n"), strings.Split(text, "\n")
 	shared := min(len(old), len(lines))

@@ -31,7 +31,7 @@ const (
 
 // The URL parameters of the Usage page, in addition to the filter.
 const (
-	// byParameter has the fields to group by, separated by commas.
+	// byParameter lists the fields to group by, separated by commas.
 	byParameter      = "_by"
 	measureParameter = "_measure"
 	// compareParameter compares the values of the last field: "true" for all, or two as OLD,NEW. Revisions are always
@@ -85,7 +85,7 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	// A CSV has no place for a warning.
+	// Fail if files were unreadable, because a CSV cannot carry a warning.
 	if len(report.Unreadable) > 0 {
 		return report.Unreadable[0]
 	}
@@ -97,7 +97,7 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 		name += "-rows-removed"
 	}
 	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
-	// Without the mark, Excel does not read the file as UTF-8. WriteCSV reports a broken connection.
+	// Without a byte order mark, Excel does not read the file as UTF-8. WriteCSV reports a broken connection.
 	_, _ = w.Write([]byte("\uFEFF"))
 	if err := report.WriteCSV(w); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
@@ -109,7 +109,7 @@ type usageView struct {
 	Form      filterForm
 	By        []string
 	Groupings []link
-	// Parameters are those that the forms for another grouping or comparison keep.
+	// Parameters are preserved when the user submits another grouping or comparison.
 	Parameters url.Values
 	// Error replaces all that follows. The filter and the groupings stay, because they are the remedy.
 	Error string
@@ -120,7 +120,7 @@ type usageView struct {
 	EngineNote string
 	// WithoutOuterHopsURL follows the advice of the warning about hops. It is empty without that warning.
 	WithoutOuterHopsURL string
-	// Headers has the groups, and then the cells of Rows and Total. OmittedRows counts the further rows.
+	// Headers labels the group column, and then the cells of Rows and Total. OmittedRows counts the rows not shown.
 	Headers     []sortHeader
 	Rows        []usageRow
 	Total       []string
@@ -138,18 +138,18 @@ type measureTab struct {
 }
 
 type usageRow struct {
-	// Series has the row's color in the chart.
+	// Series gives the row's color in the chart.
 	Series chartSeries
 	Name   link
 	Cells  []string
 }
 
-// comparisonSummary has the first pairs of a comparison, which are the worst.
+// comparisonSummary holds the worst pairs of a comparison.
 type comparisonSummary struct {
 	Pairs        []compare.Pair
 	OmittedPairs int
 	Notes        []string
-	// Values are the two that the user has named, if any.
+	// Values names the two compared values, if the user has chosen them.
 	Values string
 }
 

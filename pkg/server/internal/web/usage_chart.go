@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// maxUsageGroups have a color. The others share one.
+	// maxUsageGroups is how many groups get their own color in the chart.
 	maxUsageGroups = 6
 	// maxChartCells bounds the groups times the steps of one query for the chart.
 	maxChartCells    = 20_000
 	maxRevisionMarks = 8
-	// maxMarkNumbers fit side by side. Marks that are closer to each other share a number and a position.
+	// maxMarkNumbers is how many numbered marks fit across the chart. Closer marks share a number and a position.
 	maxMarkNumbers = 60
-	// newRevisionDays is how long before the period a new Revision had no request.
+	// A Revision counts as new if it received no request in the newRevisionDays before the period.
 	newRevisionDays = 30
 )
 
@@ -57,12 +57,12 @@ func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure u
 	return view, err
 }
 
-// querySeries stacks the bars of a sum, with the groups that have no color on top. Other measures get a line for each
+// querySeries draws a summed measure as stacked bars, with "others" on top, and any other measure as one line per
 // group.
 func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage.Measure) error {
 	query := report.Query
 	query.IgnoresHops = true
-	// If there are too many groups for one query, each with a color gets one of its own.
+	// If there are too many groups for one query, each charted group is queried separately.
 	hasManyGroups := report.Timeline == nil && len(report.Rows)*len(c.Axis.Bounds) > maxChartCells
 	queryOfAll := query
 	if hasManyGroups {

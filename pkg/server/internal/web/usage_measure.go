@@ -11,7 +11,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 )
 
-// groupSize ranks the groups. A rate or a latency would put first those with hardly any requests.
+// groupSize ranks groups by a summed measure, or else by requests. A rate or a latency would favor tiny groups.
 func groupSize(m usage.Measure, totals usage.Totals) float64 {
 	if !m.IsSum {
 		return float64(totals.Requests)
@@ -66,7 +66,7 @@ func (s *Server) usageColumns(report *usage.Report) []usage.Measure {
 	})
 }
 
-// chooseMeasure returns the measure with a name, or else the first that is known of cost, tokens and requests.
+// chooseMeasure returns the named measure. The default is cost if known, else tokens, else requests.
 func (s *Server) chooseMeasure(measures []usage.Measure, name string, total usage.Totals) usage.Measure {
 	if i := slices.IndexFunc(measures, func(m usage.Measure) bool { return m.Name == name }); i >= 0 {
 		return measures[i]

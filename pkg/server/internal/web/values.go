@@ -35,7 +35,7 @@ type valueOption struct {
 	Exchanges int
 }
 
-// splitTools turns the counts for each set of called tools into those for each tool, the largest first.
+// splitTools converts counts per combination of called tools to counts per tool, largest first.
 func splitTools(sets []table.Group) []table.Group {
 	counts := make(map[string]int)
 	for _, set := range sets {

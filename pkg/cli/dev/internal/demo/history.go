@@ -45,7 +45,7 @@ const (
 
 	// chatAge puts the chat with pauses on the first page.
 	chatAge = 9 * time.Minute
-	// stopAge is more than a day, so that the totals of the last 24 hours lack no tokens.
+	// stopAge is over a day, so that the stopped answer's missing token counts do not affect the last 24 hours.
 	stopAge = gatewayAge - time.Minute
 )
 
@@ -134,7 +134,7 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	return r.History, nil
 }
 
-// latestMidnight is today for both the CLI, whose days are local, and the table server, whose days are in UTC.
+// latestMidnight returns a time that is today both for the CLI, in local time, and for the table server, in UTC.
 func latestMidnight(now time.Time) time.Time {
 	local := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
 	return slices.MaxFunc([]time.Time{local, now.UTC().Truncate(day)}, time.Time.Compare)

@@ -152,7 +152,7 @@ func (s *shop) chat(ctx context.Context, service Service, question string, tools
 
 // checkPayments sends a batch of standardized features to the fraud model.
 func (s *shop) checkPayments(ctx context.Context, count int) error {
-	// Quarters give few distinct predictions, so that a search for 4990 does not find the digits of one.
+	// Round to quarters, so that few distinct predictions exist, and a search for 4990 matches none by chance.
 	feature := func() float64 { return math.Floor(4*s.random.NormFloat64()+0.5) / 4 }
 	instances := make([][]float64, count)
 	for i := range instances {

@@ -66,7 +66,7 @@ func Read(paths []string) (*Manifests, error) {
 		case "serving.kubeflow.org/v1beta1 InferenceService":
 			errs = append(errs, manifests.addInferenceService(obj))
 		case "bindings.sidenote.dev/v1alpha1 LoggerBinding", "bindings.sidenote.dev/v1alpha1 ClusterLoggerBinding":
-			// If it were ignored, its Triggers would seem to match nothing.
+			// Reject a binding instead of ignoring it, or its Triggers would seem to match nothing.
 			errs = append(errs, obj.fieldError("kind", errBinding))
 		case "eventing.knative.dev/v1 Trigger":
 			errs = append(errs, manifests.addTrigger(obj))

@@ -26,7 +26,7 @@ type Differ struct {
 	RemainingBytes int
 	// IsTruncated is set when a text does not fit.
 	IsTruncated bool
-	// deadline is when it settles for less exact results.
+	// deadline is the time after which diffs become coarser.
 	deadline time.Time
 }
 
@@ -45,8 +45,8 @@ func (d *Differ) Take(text string, maxBytes int) string {
 
 // Compare compares two texts word by word. Each gets at most a third of the remaining bytes.
 func (d *Differ) Compare(before, after string) []DiffSpan {
-	// The library compares runes, so each word becomes one. This many bytes have fewer words than there are runes below
-	// the surrogates.
+	// The diff library compares runes, so each word is mapped to a rune. This limit keeps those runes below the surrogate
+	// range.
 	const maxComparedBytes = 0xD800
 
 	maxBytes := d.RemainingBytes / 3
@@ -64,7 +64,7 @@ func (d *Differ) Compare(before, after string) []DiffSpan {
 	return []DiffSpan{{Equal: prefix}, {Deleted: before}, {Inserted: after}, {Equal: suffix}}
 }
 
-// commonEnds returns the whole runes with which two texts both begin, and those with which their rests both end.
+// commonEnds returns the common prefix and suffix of two texts. They do not overlap or split a rune.
 func commonEnds(a, b string) (prefix, suffix string) {
 	shorter := min(len(a), len(b))
 	start := strutil.CommonPrefixLen(a, b)

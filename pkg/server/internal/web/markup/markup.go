@@ -26,8 +26,8 @@ func IndentJSON(text string) string {
 	maxBytes := min(maxGrowth*len(text), MaxTextBytes)
 	var indented strings.Builder
 	depth := 0
-	// With one line for each number, a small tensor would fill the page. So a container without strings or others in it
-	// stays on one line.
+	// With one line for each number, a small tensor would fill the page. So a container without strings or nested
+	// containers stays on one line.
 	isOneLine := false
 	breakLine := func() {
 		if !isOneLine {

@@ -13,7 +13,7 @@ var cardShapes = []string{
 	"9999-9999-9999-9999-999", "9999-9999-9999-9999", "9999-999999-99999", "9999-9999-9999-999", "9999-999999-9999",
 }
 
-// issuers has the ranges of leading digits, and the usual length, of the large networks (ISO/IEC 7812).
+// issuers lists the ranges of leading digits, and the usual length, of the large networks (ISO/IEC 7812).
 var issuers = []struct {
 	from, to string
 	length   int
@@ -52,7 +52,7 @@ func findCard(text string, i int) (start, end int) {
 	return 0, 0
 }
 
-// isCard needs more than the check digit, which one number in ten has: a known issuer, or a label.
+// isCard requires a known issuer or a nearby label, because one in ten random numbers passes the Luhn check.
 func isCard(text string, start, end int) bool {
 	length, sum := 0, 0
 	for i := end - 1; i >= start; i-- {
@@ -81,7 +81,7 @@ func isCard(text string, start, end int) bool {
 	return false
 }
 
-// inVector reports whether the digits and spaces around i are more than two cards, or one with its dates and codes.
+// inVector reports whether i lies in a list of numbers that is too long for two cards, or a card with dates and codes.
 func inVector(text string, i int) bool {
 	const reach, maxDigits = 80, 36
 	inList := func(b byte) bool { return isDigit(b) || b == ' ' }
@@ -91,7 +91,7 @@ func inVector(text string, i int) bool {
 	return len(list)-strings.Count(list, " ") > maxDigits
 }
 
-// ibanLengths has the length of each country's IBANs, from SWIFT's registry for ISO 13616.
+// ibanLengths lists the length of each country's IBANs, from SWIFT's registry for ISO 13616.
 var ibanLengths = func() (lengths [26][26]int) {
 	for length, countries := range map[int]string{
 		15: "NO", 16: "BE", 18: "DK FI FK FO GL NL SD", 19: "MK SI", 20: "AT BA EE KZ LT LU MN XK", 21: "CH HR LI LV",

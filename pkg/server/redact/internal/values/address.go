@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// fileExtensions are no top-level domains, but end names with an @, such as icon@2x.png and getty@tty1.service.
+// fileExtensions rule out file names that resemble email addresses, such as icon@2x.png and getty@tty1.service.
 var fileExtensions = strings.Fields("png jpg jpeg gif svg webp js css json service socket slice timer")
 
 // findEmail finds the address around the @ at i.
@@ -98,7 +98,7 @@ var (
 	versionLabels = strings.Fields("version ver release")
 )
 
-// findIPv4 leaves loopback addresses, netmasks and 0.0.0.0, which identify nobody, and what looks like a version.
+// findIPv4 skips loopback addresses, netmasks and 0.0.0.0, which identify nobody, and what looks like a version.
 func findIPv4(text string, i int) (start, end int) {
 	var octets [4]int
 	end = i - 1
@@ -117,7 +117,7 @@ func findIPv4(text string, i int) (start, end int) {
 	if isLonger || octets[0] == 0 || octets[0] == 127 || octets[0] == 255 {
 		return 0, 0
 	}
-	// Versions, sections and object identifiers start with small numbers, as one address in 500 does.
+	// Versions, section numbers and OIDs start with small numbers, but only one address in 500 does.
 	isSmall := octets[0] != 10 && octets[0] < 100 && octets[1] < 10 && min(octets[0], octets[2]) < 10
 	isMajor := octets == [4]int{octets[0]}
 	isProduct := before == '/' && isUpper(at(text, skipBack(text, i-1, isLetter)))
@@ -133,7 +133,7 @@ func findIPv4(text string, i int) (start, end int) {
 
 // findIPv6 finds the forms of RFC 4291, section 2.2. An IPv4 address at the end is left to findIPv4.
 func findIPv6(text string, i int) (start, end int) {
-	// The first group is longer than in times, MAC addresses and fingerprints.
+	// Require at least three digits in the first group, which rules out times, MAC addresses and fingerprints.
 	first := skip(text, i, isHex) - i
 	if first < 3 || at(text, i+first) != ':' {
 		return 0, 0

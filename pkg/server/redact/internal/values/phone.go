@@ -11,10 +11,10 @@ import "strings"
 const minPhoneDigits, maxPhoneDigits = 7, 15
 
 var (
-	// phoneLabels make a phone number of any digits.
+	// phoneLabels are words next to which any plausible run of digits counts as a phone number.
 	phoneLabels = strings.Fields("phone phones telephone tel mobile cell cellphone fax whatsapp " +
 		"telefon telefonnummer telefono telefone fono celular 电话 手机 電話 携帯 전화 тел Тел")
-	// phoneHints have other meanings too, so they make a phone number only of digits in groups.
+	// phoneHints are ambiguous words. Next to them, only grouped digits count as a phone number.
 	phoneHints = strings.Fields("call called calling dial sms messages reach contact answering me office desk")
 
 	northAmericanShapes = []string{
@@ -124,7 +124,7 @@ func (n *phoneNumber) isPhone(text string) bool {
 	return !continuesLeft(text, n.start) && (isLabel(word, phoneLabels) || strings.EqualFold(word, "office"))
 }
 
-// hasPhoneForm reports whether the number needs no label.
+// hasPhoneForm reports whether the format alone identifies a phone number, without a word such as "phone" nearby.
 func (n *phoneNumber) hasPhoneForm(text string) bool {
 	number := strings.TrimPrefix(text[n.start:n.end], "(")
 	switch {

@@ -7,8 +7,8 @@ package values
 
 import "strings"
 
-// apiKeys has the forms of keys and tokens: a prefix, and then at least so many characters of a class. The lengths are
-// below the real ones, so that a key is found although it was cut off.
+// apiKeys lists the formats of keys and tokens: a prefix, a character class and a minimum length. The minimums are
+// below the real lengths, so that truncated keys are found too.
 var apiKeys = []struct {
 	prefixes []string
 	class    func(byte) bool
@@ -34,7 +34,6 @@ var apiKeys = []struct {
 
 func isDottedBase64URL(b byte) bool { return isBase64URL(b) || b == '.' }
 
-// apiKeyInitials returns the first bytes of all prefixes.
 func apiKeyInitials() (initials string) {
 	for _, key := range apiKeys {
 		for _, prefix := range key.prefixes {
@@ -142,8 +141,8 @@ func findPrivateKey(text string, i int) (start, end int) {
 	if n := strings.Index(text[body:], dashes); n >= 0 {
 		limit = body + n
 	}
-	// Code and prose mention the first line too. A key has long runs of base64, or lines of nothing else. Headers,
-	// quotes and indentation may come between the runs.
+	// Code and prose also mention the BEGIN line, so require long runs or whole lines of base64. Headers, quotes and
+	// indentation may come between the runs.
 	const minRun, maxGap = 32, 128
 	end = body
 	for next := body; next < limit && next-end < maxGap; next++ {

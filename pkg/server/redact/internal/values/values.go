@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// placeholders has the placeholder of each kind. All but the last are the names of Presidio's entities.
+// placeholders maps each kind of value to its replacement. All but <SECRET> are Presidio's entity names.
 var placeholders = map[string]string{
 	"email":  "<EMAIL_ADDRESS>",
 	"phone":  "<PHONE_NUMBER>",
@@ -41,7 +41,7 @@ type rule struct {
 	find func(text string, i int) (start, end int)
 }
 
-// rules names the more certain form first, which decides the placeholder if two find the same span.
+// rules is ordered by confidence. If two rules find the same span, the earlier rule decides the placeholder.
 var rules = [...]rule{
 	{"secret", apiKeyInitials(), findAPIKey},
 	{"secret", "Bb", findBearerToken},
@@ -75,7 +75,7 @@ type Match struct {
 
 // Finder finds values in text. It is safe for concurrent use.
 type Finder struct {
-	// rulesByByte has, for the first byte of a token, the indexes of the rules to try.
+	// rulesByByte maps a token's first byte to the indexes of the rules to try.
 	rulesByByte [256][]int
 	patterns    []pattern
 }
@@ -135,7 +135,7 @@ func parsePattern(flag string) (pattern, error) {
 // or more is one match as a whole.
 func (f *Finder) Find(text string) []Match {
 	found := f.appendKinds(f.findPatterns(text), text, 0)
-	// A number that is joined to another value looks like a part of an identifier, until that value is gone.
+	// Search again between the matches: a number next to another value first looks like part of an identifier.
 	for round, known := 1, 0; len(found) > known; round++ {
 		if len(found) >= maxMatches {
 			return []Match{{0, len(text), found[0].Placeholder}}
