@@ -39,7 +39,8 @@ const (
 	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy
 	// might still forward a request.
 	quietPeriod = 500 * time.Millisecond
-	// directQuietPeriod applies outside a pod. It and the next two replace quietPeriod if other hosts can connect.
+	// If other hosts can connect to its port, a draining agent waits for one of the three longer periods below instead.
+	// directQuietPeriod applies if the agent runs outside a pod.
 	directQuietPeriod = 5 * time.Second
 	// podQuietPeriod applies in a pod, whose clients keep sending requests until they learn that it is terminating.
 	// It is shorter than the default grace period, or a model server that ignores SIGTERM would cost the final report.

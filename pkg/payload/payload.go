@@ -88,7 +88,8 @@ type Metadata struct {
 	Operation Operation
 	// RequestModel is the model that the body or the path asks for. ResponseModel is the one that answered.
 	RequestModel, ResponseModel string
-	// ResponseID is the ID of an LLM's response. In a Payload, it is set for other protocols too.
+	// ResponseID is the ID that the model server gave its response. A [Stream] reports it only for LLMs. A fully
+	// decoded [Payload] has it for any body with a top-level ID.
 	ResponseID string
 	// MCPMethod is the method of an MCP request, and ToolName the tool of a tools/call.
 	MCPMethod, ToolName string

@@ -68,8 +68,9 @@ type llmProtocol interface {
 	mergeRule(name string) mergeRule
 	// continuesText reports whether an element of a list that has a text, and no index, continues the last item.
 	continuesText(item *node, element gjson.Result) bool
-	// allowsTemplate reports whether a frame that repeats the previous one with another text would add nothing to the
-	// summary. Such a frame is then not parsed. It is always safe to return false.
+	// allowsTemplate reports whether the latest frame may serve as a template: later frames that differ from it only in
+	// their text are then merged without being parsed. Return true only if such frames cannot change s. It is always
+	// safe to return false.
 	allowsTemplate(s *summary) bool
 
 	// fetchesResponse reports whether a request only fetches an earlier response, whose usage was counted then.

@@ -289,7 +289,7 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 		return now.Add(-age), nil
 	}
 	for _, layout := range timeLayouts {
-		// As the end of a period, the zero time would mean that there is none.
+		// Accept the zero time only as the start of a period. As its end, a filter would read it as "no upper limit".
 		parsed, err := time.ParseInLocation(layout, resolveDay(text, now), now.Location())
 		if err == nil && (parsed.After(time.Time{}) || parameter == SinceParameter) {
 			return parsed, nil

@@ -99,7 +99,8 @@ func mergeObject(original, before, after map[string]any) map[string]any {
 	return result
 }
 
-// mergeList merges by index. original and before must have the same length.
+// mergeList returns original with the changes from before to after applied, pairing the items by index. original and
+// before must have the same length.
 func mergeList(original, before, after []any) []any {
 	result := make([]any, len(after))
 	for i := range after {

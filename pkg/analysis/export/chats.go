@@ -47,11 +47,12 @@ const (
 	plainNullTools  = `"tools": null `
 )
 
-// WriteChats writes a line of JSON for each conversation, the one that ended last first. A line is a request with its
-// history and its answer, so it is always something that a model has read and written. An exchange has no line of its
-// own if a later line begins with it, and has the same system prompt, tools and settings. Each good answer has the
-// weight 1 in one line, and all other messages of the assistant have 0. Memory does not grow with the number of
-// conversations.
+// WriteChats writes conversations as JSON lines for fine-tuning, newest first. Each line is one logged request with its
+// history and its answer. A turn gets no line of its own if a later turn's history contains it, with the same system
+// prompt, tools and settings.
+//
+// The answer of each exported exchange has the training weight 1 in exactly one line, so that it is learned once. All
+// other assistant messages have the weight 0. Memory does not grow with the number of conversations.
 func (e *Exporter) WriteChats(ctx context.Context, out io.WriterAt) (*Summary, error) {
 	w := newChatWriter(out)
 	exchanges := e.read(ctx, table.Query{Filter: e.Filter, WithScores: true}, w.summary)

@@ -134,7 +134,8 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 		if known < 0 || service.Spec.Template.Annotations[kserveLoggerKey] == "" {
 			continue
 		}
-		// A binding together with KServe's own agent image means a migration, which the binding's status explains.
+		// If a LoggerBinding selects the model while KServe still injects its own agent, the user is migrating to
+		// Sidenote. Keep the model as it was found, because the binding's status explains that state.
 		isMigrating := models[known].controller != "" && !s.hasOptedOut() && isKServeImage(config.image)
 		if !isMigrating {
 			models[known] = newKnativeModeModel(s, config, service)

@@ -17,7 +17,8 @@ import (
 const (
 	// maxLinkedTurns is how many of the latest questions and answers of a history serve as evidence.
 	maxLinkedTurns = payload.BriefAnswers
-	// minLongAnswerBytes is about ten English words without their spaces. Not every script separates its words.
+	// minLongAnswerBytes is the size from which an answer counts as long: about ten English words without their spaces.
+	// It counts bytes, because some languages have no spaces between words.
 	minLongAnswerBytes = 50
 )
 

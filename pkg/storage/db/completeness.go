@@ -204,7 +204,8 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	return c.journal.deleteBefore(ctx, verdictsDir, foldedDayName(keptSince))
 }
 
-// foldDay stores a day's final verdicts in the journal. It adds only the services that the day's object lacks.
+// foldDay stores a day's final verdicts, which say whether each service lost events, in the journal object with the
+// given name. A service that already has a verdict there keeps it.
 func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []completeness.Summary) error {
 	var stored foldedDay
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {

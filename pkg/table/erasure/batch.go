@@ -62,8 +62,8 @@ func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) err
 	return nil
 }
 
-// readBatches calls handle with each batch of the short columns of the rows that match a filter. Each batch has a query
-// of its own, because an open query would keep the files that handle wants to purge.
+// readBatches passes the rows that match filter to handle, in batches. It reads only [table.ShortColumns], so no
+// bodies. Each batch's query ends before handle runs, because handle cannot purge files that a query still uses.
 func (w *walker) readBatches(
 	ctx context.Context, filter table.Filter, unreadable *table.UnreadableFiles, handle func([]*table.Exchange) error,
 ) error {

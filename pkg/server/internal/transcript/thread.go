@@ -237,7 +237,8 @@ func compare(old *thread, items []item) difference {
 	return d
 }
 
-// findKept finds the old items that are still there after the first change, in the same order.
+// findKept compares an edited chat history, items, with the earlier one, old, beyond their common prefix. It records in
+// d.repeated the items that both have in the same order, and counts the other old items in d.dropped.
 func (d *difference) findKept(old, items []item) {
 	positions := make(map[itemKey][]int)
 	for i := d.prefix; i < len(old); i++ {

@@ -27,7 +27,7 @@ const (
 	usualDays = "days"
 	// usualEarlier is the 24 hours before the range.
 	usualEarlier = "earlier"
-	// usualSplit is the first part of the range itself.
+	// usualSplit divides the selected time range in two, and uses the first part as the baseline for the second.
 	usualSplit = "split"
 	// usualSinceParameter and usualUntilParameter are a window, which overrides usualParameter.
 	usualSinceParameter = "_usual_since"

@@ -17,7 +17,8 @@ import (
 
 type serviceKey struct{ namespace, name string }
 
-// serviceAnalyses says what the pages about features and Revisions have to show for each service.
+// serviceAnalyses records which services have input features to analyze, which have several Revisions to compare, and
+// which have drifted.
 type serviceAnalyses struct {
 	hasFeatures, hasRevisions map[serviceKey]bool
 	drifted                   map[serviceKey][]monitor.Check

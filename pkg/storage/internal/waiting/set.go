@@ -88,8 +88,9 @@ type Stats struct {
 type Options struct {
 	Path   string
 	Syncer fsync.Syncer
-	// MaxBytes bounds the memory. Each sender may add a small share even to a full set, which can double the total. One
-	// call of [Set.Add] can exceed the bound too.
+	// MaxBytes is a soft limit on the memory of the waiting scores. If the set is full and nothing can be evicted, a
+	// sender with few scores in it may still add more, until the set holds twice MaxBytes. One call of [Set.Add] can
+	// overshoot either limit.
 	MaxBytes int64
 	Logger   *zap.Logger
 }
