@@ -48,10 +48,14 @@ func renderMetrics(out *bytes.Buffer) error {
 	agentRows.writeTo(out)
 
 	out.WriteString("\n## Table server\n\nThe table server serves these at `:8080/metrics`, together with the standard " +
-		"metrics of a Go process. A label of `sidenote_table_model_*` is replaced by `_OTHER` to limit cardinality. This " +
-		"applies to a value of over 128 bytes, to a model without a successful request, and to a model's aliases after the " +
-		"fifth. It also applies beyond 20 label combinations per team within a service, 500 per service, 1000 per " +
-		"namespace, or 2000 in all.\n\n")
+		"metrics of a Go process.\n\n" +
+		"Clients choose model names, so the server limits the cardinality of `sidenote_table_model_*`. " +
+		"It still counts every request, but under the label value `_OTHER` in these cases:\n\n" +
+		"- The real value is longer than 128 bytes.\n" +
+		"- No request for that model name has succeeded yet.\n" +
+		"- Clients have already requested the same model under five other names.\n" +
+		"- There are too many label combinations: 20 for one team in a service, 500 in a service, " +
+		"1000 in a namespace, or 2000 in all.\n\n")
 	families, err := gatherTableMetrics()
 	if err != nil {
 		return fmt.Errorf("gather the metrics of the table server: %w", err)

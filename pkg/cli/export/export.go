@@ -60,12 +60,13 @@ Erasing requests later does not remove them from the file.
 
 --format rows writes Parquet for predictive models, with one row per instance. The
 columns are time, correlation_id, request_id, row, revision and sampled_rate, and
-then the features, outputs, scores and labels. The formats for LLMs are JSON
-lines: chats has one chat per line, for fine-tuning with TRL. evals has one test
-case per request, for Inspect AI and promptfoo.
+then the features, outputs, scores and labels.
 
-The exit status is 1 if files of the table were unreadable or no label matched,
-and 2 if no file was written.`,
+For LLMs, --format chats writes one JSON line per chat, for fine-tuning with TRL.
+--format evals writes one test case per request, for Inspect AI and promptfoo.
+
+The exit status is 1 if files of the table were unreadable, or if nothing in the
+--labels file matched a request. It is 2 if no file was written.`,
 		Example: `  # Write the features and predictions of the last week:
   sidenote export --where service=my-model --since 7d --output rows.parquet
 

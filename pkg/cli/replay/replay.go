@@ -45,8 +45,8 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 and reports how the outputs, failures, latency and token usage differ. Conditions
 and words select the requests, as in sidenote find.
 
-Only POST requests are sent, to the inference paths of known APIs and to those
-that --path names. The report counts the other requests by reason.
+The command resends only POST requests to the inference paths of known APIs. Add
+other paths with --path. The report counts the skipped requests by reason.
 
 The command exits with status 1 if --max-failed or --max-changed is exceeded. By
 default, that is when any output changed, or any request fails that succeeded

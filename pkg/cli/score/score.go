@@ -55,9 +55,10 @@ explanation, source, id and time are optional, and take precedence over the flag
 Nothing is sent unless the whole file is valid.
 
 The exit status is 1 if an ID matches no request, or several. The server keeps
-such a score hidden for up to 14 days, in case its request still arrives. With
-several table servers, a score that uses a response or request ID also stays
-hidden until its request is older than the flush interval.`,
+such a score hidden for up to 14 days, in case its request still arrives.
+
+With several table servers, prefer the correlation ID. A score that uses a response
+or request ID appears only once its request is older than the flush interval.`,
 		Example: `  # Mark an answer as bad:
   sidenote score chatcmpl-17 helpful=0 --source human --explanation "Wrong address"
 
