@@ -207,7 +207,7 @@ func assertNoAxeViolations(b *browser, axeSource, pageName string) {
 		sendCommand(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
 			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: colorScheme}},
 		})
-		violations, err := chromedp.Run(b.ctx, chromedp.Evaluate[[]string](listViolations, chromedp.EvalAwaitPromise))
+		violations, err := tryAction(b, chromedp.Evaluate[[]string](listViolations, chromedp.EvalAwaitPromise))
 		if err != nil {
 			b.t.Fatalf("run axe-core: %v", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/chromedp"
@@ -17,6 +18,13 @@ import (
 
 // rowLinkSelector selects the link in each row of the list of exchanges. The link's text is the exchange's input.
 const rowLinkSelector = "a.row-input"
+
+const (
+	// waitTimeout bounds each action in the browser, and asserts no speed. Without a bound, a click on a missing element
+	// would wait until go test kills the whole suite.
+	waitTimeout  = time.Minute
+	pollInterval = 5 * time.Millisecond
+)
 
 // browser is a headless Chromium. Its methods fail the test on error.
 type browser struct {
@@ -50,12 +58,16 @@ func newBrowser(t testing.TB) *browser {
 	t.Cleanup(cancelAllocator)
 	ctx, cancel := chromedp.NewContext(allocatorCtx)
 	t.Cleanup(cancel)
+	// Chromium ends with the context of the first action, so that context must have no timeout.
+	if err := chromedp.Do(ctx); err != nil {
+		t.Fatalf("start Chromium: %v", err)
+	}
 	return &browser{t: t, ctx: ctx}
 }
 
 func (b *browser) run(actions ...chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
-	if err := chromedp.Do(b.ctx, actions...); err != nil {
+	if _, err := tryAction(b, chromedp.Steps(actions...)); err != nil {
 		b.t.Fatal(err)
 	}
 }
@@ -73,13 +85,25 @@ func (b *browser) loadPage(action chromedp.Action[chromedp.Void]) {
 
 	evaluate[bool](b, `window.isPreviousPage = true`)
 	b.run(action)
-	for b.ctx.Err() == nil {
+	b.waitUntil(isLoaded)
+}
+
+// waitUntil waits until a JavaScript expression is true, also across page loads.
+func (b *browser) waitUntil(expression string) {
+	b.t.Helper()
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	defer cancel()
+	for {
 		// The evaluation fails if the page is replaced at that moment.
-		if done, _ := chromedp.Run(b.ctx, chromedp.Evaluate[bool](isLoaded)); done {
+		if isTrue, _ := chromedp.Run(ctx, chromedp.Evaluate[bool](expression)); isTrue {
 			return
 		}
+		select {
+		case <-ctx.Done():
+			b.t.Fatalf("wait until %s: %v", expression, ctx.Err())
+		case <-time.After(pollInterval):
+		}
 	}
-	b.t.Fatal(b.ctx.Err())
 }
 
 // navigateToLink navigates to the target of the first link that matches a CSS selector.
@@ -91,7 +115,9 @@ func (b *browser) navigateToLink(selector string) {
 // waitVisible waits until the element at an XPath is visible.
 func (b *browser) waitVisible(xpath string) {
 	b.t.Helper()
-	b.run(chromedp.WaitVisible(xpath))
+	if _, err := tryAction(b, chromedp.WaitVisible(xpath)); err != nil {
+		b.t.Fatalf("wait until %s is visible: %v", xpath, err)
+	}
 }
 
 // waitForCharts waits for the charts of a list. They load after the page, and can move what is below them from under
@@ -123,6 +149,13 @@ func (b *browser) rowCount() int {
 
 // The following helpers are functions because methods cannot have type parameters.
 
+// tryAction returns the result of an action, or an error after waitTimeout.
+func tryAction[T any](b *browser, action chromedp.Action[T]) (T, error) {
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	defer cancel()
+	return chromedp.Run(ctx, action)
+}
+
 // clickAndWaitForLoad clicks an element that navigates to another page, and waits until that page has loaded.
 func clickAndWaitForLoad[S chromedp.Selectable](b *browser, selector S) {
 	b.t.Helper()
@@ -132,7 +165,7 @@ func clickAndWaitForLoad[S chromedp.Selectable](b *browser, selector S) {
 // evaluate runs JavaScript in the page and returns the value of its last expression.
 func evaluate[T any](b *browser, script string) T {
 	b.t.Helper()
-	value, err := chromedp.Run(b.ctx, chromedp.Evaluate[T](script))
+	value, err := tryAction(b, chromedp.Evaluate[T](script))
 	if err != nil {
 		b.t.Fatal(err)
 	}

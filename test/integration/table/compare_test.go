@@ -84,11 +84,8 @@ func TestCompareFromTheList(t *testing.T) {
 	}
 
 	b.run(chromedp.Click(`//button[text()="Send"]`))
-	// The page with the progress replaces itself. An evaluation fails at that moment.
-	const isDone = `location.pathname.startsWith("/replay/") && document.readyState === "complete"`
-	for done := false; !done && b.ctx.Err() == nil; {
-		done, _ = chromedp.Run(b.ctx, chromedp.Evaluate[bool](isDone))
-	}
+	// The page with the progress replaces itself.
+	b.waitUntil(`location.pathname.startsWith("/replay/") && document.readyState === "complete"`)
 	b.waitVisible(`//h1[contains(., "2 of 2 changed")]`)
 
 	if _, err := server.table.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "Dr. Erika"}}); err != nil {
@@ -96,7 +93,7 @@ func TestCompareFromTheList(t *testing.T) {
 	}
 	for _, suffix := range []string{"", "/download.html", "/download.json"} {
 		script := `fetch(location.pathname + "` + suffix + `").then(response => response.text())`
-		text, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise))
+		text, err := tryAction(b, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise))
 		if err != nil || strings.Contains(text, "Erika") || !strings.Contains(text, "replay not found") {
 			t.Errorf("%q: got error %v, want a page that says that the replay is gone:\n%s", suffix, err, text)
 		}

@@ -117,7 +117,7 @@ func timeClick(b *browser, xpath, condition string) time.Duration {
 	waitUntil := func(condition string) {
 		for deadline := time.Now().Add(pageTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 			// The evaluation fails if the page is replaced at that moment.
-			if isTrue, _ := chromedp.Run(b.ctx, chromedp.Evaluate[bool]("!!("+condition+")")); isTrue {
+			if isTrue, _ := tryAction(b, chromedp.Evaluate[bool]("!!("+condition+")")); isTrue {
 				return
 			}
 		}

@@ -57,7 +57,7 @@ func TestRunIsAccessible(t *testing.T) {
 	b.waitVisible(`//li[@id="turn-1"]//span[starts-with(., "Policy?")]`)
 	assertNoAxeViolations(b, axeSource, "run")
 
-	file, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](
+	file, err := tryAction(b, chromedp.Evaluate[string](
 		`fetch(document.querySelector("a[download]").href).then(response => response.text())`,
 		chromedp.EvalAwaitPromise))
 	if err != nil {

@@ -116,7 +116,7 @@ func (b *browser) saveScreenshot(name string, width, height int64) {
 		Width: width, Height: height, DeviceScaleFactor: 1.5,
 	})
 	evaluate[bool](b, `document.documentElement.style.scrollbarGutter = "auto"; scrollTo(0, 0); true`)
-	image, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
+	image, err := tryAction(b, chromedp.CaptureScreenshot())
 	if err != nil {
 		b.t.Fatal(err)
 	}

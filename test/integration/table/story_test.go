@@ -120,16 +120,6 @@ func assertShowsComparison(b *browser) {
 	b.assertText(".compared-output:has(ins)", shopmodel.Careful, "issue_refund", rightAmount)
 }
 
-// waitUntil waits until a JavaScript expression is true, also across page loads.
-func (b *browser) waitUntil(expression string) {
-	b.t.Helper()
-	agenttest.Eventually(b.t, expression, func() bool {
-		// The evaluation fails if the page is replaced at that moment.
-		isTrue, _ := chromedp.Run(b.ctx, chromedp.Evaluate[bool](expression))
-		return isTrue
-	})
-}
-
 // assertText checks the visible text of the first element that matches a CSS selector. Folded text does not count.
 func (b *browser) assertText(selector string, wantParts ...string) {
 	b.t.Helper()
