@@ -65,11 +65,13 @@ func TestAnyConditionSurvivesTheSearchBox(t *testing.T) {
 		"two words", " padded ", `say "hi"`, `"`, "“curly”", "it's", `C:\new`, `a b\`, "a=b", "=", "!=x", "<5", ">=",
 		"input:x", "a status=500", "OR", "-x", "(a)", "a,b", "a&b+c%20#", "line\nbreak", "a\u00a0b", "東京",
 	}
+	store := newStore(newChat(1, "match", "ok"), newChat(2, "other", "ok"))
+	c := newClient(t, store)
 	for _, field := range []string{"user_id", "team", "2fa", "header.x+y", "metadata.search", "metadata.model"} {
 		for _, value := range values {
 			match := newChat(1, "match", "ok")
 			match.UserID, match.Metadata = value, map[string]string{strings.TrimPrefix(field, "metadata."): value}
-			c := newClient(t, newStore(match, newChat(2, "other", "ok")))
+			store.rows[0] = match
 			for name, want := range map[string]string{field: "match", field + "!": "other"} {
 				text := c.get("/?" + url.Values{name: {value}, "search": {"ok"}}.Encode()).find(searchBoxPattern)
 				// A browser removes line breaks from an input.

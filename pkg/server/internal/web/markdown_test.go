@@ -11,6 +11,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // fragileTexts look like Markdown by accident.
@@ -24,10 +27,17 @@ var fragileTexts = []string{
 
 var htmlTag = regexp.MustCompile(`<[^>]*>`)
 
+// All answers share one server, because parsing its templates takes longer than showing an answer.
+var (
+	answerStore  = newStore()
+	answerServer = web.New(web.Options{Store: answerStore, Replays: answerStore.replays, Now: fixedClock})
+)
+
 // showAnswer returns the text that the page shows of an answer, and whether it is formatted.
 func showAnswer(t *testing.T, answer string) (shown string, isMarkdown bool) {
 	t.Helper()
-	p := newClient(t, newStore(newTurn(1, "c", "Why?", answer))).get("/conversation/c")
+	answerStore.rows = []*table.Exchange{newTurn(1, "c", "Why?", answer)}
+	p := client{t: t, handler: answerServer}.get("/conversation/c")
 	_, output, _ := strings.Cut(p.body, `<div class="output">`)
 	output, _, _ = strings.Cut(output, "</div>")
 	return html.UnescapeString(htmlTag.ReplaceAllString(output, "")), strings.HasPrefix(output, `<div class="markdown">`)
