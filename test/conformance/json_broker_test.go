@@ -59,7 +59,7 @@ func (r *logRecorder) Logf(message string, args ...any) {
 }
 
 func TestBrokerThatStoresJSON(t *testing.T) {
-	local := NewLocal(t, jsonBroker)
+	local := newLocalIn(t, sharedBinDir, jsonBroker)
 	local.RunSteps(t)
 
 	for wantWarning, route := range map[bool]Router{true: jsonBroker, false: DirectSink} {

@@ -75,7 +75,12 @@ type Local struct {
 // NewLocal builds the agent and the test model, and runs the model until the test finishes.
 func NewLocal(t *testing.T, route Router) Local {
 	t.Helper()
-	binDir := t.TempDir()
+	return newLocalIn(t, t.TempDir(), route)
+}
+
+// newLocalIn is like NewLocal, but keeps the binaries in binDir. go build does not link a binary that is already there.
+func newLocalIn(t *testing.T, binDir string, route Router) Local {
+	t.Helper()
 	packages := []string{"github.com/sidenote-dev/sidenote/test/test_images/model"}
 	agentBinary := *agentFlag
 	if agentBinary == "" {
@@ -128,7 +133,11 @@ func (l Local) RunRoundTrip(t *testing.T) {
 		}
 		return l.startAgent(t, deployment.Annotations, deployment.Filters, "headers: "+string(headers))
 	}
-	RoundTrip{Rounds: 8, Deploy: deploy, RawPaths: true}.Run(t)
+	rounds := 8
+	if testing.Short() {
+		rounds = 4
+	}
+	RoundTrip{Rounds: rounds, Deploy: deploy, RawPaths: true}.Run(t)
 }
 
 // checkReportEvent shuts the agent down and checks the report that it sends.
