@@ -45,17 +45,27 @@ quickstart-cluster: ## Run the same example on a cluster, such as kind.
 
 # $(call go-test,DIRECTORY) runs go test there, and does not let a test go missing: see hack/stricttest.
 # go vet would type-check every dependency again, and make lint runs it. With GOGC=400, the compiler needs less
-# CPU time for the same output. -toolexec keeps that setting away from the tests.
+# CPU time for the same output. -toolexec applies that setting only to the build.
 go-test = go run ./hack/stricttest -C=$(1) -vet=off -toolexec='env GOGC=400'
 
-# $(call with-tests,DIRECTORY,PATTERNS) lists the packages that have tests. go test would compile the others too, and
-# only the table server's main package needs Google's and Azure's SDKs, which are 370 packages. make lint compiles all.
+# $(call with-tests,DIRECTORY,PATTERNS) lists the packages that have tests. go test would compile the others too,
+# which make lint does already.
 with-tests = $$(go -C $(1) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(2))
+
+# The short run also saves CPU time with fewer garbage collections. The full run collects as often as production does.
+ifneq ($(FULL),1)
+test: test-flags := -short
+test: export GOGC := 400
+endif
 
 # Many tests wait on I/O, so four packages run at a time.
 .PHONY: test
-test: ## Run the unit and conformance tests of the shipped modules. Needs only Go.
-	$(call go-test,.) -p=4 $(call with-tests,.,./...)
+test: ## Run the unit and conformance tests of the main module. Needs only Go. FULL=1 adds slow tests and seeds.
+	$(call go-test,.) -p=4 $(test-flags) $(call with-tests,.,./...)
+
+# Only this module needs Google's and Azure's SDKs, which take minutes to compile, so make test leaves it out.
+.PHONY: test-cloud
+test-cloud: ## Test the module cmd/sidenote-table, which has the cloud buckets, Iceberg and Trino.
 	$(call go-test,cmd/sidenote-table) -p=4 $(call with-tests,cmd/sidenote-table,./...)
 
 race race-cloud: export CGO_ENABLED := 1
@@ -66,7 +76,7 @@ race: ## Run the unit tests of the main module under the race detector. Needs a 
 	$(call go-test,.) -p=4 -race -short $(call with-tests,.,./cmd/... ./pkg/...)
 
 .PHONY: race-cloud
-race-cloud: ## Do the same for cmd/sidenote-table, which has the cloud buckets, Iceberg and Trino.
+race-cloud: ## Do the same for the module cmd/sidenote-table.
 	$(call go-test,cmd/sidenote-table) -p=4 -race -short $(call with-tests,cmd/sidenote-table,./...)
 
 .PHONY: faults

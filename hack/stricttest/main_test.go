@@ -12,6 +12,9 @@ import (
 )
 
 func TestRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("links a test binary for each case")
+	}
 	tests := []struct {
 		args                string
 		isCI                bool

@@ -76,10 +76,10 @@ func newScenario(t *testing.T, seed uint64) scenario {
 // forEachScenario runs check on each generated scenario in which the agent was injected, until the first failure.
 func forEachScenario(t *testing.T, check func(*testing.T, scenario)) {
 	t.Helper()
+	seeds := 300
 	if testing.Short() {
-		t.Skip("slow, and has no concurrency for the race detector")
+		seeds = 20
 	}
-	const seeds = 300
 
 	injections := 0
 	for seed := range uint64(seeds) {

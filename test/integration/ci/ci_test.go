@@ -29,6 +29,7 @@ const repoRoot = "../../.."
 // notInCI has the make targets that neither script has to call, with the reason. A new target belongs here or in one of
 // the scripts.
 var notInCI = map[string]string{
+	"test":        "make test FULL=1 includes it",
 	"lint":        "make verify runs it",
 	"conformance": "make e2e runs its test",
 	"codegen":     "writes files, which make verify compares",
@@ -186,6 +187,7 @@ func TestEveryJudgingTargetRuns(t *testing.T) {
 	slices.Sort(accounted)
 	slices.Sort(targets)
 	expectEqual(t, "the targets of the scripts and of notInCI, against the Makefile", accounted, targets)
+	expectEqual(t, "a script runs the slow tests", slices.Contains(m.calls("make"), "test FULL=1"), true)
 
 	scripts, err := filepath.Glob(filepath.Join(repoRoot, "hack/e2e-*.sh"))
 	if err != nil || len(scripts) == 0 {
@@ -198,6 +200,9 @@ func TestEveryJudgingTargetRuns(t *testing.T) {
 }
 
 func TestWorkflowsRunEverything(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a script for each job of each workflow")
+	}
 	tests := []struct{ workflow, dimension, script string }{
 		{"ci.yml", "stage", ".ci/run"},
 		{"nightly.yml", "suites", ".ci/nightly"},
@@ -237,7 +242,7 @@ func TestStages(t *testing.T) {
 	}{
 		{stages: "static", missing: "chromium", wantSummary: "tools verify chart client alerts"},
 		{stages: "race", missing: "gcc", wantSummary: "tools race", wantSudo: "apt-get update, apt-get install"},
-		{stages: "race test", wantSummary: "tools quickstart test faults table race", wantSudo: "make faults"},
+		{stages: "race test", wantSummary: "tools quickstart test test-cloud faults table race", wantSudo: "make faults"},
 		{
 			stages: "cluster", wantSummary: "tools control-plane up-kserve e2e-kserve-page e2e",
 			wantSudo: "make up-kserve, make e2e, make e2e, make down",
