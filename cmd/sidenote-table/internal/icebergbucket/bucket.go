@@ -77,8 +77,9 @@ type Bucket struct {
 	logger *zap.Logger
 	now    func() time.Time
 
-	failures failureLog
-	diverted atomic.Uint64
+	// failingSince maps a table's name to the time.Time since which every flush to the table has failed.
+	failingSince sync.Map
+	diverted     atomic.Uint64
 	// purgedMetadata maps a table's name to the metadata location at which its history was last purged.
 	purgedMetadata sync.Map
 }

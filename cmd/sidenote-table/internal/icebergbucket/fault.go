@@ -10,7 +10,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -49,38 +48,6 @@ func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version st
 	}
 }
 
-// failureLog remembers since when each table has refused all new blocks. It is safe for concurrent use.
-type failureLog struct {
-	mu    sync.Mutex
-	since map[string]time.Time
-}
-
-// record returns for how long the table has been failing.
-func (l *failureLog) record(tableName string, now time.Time) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.since == nil {
-		l.since = map[string]time.Time{}
-	}
-	if _, isFailing := l.since[tableName]; !isFailing {
-		l.since[tableName] = now
-	}
-	return now.Sub(l.since[tableName])
-}
-
-func (l *failureLog) clear(tableName string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.since, tableName)
-}
-
-func (l *failureLog) has(tableName string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	_, isFailing := l.since[tableName]
-	return isFailing
-}
-
 // Diverted implements objstore.Catalog.
 func (b *Bucket) Diverted() uint64 {
 	return b.diverted.Load()
@@ -92,7 +59,8 @@ func (b *Bucket) divertIfIsolated(ctx context.Context, tableName string, uploads
 	if _, isCallersFault := table.AsUnreadable(cause); isCallersFault || ctx.Err() != nil {
 		return cause
 	}
-	if b.failures.record(tableName, b.now()) < divertAfter || !b.hasWorkingTable(ctx) {
+	since, _ := b.failingSince.LoadOrStore(tableName, b.now())
+	if b.now().Sub(since.(time.Time)) < divertAfter || !b.hasWorkingTable(ctx) {
 		return cause
 	}
 	for _, u := range uploads {
@@ -130,7 +98,7 @@ func (b *Bucket) hasWorkingTable(ctx context.Context) bool {
 	defer cancel()
 	tables, _, err := b.tables.all(ctx)
 	return err == nil && slices.ContainsFunc(tables, func(other *teamTable) bool {
-		if b.failures.has(other.name) {
+		if _, isFailing := b.failingSince.Load(other.name); isFailing {
 			return false
 		}
 		team, err := b.tables.load(ctx, other.name)

@@ -101,7 +101,7 @@ func (b *Bucket) flushTable(ctx context.Context, tableName string, uploads []*up
 	if err != nil {
 		return b.divertIfIsolated(ctx, tableName, c.pending(), err)
 	}
-	b.failures.clear(tableName)
+	b.failingSince.Delete(tableName)
 	return nil
 }
 
