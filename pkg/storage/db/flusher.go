@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -280,11 +279,8 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		}
 		// An existing block of this name holds the same rows, because the name includes their checksum.
 		uploads = append(uploads, objstore.Upload{
-			Name: plan.Name.String(),
-			Write: func(w io.Writer) error {
-				_, err := w.Write(content.Bytes())
-				return err
-			},
+			Name:     plan.Name.String(),
+			Write:    objstore.WriteBytes(content.Bytes()),
 			Content:  content.Bytes(),
 			OnStored: func() { written[plan.Name] = true },
 		})

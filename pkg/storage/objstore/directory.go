@@ -69,10 +69,7 @@ func (d *Directory) AcquireOwnership(ctx context.Context, candidate string) (str
 	if !errors.Is(err, fs.ErrNotExist) {
 		return string(owner), err
 	}
-	err = d.parent.put(Object{Name: OwnerName}, func(w io.Writer) error {
-		_, err := io.WriteString(w, candidate)
-		return err
-	})
+	err = d.parent.put(Object{Name: OwnerName}, WriteBytes([]byte(candidate)))
 	if err != nil && !errors.Is(err, table.ErrConflict) {
 		return "", err
 	}
@@ -90,10 +87,7 @@ func (d *Directory) TransferOwnership(_ context.Context, from, to string) (strin
 	if err != nil || string(owner) != from {
 		return string(owner), err
 	}
-	return to, fsync.WriteFile(d.syncer, path, path+".tmp", func(w io.Writer) error {
-		_, err := io.WriteString(w, to)
-		return err
-	})
+	return to, fsync.WriteFile(d.syncer, path, path+".tmp", WriteBytes([]byte(to)))
 }
 
 // Path implements [Bucket].

@@ -164,3 +164,11 @@ func ValidateName(name string) error {
 	}
 	return nil
 }
+
+// WriteBytes returns a function that writes content, as [Bucket.Create] and [Upload] take one.
+func WriteBytes(content []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	}
+}

@@ -351,10 +351,7 @@ func (s *Storage) TransferOwnership(ctx context.Context, from, to string) (strin
 		return string(owner), err
 	}
 	options := &blob.WriterOptions{ContentType: "text/plain"}
-	return to, s.parent.upload(ctx, objstore.OwnerName, options, func(w io.Writer) error {
-		_, err := io.WriteString(w, to)
-		return err
-	})
+	return to, s.parent.upload(ctx, objstore.OwnerName, options, objstore.WriteBytes([]byte(to)))
 }
 
 // upload stores nothing if write fails.

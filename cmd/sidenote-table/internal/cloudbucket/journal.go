@@ -7,7 +7,6 @@ package cloudbucket
 
 import (
 	"context"
-	"io"
 	"strings"
 
 	"gocloud.dev/blob"
@@ -41,10 +40,7 @@ func (j journal) Get(ctx context.Context, name string) ([]byte, error) {
 
 func (j journal) Put(ctx context.Context, name string, content []byte) error {
 	options := &blob.WriterOptions{ContentType: "application/octet-stream"}
-	return j.bucket.upload(ctx, journalPrefix+name, options, func(w io.Writer) error {
-		_, err := w.Write(content)
-		return err
-	})
+	return j.bucket.upload(ctx, journalPrefix+name, options, objstore.WriteBytes(content))
 }
 
 func (j journal) Delete(ctx context.Context, name string) error {

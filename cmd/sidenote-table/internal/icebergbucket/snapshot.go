@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -19,6 +18,8 @@ import (
 	"github.com/apache/iceberg-go"
 	icebergtable "github.com/apache/iceberg-go/table"
 	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
 // New files are merged into manifests with fewer than fullManifestFiles files and a day within nearbyDays. This keeps
@@ -231,10 +232,7 @@ func (w *snapshotWriter) upload(ctx context.Context, name string, content []byte
 	}
 	location := provider.NewMetadataLocation(name)
 	w.written = append(w.written, location)
-	return location, w.team.storage.Put(ctx, objectKey(location), func(file io.Writer) error {
-		_, err := file.Write(content)
-		return err
-	})
+	return location, w.team.storage.Put(ctx, objectKey(location), objstore.WriteBytes(content))
 }
 
 func (w *snapshotWriter) count(file iceberg.DataFile, filesKey, recordsKey, sizeKey string) {
