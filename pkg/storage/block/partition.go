@@ -37,7 +37,7 @@ type Plan struct {
 // time, the namespace and the metadata.
 func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uuid.UUID) ([]Plan, error) {
 	rows := rowset.AllRows(set)
-	times, err := scanTimes(ctx, set, rows)
+	times, err := rowset.ScanTimes(ctx, set, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -74,15 +74,6 @@ func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uu
 	}
 	slices.SortFunc(plans, func(a, b Plan) int { return strings.Compare(a.Name.text, b.Name.text) })
 	return plans, nil
-}
-
-// scanTimes returns the time of each of the given rows.
-func scanTimes(ctx context.Context, set rowset.RowSet, rows rowset.Selection) ([]table.Timestamp, error) {
-	times := make([]table.Timestamp, len(rows))
-	err := rowset.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
-		times[i] = table.Timestamp(value.Int)
-	})
-	return times, err
 }
 
 // scanStrings returns a column's value in each of the given rows, or "" for NULL. key selects an entry of a map.

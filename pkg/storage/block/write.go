@@ -90,7 +90,7 @@ type sortedRow struct {
 
 // sortRows returns the rows in the order of a block: grouped by conversation, and then by time.
 func sortRows(ctx context.Context, set rowset.RowSet, rows rowset.Selection) ([]int, error) {
-	times, err := scanTimes(ctx, set, rows)
+	times, err := rowset.ScanTimes(ctx, set, rows)
 	if err != nil {
 		return nil, err
 	}

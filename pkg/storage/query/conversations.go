@@ -436,10 +436,7 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 func (l *turnLookup) readFirstInputs(
 	ctx context.Context, set rowset.RowSet, rows rowset.Selection, totalsByRow []*turnTotals,
 ) error {
-	times := make([]table.Timestamp, len(rows))
-	err := rowset.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
-		times[i] = table.Timestamp(value.Int)
-	})
+	times, err := rowset.ScanTimes(ctx, set, rows)
 	if err != nil {
 		return err
 	}

@@ -47,10 +47,7 @@ type cursor struct {
 // sortNext sorts the rows that come first in the query's order into c.unmerged, and marks the others as unsorted.
 func (c *cursor) sortNext(ctx context.Context, order direction, rows rowset.Selection) error {
 	c.isUnsorted = nil
-	times := make([]table.Timestamp, len(rows))
-	err := rowset.ScanIndexed(ctx, c.set, table.TimeColumn, rows, func(i int, value table.Value) {
-		times[i] = table.Timestamp(value.Int)
-	})
+	times, err := rowset.ScanTimes(ctx, c.set, rows)
 	if err != nil {
 		return err
 	}

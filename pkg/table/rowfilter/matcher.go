@@ -139,25 +139,7 @@ func (m *Matcher) Select(ctx context.Context, set rowset.RowSet, rows rowset.Sel
 	if m.accepts == nil {
 		return rows, nil
 	}
-	return m.selectAccepted(ctx, set, rows)
-}
-
-func (m *Matcher) selectAccepted(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
-	const batchRows = 1024
-
-	var accepted rowset.Selection
-	for batch := range slices.Chunk(rows, batchRows) {
-		read, err := set.Read(ctx, batch, table.ShortColumns)
-		if err != nil {
-			return nil, err
-		}
-		for i, x := range read {
-			if m.accepts(x) {
-				accepted = append(accepted, batch[i])
-			}
-		}
-	}
-	return accepted, nil
+	return rowset.MatchByRead(ctx, set, rows, table.ShortColumns, m.accepts)
 }
 
 // Matches reports whether one exchange matches.

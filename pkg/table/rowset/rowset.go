@@ -9,6 +9,7 @@ package rowset
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -78,4 +79,33 @@ func ScanIndexed(ctx context.Context, set RowSet, column *table.Column, rows Sel
 		}
 		visit(i, value)
 	})
+}
+
+// ScanTimes returns the time of each of the given rows.
+func ScanTimes(ctx context.Context, set RowSet, rows Selection) ([]table.Timestamp, error) {
+	times := make([]table.Timestamp, len(rows))
+	err := ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
+		times[i] = table.Timestamp(value.Int)
+	})
+	return times, err
+}
+
+// MatchByRead returns the rows whose exchange satisfies predicate. It reads the projected columns in batches.
+func MatchByRead(
+	ctx context.Context, set RowSet, rows Selection, projection table.Projection, predicate func(*table.Exchange) bool,
+) (Selection, error) {
+	const batchRows = 1024
+	var matched Selection
+	for batch := range slices.Chunk(rows, batchRows) {
+		exchanges, err := set.Read(ctx, batch, projection)
+		if err != nil {
+			return nil, err
+		}
+		for i, x := range exchanges {
+			if predicate(x) {
+				matched = append(matched, batch[i])
+			}
+		}
+	}
+	return matched, nil
 }

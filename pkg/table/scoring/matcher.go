@@ -63,11 +63,7 @@ func (m *Matcher) HasText(score table.Score) bool {
 }
 
 // Select narrows a selection of score rows to those that match.
-func (m *Matcher) Select(
-	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
-) (matched rowset.Selection, err error) {
-	const batchRows = 1024
-
+func (m *Matcher) Select(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (_ rowset.Selection, err error) {
 	projection := table.ShortColumns
 	switch {
 	case len(m.targets) > 0:
@@ -82,20 +78,11 @@ func (m *Matcher) Select(
 	if err != nil {
 		return nil, err
 	}
-	for batch := range slices.Chunk(rows, batchRows) {
-		read, err := set.Read(ctx, batch, projection)
-		if err != nil {
-			return nil, err
-		}
-		for i, row := range read {
-			score, _ := ParseRow(row)
-			isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && HasSameTenant(row, x) }
-			if m.isTargeted(score, isOwner) || m.HasText(score) && len(m.targets) == 0 {
-				matched = append(matched, batch[i])
-			}
-		}
-	}
-	return matched, nil
+	return rowset.MatchByRead(ctx, set, rows, projection, func(row *table.Exchange) bool {
+		score, _ := ParseRow(row)
+		isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && HasSameTenant(row, x) }
+		return m.isTargeted(score, isOwner) || m.HasText(score) && len(m.targets) == 0
+	})
 }
 
 // MatchesWaiting reports whether a waiting score may belong to a target, or has the text and may belong to an exchange
