@@ -27,6 +27,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
@@ -271,7 +272,7 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	if p.ResponseID == "" {
 		p.ResponseID = topLevelID(body.Data, p.IsStream)
 	}
-	p.ErrorMessage = joinLines(p.ErrorMessage, grpcError)
+	p.ErrorMessage = strutil.JoinLines(p.ErrorMessage, grpcError)
 	return p
 }
 
@@ -288,14 +289,6 @@ func topLevelID(data []byte, isStream bool) (id string) {
 		}
 	}
 	return id
-}
-
-// joinLines joins two texts with a line break, unless one is empty.
-func joinLines(first, second string) string {
-	if first == "" || second == "" {
-		return first + second
-	}
-	return first + "\n" + second
 }
 
 func hasAnySuffix(s string, suffixes ...string) bool {

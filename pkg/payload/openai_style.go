@@ -384,7 +384,7 @@ func collectResponse(body Body, p *Payload, collect func(c *collector, frame gjs
 		collect(&c, frame)
 	}
 	c.flushResponse(p)
-	p.SearchText = joinLines(p.SearchText, c.unknown.splitTexts())
+	p.SearchText = strutil.JoinLines(p.SearchText, c.unknown.splitTexts())
 }
 
 // collectFrame reads the fields in which the LLM APIs return their output and their errors.

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -279,7 +280,7 @@ func (p Payload) Output() string {
 			followsText = isText
 		}
 	}
-	return joinLines(cmp.Or(generated.String(), p.Text), p.ErrorMessage)
+	return strutil.JoinLines(cmp.Or(generated.String(), p.Text), p.ErrorMessage)
 }
 
 // Reasoning returns how the model arrived at a response: its thoughts, sources, and results of server-side tools.

@@ -232,7 +232,7 @@ func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 			return isWithdrawn
 		})
 	})
-	p.SearchText = joinLines(p.SearchText, strings.Join(withdrawn, "\n"))
+	p.SearchText = strutil.JoinLines(p.SearchText, strings.Join(withdrawn, "\n"))
 }
 
 func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {

@@ -170,7 +170,7 @@ func decodeStreamResponses(body Body, p *Payload) {
 	p.IsStream = true
 	// A streamed piece may end between words or within a word, so both readings must be searchable.
 	if separated := strings.TrimSuffix(pieces.String(), "\n"); separated != p.SearchText {
-		p.SearchText = joinLines(p.SearchText, separated)
+		p.SearchText = strutil.JoinLines(p.SearchText, separated)
 	}
 }
 
@@ -233,10 +233,7 @@ func parseInferenceMessage(d Decoder, body Body, isRequest bool) inferenceMessag
 			return m
 		}
 		m.Model, m.ID = jsonview.Label(document.Get("model_name")), jsonview.Label(document.Get("id"))
-		field := "outputs"
-		if isRequest {
-			field = "inputs"
-		}
+		field := tensor.ListField(isRequest)
 		tensors = tensor.FromJSON(document.Get(field), binary)
 	}
 	for t := range tensors {
@@ -271,11 +268,8 @@ func (m *inferenceMessage) describe(body Body, p *Payload) {
 			Data:     data,
 		})
 	}
-	var text strings.Builder
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(m); err == nil {
-		p.setText(strings.TrimSpace(text.String()))
+	if text, err := strutil.JSON(m); err == nil {
+		p.setText(text)
 	}
 	p.Truncated = p.Truncated || m.isTruncated
 	p.SearchText = tensorStrings(m.tensors)
@@ -443,10 +437,7 @@ func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string
 		return areTexts && isReadable(embeddedStrings(body))
 	}
 
-	field := "outputs"
-	if isRequest {
-		field = "inputs"
-	}
+	field := tensor.ListField(isRequest)
 	header, binary := tensor.SplitBinary(body, 0)
 	size, areTexts := measureTexts(tensor.FromJSON(jsonview.Parse(header).Get(field), binary), isReadable)
 	return areTexts && size > 0 && size == len(binary) && isReadable(jsonview.View(header))

@@ -208,7 +208,7 @@ func (c Comparison) validate() error {
 		const otherwise = "one such as duration_ms. To select by a feature or a prediction, write the rows with " +
 			"sidenote export --format rows, and query that file"
 		return Invalidf("cannot compare %.100q with %s, which needs a scalar column: use %s",
-			c.Field, c.Operator, cmp.Or(similarName(c.Field, scalarColumnNames()), otherwise))
+			c.Field, c.Operator, cmp.Or(similarName(c.Field, sortedFields(TimeColumn.Name)), otherwise))
 	default:
 		return nil
 	}

@@ -354,7 +354,11 @@ func (f Field) IsMetadata() bool {
 
 // ColumnFields returns the sorted names of all fields except the metadata attributes.
 func ColumnFields() []string {
-	names := []string{anyIDField, ToolField}
+	return sortedFields(anyIDField, ToolField)
+}
+
+// sortedFields returns the given names and the names of the filterable columns, sorted.
+func sortedFields(names ...string) []string {
 	for _, column := range Columns {
 		if isFilterable(column) {
 			names = append(names, column.Name)

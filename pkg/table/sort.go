@@ -63,21 +63,7 @@ func (s Sort) Validate() error {
 
 // SortNames returns the sorted names of the scalar columns, and TotalTokens.
 func SortNames() []string {
-	names := append(scalarColumnNames(), TotalTokens)
-	slices.Sort(names)
-	return names
-}
-
-// scalarColumnNames returns the sorted names of the columns that have one short value.
-func scalarColumnNames() []string {
-	names := []string{TimeColumn.Name}
-	for _, column := range Columns {
-		if isFilterable(column) {
-			names = append(names, column.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
+	return sortedFields(TimeColumn.Name, TotalTokens)
 }
 
 // Columns returns the columns whose values [Sort.Add] needs. The result must not be modified.

@@ -168,3 +168,11 @@ func JSON(value any) (string, error) {
 	err := encoder.Encode(value)
 	return strings.TrimSuffix(text.String(), "\n"), err
 }
+
+// JoinLines joins two texts with a line break, unless one is empty.
+func JoinLines(first, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return first + "\n" + second
+}

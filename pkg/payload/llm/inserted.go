@@ -147,10 +147,6 @@ func CutResult(text string) (result Part, rest string, isFound bool) {
 
 // OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted].
 func (m Message) OwnWords() string {
-	texts := make([]string, len(m.Parts))
-	for i, part := range m.Parts {
-		texts[i] = part.String()
-	}
-	own, _, _ := SplitInserted(texts...)
+	own, _, _ := SplitInserted(m.Text())
 	return own
 }

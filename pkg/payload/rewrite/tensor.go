@@ -34,10 +34,7 @@ func splitTensors(body payload.Body) (header, data []byte, hasTensors bool) {
 
 // rewriteBinaryTensors rewrites the binary data, and updates its types and sizes in the header.
 func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []byte) {
-	field := "outputs"
-	if p.source.IsRequest {
-		field = "inputs"
-	}
+	field := tensor.ListField(p.source.IsRequest)
 	list := gjson.Get(jsonview.View(header), field)
 	e := editor{pass: p, text: jsonview.View(header)}
 	named := p.findListedColumns(gjson.Get(e.text, "parameters"), p.features)

@@ -306,17 +306,13 @@ func (r *columnReader) eachEntry(rows rowset.Selection, visit func(row int, at p
 // value returns the value at a position. Its strings are valid until the reader moves on.
 func (r *columnReader) value(at position) table.Value {
 	switch {
-	case r.isNumeric():
+	case r.column.IsNumeric():
 		return table.Value{Int: r.number(at.value)}
 	case r.keys != nil:
 		return table.Value{Key: r.keys.vector.text(at.key), Text: r.values.vector.text(at.value)}
 	default:
 		return table.Value{Text: r.values.vector.text(at.value)}
 	}
-}
-
-func (r *columnReader) isNumeric() bool {
-	return r.column.Type == table.TypeInt || r.column.Type == table.TypeTimestamp || r.column.Type == table.TypeBool
 }
 
 // number returns a value of a numeric column by its index in the decoded page or dictionary.
@@ -376,7 +372,7 @@ type verdict struct {
 func (c *verdictCache) matches(at position) bool {
 	// Check each page, because a writer can switch from dictionary to plain encoding within a column chunk.
 	isIndexed := c.reader.values.isIndexed && (c.reader.keys == nil || c.reader.keys.isIndexed)
-	if !isIndexed && c.reader.isNumeric() {
+	if !isIndexed && c.reader.column.IsNumeric() {
 		return c.predicate(table.Value{Int: c.reader.number(at.value)}) // This saves copying the result of value.
 	}
 	if !isIndexed {

@@ -124,9 +124,7 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 	for _, place := range erased.Remains {
 		result.Remains = append(result.Remains, "in "+objstore.ScoresName+"/: "+place)
 	}
-	for _, file := range erased.Unreadable {
-		result.AddUnreadable(file)
-	}
+	result.AddUnreadable(erased.Unreadable...)
 	return result, err
 }
 

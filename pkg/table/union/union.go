@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
@@ -166,11 +167,11 @@ func (m *merger) run() {
 // yieldPosition yields the exchanges at one position. Senders choose the keys, so one server can have several there,
 // in any order. Each is yielded as often as the server with the most copies has it.
 func (m *merger) yieldPosition(position table.Position) (continues bool) {
-	yielded := make(map[origin]int)
+	yielded := make(map[hop.Origin]int)
 	for _, stream := range m.streams {
-		seen := make(map[origin]int)
+		seen := make(map[hop.Origin]int)
 		for stream.front.Exchange != nil && m.compare(stream.position, position) == 0 {
-			key := newOrigin(stream.front.Exchange)
+			key := hop.NewOrigin(stream.front.Exchange)
 			seen[key]++
 			if seen[key] > yielded[key] {
 				yielded[key]++
@@ -193,7 +194,7 @@ func (m *merger) mergeCopies(stream *serverStream) table.Hit {
 	hit := stream.front
 	for _, other := range m.streams {
 		x := other.front.Exchange
-		if x != nil && x.Key() == hit.Exchange.Key() && newOrigin(x) == newOrigin(hit.Exchange) {
+		if x != nil && hop.NewRef(x) == hop.NewRef(hit.Exchange) {
 			hit.Resent = max(hit.Resent, other.front.Resent)
 			// A caller resumes from the position of an exchange, so the score that it is sorted by must stay.
 			isSameRow := maps.Equal(x.Metadata, hit.Exchange.Metadata) && m.compare(other.position, stream.position) == 0
@@ -203,15 +204,6 @@ func (m *merger) mergeCopies(stream *serverStream) table.Hit {
 		}
 	}
 	return hit
-}
-
-// origin tells apart the exchanges that have the same key.
-type origin struct {
-	namespace, service, component string
-}
-
-func newOrigin(x *table.Exchange) origin {
-	return origin{namespace: x.Namespace, service: x.Service, component: x.Component}
 }
 
 // advance reads the next exchange of a stream, and yields the errors before it.

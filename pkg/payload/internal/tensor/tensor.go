@@ -112,3 +112,11 @@ func FromJSONObject(object gjson.Result, binary []byte) Tensor {
 	}
 	return t
 }
+
+// ListField returns the JSON field that lists the tensors of a request or a response.
+func ListField(isRequest bool) string {
+	if isRequest {
+		return "inputs"
+	}
+	return "outputs"
+}
