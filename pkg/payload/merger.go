@@ -118,9 +118,7 @@ const (
 )
 
 func (m *merger) fail(err error) {
-	if m.err == nil {
-		m.err = err
-	}
+	m.err = cmp.Or(m.err, err)
 	m.root = nil
 	m.template = frameTemplate{}
 }

@@ -7,6 +7,7 @@ package payload
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"hash/maphash"
 	"io"
@@ -260,9 +261,7 @@ func (j *frameJoiner) addString(pathHash int, text string) {
 		return
 	}
 	f := j.join(fragment{position: position{item: pathHash}}, maxFragments)
-	if f.id == "" {
-		f.id = text
-	}
+	f.id = cmp.Or(f.id, text)
 	f.text = append(f.text, text...)
 }
 

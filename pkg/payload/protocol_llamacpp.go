@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/tidwall/gjson"
@@ -86,10 +87,7 @@ func (llamaCpp) observe(frame gjson.Result, s *summary) {
 		}
 		return
 	}
-	if stopType == "" {
-		stopType = "stop" // Versions before 2025 have no stop_type.
-	}
-	s.observeChoice(index, stopType)
+	s.observeChoice(index, cmp.Or(stopType, "stop")) // Versions before 2025 have no stop_type.
 	if usage.OutputTokens > 0 {
 		s.addChoiceOutput()
 	}

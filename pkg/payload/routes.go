@@ -66,14 +66,10 @@ func ClassifyRoute(method, requestPath string) RouteKind {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
+	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
 	for _, route := range routes {
-		if route.Method != method {
-			continue
-		}
-		for _, pattern := range route.Paths {
-			if matchRoute(pattern, requestPath) {
-				return route.Kind
-			}
+		if route.Method == method && slices.ContainsFunc(route.Paths, matches) {
+			return route.Kind
 		}
 	}
 	return RouteInference

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -94,12 +95,7 @@ func readShape(text string) shape {
 
 // has reports whether one of the fields is there and is not null.
 func (s shape) has(names ...string) bool {
-	for _, name := range names {
-		if s[name].Type != gjson.Null {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(names, func(name string) bool { return s[name].Type != gjson.Null })
 }
 
 // first returns the first element of a list, or of the first list in it, if that is an object.

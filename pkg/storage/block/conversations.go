@@ -9,6 +9,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/parquet-go/parquet-go/bloom"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
@@ -36,15 +37,9 @@ type ConversationFilter struct {
 // MayContain returns false if no row has this conversation_id. It is true for fewer than 1 in 1000 absent IDs for each
 // row group, and for all IDs if another program wrote the file without a bloom filter.
 func (f *ConversationFilter) MayContain(id string) bool {
-	if f.isUnknown {
-		return true
-	}
-	for _, filter := range f.filters {
-		if filter.Check(bloom.XXH64{}.Sum64(stringValue(id).ByteArray())) {
-			return true
-		}
-	}
-	return false
+	hash := bloom.XXH64{}.Sum64(stringValue(id).ByteArray())
+	mayContain := func(filter bloom.SplitBlockFilter) bool { return filter.Check(hash) }
+	return f.isUnknown || slices.ContainsFunc(f.filters, mayContain)
 }
 
 // SizeBytes estimates the memory that the filter takes.

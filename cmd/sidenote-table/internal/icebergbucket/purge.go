@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package icebergbucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,14 +36,10 @@ func (b *Bucket) PurgeVersionsAfter(ctx context.Context, objectName string, grac
 	}
 	// A failure takes precedence over errors.ErrUnsupported, after which the caller does not try again.
 	err := b.purgeTable(ctx, name, grace)
-	switch {
-	case err != nil && !errors.Is(err, errors.ErrUnsupported):
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return fmt.Errorf("%s: %w", name, err)
-	case fallbackErr != nil:
-		return fallbackErr
-	default:
-		return err
 	}
+	return cmp.Or(fallbackErr, err)
 }
 
 func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Duration) error {
@@ -192,10 +189,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		return hasName(key) || name.Kind() == block.KindCompacted && isDataFile
 	}
 	err = team.storage.PurgeMatching(ctx, objectKey(prefix), mayHaveRows)
-	if recentErr != nil {
-		return recentErr
-	}
-	return err
+	return cmp.Or(recentErr, err)
 }
 
 func commonPrefix(a, b string) string {

@@ -8,6 +8,7 @@ package jsonview
 import (
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -53,12 +54,7 @@ func FirstField(value gjson.Result, names ...string) gjson.Result {
 
 // HasAnyField reports whether one of the named fields exists, even if it is empty.
 func HasAnyField(value gjson.Result, names ...string) bool {
-	for _, name := range names {
-		if value.Get(name).Exists() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(names, func(name string) bool { return value.Get(name).Exists() })
 }
 
 // IsEmpty reports whether a value is missing, null, "", {} or [].
