@@ -23,7 +23,7 @@ func ReportsError(object gjson.Result) bool {
 
 // reportsError implements ReportsError. If isAbridged is set, an empty list may be a long list that was dropped.
 func reportsError(object gjson.Result, isAbridged bool) bool {
-	if !mayReportError(object.Raw) {
+	if !MayReportError(jsonview.Bytes(object.Raw)) {
 		return false
 	}
 	var details, status, success gjson.Result
@@ -54,13 +54,11 @@ func isEmptyContainer(value gjson.Result) bool {
 
 // MayReportError rules out most responses for ReportsError, without parsing them. data may be the beginning of a JSON
 // object or of JSON lines.
-func MayReportError(data []byte) bool {
-	return mayReportError(jsonview.View(data))
-}
-
-// mayReportError is a fast precheck of the field names at any depth. It jumps from colon to colon, which skips long
+//
+// It is a fast precheck of the field names at any depth. It jumps from colon to colon, which skips long
 // strings and tensors without parsing them.
-func mayReportError(text string) bool {
+func MayReportError(data []byte) bool {
+	text := jsonview.View(data)
 	if !strings.HasPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), "{") {
 		return false
 	}

@@ -37,11 +37,6 @@ func (b Body) IsCSV() bool {
 	return hasMediaType(b.ContentType, "text/csv")
 }
 
-func isNumber(cell string) bool {
-	_, err := strconv.ParseFloat(strings.TrimSpace(cell), 64)
-	return err == nil
-}
-
 // csvValue returns the rows in the form of ResponseValue.
 func (p *ValueParser) csvValue(data []byte) (value any, ok bool) {
 	// The records exist beside the tree, and a row takes as much as another cell.
@@ -58,7 +53,7 @@ func (p *ValueParser) csvValue(data []byte) (value any, ok bool) {
 		for j, cell := range record {
 			cell = strings.TrimSpace(cell)
 			cells[j] = cell
-			if isNumber(cell) {
+			if _, err := strconv.ParseFloat(cell, 64); err == nil {
 				cells[j] = json.Number(cell)
 			}
 		}

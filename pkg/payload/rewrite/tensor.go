@@ -46,7 +46,8 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 			continue
 		}
 		data = data[len(t.Raw()):]
-		contents, isChanged := p.rewriteTensor(t, sensitive, p.rewriteElement)
+		rewrite := func(_ int, text string) string { return p.rewriteText(text, maxNesting) }
+		contents, isChanged := p.rewriteTensor(t, sensitive, rewrite)
 		if !isChanged {
 			newData = append(newData, t.Raw()...)
 			continue
@@ -92,10 +93,6 @@ func columnCount(t tensor.Tensor) int64 {
 		return 1
 	}
 	return max(t.Shape[len(t.Shape)-1], 1)
-}
-
-func (p *pass) rewriteElement(_ int, text string) string {
-	return p.rewriteText(text, maxNesting)
 }
 
 // rewriteTensor returns the new contents of a binary tensor. rewrite is called for each element that is text.

@@ -14,8 +14,6 @@ import (
 	"path/filepath"
 	"sync"
 
-	"go.uber.org/zap"
-
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -114,30 +112,18 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 		return store, nil
 	}
 
-	options := k.options
-	logger := options.Logger.Named("scores")
-	set, err := waiting.Open(waiting.Options{
-		Path: filepath.Join(k.dir(), waitingName), Syncer: options.Syncer, MaxBytes: maxWaitingBytes, Logger: logger,
-	}, options.Now())
-	if err != nil {
-		return nil, err
-	}
-	rows, err := openPlainTable(k.tableConfig(logger))
-	if err != nil {
-		return nil, fmt.Errorf("open the scores: %w", err)
-	}
-	k.store = &scoreStore{table: rows, waiting: set}
-	close(k.opened)
-	return k.store, nil
-}
-
-func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 	options := *k.options
 	options.Dir = k.dir()
 	options.SegmentBytes /= scoreSegmentDivisor
 	options.JoinWindow = DefaultJoinWindow
-	options.Logger = logger
-	return tableConfig{
+	options.Logger = options.Logger.Named("scores")
+	set, err := waiting.Open(waiting.Options{
+		Path: filepath.Join(k.dir(), waitingName), Syncer: options.Syncer, MaxBytes: maxWaitingBytes, Logger: options.Logger,
+	}, options.Now())
+	if err != nil {
+		return nil, err
+	}
+	rows, err := openPlainTable(tableConfig{
 		options:          options,
 		files:            k.files,
 		acquireOwnership: k.acquireOwnership,
@@ -145,7 +131,13 @@ func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 		journalPrefix:    objstore.ScoresName + "/",
 		// Scores carry no sequence numbers, so their IDs must be remembered as long as a redelivery is possible.
 		duplicateWindow: redeliveryWindow,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("open the scores: %w", err)
 	}
+	k.store = &scoreStore{table: rows, waiting: set}
+	close(k.opened)
+	return k.store, nil
 }
 
 // current returns the storage for scores, or nil if it is not open.

@@ -273,9 +273,6 @@ type unreadableFiles struct {
 func (u *unreadableFiles) add(file *table.UnreadableError) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.isKnown == nil {
-		u.isKnown = make(map[string]bool)
-	}
 	if !u.isKnown[file.File] {
 		u.isKnown[file.File] = true
 		u.untaken = append(u.untaken, file)

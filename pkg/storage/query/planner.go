@@ -59,7 +59,7 @@ func (e *Executor) newPlanner(ctx context.Context, filter table.Filter) (*planne
 		return nil, err
 	}
 	p := &planner{executor: e, period: matcher.TimeRange(), untimedMatcher: untimedMatcher}
-	p.unreadable.onAdd = e.OnUnreadable
+	p.unreadable = unreadableFiles{onAdd: e.OnUnreadable, isKnown: make(map[string]bool)}
 	return p, nil
 }
 

@@ -127,8 +127,8 @@ func (p *s3Purge) run(ctx context.Context, prefix string, match func(key *string
 			}
 		}
 	}
-	if err := p.describeRemaining(); err != nil {
-		return err
+	if p.remaining > 0 {
+		return fmt.Errorf("cannot delete %d noncurrent versions: %w%s", p.remaining, shorten(p.lastError), p.describeLock())
 	}
 
 	// Deleting a current delete marker restores the version below it, so these go last. They hold no data, so it is no
@@ -137,13 +137,6 @@ func (p *s3Purge) run(ctx context.Context, prefix string, match func(key *string
 		p.deleteVersion(ctx, marker.Key, marker.VersionId)
 	}
 	return nil
-}
-
-func (p *s3Purge) describeRemaining() error {
-	if p.remaining == 0 {
-		return nil
-	}
-	return fmt.Errorf("cannot delete %d noncurrent versions: %w%s", p.remaining, shorten(p.lastError), p.describeLock())
 }
 
 // classifyListError separates permanent errors in listing versions from outages. It returns nil for a store that has no

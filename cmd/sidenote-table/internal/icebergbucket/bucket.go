@@ -144,7 +144,7 @@ func New(options Options) *Storage {
 func (o Options) newBucket(namespace []string, fallback objstore.Bucket) *Bucket {
 	return &Bucket{
 		catalog:  o.Catalog,
-		tables:   newTableCache(o.Catalog, namespace, o.Now),
+		tables:   &tableCache{catalog: o.Catalog, namespace: namespace, now: o.Now, entries: map[string]cacheEntry{}},
 		fallback: fallback,
 		schema:   newSchema(table.Columns),
 		logger:   cmp.Or(o.Logger, zap.NewNop()),
@@ -333,7 +333,9 @@ type reader struct {
 
 func (r reader) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := r.Reader.ReadAt(p, offset)
-	r.tables.invalidateIfNotFound(err)
+	if errors.Is(err, table.ErrNotFound) {
+		r.tables.invalidate()
+	}
 	return n, err
 }
 

@@ -7,10 +7,7 @@ package icebergbucket
 
 import (
 	"context"
-	"errors"
 	"strings"
-
-	"github.com/apache/iceberg-go/catalog"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -28,8 +25,4 @@ func (b *Bucket) Identifier(object objstore.Object) []string {
 // ListOutside implements objstore.Catalog.
 func (b *Bucket) ListOutside(ctx context.Context) ([]objstore.Object, error) {
 	return b.fallback.List(ctx, block.DayPrefix)
-}
-
-func isMissing(err error) bool {
-	return errors.Is(err, catalog.ErrNoSuchTable) || errors.Is(err, catalog.ErrNoSuchNamespace)
 }

@@ -23,7 +23,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
@@ -83,15 +82,6 @@ type cacheEntry struct {
 	fault error
 }
 
-func newTableCache(client Catalog, namespace []string, now func() time.Time) *tableCache {
-	return &tableCache{
-		catalog:   client,
-		namespace: namespace,
-		now:       now,
-		entries:   map[string]cacheEntry{},
-	}
-}
-
 func (c *tableCache) identifier(name string) icebergtable.Identifier {
 	return append(slices.Clone(c.namespace), name)
 }
@@ -109,12 +99,6 @@ func (c *tableCache) invalidate() {
 	defer c.mu.Unlock()
 	c.generation++
 	c.freshUntil = time.Time{}
-}
-
-func (c *tableCache) invalidateIfNotFound(err error) {
-	if errors.Is(err, table.ErrNotFound) {
-		c.invalidate()
-	}
 }
 
 // all returns the tables that Sidenote manages, and the error of each table that cannot be loaded. It fails only if the
@@ -301,7 +285,7 @@ func (c *tableCache) loadOnce(ctx context.Context, name string) (*teamTable, err
 
 	loaded, err := c.catalog.LoadTable(ctx, c.identifier(name))
 	switch {
-	case isMissing(err):
+	case errors.Is(err, catalog.ErrNoSuchTable), errors.Is(err, catalog.ErrNoSuchNamespace):
 		c.store(name, entry)
 		return nil, nil
 	case err == nil && loaded.Properties()[managedProperty] == "":

@@ -29,13 +29,9 @@ type Snapshot struct {
 	// Unreadable names the corrupt records, which are in none of the row sets.
 	Unreadable []*table.UnreadableError
 
-	release func()
-}
-
-// Release closes the files that only the snapshot still uses. Its row sets must not be used afterwards. Further calls
-// do nothing.
-func (s *Snapshot) Release() {
-	s.release()
+	// Release closes the files that only the snapshot still uses. Its row sets must not be used afterwards. Further
+	// calls do nothing.
+	Release func()
 }
 
 // Segment returns the rows of a segment, or nil if the snapshot lacks it. It ignores the checksum in id.
@@ -69,7 +65,7 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 				})
 			}
 		}
-		snapshot.release = sync.OnceFunc(func() { releaseAll(segments) })
+		snapshot.Release = sync.OnceFunc(func() { releaseAll(segments) })
 		return nil
 	})
 	if err != nil {
