@@ -17,7 +17,7 @@ SPDX-License-Identifier: Apache-2.0
 // sort gets its references from a ranker (rank.go) instead, which keeps the first rows of a pass over all partitions.
 //
 // Aggregations (aggregate.go) compute a partial result for each partition and merge them. The partial
-// results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
+// results of immutable partitions are cached (plan.go), so a repeated chart reads only the head and new blocks.
 //
 // Either way, a plan reads few partitions at once, and downloads many ahead of them (prefetch.go).
 //

@@ -358,3 +358,17 @@ func conflictError(name block.Name) error {
 func unavailable(err error) error {
 	return fmt.Errorf("%w: %w", table.ErrUnavailable, err)
 }
+
+// Identifier implements objstore.Catalog. It also names a table that this process cannot load.
+func (b *Bucket) Identifier(object objstore.Object) []string {
+	if !isInCatalog(object.Version) && !strings.HasPrefix(object.Version, faultPrefix) {
+		return nil
+	}
+	name, _ := parseBlockName(object.Name)
+	return b.tables.identifier(name.CatalogTable())
+}
+
+// ListOutside implements objstore.Catalog.
+func (b *Bucket) ListOutside(ctx context.Context) ([]objstore.Object, error) {
+	return b.fallback.List(ctx, block.DayPrefix)
+}
