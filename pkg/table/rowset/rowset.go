@@ -119,12 +119,16 @@ func (r Rows) NumRows() int {
 }
 
 // Match implements [RowSet].
-func (r Rows) Match(ctx context.Context, column *table.Column, rows Selection, predicate func(table.Value) bool) (Selection, error) {
+func (r Rows) Match(
+	ctx context.Context, column *table.Column, rows Selection, predicate func(table.Value) bool,
+) (Selection, error) {
 	return MatchByScan(ctx, r, column, rows, predicate)
 }
 
 // Scan implements [RowSet].
-func (r Rows) Scan(ctx context.Context, column *table.Column, rows Selection, visit func(row int, value table.Value)) error {
+func (r Rows) Scan(
+	ctx context.Context, column *table.Column, rows Selection, visit func(row int, value table.Value),
+) error {
 	for _, row := range rows {
 		column.Values(r[row], func(value table.Value) { visit(row, value) })
 	}

@@ -63,7 +63,9 @@ func (m *Matcher) HasText(score table.Score) bool {
 }
 
 // Select narrows a selection of score rows to those that match.
-func (m *Matcher) Select(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (_ rowset.Selection, err error) {
+func (m *Matcher) Select(
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
+) (_ rowset.Selection, err error) {
 	projection := table.ShortColumns
 	switch {
 	case len(m.targets) > 0:
