@@ -24,7 +24,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -71,11 +70,7 @@ or request ID appears only once its request is older than the flush interval.`,
   # Find the bad answers:
   sidenote find --where 'score.helpful<1'`,
 		RunE: func(command *cobra.Command, args []string) error {
-			err := options.run(command, args, backends)
-			if errors.Is(err, api.ErrUnreachable) {
-				return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI", err)
-			}
-			return err
+			return tableclient.WithServerRemedy(options.run(command, args, backends))
 		},
 	}
 	options.from.AddTo(command, backends.Cluster)

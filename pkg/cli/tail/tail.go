@@ -102,14 +102,14 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 	ctx := command.Context()
 	source, err := o.from.Open(ctx, backends, command.ErrOrStderr())
 	if err != nil {
-		return withRemedy(err)
+		return tableclient.WithServerRemedy(err)
 	}
 	defer source.Close()
 	if err := source.Resolve(ctx, &filter); err != nil {
 		// Accept unknown attributes if the table is empty, because the user is waiting for the first request.
 		_, firstErr := table.First(ctx, source, table.Query{Projection: table.ShortColumns})
 		if !errors.Is(firstErr, table.ErrNotFound) {
-			return withRemedy(err)
+			return tableclient.WithServerRemedy(err)
 		}
 	}
 
@@ -134,14 +134,6 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 	f.name = serverURL.Host
 	f.source = localSource{url: serverURL}
 	return f.run(ctx)
-}
-
-// withRemedy differs from [tableclient.WithRemedy] because a directory cannot be followed.
-func withRemedy(err error) error {
-	if errors.Is(err, api.ErrUnreachable) {
-		return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI", err)
-	}
-	return err
 }
 
 // followCluster runs a copy of template for each server, until one fails.
@@ -258,7 +250,7 @@ func (f *follower) run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case f.lastHeard.IsZero():
-			return withRemedy(err)
+			return tableclient.WithServerRemedy(err)
 		case errors.Is(err, errPrint), errors.Is(err, errResharded), errors.Is(err, table.ErrInvalid):
 			return err
 		case wasConnected:
