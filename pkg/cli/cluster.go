@@ -59,7 +59,7 @@ func findTables(ctx context.Context, client *kube.Client) (*tableclient.ClusterT
 	if apierrors.IsUnauthorized(own.Err) {
 		return nil, own.Err
 	}
-	locations, err := check.LocateTables(ctx, check.NewCluster(client), namespace)
+	locations, err := check.LocateTables(ctx, client, namespace)
 	if err != nil {
 		return nil, err
 	}

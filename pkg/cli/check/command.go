@@ -10,9 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
 	"regexp"
 	"time"
 
@@ -25,9 +22,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
-
-// maxPodResponseBytes bounds the status or the metrics of a pod.
-const maxPodResponseBytes = 4 << 20
 
 const checkLong = `Troubleshoot missing events. The command checks each step from the installation to
 the inference table. Start with the first failure, which comes with a fix.
@@ -89,7 +83,7 @@ func runCheck(ctx context.Context, cluster *kube.Flags, options Options) (*Repor
 	}
 	options.Namespace = client.Namespace()
 
-	snapshot, err := Collect(ctx, NewCluster(client), options, time.Now())
+	snapshot, err := Collect(ctx, client, options, time.Now())
 	switch {
 	case ctx.Err() != nil:
 		return nil, errors.New("interrupted")
@@ -136,38 +130,4 @@ func printReport(cmd *cobra.Command, report *Report, format outputflag.Format, k
 
 	cmd.SilenceErrors = true // The report has said it.
 	return exitstatus.Found(errors.New(report.Summary()))
-}
-
-// NewCluster returns the cluster that a client reaches.
-func NewCluster(client *kube.Client) Cluster {
-	return kubeCluster{client}
-}
-
-// kubeCluster implements [Cluster].
-type kubeCluster struct {
-	client *kube.Client
-}
-
-func (c kubeCluster) Get(ctx context.Context, path string, query url.Values, into any) error {
-	return c.client.GetPath(ctx, path, query, into)
-}
-
-func (c kubeCluster) GetFromPod(ctx context.Context, namespace, pod string, port int, path string) ([]byte, error) {
-	transport := c.client.PodTransport(namespace, pod, port)
-	defer transport.CloseIdleConnections()
-
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := transport.RoundTrip(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("unexpected status %d", response.StatusCode)
-	}
-	return io.ReadAll(http.MaxBytesReader(nil, response.Body, maxPodResponseBytes))
 }

@@ -93,9 +93,9 @@ func (c *Client) Namespace() string {
 	return c.namespace
 }
 
-// GetPath decodes the JSON at a path of the API server, such as /version, into result. A result of the type *[]byte
+// Get decodes the JSON at a path of the API server, such as /version, into result. A result of the type *[]byte
 // gets the body undecoded, as a pod's log requires. query may be nil.
-func (c *Client) GetPath(ctx context.Context, path string, query url.Values, result any) error {
+func (c *Client) Get(ctx context.Context, path string, query url.Values, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
@@ -138,7 +138,7 @@ func List[T any](ctx context.Context, c *Client, resource Resource, namespace, s
 			Metadata metav1.ListMeta `json:"metadata"`
 			Items    []T             `json:"items"`
 		}
-		if err := c.GetPath(ctx, path, query, &page); err != nil {
+		if err := c.Get(ctx, path, query, &page); err != nil {
 			return nil, fmt.Errorf("list %s: %w", resource.Plural, err)
 		}
 		objects = append(objects, page.Items...)

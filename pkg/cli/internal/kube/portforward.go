@@ -30,6 +30,30 @@ const (
 	maxErrorBytes = 4 << 10
 )
 
+// maxPodResponseBytes bounds the status or the metrics of a pod.
+const maxPodResponseBytes = 4 << 20
+
+// GetFromPod returns the body of a successful GET of a path on a port of a pod.
+func (c *Client) GetFromPod(ctx context.Context, namespace, pod string, port int, path string) ([]byte, error) {
+	transport := c.PodTransport(namespace, pod, port)
+	defer transport.CloseIdleConnections()
+
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("unexpected status %d", response.StatusCode)
+	}
+	return io.ReadAll(http.MaxBytesReader(nil, response.Body, maxPodResponseBytes))
+}
+
 // PodTransport returns a transport that sends every request to one port of a pod, whatever the host of its URL is. The
 // caller calls CloseIdleConnections when it is done.
 func (c *Client) PodTransport(namespace, pod string, port int) *http.Transport {
