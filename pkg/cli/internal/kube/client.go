@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -30,22 +31,9 @@ const (
 	pageSize       = "500"
 )
 
-// Resource names a kind of object in the API, such as {"apps/v1", "deployments"} or {"v1", "pods"}.
-type Resource struct {
-	APIVersion string
-	Plural     string
-}
-
-// Pods is the resource of pods.
-var Pods = Resource{APIVersion: "v1", Plural: "pods"}
-
-// path returns the path of a collection, or of what the further segments name in it.
-func (r Resource) path(namespace string, segments ...string) (string, error) {
-	root := "/api/"
-	if strings.Contains(r.APIVersion, "/") {
-		root = "/apis/"
-	}
-	all := append([]string{r.Plural}, segments...)
+// podPath returns the path of the pods in a namespace, or of what the further segments name among them.
+func podPath(namespace string, segments ...string) (string, error) {
+	all := append([]string{"pods"}, segments...)
 	if namespace != "" {
 		all = append([]string{"namespaces", namespace}, all...)
 	}
@@ -54,7 +42,7 @@ func (r Resource) path(namespace string, segments ...string) (string, error) {
 			return "", fmt.Errorf("invalid name %q", segment)
 		}
 	}
-	return root + r.APIVersion + "/" + strings.Join(all, "/"), nil
+	return "/api/v1/" + strings.Join(all, "/"), nil
 }
 
 // Client reads from one cluster. It is safe for concurrent use, and does not limit its rate. Each request ends after
@@ -121,30 +109,24 @@ func (c *Client) Get(ctx context.Context, path string, query url.Values, result 
 	return nil
 }
 
-// List returns the objects that match a label selector, which may be empty. An empty namespace means all.
-func List[T any](ctx context.Context, c *Client, resource Resource, namespace, selector string) ([]T, error) {
-	path, err := resource.path(namespace)
+// listPods returns the pods that match a label selector. An empty namespace means all.
+func (c *Client) listPods(ctx context.Context, namespace, selector string) ([]corev1.Pod, error) {
+	path, err := podPath(namespace)
 	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", resource.Plural, err)
+		return nil, fmt.Errorf("list pods: %w", err)
 	}
-	query := url.Values{"limit": {pageSize}}
-	if selector != "" {
-		query.Set("labelSelector", selector)
-	}
+	query := url.Values{"limit": {pageSize}, "labelSelector": {selector}}
 
-	var objects []T
+	var pods []corev1.Pod
 	for {
-		var page struct {
-			Metadata metav1.ListMeta `json:"metadata"`
-			Items    []T             `json:"items"`
-		}
+		var page corev1.PodList
 		if err := c.Get(ctx, path, query, &page); err != nil {
-			return nil, fmt.Errorf("list %s: %w", resource.Plural, err)
+			return nil, fmt.Errorf("list pods: %w", err)
 		}
-		objects = append(objects, page.Items...)
-		if page.Metadata.Continue == "" {
-			return objects, nil
+		pods = append(pods, page.Items...)
+		if page.Continue == "" {
+			return pods, nil
 		}
-		query.Set("continue", page.Metadata.Continue)
+		query.Set("continue", page.Continue)
 	}
 }

@@ -111,16 +111,21 @@ func TestFlagsFollowKubectl(t *testing.T) {
 func TestListReadsAllPages(t *testing.T) {
 	client := newTestClient(t, "", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.RequestURI() {
-		case "/apis/apps/v1/namespaces/a/deployments?labelSelector=b%3Dc&limit=500":
-			respond(w, http.StatusOK, `{"metadata": {"continue": "more"}, "items": [1, 2]}`)
-		case "/apis/apps/v1/namespaces/a/deployments?continue=more&labelSelector=b%3Dc&limit=500":
-			respond(w, http.StatusOK, `{"items": [3]}`)
+		case "/api/v1/namespaces/a/pods?labelSelector=b%3Dc&limit=500":
+			respond(w, http.StatusOK, `{"metadata": {"continue": "more"},
+				"items": [{"metadata": {"name": "1"}}, {"metadata": {"name": "2"}}]}`)
+		case "/api/v1/namespaces/a/pods?continue=more&labelSelector=b%3Dc&limit=500":
+			respond(w, http.StatusOK, `{"items": [{"metadata": {"name": "3"}}]}`)
 		default:
 			http.NotFound(w, r)
 		}
 	})
-	got, err := List[int](t.Context(), client, Resource{APIVersion: "apps/v1", Plural: "deployments"}, "a", "b=c")
-	if err != nil || !slices.Equal(got, []int{1, 2, 3}) {
+	pods, err := client.listPods(t.Context(), "a", "b=c")
+	var got []string
+	for _, pod := range pods {
+		got = append(got, pod.Name)
+	}
+	if err != nil || !slices.Equal(got, []string{"1", "2", "3"}) {
 		t.Errorf("got %v and the error %v, want 1, 2 and 3", got, err)
 	}
 }
@@ -130,7 +135,7 @@ func TestListReportsRefusalsAndInvalidNames(t *testing.T) {
 		respond(w, http.StatusForbidden, forbiddenStatus)
 	})
 	for namespace, wantsRequest := range map[string]bool{"a": true, "../a": false} {
-		_, err := List[struct{}](t.Context(), client, Pods, namespace, "")
+		_, err := client.listPods(t.Context(), namespace, "b=c")
 		if err == nil || apierrors.IsForbidden(err) != wantsRequest {
 			t.Errorf("%s: got the error %v, want a refusal: %t", namespace, err, wantsRequest)
 		}

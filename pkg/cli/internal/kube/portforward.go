@@ -101,7 +101,7 @@ func (c *Client) DialPod(ctx context.Context, namespace, pod string, port int) (
 // newDialer prefers a WebSocket, which more proxies pass, as kubectl does. A WebSocket requires the right to get
 // pods/portforward. The fallback, plain SPDY, requires only the right to create it.
 func (c *Client) newDialer(ctx context.Context, namespace, pod string) (httpstream.Dialer, error) {
-	path, err := Pods.path(namespace, pod, "portforward")
+	path, err := podPath(namespace, pod, "portforward")
 	if err != nil {
 		return nil, err
 	}

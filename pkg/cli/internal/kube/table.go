@@ -70,7 +70,7 @@ func (c *Client) TableTransport(namespace, server string) *http.Transport {
 
 // TableNamespaces returns the sorted namespaces in which a table server has a pod.
 func (c *Client) TableNamespaces(ctx context.Context) ([]string, error) {
-	pods, err := List[corev1.Pod](ctx, c, Pods, "", tableSelector)
+	pods, err := c.listPods(ctx, "", tableSelector)
 	var namespaces []string
 	for _, pod := range pods {
 		namespaces = append(namespaces, pod.Namespace)
@@ -81,7 +81,7 @@ func (c *Client) TableNamespaces(ctx context.Context) ([]string, error) {
 
 // listTableServers returns the pods of each server.
 func (c *Client) listTableServers(ctx context.Context, namespace string) (map[string][]corev1.Pod, error) {
-	pods, err := List[corev1.Pod](ctx, c, Pods, namespace, tableSelector)
+	pods, err := c.listPods(ctx, namespace, tableSelector)
 	if err != nil {
 		return nil, err
 	}
