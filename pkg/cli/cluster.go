@@ -29,7 +29,7 @@ type kubeTables struct {
 }
 
 func (c *kubeTables) AddFlags(command *cobra.Command) {
-	kube.AddFlags(command, &c.flags)
+	c.flags.AddTo(command)
 }
 
 func (c *kubeTables) IsConfigured() bool {

@@ -67,7 +67,7 @@ func NewCommand() *cobra.Command {
 		},
 	}
 
-	kube.AddFlags(cmd, &cluster)
+	cluster.AddTo(cmd)
 	format.AddTo(cmd, "the report is printed as JSON")
 	cmd.Flags().StringArrayVar(&options.Triggers, "trigger", nil,
 		"`name` of a Trigger whose filter must match the model's events. Can be repeated")

@@ -12,7 +12,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 	"k8s.io/client-go/tools/clientcmd"
 )
 
@@ -26,11 +26,16 @@ type Flags struct {
 	Namespace  string
 }
 
-// AddTo defines --kubeconfig, --context and -n, --namespace.
-func (f *Flags) AddTo(flags *pflag.FlagSet) {
+// AddTo defines --kubeconfig, --context and -n, --namespace, with a completion that does not contact the cluster.
+func (f *Flags) AddTo(command *cobra.Command) {
+	flags := command.Flags()
 	flags.StringVar(&f.Kubeconfig, "kubeconfig", "", "`path` of the kubeconfig file, as in kubectl")
 	flags.StringVar(&f.Context, "context", "", "`name` of the kubeconfig context, as in kubectl")
 	flags.StringVarP(&f.Namespace, "namespace", "n", "", "`name` of the Kubernetes namespace, as in kubectl")
+
+	// Registration fails only for a missing flag, or a flag that already has a completion function.
+	_ = command.RegisterFlagCompletionFunc("context", f.completeContext)
+	_ = command.RegisterFlagCompletionFunc("namespace", cobra.NoFileCompletions)
 }
 
 // NewClient reads the kubeconfig. It does not contact the cluster.
@@ -56,13 +61,12 @@ func (f *Flags) NewClient() (*Client, error) {
 	return NewClient(config, contextName, namespace)
 }
 
-// Contexts returns the names of the kubeconfig's contexts in order, or nil if it cannot be read.
-func (f *Flags) Contexts() []string {
+func (f *Flags) completeContext(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	file, err := f.loader().RawConfig()
 	if err != nil {
-		return nil
+		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return slices.Sorted(maps.Keys(file.Contexts))
+	return slices.Sorted(maps.Keys(file.Contexts)), cobra.ShellCompDirectiveNoFileComp
 }
 
 func (f *Flags) loader() clientcmd.ClientConfig {
