@@ -36,7 +36,7 @@ const (
 
 // replayFlags are the flags of replay as they were given.
 type replayFlags struct {
-	filter          filterflag.Flags
+	filterFlags     filterflag.Flags
 	from            tableclient.Flags
 	limit           int
 	includesResent  bool
@@ -64,24 +64,16 @@ type replayFlags struct {
 	output  outputflag.Format
 }
 
-// replayConfig is the validated form of replayFlags.
+// replayConfig is the validated flags, with the values that were parsed from them.
 type replayConfig struct {
-	filter          table.Filter
-	from            tableclient.Flags
-	limit           int
-	includesResent  bool
-	allowsSameModel bool
-	allowedPaths    []string
-
+	*replayFlags
+	filter  table.Filter
 	options replay.Options
 	limits  replayLimits
-
-	saveDir    string
-	printsJSON bool
 }
 
 func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster) {
-	f.filter.AddTo(command)
+	f.filterFlags.AddTo(command)
 	f.from.AddTo(command, cluster)
 
 	flags := command.Flags()
@@ -141,11 +133,7 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 		return nil, err
 	}
 	config := &replayConfig{
-		from:            f.from,
-		limit:           f.limit,
-		includesResent:  f.includesResent,
-		allowsSameModel: f.allowsSameModel,
-		allowedPaths:    f.allowedPaths,
+		replayFlags: f,
 		options: replay.Options{
 			Target:       replay.Endpoint{Model: f.targetModel},
 			Comparer:     replay.Comparer{AbsoluteTolerance: f.absoluteTolerance, IgnoredFields: f.ignoredFields},
@@ -156,12 +144,10 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 			requiresComparison: command.Flags().Changed("max-changed"),
 			hasMaxFailed:       command.Flags().Changed("max-failed"),
 		},
-		saveDir:    f.saveDir,
-		printsJSON: f.output.IsJSON(),
 	}
 
 	var err error
-	if config.filter, err = f.filter.ParseSearch(args); err != nil {
+	if config.filter, err = f.filterFlags.ParseSearch(args); err != nil {
 		return nil, err
 	}
 	if err := f.parseEndpoints(config); err != nil {

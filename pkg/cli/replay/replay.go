@@ -92,7 +92,7 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	report, runErr := run.execute(ctx)
 	switch {
 	case report.Requests > 0:
-		printErr := printReport(command.OutOrStdout(), report, config.printsJSON)
+		printErr := printReport(command.OutOrStdout(), report, config.output.IsJSON())
 		return errors.Join(runErr, printErr, config.limits.check(report))
 	case runErr != nil:
 		return runErr
