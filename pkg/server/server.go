@@ -14,6 +14,7 @@ SPDX-License-Identifier: Apache-2.0
 package server
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net/http"
@@ -131,9 +132,7 @@ type Server struct {
 
 // Open returns a server for the result of openDatabase, which it calls only if the options are valid.
 func Open(options Options, openDatabase func(DatabaseOptions) (Database, error)) (*Server, error) {
-	if options.Logger == nil {
-		options.Logger = zap.NewNop()
-	}
+	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	if options.Now == nil {
 		options.Now = time.Now
 	}

@@ -304,7 +304,7 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 		position, _ := slices.BinarySearchFunc(result.Matches, x, func(m Match, x *table.Exchange) int {
 			return cmp.Or(cmp.Compare(x.Time, m.Exchange.Time), cmp.Compare(x.CorrelationID, m.Exchange.CorrelationID))
 		})
-		match.Exchange = withoutBodies(x)
+		match.Exchange = table.WithoutBodies.Apply(x)
 		result.Matches = slices.Insert(result.Matches, position, match)
 		result.Matches = result.Matches[:min(len(result.Matches), query.Limit)]
 	})
@@ -354,11 +354,4 @@ func cellValue(cell rows.Cell) Value {
 	default:
 		return Category(cell.Category)
 	}
-}
-
-func withoutBodies(x *table.Exchange) *table.Exchange {
-	short := *x
-	short.Request, short.Response, short.SearchText = "", "", ""
-	short.RequestBinary, short.ResponseBinary = nil, nil
-	return &short
 }

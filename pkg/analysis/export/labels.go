@@ -114,15 +114,13 @@ func checkHeader(header []string) error {
 	if len(header) > rows.MaxColumns {
 		return fmt.Errorf("the header has more than %d columns", rows.MaxColumns)
 	}
-	var names []string
-	for _, name := range header {
-		if name != "" && slices.Contains(names, name) {
+	for i, name := range header {
+		if name != "" && slices.Contains(header[:i], name) {
 			return fmt.Errorf("the header has the column %q twice", name)
 		}
-		names = append(names, name)
 	}
-	ids := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(idNames, name) })
-	others := slices.DeleteFunc(names, func(name string) bool { return !canBeLabel(name) })
+	ids := slices.DeleteFunc(slices.Clone(header), func(name string) bool { return !slices.Contains(idNames, name) })
+	others := slices.DeleteFunc(slices.Clone(header), func(name string) bool { return !canBeLabel(name) })
 	if len(others) == 0 || len(ids)+len(others) < 2 {
 		return errors.New("the header must name a key and a label, separated by a comma, such as request_id,label")
 	}

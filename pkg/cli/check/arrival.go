@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -52,7 +53,7 @@ func (s *Snapshot) findReceivingTables(m *Model) []receivingTable {
 
 	var tables []receivingTable
 	isUnread := func(server *tableServer) bool { return server.metrics() == nil }
-	for _, namespace := range sortedKeys(byNamespace) {
+	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
 		if table := byNamespace[namespace]; !slices.ContainsFunc(table.servers, isUnread) {
 			tables = append(tables, table)
 		}
@@ -195,10 +196,8 @@ func (c *collector) awaitArrivals(s *Snapshot) {
 			return
 		}
 
-		select {
-		case <-c.ctx.Done():
+		if retry.Sleep(c.ctx, interval) != nil {
 			return
-		case <-time.After(interval):
 		}
 		for _, server := range servers {
 			delete(server.objects.TableMetrics, server.Name)

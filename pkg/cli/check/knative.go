@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -493,7 +494,8 @@ func describeEvents(settings agentconfig.Settings) string {
 
 // describeExpected is describeSettings for the settings that the agent should follow.
 func (m *Model) describeExpected() string {
-	attributes := slices.Concat(sortedKeys(m.Settings.Metadata), sortedKeys(m.Settings.Headers))
+	attributes := slices.Concat(slices.Sorted(maps.Keys(m.Settings.Metadata)),
+		slices.Sorted(maps.Keys(m.Settings.Headers)))
 	return describeSettings(m.Settings.Mode, m.Settings.Payload, attributes)
 }
 

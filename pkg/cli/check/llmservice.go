@@ -124,23 +124,18 @@ func (m *llmModel) findWorkload(s *Snapshot) {
 		return owningLLMService(object) == m.Name && receivesRequests(object)
 	}
 
-	var newest *corev1.Pod
 	for i := range s.Pods.Items {
-		pod := &s.Pods.Items[i]
-		if !isOwn(&pod.ObjectMeta) || hasEnded(pod) {
-			continue
-		}
-		m.pods = append(m.pods, pod)
-		if newest == nil || newest.CreationTimestamp.Before(&pod.CreationTimestamp) {
-			newest = pod
+		if pod := &s.Pods.Items[i]; isOwn(&pod.ObjectMeta) && !hasEnded(pod) {
+			m.pods = append(m.pods, pod)
 		}
 	}
 
 	m.deployment = findFunc(s.Deployments.Items, func(d *appsv1.Deployment) bool { return isOwn(&d.ObjectMeta) })
 	if m.deployment != nil {
 		m.spec = &m.deployment.Spec.Template.Spec
-	} else if newest != nil {
-		m.spec = &newest.Spec
+	} else if len(m.pods) > 0 {
+		byCreation := func(a, b *corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) }
+		m.spec = &slices.MaxFunc(m.pods, byCreation).Spec
 	}
 }
 

@@ -8,7 +8,6 @@ package check
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -142,10 +141,6 @@ func modelNames(models []*Model) []string {
 	return slices.Compact(names)
 }
 
-func sortedKeys[V any](m map[string]V) []string {
-	return slices.Sorted(maps.Keys(m))
-}
-
 // findModels returns all models of the namespace, sorted by name.
 func findModels(s *Snapshot) []*Model {
 	var models []*Model
@@ -157,16 +152,9 @@ func findModels(s *Snapshot) []*Model {
 			cmp.Compare(a.Component, b.Component))
 	})
 
-	resources := make(map[string]string)
-	shared := make(map[string]bool)
 	for _, model := range models {
-		if resource, isKnown := resources[model.Name]; isKnown && resource != model.Resource {
-			shared[model.Name] = true
-		}
-		resources[model.Name] = model.Resource
-	}
-	for _, model := range models {
-		model.isShared = shared[model.Name]
+		isNamesake := func(other *Model) bool { return other.Name == model.Name && other.Resource != model.Resource }
+		model.isShared = slices.ContainsFunc(models, isNamesake)
 	}
 	return models
 }

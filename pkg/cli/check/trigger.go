@@ -140,10 +140,8 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	settings := m.Settings
 	// A sidecar can report attributes that appear in no readable object, for example from a settings file.
 	var unknown []string
-	for _, agent := range m.Agents {
-		if agent.Status != nil {
-			unknown = slices.Concat(unknown, agent.Status.Settings.Metadata, agent.Status.Settings.Headers)
-		}
+	for _, reported := range m.reportedSettings() {
+		unknown = slices.Concat(unknown, reported.Metadata, reported.Headers)
 	}
 	unknown = slices.DeleteFunc(unknown, func(name string) bool { return settings.Metadata[name] != "" })
 	settings.Metadata = maps.Clone(settings.Metadata)

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
@@ -269,10 +270,8 @@ func (f *follower) run(ctx context.Context) error {
 			fmt.Fprintf(f.stderr, "Cannot reconnect yet: %v\n", err)
 		}
 
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, f.source.retryInterval()) != nil {
 			return nil
-		case <-time.After(f.source.retryInterval()):
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -65,10 +64,8 @@ func (c *Client) AddScores(ctx context.Context, add table.ScoreRequest) ([]table
 		return nil, table.Invalidf("the API cannot confine scores to namespaces: use Where")
 	}
 	var body bytes.Buffer
-	encoder := json.NewEncoder(&body)
-	encoder.SetEscapeHTML(false)
 	for _, score := range add.Scores {
-		if err := encoder.Encode(score); err != nil {
+		if err := encodeJSON(&body, score); err != nil {
 			return nil, table.Invalidf("encode a score: %w", err)
 		}
 	}

@@ -15,13 +15,14 @@ SPDX-License-Identifier: Apache-2.0
 package otlp
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
@@ -108,24 +109,16 @@ func newExporter(options Options, transport http.RoundTripper) (*Exporter, error
 	e := &Exporter{
 		client:         client,
 		includeContent: options.IncludeContent,
-		logger:         options.Logger,
+		logger:         cmp.Or(options.Logger, zap.NewNop()),
 		done:           make(chan struct{}),
 		// The queue has a slot for every row that fits maxPendingBytes, so sending on it never blocks.
 		queue: make(chan *record, maxPendingBytes/minRowBytes),
 	}
-	if e.logger == nil {
-		e.logger = zap.NewNop()
-	}
-	if options.Registerer != nil {
-		lostSpans := prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "sidenote_table_spans_lost_total",
-			Help: "Total number of spans that were dropped because the queue was full " +
-				"or the OTLP endpoint did not accept them. Exported only with --otlp.",
-		}, func() float64 { return float64(e.Stats().Lost) })
-		if err := options.Registerer.Register(lostSpans); err != nil {
-			return nil, fmt.Errorf("register the metrics of the OTLP exporter: %w", err)
-		}
-	}
+	promauto.With(options.Registerer).NewCounterFunc(prometheus.CounterOpts{
+		Name: "sidenote_table_spans_lost_total",
+		Help: "Total number of spans that were dropped because the queue was full " +
+			"or the OTLP endpoint did not accept them. Exported only with --otlp.",
+	}, func() float64 { return float64(e.Stats().Lost) })
 
 	ctx, abort := context.WithCancel(context.Background())
 	e.abort = abort

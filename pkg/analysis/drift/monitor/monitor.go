@@ -14,6 +14,7 @@ SPDX-License-Identifier: Apache-2.0
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,9 +92,7 @@ func New(options Options) *Monitor {
 	if options.Now == nil {
 		options.Now = time.Now
 	}
-	if options.Logger == nil {
-		options.Logger = zap.NewNop()
-	}
+	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	return &Monitor{
 		options:  options,
 		detector: &drift.Detector{Querier: options.Querier, TeamBy: options.TeamBy},

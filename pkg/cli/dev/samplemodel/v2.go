@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 )
 
@@ -171,10 +172,6 @@ func (r *inferRequest) instances(binaryData []byte) ([][]float64, error) {
 }
 
 func (r *inferRequest) wantsBinaryOutput() bool {
-	for _, output := range r.Outputs {
-		if output.Parameters.BinaryData {
-			return true
-		}
-	}
-	return r.Parameters.BinaryDataOutput
+	isBinary := func(output requestOutput) bool { return output.Parameters.BinaryData }
+	return r.Parameters.BinaryDataOutput || slices.ContainsFunc(r.Outputs, isBinary)
 }

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // NewWriter returns a writer that prevents terminal escape injection. It replaces control characters other than newline
@@ -46,7 +48,7 @@ func (w *escapingWriter) appendEscaped(escaped, p []byte) []byte {
 	for utf8.FullRune(input) {
 		r, size := utf8.DecodeRune(input)
 		input = input[size:]
-		if needsEscaping(r) {
+		if strutil.IsTerminalControl(r) || unicode.Is(unicode.Bidi_Control, r) {
 			escaped = fmt.Appendf(escaped, `\u%04x`, r)
 		} else {
 			escaped = utf8.AppendRune(escaped, r)
@@ -54,11 +56,4 @@ func (w *escapingWriter) appendEscaped(escaped, p []byte) []byte {
 	}
 	w.partialRune = input
 	return escaped
-}
-
-func needsEscaping(r rune) bool {
-	if r == '\n' || r == '\t' {
-		return false
-	}
-	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
 }

@@ -52,7 +52,7 @@ type queuedTurn struct {
 // that have become final, in order.
 func (b *Builder) Add(x *table.Exchange) []*Turn {
 	b.added++
-	turn := &Turn{Number: b.Skipped + b.added, Exchange: withoutContent(x)}
+	turn := &Turn{Number: b.Skipped + b.added, Exchange: table.ShortColumns.Apply(x)}
 	decoder := x.Decoder()
 	turn.setOutput(x, decoder)
 
@@ -106,14 +106,6 @@ func isChat(decoder payload.Decoder) bool {
 	operation := decoder.Operation()
 	isAmbiguous := operation == payload.OperationNone && decoder.Family() == payload.FamilyLLM
 	return operation == payload.OperationChat || isAmbiguous
-}
-
-func withoutContent(x *table.Exchange) *table.Exchange {
-	short := *x
-	short.Input, short.Output, short.Reasoning, short.SearchText = "", "", "", ""
-	short.Request, short.Response = "", ""
-	short.RequestBinary, short.ResponseBinary = nil, nil
-	return &short
 }
 
 // addUnknown assumes that a request without a body continues the latest history. A later request may then still bring
