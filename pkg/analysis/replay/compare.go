@@ -239,13 +239,10 @@ func (c *comparison) noteSeverity(severity Severity, a, b any) {
 func compareElements[T any](c *comparison, a, b []T, compare func(a, b T)) {
 	for i := range max(len(a), len(b)) {
 		c.descend(pathElement{index: i}, func() {
-			switch {
-			case i >= len(a):
-				c.recordChange(1, SeverityLabel, absent{}, b[i])
-			case i >= len(b):
-				c.recordChange(1, SeverityLabel, a[i], absent{})
-			default:
+			if i < len(a) && i < len(b) {
 				compare(a[i], b[i])
+			} else {
+				c.recordChange(1, SeverityLabel, valueAt(a, i), valueAt(b, i))
 			}
 		})
 	}
@@ -331,12 +328,6 @@ func (c *comparison) compareLists(field string, a, b []any) {
 	compareElements(c, a, b, func(a, b any) { c.compareValues(field, a, b) })
 }
 
-// keyedElement is an element of a list in which each element has a unique name.
-type keyedElement struct {
-	index int
-	value any
-}
-
 // keyedList is a list whose elements can be found by their names.
 type keyedList struct {
 	names   []string
@@ -344,11 +335,12 @@ type keyedList struct {
 	indexes map[string]int
 }
 
-func (l keyedList) valueAt(index int) any {
-	if index >= len(l.values) {
+// valueAt returns the element at an index, or absent beyond the end of the list.
+func valueAt[T any](list []T, index int) any {
+	if index >= len(list) {
 		return absent{}
 	}
-	return l.values[index]
+	return list[index]
 }
 
 // asRankedLabels accepts a list of distinct strings, or of objects with a distinct label or class.
@@ -392,29 +384,29 @@ func stringField(object any, field string) (string, bool) {
 }
 
 func (c *comparison) compareRankedLabels(a, b keyedList) {
-	c.compareByName(a, b, func(elementA, elementB keyedElement) {
-		_, isBareLabel := elementA.value.(string)
-		if elementA.index != elementB.index {
-			c.recordDisplaced(movedLabelShare, a, b, elementA.index)
+	c.compareByName(a, b, func(indexA, indexB int) {
+		_, isBareLabel := a.values[indexA].(string)
+		if indexA != indexB {
+			c.recordDisplaced(movedLabelShare, a, b, indexA)
 		} else if isBareLabel {
 			c.recordSame()
 		}
 		if !isBareLabel {
-			c.compareValues("", elementA.value, elementB.value)
+			c.compareValues("", a.values[indexA], b.values[indexB])
 		}
 	})
 }
 
 func (c *comparison) compareNamedOutputs(a, b keyedList) {
-	c.compareByName(a, b, func(a, b keyedElement) { c.compareValues("", a.value, b.value) })
+	c.compareByName(a, b, func(indexA, indexB int) { c.compareValues("", a.values[indexA], b.values[indexB]) })
 }
 
 // compareByName calls compare for the elements that both lists have, and counts the others as changed.
-func (c *comparison) compareByName(a, b keyedList, compare func(a, b keyedElement)) {
+func (c *comparison) compareByName(a, b keyedList, compare func(indexA, indexB int)) {
 	for index, name := range a.names {
 		c.descend(pathElement{index: index}, func() {
 			if indexB, isInB := b.indexes[name]; isInB {
-				compare(keyedElement{index: index, value: a.values[index]}, keyedElement{index: indexB, value: b.values[indexB]})
+				compare(index, indexB)
 			} else {
 				c.recordDisplaced(1, a, b, index)
 			}
@@ -429,5 +421,5 @@ func (c *comparison) compareByName(a, b keyedList, compare func(a, b keyedElemen
 
 // recordDisplaced counts an index at which two lists have elements with different names.
 func (c *comparison) recordDisplaced(share float64, a, b keyedList, index int) {
-	c.recordChange(share, SeverityLabel, a.valueAt(index), b.valueAt(index))
+	c.recordChange(share, SeverityLabel, valueAt(a.values, index), valueAt(b.values, index))
 }

@@ -97,15 +97,8 @@ func (c *comparison) compareToolCalls(a, b []toolCall) {
 		}
 	}
 	for i := range max(len(missing), len(added)) {
-		c.recordChange(1, SeverityToolCall, callAt(missing, i), callAt(added, i))
+		c.recordChange(1, SeverityToolCall, valueAt(missing, i), valueAt(added, i))
 	}
-}
-
-func callAt(calls []toolCall, index int) any {
-	if index >= len(calls) {
-		return absent{}
-	}
-	return calls[index]
 }
 
 // isSameArgument ignores only the order of fields and the notation of numbers. White space counts, because a program
