@@ -91,7 +91,9 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 		features, outputs, err = query.Reference.match(ctx, s, current, result)
 	} else {
 		features.current, outputs.current = current.summarize(nil)
-		features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query, len(current.rows) > 0)
+		if len(current.rows) > 0 {
+			features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query)
+		}
 	}
 	if err != nil {
 		return nil, err

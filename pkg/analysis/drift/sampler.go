@@ -160,14 +160,8 @@ func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
 	}
 }
 
-// summarizeBaseline summarizes each period of the baseline, with only one period's rows in memory at a time. It reads
-// nothing unless isNeeded is true.
-func (s *sampler) summarizeBaseline(
-	ctx context.Context, query Query, isNeeded bool,
-) (features, outputs []*Summary, err error) {
-	if !isNeeded {
-		return nil, nil, nil
-	}
+// summarizeBaseline summarizes each period of the baseline, with only one period's rows in memory at a time.
+func (s *sampler) summarizeBaseline(ctx context.Context, query Query) (features, outputs []*Summary, err error) {
 	periods := query.Baseline
 	if periods == nil {
 		periods = query.Current.History()

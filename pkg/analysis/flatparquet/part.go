@@ -73,10 +73,6 @@ func (p *part) readFooter() error {
 	})
 }
 
-func (p *part) close() {
-	p.source.Close()
-}
-
 // values yields the values of a column that is supported. An error ends the sequence.
 func (p *part) values(ctx context.Context, column Column) iter.Seq2[rows.Cell, error] {
 	const batchValues = 1024

@@ -102,7 +102,7 @@ func (r *Reader) open(index int) error {
 		r.columns = slices.Clone(opened.columns)
 	}
 	if !slices.EqualFunc(r.columns, opened.columns, func(a, b Column) bool { return a.Name == b.Name }) {
-		opened.close()
+		opened.source.Close()
 		return fmt.Errorf("%s has other columns than %s", r.paths[index], r.paths[0])
 	}
 	r.current, r.currentIndex = opened, index
@@ -112,7 +112,7 @@ func (r *Reader) open(index int) error {
 // Close closes the open file. It never fails, because nothing was written.
 func (r *Reader) Close() error {
 	if r.current != nil {
-		r.current.close()
+		r.current.source.Close()
 		r.current = nil
 	}
 	return nil

@@ -120,7 +120,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		header[i].value = header[i].name
 	}
 	write("start", r.By, header, "currency", "since", "until")
-	since, until := r.FormatPeriod()
+	since, until := r.formatBound(r.Filter.Since), r.formatBound(r.Filter.Until)
 	for _, row := range r.Rows {
 		write(r.FormatStart(row), row.Values, row.measures(scores), CSVCell(r.Currency()), since, until)
 	}
@@ -128,15 +128,12 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	return writer.Error()
 }
 
-// FormatPeriod returns the bounds of the report in RFC 3339, in its time zone. A missing bound is empty.
-func (r *Report) FormatPeriod() (since, until string) {
-	formatBound := func(bound time.Time) string {
-		if bound.IsZero() {
-			return ""
-		}
-		return bound.In(r.zone).Format(time.RFC3339)
+// formatBound returns a bound of the report in RFC 3339, in its time zone. A missing bound is empty.
+func (r *Report) formatBound(bound time.Time) string {
+	if bound.IsZero() {
+		return ""
 	}
-	return formatBound(r.Filter.Since), formatBound(r.Filter.Until)
+	return bound.In(r.zone).Format(time.RFC3339)
 }
 
 // WriteJSON writes the report as one object. Rows have the fields of the CSV, and an unknown value is null.

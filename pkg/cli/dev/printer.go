@@ -148,12 +148,9 @@ func (p *eventPrinter) joinLocked(event *cloudevents.Event) {
 	}
 }
 
-// printAndRemoveLocked prints an exchange unless it has been printed already.
 func (p *eventPrinter) printAndRemoveLocked(correlationID string) {
-	if x, found := p.incomplete[correlationID]; found {
-		delete(p.incomplete, correlationID)
-		p.printExchange(x)
-	}
+	p.printExchange(p.incomplete[correlationID])
+	delete(p.incomplete, correlationID)
 }
 
 // flush prints the exchanges that are still waiting for their second event.

@@ -291,7 +291,7 @@ func (f *follower) follow(ctx context.Context) (wasConnected bool, err error) {
 			if f.lastHeard.IsZero() {
 				fmt.Fprintf(f.stderr, "Waiting for requests in %s. %s Press Ctrl-C to stop\n",
 					f.name, filterflag.ZoneNote(time.Local))
-			} else if err := f.resume(ctx, client, f.name); err != nil {
+			} else if err := f.resume(ctx, client); err != nil {
 				return true, err
 			}
 		}
@@ -323,7 +323,7 @@ func (f *follower) printOnce(hit table.Hit) error {
 }
 
 // resume catches up after a reconnect. It fails only if it cannot print, and otherwise says what may be missing.
-func (f *follower) resume(ctx context.Context, querier table.Querier, name string) error {
+func (f *follower) resume(ctx context.Context, querier table.Querier) error {
 	if f.gapStart.IsZero() {
 		f.gapStart = f.lastHeard
 	}
@@ -334,13 +334,13 @@ func (f *follower) resume(ctx context.Context, querier table.Querier, name strin
 	case err != nil:
 		fmt.Fprintf(f.stderr, "Reconnected to %s, but cannot catch up: %v\n"+
 			"Requests that completed since about %s may be missing. Use sidenote find to see them\n",
-			name, err, f.gapStart.Format(time.DateTime))
+			f.name, err, f.gapStart.Format(time.DateTime))
 	default:
 		f.gapStart = time.Time{}
 		// The time is rounded up, so that the message claims no more than is known.
 		fmt.Fprintf(f.stderr, "Reconnected to %s, and caught up on %s\n"+
 			"Only requests that began before %s can have been lost with the connection\n",
-			name, strutil.Count(printed, "request"), since.Add(time.Second).Local().Format(time.DateTime))
+			f.name, strutil.Count(printed, "request"), since.Add(time.Second).Local().Format(time.DateTime))
 	}
 	return nil
 }

@@ -139,10 +139,6 @@ func (c *client) send(ctx context.Context, spans []*tracepb.ResourceSpans) (acce
 	return total, nil
 }
 
-func (c *client) closeIdleConnections() {
-	c.retrying.HTTPClient.CloseIdleConnections()
-}
-
 func checkStatus(status int) error {
 	switch {
 	case status/100 == 2:

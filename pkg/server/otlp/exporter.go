@@ -171,7 +171,7 @@ func (e *Exporter) Close() {
 	}
 	e.abort()
 	<-e.done
-	e.client.closeIdleConnections()
+	e.client.retrying.HTTPClient.CloseIdleConnections()
 }
 
 // batch is the content of one request.

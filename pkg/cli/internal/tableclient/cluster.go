@@ -37,20 +37,6 @@ type ClusterTables struct {
 	Gap error
 }
 
-// ChooseOne returns the namespace's own table, or else its only shared one. It names the others on stderr.
-func (t *ClusterTables) ChooseOne(stderr io.Writer) (*ClusterTable, error) {
-	first, others := t.Tables[0], t.Tables[1:]
-	for _, other := range others {
-		if first.IsShared() {
-			return nil, fmt.Errorf("the events of namespace %s reach the tables in %s and %s: choose one with -n",
-				first.Namespace, first.ServerNamespace, other.ServerNamespace)
-		}
-		fmt.Fprintf(stderr, "Note: the events of namespace %s also reach the table in namespace %s. "+
-			"For that one, use -n %[2]s --where namespace=%[1]s\n", other.Namespace, other.ServerNamespace)
-	}
-	return first, first.CheckServers()
-}
-
 // ClusterTable is a table in a cluster.
 type ClusterTable struct {
 	// Context is the name of the kubeconfig context.

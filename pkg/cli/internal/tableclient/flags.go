@@ -61,13 +61,22 @@ func (f *ClusterFlags) IsAvailable() bool {
 	return f.Cluster != nil && !f.FlagSet.Changed("from") && f.Cluster.IsConfigured()
 }
 
-// FindTable returns the one table of the cluster that a command reads.
+// FindTable returns the namespace's own table, or else its only shared one. It names the others on stderr.
 func (f *ClusterFlags) FindTable(ctx context.Context, stderr io.Writer) (*ClusterTable, error) {
 	found, err := f.Cluster.FindTables(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return found.ChooseOne(stderr)
+	first, others := found.Tables[0], found.Tables[1:]
+	for _, other := range others {
+		if first.IsShared() {
+			return nil, fmt.Errorf("the events of namespace %s reach the tables in %s and %s: choose one with -n",
+				first.Namespace, first.ServerNamespace, other.ServerNamespace)
+		}
+		fmt.Fprintf(stderr, "Note: the events of namespace %s also reach the table in namespace %s. "+
+			"For that one, use -n %[2]s --where namespace=%[1]s\n", other.Namespace, other.ServerNamespace)
+	}
+	return first, first.CheckServers()
 }
 
 // Flags select the table that a command reads. The first of these applies:

@@ -11,7 +11,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"net/url"
 	"slices"
 	"strings"
@@ -79,7 +78,7 @@ func (s *savedReplay) nameModels(ctx context.Context) error {
 		return nil
 	}
 
-	recorded, err := first(s.recorded.Select(ctx, keyQuery(sample.Key(), table.ShortColumns)))
+	recorded, err := s.original(ctx, sample.Key(), table.ShortColumns)
 	if err != nil {
 		return err
 	}
@@ -183,17 +182,14 @@ func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBo
 	if needsBodies || replayed.ChangePPM > 0 {
 		projection = table.AllColumns
 	}
-	recorded, err := first(s.recorded.Select(ctx, keyQuery(entry.Key, projection)))
+	recorded, err := s.original(ctx, entry.Key, projection)
 	return resultPair{recorded: recorded, replayed: replayed}, err
 }
 
-func keyQuery(key table.Key, projection table.Projection) table.Query {
-	return table.Query{Filter: key.Filter(), Projection: projection, Limit: 1}
-}
-
-// first returns nil if there is no exchange. It skips unreadable files.
-func first(exchanges iter.Seq2[*table.Exchange, error]) (*table.Exchange, error) {
-	for x, err := range table.SkipUnreadable(exchanges, nil) {
+// original returns the recorded exchange with a key, or nil if there is none. It skips unreadable files.
+func (s *savedReplay) original(ctx context.Context, key table.Key, columns table.Projection) (*table.Exchange, error) {
+	query := table.Query{Filter: key.Filter(), Projection: columns, Limit: 1}
+	for x, err := range table.SkipUnreadable(s.recorded.Select(ctx, query), nil) {
 		return x, err
 	}
 	return nil, nil
