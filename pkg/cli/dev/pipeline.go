@@ -10,9 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -298,4 +300,29 @@ func (p *pipeline) serveInBackground(listener net.Listener, handler http.Handler
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
 	p.workers.Go(func() { _ = server.Serve(listener) })
 	context.AfterFunc(p.workersCtx, func() { server.Close() })
+}
+
+const (
+	// anyPort lets the operating system choose a free port.
+	anyPort = 0
+	// portSearchRange is how many consecutive ports listenLoopback tries.
+	portSearchRange = 100
+)
+
+// listenLoopback listens on 127.0.0.1, on the first free port from firstPort upwards. It falls back to any free port.
+func listenLoopback(firstPort int) (net.Listener, error) {
+	if firstPort > anyPort {
+		lastPort := min(firstPort+portSearchRange-1, math.MaxUint16)
+		for port := firstPort; port <= lastPort; port++ {
+			if listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))); err == nil {
+				return listener, nil
+			}
+		}
+	}
+
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("listen on the loopback interface: %w", err)
+	}
+	return listener, nil
 }

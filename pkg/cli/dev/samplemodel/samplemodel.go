@@ -10,6 +10,7 @@ package samplemodel
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"net/http"
 )
 
@@ -43,4 +44,18 @@ func writeError(w http.ResponseWriter, status int, format string, args ...any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": fmt.Sprintf(format, args...)})
+}
+
+// Predict returns one probability for each instance. The model is a logistic regression with a weight of ln 2 on every
+// feature and no bias, so each unit of a feature doubles the odds: [1, 1] yields 0.8, and [-1, -1] yields 0.2.
+func Predict(instances [][]float64) []float64 {
+	predictions := make([]float64, len(instances))
+	for i, features := range instances {
+		var log2Odds float64
+		for _, feature := range features {
+			log2Odds += feature
+		}
+		predictions[i] = 1 / (1 + math.Exp2(-log2Odds))
+	}
+	return predictions
 }

@@ -9,11 +9,15 @@ package tableclient
 
 import (
 	"context"
+	"fmt"
+	"io"
 
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
 // Backends are the kinds of storage that a binary supports in addition to a directory. A nil field removes the flags
@@ -29,4 +33,17 @@ type Backends struct {
 	OpenTrino func(trinoURL string) (db.Trino, error)
 	// Cluster reaches the table servers in Kubernetes.
 	Cluster Cluster
+}
+
+// WarnOfMixedHops prints a warning if a sample shows that a filter selects several hops of one request.
+func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querier, filter table.Filter) error {
+	counts, err := hop.CountOrigins(ctx, querier, filter)
+	if err != nil {
+		return err
+	}
+	mix, err := hop.FindMix(ctx, querier, filter, counts, nil)
+	if len(mix) > 0 {
+		fmt.Fprintln(stderr, "Warning:", mix.Warning())
+	}
+	return err
 }
