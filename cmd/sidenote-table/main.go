@@ -35,7 +35,7 @@ func main() {
 	// The first signal starts a graceful shutdown. Restore the default handler so that a second one exits immediately.
 	context.AfterFunc(ctx, stop)
 
-	// Range reads have no checksum, and by default the S3 SDK logs a line for each of them.
+	// Validate S3 checksums only where required. Otherwise the SDK logs a line for each range read, which lacks one.
 	const checksumValidationEnv = "AWS_RESPONSE_CHECKSUM_VALIDATION"
 	if os.Getenv(checksumValidationEnv) == "" {
 		_ = os.Setenv(checksumValidationEnv, "when_required")

@@ -40,15 +40,15 @@ type AggregateQuery struct {
 	Step Step
 	// TimeZone is the IANA name of the zone in which steps begin, such as Europe/Berlin. Empty means UTC.
 	TimeZone string
-	// Sums has up to 16 names of integer or boolean columns, or [MissingTokens]. Histograms has up to 4. In both, true is
-	// 1, and a negative value is 0. Sums can also have score.NAME, whose total is signed and in units of [ScoreScale].
+	// Sums names up to 16 integer or boolean columns to sum, or [MissingTokens]. Histograms names up to 4. True counts as
+	// 1, and a negative value as 0. Sums also accepts score.NAME, whose total is signed and in units of [ScoreScale].
 	Sums, Histograms []string
 	// IsWeighted counts each exchange as often as its sampled_rate says, and at least once.
 	IsWeighted bool
-	// Limit bounds the number of groups: see [Aggregation.Others]. Zero means [DefaultGroups]. A group counts once more
-	// for each full 256 bytes in its values, where each value takes 2 bytes more than its length.
+	// Limit bounds the number of groups, and the rest go to [Aggregation.Others]. Zero means [DefaultGroups]. Long values
+	// count as one extra group per 256 bytes, including 2 bytes of overhead for each value.
 	Limit int
-	// IsDryRun asks only for [Aggregation.Engine].
+	// IsDryRun skips the query, and only reports in [Aggregation.Engine] which engine would run it.
 	IsDryRun bool
 }
 
@@ -99,7 +99,7 @@ func checkGroupField(name string) error {
 	return nil
 }
 
-// measureNames are the names that can have a sum or a histogram.
+// measureNames lists the names that a query may use in Sums or Histograms.
 var measureNames = func() []string {
 	names := []string{MissingTokens}
 	for _, column := range Columns {
@@ -113,23 +113,22 @@ var measureNames = func() []string {
 
 // Aggregation is the result of [Querier.Aggregate]. It depends only on the rows, and not on how they are stored.
 type Aggregation struct {
-	// Groups is in ascending order of the bytes of the values, and then of time. It has no group without exchanges.
+	// Groups lists the non-empty groups, sorted bytewise by their values, and then by time.
 	Groups []Group `json:"groups"`
-	// Others is empty unless there are more groups than the limit. Groups then ends with the last values for which all
-	// steps fit, and Others has the exchanges with later values, in one group without values for each step. So each
-	// group is complete, and so are the totals of both lists.
+	// Others sums up the exchanges whose groups exceed the query's limit, in one group without values per time step. All
+	// steps of one combination of values go either to Groups or to Others, so no exchange is lost or counted twice.
 	Others     []Group            `json:"others,omitempty"`
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 	// Engine is the engine that answered the query. It is never [EngineAuto].
 	Engine Engine `json:"engine"`
-	// CompleteUntil is set for [EngineTrino]. All servers had flushed the exchanges before this time that they had
-	// received. Later exchanges can be missing, and so can recent scores.
+	// CompleteUntil is the time before which the result includes every received exchange. It is set only for
+	// [EngineTrino], which cannot see unflushed exchanges and scores.
 	CompleteUntil Timestamp `json:"complete_until,omitzero"`
 }
 
 // Group aggregates the exchanges that have the same values and step. A total that would overflow is [math.MaxInt64].
 type Group struct {
-	// Values has an element for each field of GroupBy, written as in a filter. NULL is the empty string.
+	// Values holds the group's value for each field of GroupBy, formatted as in a filter. NULL is the empty string.
 	Values []string `json:"values,omitempty"`
 	// Start is the beginning of the step, or zero for a query without steps.
 	Start Timestamp `json:"start,omitzero"`
@@ -177,7 +176,7 @@ func (s *Sum) Add(other Sum) {
 	s.Count = addSaturating(s.Count, other.Count)
 }
 
-// addSaturating stops at the bounds of int64. A sender can forge any count.
+// addSaturating returns a+b, clamped to the range of int64, because a sender can forge huge counts.
 func addSaturating(a, b int64) int64 {
 	if a < 0 {
 		return a + max(b, math.MinInt64-a)

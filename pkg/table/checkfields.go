@@ -18,9 +18,9 @@ import (
 	"github.com/agnivade/levenshtein"
 )
 
-// CheckFields tells a misspelled field from a filter that selects nothing. It returns an [UnknownFieldError] if the
-// filter uses a metadata attribute or a score that no exchange in its scope has. The web UI, the API and the CLI each
-// call it where a user's filter enters. One server's engine cannot, because another may have the attribute in its head.
+// CheckFields detects misspelled fields. It returns an [UnknownFieldError] if the filter names a metadata attribute or
+// a score that occurs in no exchange of its scope. The web UI, the API and the CLI call it on user input. A single
+// server cannot decide this, because the attribute may occur only in another server's unflushed rows.
 func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	wholeTable := Filter{Scope: filter.Scope, Engine: filter.Engine}
 	var names []string
@@ -77,7 +77,7 @@ func checkScore(ctx context.Context, querier Querier, wholeTable Filter, field s
 	return unknown
 }
 
-// checkLatestDay looks for attributes in the last exchange up to the end of a filter's period, and in its day.
+// checkLatestDay fails unless all named attributes occur on the day of the newest exchange before filter.Until.
 func checkLatestDay(ctx context.Context, querier Querier, filter Filter, names []string) error {
 	filter = Filter{Scope: filter.Scope, Until: filter.Until, Engine: filter.Engine}
 	query := Query{Filter: filter, Projection: ShortColumns, Limit: 1}

@@ -28,7 +28,7 @@ type Column struct {
 	// Attribute is the metadata attribute that fills the column, such as userid for user_id, or empty.
 	Attribute string
 
-	// fieldOffset is where the field is in an Exchange, and toPointer gives its address the field's type.
+	// fieldOffset is the field's byte offset in an Exchange. toPointer converts its address to a typed pointer.
 	fieldOffset uintptr
 	toPointer   func(unsafe.Pointer) any
 }
@@ -86,8 +86,8 @@ var (
 	ParentConversationIDColumn = MustColumn("parent_conversation_id")
 )
 
-// SearchedColumns are the string columns, except those that the table makes up. Bodies come last: they have most of the
-// bytes, and what a person would search for is often in a shorter column too. The list must not be modified.
+// SearchedColumns lists the columns that a text search reads: all strings but those that the table generates. Bodies
+// come last, because they are large and a shorter column often matches first. The list must not be modified.
 var SearchedColumns = func() []*Column {
 	var columns []*Column
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
@@ -179,7 +179,7 @@ func (c *Column) Get(x *Exchange) (Value, bool) {
 	case *string:
 		return Value{Text: *field}, *field != ""
 	case *[]byte:
-		// Bodies are too large to copy for each comparison, and are never modified in place.
+		// Share the bytes instead of copying a large body. That is safe, because bodies are never modified in place.
 		return Value{Text: unsafe.String(unsafe.SliceData(*field), len(*field))}, len(*field) > 0
 	default:
 		panic("table: Get called for map column " + c.Name)
@@ -245,7 +245,7 @@ func boolValue(b bool) Value {
 	return Value{}
 }
 
-// parseColumns panics on a wrong tag, so that any test reveals the mistake.
+// parseColumns builds the columns from the struct tags of Exchange. It panics on an invalid tag.
 func parseColumns() []*Column {
 	owners := map[int]string{MetadataKeyID: "the metadata keys", MetadataValueID: "the metadata values"}
 	var columns []*Column

@@ -33,8 +33,8 @@ const (
 	NotContains Operator = "!:"
 )
 
-// AnyValue stands for all values after [NotEqual]. So team!=(any) selects the exchanges without a team. For a score and
-// for [ToolField], it does so after [Equal] too.
+// AnyValue is a wildcard in filters: team!=(any) selects the exchanges without a team. It works with [NotEqual] on any
+// field, and with [Equal] only on scores and [ToolField].
 const AnyValue = "(any)"
 
 // operators lists <= before <, and >= before >, so that the longest match is found first.
@@ -71,7 +71,7 @@ func ParseComparison(text string) (Comparison, error) {
 	return c, nil
 }
 
-// splitComparison returns the zero value if the text has no operator.
+// splitComparison splits a text at its first operator. Without an operator, it returns the zero value.
 func splitComparison(text string) Comparison {
 	if match := textConditionStart.FindStringSubmatch(text); match != nil {
 		return Comparison{Field: match[1], Operator: Operator(match[2]), Value: text[len(match[0]):]}
@@ -91,8 +91,8 @@ func (c Comparison) String() string {
 	return c.Field + string(c.Operator) + c.Value
 }
 
-// Parameter returns the URL parameter that a query string with this comparison is parsed into, which is split at the
-// equals sign of the operator. So status!=200 has the name "status!", and duration_ms>2000 is a name without a value.
+// Parameter encodes the comparison as a URL parameter, by splitting it at the operator's equals sign. For example,
+// status!=200 gives ("status!", "200"), and duration_ms>2000 gives ("duration_ms>2000", "").
 func (c Comparison) Parameter() (name, value string) {
 	if prefix, hasEqualsSign := strings.CutSuffix(string(c.Operator), "="); hasEqualsSign {
 		return c.Field + prefix, c.Value
@@ -125,7 +125,7 @@ func (o Operator) SearchesText() bool {
 	return o == Contains || o == NotContains
 }
 
-// ParsedField is [ParseField], but also knows the time, and the texts of [Contains].
+// ParsedField resolves c.Field as [ParseField] does. It also accepts time, and input or output in a text condition.
 func (c Comparison) ParsedField() Field {
 	if c.Field == TimeColumn.Name || c.searchesText() {
 		return Field{Columns: []*Column{MustColumn(c.Field)}}
@@ -255,8 +255,8 @@ func (f *Filter) addComparison(c Comparison, now time.Time) error {
 	return nil
 }
 
-// addTimeComparison narrows Since and Until if it can, because only these two fields skip files, set the period of a
-// chart and bound a tombstone.
+// addTimeComparison adds a condition on the time. Except for !=, it is stored in Since and Until, because only these
+// fields let queries skip files, and set the period of charts and tombstones.
 func (f *Filter) addTimeComparison(c Comparison, now time.Time) error {
 	start, end, err := parsePeriod(c.Value, now)
 	if err != nil {
@@ -290,9 +290,9 @@ func (f *Filter) narrow(since, until time.Time) {
 	}
 }
 
-// parsePeriod returns the period that a value of the time stands for, without its end: START/END or "START to END", a
-// whole day for a date, and otherwise one microsecond. As in ISO 8601, an end without a date has the date of the start.
-// An end that is a day includes that day.
+// parsePeriod parses the value of a time condition into [start, end). The value is START/END, "START to END", a date
+// (the whole day) or an instant (one microsecond). An END without a date is on START's day, and an END that is only a
+// date includes that day.
 func parsePeriod(text string, now time.Time) (start, end time.Time, err error) {
 	startText, endText, hasEnd := strings.Cut(strings.Replace(text, " to ", "/", 1), "/")
 	if start, err = parseTime(TimeColumn.Name, startText, now); err != nil {
@@ -322,7 +322,7 @@ func isDay(text string, now time.Time) bool {
 	return err == nil
 }
 
-// parseTimeRange accepts only RFC 3339, because [Filter.Validate] has neither a clock nor a time zone.
+// parseTimeRange parses an RFC 3339 time, or START/END, into an inclusive range of Unix microseconds.
 func parseTimeRange(text string) (low, high int64, err error) {
 	for part := range strings.SplitSeq(text, "/") {
 		if _, err := time.Parse(time.RFC3339, part); err != nil {

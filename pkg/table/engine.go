@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// Engine says what answers [Querier.Aggregate] and [Querier.MetadataKeys]. Its text is embedded, auto or trino.
+// Engine selects the query engine for [Querier.Aggregate] and [Querier.MetadataKeys]: embedded, auto or trino.
 type Engine int
 
 const (
@@ -47,8 +47,8 @@ func (e *Engine) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// ChooseEngine returns the engine that answers for a filter, which is never [EngineAuto]. It reads no rows. A result
-// that is made of several aggregations asks once, and uses that engine for all of them.
+// ChooseEngine resolves [EngineAuto] to the engine that would run a query with this filter. It reads no rows. Call it
+// once before several related aggregations, so that all use the same engine.
 func ChooseEngine(ctx context.Context, querier Querier, filter Filter) (Engine, error) {
 	if filter.Engine != EngineAuto {
 		return filter.Engine, nil

@@ -54,7 +54,7 @@ func (e invalidError) Unwrap() []error {
 type UnreadableError struct {
 	// File is the name of an object in the bucket, or the path of a local file.
 	File string `json:"file"`
-	// Reason never contains stored data.
+	// Reason says why the file cannot be read. It never quotes stored data.
 	Reason string `json:"reason"`
 }
 

@@ -16,8 +16,8 @@ type Event struct {
 	Kind EventKind
 	// ID is the same for all deliveries of one event.
 	ID Digest
-	// HasScopedID is true if ID already differs between senders with different rights. Any other ID counts only within
-	// the tenant of Exchange.
+	// HasScopedID is true if ID is already unique across tenants. Otherwise deduplication combines ID with the tenant of
+	// Exchange.
 	HasScopedID bool
 	// Sequence is the sequence number that Exchange.Agent gave the event, starting at 1. It is 0 if the event has none,
 	// and then Exchange.Agent is empty.
@@ -34,8 +34,8 @@ type Event struct {
 	// RequestsWhileOff is a report's count of the requests that the agent has served while logging was off, since the
 	// agent started.
 	RequestsWhileOff uint64
-	// ShedEvents is how many earlier events the agent has shed under overload, and has added to the weight of this
-	// event's exchange.
+	// ShedEvents counts the earlier events that the sidecar dropped under overload. The sampling weight of this event's
+	// exchange was raised to make up for them.
 	ShedEvents uint64
 	// IsUnpaired is true if the sender says that the exchange has no other event.
 	IsUnpaired bool
@@ -57,8 +57,8 @@ const (
 // MaxEventBytes bounds an event as it arrives over HTTP, and so also a body. It fits a payload of 16 MiB in base64.
 const MaxEventBytes = 32 << 20
 
-// MaxSearchTextBytes bounds what one event adds to SearchText, which a crafted body could make five times as large as
-// itself. What is cut off makes the row opaque: see rowfilter.Matcher.CountOpaqueBodies.
+// MaxSearchTextBytes bounds what one event adds to SearchText, which can be five times the size of a crafted body. An
+// erasure by text reports a row with a truncated SearchText as not fully searchable.
 const MaxSearchTextBytes = MaxEventBytes
 
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
@@ -86,7 +86,7 @@ type Digest [16]byte
 // NewDigest hashes a list of strings, separated by NUL bytes. So only the last string, or one of a fixed length, may
 // contain a NUL: otherwise ("a\x00b", "c") and ("a", "b\x00c") would have the same digest.
 func NewDigest(parts ...string) Digest {
-	// Each exchange needs some twenty digests. Most fit in this buffer, which stays on the stack.
+	// Join the parts in a buffer that usually stays on the stack, because each exchange needs about twenty digests.
 	joined := make([]byte, 0, 256)
 	for i, part := range parts {
 		if i > 0 {

@@ -225,7 +225,7 @@ type Exchange struct {
 	MergedConversationID string `json:"-" column:"-"`
 }
 
-// DerivedSummary says in a few words why an export or a replay skips an exchange that has the column derived_from.
+// DerivedSummary is the message that explains why an export or a replay skips an exchange with derived_from set.
 const DerivedSummary = "sent by a replay or a judge"
 
 // Key returns the position of the exchange in the order of query results.
@@ -294,11 +294,11 @@ func (x *Exchange) SizeBytes() int64 {
 	return int64(size)
 }
 
-// UnsplitSummary says in a few words what is wrong with an exchange that has the column unsplit.
+// UnsplitSummary is the message for a WebSocket or gRPC stream that was not logged as separate exchanges.
 const UnsplitSummary = "messages not logged one by one"
 
-// ExplainUnsplit returns sentences that say what is missing for a value of the column unsplit, and the remedy. The
-// values are listed in docs/reference/events.md. It returns "" for an empty one.
+// ExplainUnsplit tells the user why a stream's messages were not logged separately, and how to fix that. reason is a
+// value of the column unsplit: see docs/reference/events.md. It returns "" for an empty reason.
 func ExplainUnsplit(reason string) string {
 	const prefix = "Messages were not logged one by one"
 	switch reason {

@@ -38,9 +38,9 @@ type Filter struct {
 	// IDs limits the result to the exchanges with one of these IDs in any of [ExchangeIDColumns]. Nil means all exchanges,
 	// and an empty list none. A table server accepts it only for [Querier.Select].
 	IDs []string
-	// DerivedFrom is like IDs for the column derived_from, which has no index.
+	// DerivedFrom limits the result to the exchanges whose derived_from is one of these IDs. Nil means no limit.
 	DerivedFrom []string
-	// Engine applies only to aggregations and to the names of attributes. [Filter.Values] omits it.
+	// Engine selects the query engine for Aggregate and MetadataKeys. [Filter.Values] does not encode it.
 	Engine Engine
 }
 
@@ -168,8 +168,8 @@ func (f Filter) Values() url.Values {
 	return values
 }
 
-// Clauses returns Where in the order of its names, followed by Comparisons. An exchange must satisfy one condition of
-// each clause. The conditions of a clause differ only in their values.
+// Clauses groups the filter's conditions so that an exchange must satisfy at least one in every group. Each field of
+// Where forms a group, sorted by name, followed by one group for each of Comparisons.
 func (f Filter) Clauses() [][]Comparison {
 	var clauses [][]Comparison
 	for _, name := range slices.Sorted(maps.Keys(f.Where)) {
@@ -208,7 +208,7 @@ func (f Filter) Without(field, value string) Filter {
 	return f
 }
 
-// Only returns the value that a field has in Where, or "" if it has none or several.
+// Only returns the single value that Where accepts for a field, or "" if Where lists none or several.
 func (f Filter) Only(field string) string {
 	if values := f.Where[field]; len(values) == 1 {
 		return values[0]
@@ -232,7 +232,7 @@ func (f Filter) HasWords() bool {
 	return f.Text != "" || f.Search != ""
 }
 
-// ReadsTexts reports whether the filter has words, or a condition such as input:refund. Trino answers neither.
+// ReadsTexts reports whether the filter searches text, by words or as in input:refund. Trino cannot run such filters.
 func (f Filter) ReadsTexts() bool {
 	return f.HasWords() || len(f.TextConditions()) > 0
 }
@@ -279,7 +279,7 @@ func ParseBounds(since, until string, now time.Time) (Filter, error) {
 
 func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 	if number, hasUnit := strings.CutSuffix(text, "d"); hasUnit {
-		// A larger number could overflow into the future, where an erasure would select everything.
+		// Limit the days, because a larger number could overflow into the future and make an erasure select everything.
 		const maxDays = 100_000
 		if days, err := strconv.Atoi(number); err == nil && days >= 0 && days <= maxDays {
 			return now.AddDate(0, 0, -days), nil
@@ -310,7 +310,7 @@ type Field struct {
 
 const (
 	anyIDField = "id"
-	// ToolField stands for any of the names in [Exchange.CalledTools]. As a group, it is that whole column.
+	// ToolField is the field that matches any one name in [Exchange.CalledTools]. Grouping by it uses the whole list.
 	ToolField = "tool"
 	// MetadataPrefix selects a metadata attribute whose name collides with a column or a URL parameter.
 	MetadataPrefix = "metadata."
@@ -324,8 +324,8 @@ var ExchangeIDColumns = []*Column{
 // IDColumns are the columns that the field "id" stands for.
 var IDColumns = append(slices.Clip(ExchangeIDColumns), MustColumn("trace_id"))
 
-// IndexedColumns are the columns whose values a block's index lists as IDs. Adding a column that existing files have
-// needs a new index version.
+// IndexedColumns lists the columns whose exact values can be looked up in a block's index. Adding a column that
+// existing files already store requires a new index version.
 var IndexedColumns = append(slices.Clip(IDColumns),
 	MustColumn("user_id"), MustColumn("session_id"), MustColumn("derived_from"))
 
@@ -380,7 +380,7 @@ func MetadataField(attribute string) string {
 	return attribute
 }
 
-// isFilterable excludes the time, for which a filter has Since and Until.
+// isFilterable reports whether a column can be a [Field]. The time cannot, because filters use Since and Until.
 func isFilterable(column *Column) bool {
 	return column.IsShort() && column.Type != TypeMap && column.Type != TypeTimestamp
 }

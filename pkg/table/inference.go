@@ -26,7 +26,7 @@ func (f Filter) OnlyInferences() Filter {
 	return f
 }
 
-// IsMissingTokens decides [MissingTokens]. hasCounts says whether input_tokens or output_tokens is above 0.
+// IsMissingTokens reports whether a generation lacks final token counts. hasCounts means that some count is above 0.
 func IsMissingTokens(inferenceStatus string, hasCounts bool) bool {
 	isGeneration := inferenceStatus != "" && inferenceStatus != InferenceAuxiliary
 	return inferenceStatus == InferenceInterrupted || isGeneration && !hasCounts

@@ -38,7 +38,7 @@ type Query struct {
 	// Sort orders the exchanges by a value. Such a query looks at every match before it returns the first. A sort by time
 	// is the order of the keys: see [Query.Canonical].
 	Sort Sort
-	// OldestFirst returns exchanges that Sort does not order in ascending order of their [Key]. The default is descending.
+	// OldestFirst sorts by ascending time and correlation ID instead of descending. With Sort, it only breaks ties.
 	OldestFirst bool
 	// After omits the exchanges up to and including a position in this order. It is nil for the first page.
 	After *Position
@@ -53,8 +53,8 @@ type Query struct {
 	Limit int
 }
 
-// Canonical returns the same query with a sort by time written as an order of the keys, in the direction of that sort.
-// For example, the sort "time" becomes OldestFirst, so exchanges at one time are in ascending order of correlation IDs.
+// Canonical normalizes a query. It replaces a sort by time with the equivalent OldestFirst, and sets WithScores for a
+// sort by a score.
 func (q Query) Canonical() Query {
 	q.WithScores = q.WithScores || IsScore(q.Sort.By)
 	if q.Sort.By == TimeColumn.Name {
@@ -67,27 +67,27 @@ func (q Query) Canonical() Query {
 // SearchQuery is the argument of [Querier.Search]. Its Limit counts hits.
 type SearchQuery struct {
 	Query
-	// IncludeResent makes every matching exchange a hit.
+	// IncludeResent also returns the chat turns that match only because they repeat earlier messages.
 	IncludeResent bool
 }
 
-// Hit is a result of [Querier.Search]. Of the turns of a conversation that match the whole filter, the first of each
-// day in UTC is a hit, and so is each that has the words outside its resent history: see
-// rowfilter.Matcher.SelectResent. For a filter without words, every match is a hit, and has no snippets.
+// Hit is an exchange that [Querier.Search] found. A chat turn that matches only in its repeated history is no hit,
+// unless it is the conversation's first match of the UTC day. For a filter without search words, every match is a hit,
+// without snippets.
 type Hit struct {
 	Exchange *Exchange
 	Snippets []Snippet
-	// Resent counts the matching turns of the conversation between this hit and its next.
+	// Resent counts the following turns that were omitted because they match only in their repeated history.
 	Resent int
 }
 
 // Snippet shows a search match in its context.
 type Snippet struct {
-	// Place is the name of a column, or one of: tool call, tool result, system, tools, history.
+	// Place says where the match is: a column's name, "tool call", "tool result", "system", "tools" or "history".
 	Place string `json:"place"`
 	// Text is one line around the word, with JSON escapes decoded.
 	Text string `json:"text"`
-	// Marks are the words in Text, as [search.Terms.Find] returns them.
+	// Marks are the byte ranges of the search words in Text, for highlighting.
 	Marks []search.Range `json:"marks,omitempty"`
 }
 
@@ -102,7 +102,7 @@ func Exchanges(hits iter.Seq2[Hit, error]) iter.Seq2[*Exchange, error] {
 	}
 }
 
-// Hits is the inverse of [Exchanges].
+// Hits wraps each exchange in a [Hit] without snippets.
 func Hits(exchanges iter.Seq2[*Exchange, error]) iter.Seq2[Hit, error] {
 	return func(yield func(Hit, error) bool) {
 		for x, err := range exchanges {
@@ -116,10 +116,10 @@ func Hits(exchanges iter.Seq2[*Exchange, error]) iter.Seq2[Hit, error] {
 // ConversationQuery is the argument of [Querier.Conversations].
 type ConversationQuery struct {
 	Filter Filter
-	// Before is the Next of the previous page, or nil for the first page.
+	// Before is the pagination cursor: the previous page's [ConversationPage.Next], or nil for the first page.
 	Before *Key
-	// AsOf is the AsOf of the previous page, or nil for the first page. Later exchanges are ignored. Without it, a
-	// conversation that gets a new turn moves to a page that the caller has already seen.
+	// AsOf hides newer exchanges, so that new turns cannot move a conversation between pages. Pass the previous page's
+	// [ConversationPage.AsOf], or nil for the first page.
 	AsOf *Key
 	// WithScores fills in the scores of Conversation.Latest.
 	WithScores bool
@@ -135,7 +135,7 @@ const MaxConversationsPerPage = 1000
 // more than one page.
 type ConversationPage struct {
 	Conversations []Conversation `json:"conversations"`
-	// Next and AsOf together continue the list. They are nil on the last page.
+	// Next and AsOf are the cursors to pass as Before and AsOf for the following page. They are nil on the last page.
 	Next *Key `json:"next,omitempty"`
 	AsOf *Key `json:"as_of,omitempty"`
 	// Since is the time from which the turns are summed up, so that a page does not read the whole table: the midnight
@@ -193,12 +193,12 @@ func (k Key) Filter() Filter {
 
 // ServerInfo identifies a table server among those that share a catalog.
 type ServerInfo struct {
-	// ID is unique, and survives restarts.
+	// ID identifies the server's volume. It is unique, and stays the same across restarts.
 	ID string `json:"id"`
 	// Shard is the index of this server, from 0 to Servers - 1.
 	Shard   int `json:"shard"`
 	Servers int `json:"servers"`
-	// TeamBy is as in a [Scope].
+	// TeamBy is the metadata attribute that names an exchange's team. If it is empty, each namespace is a team.
 	TeamBy string `json:"team_by,omitempty"`
 }
 
@@ -209,6 +209,6 @@ type Model struct {
 	Source    string `json:"source"`
 	// AgentURL is the URL of the agent in front of the model. It is empty if that agent is not running.
 	AgentURL string `json:"agent_url,omitempty"`
-	// ServerURLs are all URLs that the model server itself has had. A replay to one of them compares a model with itself.
+	// ServerURLs lists all current and past URLs of the model server, to detect a replay against the same model.
 	ServerURLs []string `json:"server_urls,omitempty"`
 }

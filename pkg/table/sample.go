@@ -35,7 +35,7 @@ func ParseSample(text string) (Sample, error) {
 	return sample, nil
 }
 
-// String returns a text such as 0,0.01.
+// String formats the sample as FROM,TO, such as "0,0.01".
 func (s Sample) String() string {
 	return strconv.FormatFloat(s.From, 'f', -1, 64) + "," + strconv.FormatFloat(s.To, 'f', -1, 64)
 }

@@ -20,7 +20,7 @@ const (
 	MaxShortBytes = 64 << 10
 	// MaxMetadataBytes bounds all metadata of a row. It is Kubernetes' limit for the annotations of an object.
 	MaxMetadataBytes = 256 << 10
-	// MetadataEntryBytes is what each entry counts in addition to its key and value.
+	// MetadataEntryBytes is the overhead that each metadata entry counts toward size limits, besides its key and value.
 	MetadataEntryBytes = 64
 )
 
@@ -84,7 +84,7 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 func toShortUTF8(text string) string {
 	text = strutil.ValidUTF8(text[:min(len(text), MaxShortBytes)])
 	if len(text) > MaxShortBytes {
-		// A replacement character is longer than the byte that it replaces. This cut drops a split character.
+		// Truncate again, because replacing invalid bytes made the text longer. Drop a character that the cut splits.
 		text = strings.ToValidUTF8(text[:MaxShortBytes], "")
 	}
 	return text

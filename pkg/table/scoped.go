@@ -22,7 +22,7 @@ func Scoped(inner Querier, scope Scope) Querier {
 	return scopedQuerier{inner: inner, scope: scope}
 }
 
-// scopedQuerier must not embed inner, or a new method of Querier would bypass the scope without a compile error.
+// scopedQuerier restricts queries to some teams. It must not embed inner, or new methods would bypass the scope.
 type scopedQuerier struct {
 	inner Querier
 	scope Scope

@@ -51,9 +51,9 @@ type Score struct {
 	// A score has a Value, a Label of up to 256 bytes, or both.
 	Value *float64 `json:"value,omitempty"`
 	Label string   `json:"label,omitempty"`
-	// Explanation is optional. It is redacted like a body.
+	// Explanation is optional free text that justifies the score. It is redacted like a body.
 	Explanation string `json:"explanation,omitempty"`
-	// Source is optional.
+	// Source optionally says who gave the score: a human, code or an LLM.
 	Source ScoreSource `json:"source,omitempty"`
 	// ID is chosen by the sender, and has up to 256 bytes. Two people who score one exchange use different IDs.
 	ID string `json:"id"`
@@ -105,8 +105,8 @@ func (s Score) CheckTime(now time.Time) error {
 	return nil
 }
 
-// IsComplete reports whether a stored score counts. It is less strict than Validate, because redaction can make a label
-// or an explanation longer.
+// IsComplete reports whether a stored score includes a name, and a value or a label. Unlike Validate, it ignores
+// lengths, because redaction can make a label or an explanation longer.
 func (s *Score) IsComplete() bool {
 	return s.Name != "" && (s.Value != nil || s.Label != "")
 }
@@ -171,14 +171,14 @@ func (f Filter) ScoreWhere() (map[string]string, error) {
 type ScoreRequest struct {
 	// Scores has 1 to [MaxScoresPerRequest] valid scores. A zero Time stands for now.
 	Scores []Score `json:"scores"`
-	// Where narrows down the exchanges that the scores can name, as Filter.Where does. It can select a hop other than the
-	// outermost. With a correlation ID, it means one row, so matches on different days are ambiguous too.
+	// Where restricts the scored exchanges by field values, for example to pick a model's row instead of its gateway's. If
+	// it includes a correlation ID, that ID must be unique across all days.
 	Where map[string]string `json:"where,omitempty"`
 	// Namespaces restricts which exchanges the sender may score. Nil means all namespaces.
 	Namespaces []string `json:"-"`
 	// EventID deduplicates a score that arrived as a CloudEvent. It is zero for other requests.
 	EventID Digest `json:"-"`
-	// Await looks for the exchanges before it returns. Otherwise all scores are reported as waiting.
+	// Await makes AddScores look up the exchanges before it returns. Otherwise all scores are reported as waiting.
 	Await bool `json:"-"`
 }
 
@@ -191,9 +191,9 @@ type ScoreState string
 // Values of ScoreState. Unless it is attached, a score is kept for [ScoreWaitTime], and no query sees it.
 const (
 	ScoreAttached ScoreState = "attached"
-	// ScoreWaiting means that no exchange has the ID yet.
+	// ScoreWaiting means that the exchange that the score names has not been found yet.
 	ScoreWaiting ScoreState = "waiting"
-	// ScoreAmbiguous means that several requests have the ID on the newest day with a match.
+	// ScoreAmbiguous means that the score's exchange ID matches several requests on the newest day with a match.
 	ScoreAmbiguous ScoreState = "ambiguous"
 )
 
@@ -203,5 +203,5 @@ type Scorer interface {
 	AddScores(ctx context.Context, request ScoreRequest) ([]ScoreState, error)
 }
 
-// MaxScoreTargetBytes bounds the sum of [Exchange.SizeBytes] of the targets that are passed at once, without the last.
+// MaxScoreTargetBytes is the total [Exchange.SizeBytes] at which an erasure ends a batch of rows for a server.
 const MaxScoreTargetBytes = 16 << 20

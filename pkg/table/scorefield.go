@@ -26,7 +26,7 @@ import (
 // label.
 var ScoresColumn = &Column{Name: "scores", Type: TypeMap, Class: ClassLabel}
 
-// ScoreNamesKey makes the field score.*, whose value is the sorted names of an exchange's scores, separated by commas.
+// ScoreNamesKey is the NAME of the special field score.*, which lists an exchange's score names, comma-separated.
 const ScoreNamesKey = "*"
 
 // IsScore reports whether the name of a field, a sort or a sum has the form score.NAME.
@@ -63,7 +63,8 @@ func ScoreNames(ctx context.Context, querier Querier, filter Filter) ([]string, 
 	return slices.Compact(names), nil
 }
 
-// VisitScores calls visit with the entries of [ScoresColumn] for a result of scoring.Current.
+// VisitScores calls visit with the mean value and the newest label for each score name, and then with the list of
+// names. scores must come from scoring.Current.
 func VisitScores(scores []Score, visit func(Value)) {
 	var names []string
 	for len(scores) > 0 {

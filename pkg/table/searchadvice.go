@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-// The operators of other search engines. As words, they would silently select nothing. The patterns leave out texts
-// such as -5, --flag, (555), llama3:8b and URLs.
+// These patterns detect other search engines' syntax, such as -word, which would silently match nothing here. They do
+// not match ordinary texts such as -5, --flag, (555), llama3:8b and URLs.
 var (
 	negationPattern    = regexp.MustCompile(`^-[\pL"“„]`)
 	parenthesisPattern = regexp.MustCompile(`^\((?:[\pL"“„(]|$)`)
@@ -88,9 +88,8 @@ func adviseOnNegation(term string) string {
 	}
 }
 
-// ExplainEmpty returns a sentence that names the conditions, words and phrases as they were understood, for a result
-// without rows. Further sentences state the rules that are the likely reason. The text begins with a space, and is
-// empty for a filter that has only a period.
+// ExplainEmpty returns a message for a search without results. It repeats how the filter was understood, and adds hints
+// about likely mistakes. The text begins with a space, and is empty if the filter sets only a period.
 func (f Filter) ExplainEmpty() string {
 	var parts []string
 	for _, clause := range f.Clauses() {
@@ -115,14 +114,14 @@ func (f Filter) ExplainEmpty() string {
 	return " Searched for " + strings.Join(parts, ", and ") + "." + f.likelyReasons()
 }
 
-// likelyReasons states the rules that the author of a filter seems not to know. Each sentence begins with a space.
+// likelyReasons returns hints on why the filter may have matched nothing. Each sentence begins with a space.
 func (f Filter) likelyReasons() string {
 	var reasons string
-	// events are what can happen in different turns. For example, a user scores the answer that follows a tool call.
+	// events collects the conditions that may hold in different turns of a chat, such as a tool call and a score.
 	events := make(map[string]bool)
 	conditions := f.Conditions()
 	for _, c := range conditions {
-		// If a name is all that the filter asks for, as in model=llama, it may be only a part of the stored name.
+		// Hint at exact matching if the only condition is a name, as in model=llama, which may be incomplete.
 		isName := strings.ContainsFunc(c.Value, unicode.IsLetter) && c.Field != "failed" && c.Value != AnyValue
 		isOnlyCause := len(conditions) == 1 && !f.HasWords()
 		if c.Operator == Equal && (strings.ContainsAny(c.Value, "*%") || isName && isOnlyCause) {

@@ -27,8 +27,8 @@ var conditionPattern = regexp.MustCompile(
 	`^(` + fieldSyntax + `)(!?:|\s*(?:!=|<=|>=|=|<|>)\s*)` +
 		`(?:("(?:[^"\\]|\\.)*")|["“„]([^"”“]*)["”“]|([^\s\pZ]*))`)
 
-// ExpandSearch returns the URL parameters of a filter with the conditions in its search as parameters of their own.
-// Each attribute gets one spelling, so that team=a and metadata.team=b are values of one field.
+// ExpandSearch moves conditions such as status=500 out of the search parameter into URL parameters of their own. It
+// also normalizes attribute names, so that team=a and metadata.team=b are values of one field.
 func ExpandSearch(values url.Values) url.Values {
 	expanded := make(url.Values)
 	add := func(name, value string) {
@@ -56,7 +56,7 @@ func ExpandSearch(values url.Values) url.Values {
 	return expanded
 }
 
-// quoteConditions keeps [ParseFilter] from finding a condition or an operator among the words of a [Filter.Search].
+// quoteConditions quotes the search words if [ParseFilter] would otherwise read one as a condition or an operator.
 func quoteConditions(words string) string {
 	if conditions, _ := SplitSearch(words); len(conditions) == 0 && checkWords(words) == nil {
 		return words
@@ -94,11 +94,12 @@ func JoinSearch(conditions []Comparison, words string) string {
 		}
 		parts = append(parts, condition.String())
 	}
-	// The words come last, because they can have a quote without an end.
+	// Put the words last, because an unclosed quote in them would swallow the conditions.
 	return strings.TrimSpace(strings.Join(append(parts, words), " "))
 }
 
-// cutCondition is cautious with names that are not columns, because code and base64 look like conditions too.
+// cutCondition parses a condition such as status=500 at the start of text. It is stricter with names that are not
+// columns, because code and base64 can look like conditions.
 func cutCondition(text string) (condition Comparison, rest string, isFound bool) {
 	match := conditionPattern.FindStringSubmatch(text)
 	if match == nil {
@@ -124,7 +125,7 @@ func cutCondition(text string) (condition Comparison, rest string, isFound bool)
 	case condition.Operator == Equal || condition.Operator == NotEqual:
 		isFound = true
 	default:
-		// Only a column has an order, so this one is misspelled, and Compile says so.
+		// Take NAME>123 as a condition although NAME is no column, so that validation reports the misspelled name.
 		isFound = strings.IndexAny(bare, "0123456789") == 0
 	}
 	return condition, text[len(match[0]):], isFound

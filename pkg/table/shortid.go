@@ -75,8 +75,8 @@ func ResolveShortIDs(ctx context.Context, querier Querier, filter Filter) (Filte
 	return resolved, nil
 }
 
-// resolveID returns any ID but a short one unchanged. A client of KServe's logger can repeat a correlation ID, so a
-// short ID that stands alone also yields conditions on the time.
+// resolveID turns a short ID into its correlation ID, and returns other IDs unchanged. If isAlone, meaning the filter's
+// only ID, it also returns conditions on the time, because clients of KServe's logger can reuse an ID.
 func resolveID(
 	ctx context.Context, querier Querier, visible Filter, id string, isAlone bool,
 ) (resolved string, instant []Comparison, err error) {
@@ -91,7 +91,7 @@ func resolveID(
 		selected.Since, selected.Until = x.Time.Time(), (x.Time + 1).Time()
 		instant = []Comparison{{TimeColumn.Name, GreaterOrEqual, at}, {TimeColumn.Name, LessOrEqual, at}}
 	}
-	// A client can also have sent the short ID as an ID of its own.
+	// Check for ambiguity: count the rows with the resolved ID, and those in which a client used the short ID itself.
 	rows := 0
 	for _, meaning := range []Filter{selected, visible.With(anyIDField, id)} {
 		found := querier.Select(ctx, Query{Filter: meaning, Projection: ShortColumns, Limit: 2})

@@ -82,7 +82,7 @@ func (s Sort) Columns() []*Column {
 
 // Position is the place of an exchange in the order of a [Sort], and the cursor of a [Query].
 type Position struct {
-	// HasValue is false for NULL. Int and Text are as in [Value].
+	// HasValue, Int and Text hold the row's value in the sort column, as in [Value]. HasValue is false for NULL.
 	HasValue bool
 	Int      int64
 	Text     string
@@ -114,7 +114,7 @@ func (s Sort) Add(p *Position, value Value) {
 	p.Text = strings.Clone(value.Text)
 }
 
-// CompareValues is negative if a comes before b by their values, and zero if only their keys can order them.
+// CompareValues compares two rows by their sort values, with NULL last. It is negative if a comes first.
 func (s Sort) CompareValues(a, b Position) int {
 	switch {
 	case a.HasValue && !b.HasValue:

@@ -54,7 +54,7 @@ func (q AggregateQuery) Steps() ([]Timestamp, error) {
 	return bounds, nil
 }
 
-// starts returns a function for the beginning of the nth step after the one that has the time first, in its zone.
+// starts returns a function that gives the start of step n. Step 0 contains first, whose time zone applies.
 func (s Step) starts(first time.Time) (func(n int) time.Time, error) {
 	year, month, day := first.Date()
 	switch s {
@@ -73,7 +73,7 @@ func (s Step) starts(first time.Time) (func(n int) time.Time, error) {
 	return func(n int) time.Time { return time.Unix(first.Unix()-elapsed+int64(n)*seconds, 0) }, nil
 }
 
-// startDate returns the first instant of a date. time.Date does not, where the clocks skip or repeat midnight.
+// startDate returns the first instant of a date, even if daylight saving time skips or repeats midnight.
 func startDate(year int, month time.Month, day int, zone *time.Location) time.Time {
 	const maxOffsetSeconds = 24 * 60 * 60
 
@@ -88,7 +88,7 @@ func clockSeconds(t time.Time) int64 {
 	return t.Unix() + int64(offset)
 }
 
-// clampTime returns the nearest bound of a period in which an exchange can be.
+// clampTime limits t to the range of valid timestamps, and truncates it to microseconds.
 func clampTime(t time.Time) time.Time {
 	switch first, end := Timestamp(0).Time(), (MaxTimestamp + 1).Time(); {
 	case t.Before(first):

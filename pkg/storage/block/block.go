@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	// trailerBytes end every file: the length of its footer, and a magic number.
+	// trailerBytes is the size of a Parquet file's trailer: the length of its footer, and a magic number.
 	trailerBytes = 8
-	// tailBytes usually covers the footer and the offset indexes, so that opening a block takes one read.
+	// tailBytes is how much of a file's end Open reads. That usually covers the footer and the offset indexes.
 	tailBytes = 16 << 10
 	// readBufferBytes is how much of a column chunk is read at once. Each read can be a request to a cloud bucket.
 	readBufferBytes = 64 << 10
@@ -161,8 +161,8 @@ func (b *Block) checkFooter(src *source) error {
 	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
 }
 
-// mayHaveLongList returns false if no list has 16,384 elements. Such a list begins with 0xF0 plus its type, and a
-// varint of three or more bytes: https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md.
+// mayHaveLongList quickly checks Thrift data for a list header of 16,384 or more elements: a byte from 0xF0, and a
+// varint of three or more bytes. See https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md.
 func mayHaveLongList(encoded []byte) bool {
 	for i := 0; i+2 < len(encoded); i++ {
 		if encoded[i] >= 0xF0 && encoded[i+1] >= 0x80 && encoded[i+2] >= 0x80 {
@@ -216,7 +216,7 @@ func (b *Block) addRowGroup(index int) error {
 	return nil
 }
 
-// clampTime does what [table.Exchange.Sanitize] does, so that a row has the same time however it is read.
+// clampTime limits a time to the valid range, as [table.Exchange.Sanitize] does, so that scans and reads agree.
 func clampTime(micros int64) table.Timestamp {
 	return min(max(table.Timestamp(micros), 0), table.MaxTimestamp)
 }

@@ -14,16 +14,15 @@ import (
 )
 
 const (
-	// windowBytes is zstd's match window. The history that a chat resends compresses away only in requests below this
-	// size.
+	// windowBytes is how far back zstd looks for repetitions. A chat's repeated history compresses only within it.
 	windowBytes = 8 << 20
 	// maxFastBytes is the largest page that uses zstd's fastest level. That level misses distant repetitions, and only
 	// pages with such repetitions grow larger.
 	maxFastBytes = 512 << 10
 )
 
-// zstdCodec compresses all pages with shared encoders, which hold a whole window. parquet-go's codec keeps a pool of
-// them, each with two windows, and allocates them again after garbage collections.
+// zstdCodec is a Parquet codec that compresses all pages with two shared zstd encoders, to save memory. parquet-go's
+// own codec pools larger encoders, and allocates them again after garbage collections.
 type zstdCodec struct {
 	parquetzstd.Codec
 }
@@ -56,7 +55,7 @@ func newEncoder(level zstd.EncoderLevel, windowBytes int) *zstd.Encoder {
 		zstd.WithLowerEncoderMem(true),
 		// Entropy-code literals even without matches: that halves random hexadecimal IDs.
 		zstd.WithAllLitEntropyCompression(true),
-		// Readers expect a frame even in a page of NULLs, and each page has a checksum of its own.
+		// Write a zstd frame even for an empty page, as readers expect. Omit zstd's checksum, because Parquet adds its own.
 		zstd.WithZeroFrames(true),
 		zstd.WithEncoderCRC(false),
 	)

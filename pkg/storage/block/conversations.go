@@ -70,7 +70,7 @@ func (f *ConversationFilter) read(src *source) error {
 	if leaves == nil {
 		return nil
 	}
-	// All bloom filters together cannot be larger than the file.
+	// Limit the bytes to read, in case a header is corrupt. The bloom filters cannot be larger than the file.
 	maxBytes := min(src.block.size, maxFilterBytes)
 	for _, group := range src.block.rowGroups {
 		chunk := group.chunk(table.ConversationIDColumn, leaves[0])
@@ -91,8 +91,8 @@ func (f *ConversationFilter) read(src *source) error {
 	return nil
 }
 
-// readBloomFilter returns nil if there is no bloom filter of a known kind. parquet-go's own function would tie the
-// filter to src, and read from the file for each lookup.
+// readBloomFilter loads the bloom filter at offset into memory, or returns nil if it is absent or of an unknown kind.
+// parquet-go's own function would read from the file for each lookup.
 func readBloomFilter(src *source, offset, maxBytes int64) (bloom.SplitBlockFilter, error) {
 	if offset == 0 {
 		return nil, nil

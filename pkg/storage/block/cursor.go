@@ -89,7 +89,7 @@ type cursor struct {
 
 	// page is the current Parquet page, or nil before the first read.
 	page parquet.Page
-	// The rows from firstRow to before endRow begin in the page.
+	// firstRow and endRow are the range of rows, excluding endRow, that begin in the current Parquet page.
 	firstRow, endRow int
 	// definitions and repetitions are the page's Parquet levels. They are nil without NULLs and outside a map,
 	// respectively.
@@ -127,7 +127,7 @@ func (c *cursor) seek(row int) error {
 	return nil
 }
 
-// valueIn returns the index in the vector of the value in a row of the current page, or false for NULL.
+// valueIn returns where a row's value is in c.vector, or false for NULL. The row must be in the current page.
 func (c *cursor) valueIn(row int) (int, bool) {
 	level := row - c.firstRow
 	if c.definitions == nil {
@@ -142,7 +142,7 @@ func (c *cursor) valueIn(row int) (int, bool) {
 	return c.vectorIndex(c.value), true
 }
 
-// nextIn returns the index in the vector of the next key or value of the map in a row, or false at the end of the row.
+// nextIn returns where the next key or value of a row's map is in c.vector, or false after the last entry.
 func (c *cursor) nextIn(row int) (int, bool, error) {
 	for {
 		if row >= c.endRow || c.level == len(c.repetitions) {
@@ -202,7 +202,7 @@ func (c *cursor) advance(row int) error {
 		if err := c.open(); err != nil {
 			return err
 		}
-		// parquet-go verifies the checksum of a dictionary only on its way to the first page.
+		// Start at the first page instead of seeking, because only then does parquet-go verify the dictionary's checksum.
 		if c.page == nil && c.chunk.hasDictionary() {
 			row = c.group.firstRow
 		}
@@ -238,7 +238,7 @@ func (c *cursor) open() error {
 	return nil
 }
 
-// skipPages returns the file offset of the page that contains a row, or 0 without a page index.
+// skipPages seeks to the page that contains a row, and returns its file offset, or 0 without a page index.
 func (c *cursor) skipPages(row int) (offset int64, err error) {
 	if c.offsets == nil {
 		return 0, nil
@@ -262,7 +262,7 @@ func (c *cursor) reservePage(offset int64) error {
 		smallChunkBytes = 1 << 20
 		// pageCopies counts the buffers in use at once: the decompressed page, the decoded page, and the previous page.
 		pageCopies = 3
-		// largePageBytes exceeds the pages of Sidenote's files. DuckDB ends a page once it has 100 MiB.
+		// Pages above largePageBytes are read one at a time. Only other writers produce them, such as DuckDB (100 MiB).
 		largePageBytes = 48 << 20
 	)
 
@@ -374,8 +374,8 @@ type vector struct {
 	offsets []uint32
 }
 
-// newVector checks that there are as many values as the page claims. It refuses a string that is too long for a short
-// column, because queries keep such strings for many rows.
+// newVector wraps a page's decoded values, and verifies their count. It refuses an oversized string in a scalar or
+// label column, because queries keep such strings for many rows.
 func newVector(values encoding.Values, length int, column *table.Column) (vector, error) {
 	v := vector{length: length}
 	isValid := length == 0

@@ -68,14 +68,14 @@ type granule struct {
 	Words, HexWords, IDs span
 }
 
-// appendIDHash adds the hash of an ID to a list. A search ignores the boundaries of entries, and even so yields only
-// one false positive in a billion entries.
+// appendIDHash appends an ID's 4-byte hash to a list. A lookup searches the list as plain bytes, which yields about one
+// false positive in a billion entries.
 func appendIDHash(list []byte, id string) []byte {
 	return binary.LittleEndian.AppendUint32(list, rowset.HashID(id))
 }
 
-// Indexed returns the rows with the file's index. It is for queries alone: whoever can write a file can forge its
-// index, so an erasure must read the block itself, which does not use it.
+// Indexed returns a view of the block that uses its search index to skip rows. Use it only for queries. An erasure must
+// scan the block itself, because whoever can write a file can forge its index.
 func (b *Block) Indexed() rowset.IndexedRowSet {
 	return indexedRows{b}
 }
@@ -117,8 +117,8 @@ func indexRulesOut(src *source, lookup rowset.Lookup) bool {
 	return reader.rulesOutAll(reader.readGranules(src.block.tail), lookup)
 }
 
-// Index is a copy of a file's index, which rules the file out without a read. It contains the words of the rows, so drop
-// it after an erasure. The zero value rules out nothing. It is safe for concurrent use.
+// Index is an in-memory copy of a file's search index, which lets a query skip the file without I/O. It contains words
+// from the rows, so drop it after an erasure. The zero value rules out nothing. It is safe for concurrent use.
 type Index struct {
 	granules []granule
 	lists    []byte
@@ -233,7 +233,7 @@ func listHasAny(list []byte, hashes map[uint32]bool) bool {
 	return false
 }
 
-// zstd.NewReader fails only for invalid options.
+// listDecoder decompresses the search index's lists. zstd.NewReader fails only for invalid options.
 var listDecoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxSpanBytes))
 
 // readList decompresses a byte range of the search index into a buffer.

@@ -25,7 +25,7 @@ const (
 	// Rows are indexed only if their distinct words are minCompression times smaller than the rows. Images and tensors
 	// fail that test: their index would take much space and save little time.
 	minCompression = 4
-	// freeRowWordBytes is what one row may add to the word list beyond minCompression, because words recur in other rows.
+	// freeRowWordBytes is how many bytes of new words any row may add to the index, on top of a share of its own size.
 	freeRowWordBytes = 16 << 10
 	maxRowWordBytes  = 1 << 20
 
@@ -34,9 +34,8 @@ const (
 	maxGranules   = 1 << 16
 )
 
-// indexWriter builds the index of a file.
 type indexWriter struct {
-	// numRows counts the rows up to the limits of an index, and fileRows all rows.
+	// numRows counts the rows added before the index reached its size limit. fileRows counts all rows of the file.
 	numRows, fileRows uint32
 
 	// vocabulary collects the words of the rows from firstWordRow on. rowBytes is the size of those rows.
@@ -46,7 +45,7 @@ type indexWriter struct {
 	// ids collects the ID hashes of the rows from firstIDRow on.
 	ids        []byte
 	firstIDRow uint32
-	// setRows counts, for each of table.IndexedColumns, in how many of those rows the column is set.
+	// setRows counts the non-NULL values of each indexed column, in the rows from firstIDRow on.
 	setRows map[*table.Column]uint32
 
 	// spans are the encoded parts of the search index so far. size is their total length.

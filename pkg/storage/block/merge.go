@@ -22,7 +22,7 @@ import (
 // MaxSegments bounds the segments in one merged block. The block's footer takes 37 bytes for each.
 const MaxSegments = 4096
 
-// Merge is a merged block that is not written yet.
+// Merge describes the block that will result from merging several blocks. [Merge.Write] writes it.
 type Merge struct {
 	name     Name
 	segments []uuid.UUID

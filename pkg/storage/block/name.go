@@ -206,8 +206,8 @@ func (n Name) IsPartitioned() bool {
 	return n.kind == KindFlushed || n.kind == KindMerged
 }
 
-// Partition returns how the names of all blocks of this block's partition begin: day=2026-12-21/NAMESPACE[.TEAM]. It
-// requires [Name.IsPartitioned].
+// Partition returns the name prefix that all blocks of this day, namespace and team share, such as
+// day=2026-12-21/NAMESPACE[.TEAM]. It requires [Name.IsPartitioned].
 func (n Name) Partition() string {
 	prefix := DayPrefix + n.times.Min.Time().Format(time.DateOnly) + "/" + n.namespace
 	if n.teamBy != "" {

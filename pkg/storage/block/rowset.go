@@ -70,7 +70,7 @@ func (b *Block) Match(
 		}
 		cache := verdictCache{reader: reader, predicate: predicate}
 		return reader.each(rows, func(row int, at position) {
-			// A map column has several values in one row.
+			// Add a row only once, although a map column yields several values for it.
 			isMatched := len(matched.rows) > 0 && matched.rows[len(matched.rows)-1] == row
 			if !isMatched && cache.matches(at) {
 				matched.add(row)
@@ -133,7 +133,7 @@ func (b *Block) Read(
 	return exchanges, nil
 }
 
-// readColumns sets some columns of the exchanges for rows. It copies at most maxBytes, and returns what is left.
+// readColumns fills the included columns of exchanges. It copies at most maxBytes, and returns the unused allowance.
 func (b *Block) readColumns(
 	ctx context.Context, rows rowset.Selection, exchanges []*table.Exchange, includes func(*table.Column) bool,
 	maxBytes int64,
@@ -211,7 +211,6 @@ func (b *Block) eachRowGroup(
 	})
 }
 
-// columnReader reads one of table.Columns in one row group.
 type columnReader struct {
 	column *table.Column
 	values *cursor
@@ -361,8 +360,7 @@ type verdictCache struct {
 	verdicts  []verdict
 }
 
-// verdict is a predicate's cached result for a dictionary value. In a map column, it applies only to the last tested
-// key.
+// verdict caches a predicate's result for a dictionary value. In a map column, it is valid only for key.
 type verdict struct {
 	key     int
 	isKnown bool

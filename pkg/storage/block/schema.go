@@ -154,8 +154,8 @@ type nullability struct {
 	column *table.Column
 	// setLevel is the definition level of a value that is not NULL.
 	setLevel int
-	// unsetLevel is the level of a NULL or an empty map, or -1 if every row must have a value. A lower level is a NULL
-	// map, and one between the two is a NULL that a row cannot hold.
+	// unsetLevel is the definition level of a NULL or an empty map, or -1 for a required column. A lower level means a
+	// NULL map. A level between unsetLevel and setLevel is an invalid NULL, such as a NULL map value.
 	unsetLevel int
 }
 

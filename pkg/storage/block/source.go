@@ -86,8 +86,8 @@ func (s *source) ReadAt(buffer []byte, offset int64) (int, error) {
 	return len(buffer), nil
 }
 
-// decode runs a function that hands the file's bytes to parquet-go, which can panic on a corrupt file and can quote it
-// in an error. The function must not call back into other packages, or their bugs would be blamed on the file.
+// decode calls run, and replaces its panics and errors with errors that never quote the file. run must only call
+// parquet-go, or other code's bugs would be reported as corruption.
 func (s *source) decode(run func() error) (err error) {
 	if err := s.ctx.Err(); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (s *source) decode(run func() error) (err error) {
 	return run()
 }
 
-// explain turns any failure to read the file into the error for the caller.
+// explain classifies a read failure as a bucket error, a cancellation, a lack of memory or an unreadable file.
 func (s *source) explain(err error) error {
 	if s.readErr != nil {
 		return bucketError(s.block.path, s.readErr)

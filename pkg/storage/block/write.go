@@ -30,7 +30,7 @@ func Write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset
 	return write(ctx, output, set, rows, segmentList)
 }
 
-// WriteExpired writes all rows of a block as [Write] does, the given ones [table.Exchange.WithExpiredBodies].
+// WriteExpired rewrites a block as [Write] does, but removes the bodies and texts of the rows in expired.
 func WriteExpired(ctx context.Context, output io.Writer, original *Block, expired rowset.Selection) error {
 	set := expiredRows{RowSet: original, expired: expired}
 	return write(ctx, output, set, rowset.AllRows(set), original.segmentList())

@@ -29,7 +29,7 @@ const (
 	shortPageBytes = 64 << 10
 )
 
-// aboveAllStrings is the upper bound of the pages of a column without bounds.
+// aboveAllStrings sorts after any UTF-8 string. It serves as the page maximum of columns without real statistics.
 var aboveAllStrings = bytes.Repeat([]byte{0xFF}, parquet.DefaultColumnIndexSizeLimit)
 
 // Writer writes exchanges to a file in the order in which they are appended. It holds at most one row group in memory.
@@ -46,7 +46,6 @@ type Writer struct {
 	maxGroupBytes int64
 }
 
-// redirector writes to a destination that can be changed.
 type redirector struct {
 	io.Writer
 }
@@ -149,8 +148,8 @@ func (w *Writer) Close() error {
 	return nil
 }
 
-// closeWithIndex puts the index between the last row group and the page indexes, so that these stay in the tail that a
-// reader fetches first. parquet-go cannot leave a gap, so this holds back what it writes, and corrects its footer.
+// closeWithIndex finishes the file, and inserts the search index before Parquet's page indexes, which must stay near
+// the footer. parquet-go cannot leave a gap, so its last output is buffered, and the footer's offsets are corrected.
 func (w *Writer) closeWithIndex() error {
 	indexOffset := w.file.File().Size()
 	indexLocator := w.index.finish(indexOffset)
@@ -219,7 +218,6 @@ func (w *Writer) widenPageBounds() {
 	}
 }
 
-// columnWriter writes one of table.Columns.
 type columnWriter interface {
 	append(x *table.Exchange) error
 	// flush passes the values that append has buffered to parquet-go.
@@ -337,8 +335,8 @@ func (w *longWriter) isFull(next string) bool {
 		largePageBytes = 8 << 20
 		maxPageBytes   = 16 << 20
 		maxPageRows    = 16 << 10
-		// A page of resent history compresses better with more values, but takes several times its size in memory. So a
-		// page exceeds largePageBytes only to reach minValues.
+		// A page may exceed largePageBytes to hold minValues bodies, because repeated chat history compresses only within a
+		// page. maxValues limits the bodies in a large page.
 		minValues = 15
 		maxValues = 256
 	)

@@ -35,7 +35,7 @@ const (
 	maxUnsearchedScores = 10_000
 	// catalogDelay is how long a flush of another server can go unnoticed.
 	catalogDelay = time.Minute
-	// maxParallelAppends is how many scores can share an fsync.
+	// maxParallelAppends is how many scores are appended concurrently, so that they share one fsync.
 	maxParallelAppends = 256
 	// allLookups is the capacity of the semaphore attacher.lookups. Acquiring all of it waits for every running lookup.
 	allLookups = math.MaxInt64
@@ -259,8 +259,8 @@ func (a *attacher) attach(
 	return states, nil
 }
 
-// isSettled reports whether a score can safely be attached to x. The time of a pending event can still change, and for
-// one flush interval another server may hold an unflushed exchange with the same ID.
+// isSettled reports whether a score can safely be attached to x. x must not be pending, as its time can still change.
+// With several servers, x must be older than a flush interval, as another may hold an exchange with its ID.
 func (a *attacher) isSettled(x *table.Exchange) bool {
 	flushedBy := x.Time.Time().Add(a.options.FlushInterval + catalogDelay)
 	return !x.IsPending && (a.options.Servers == 1 || flushedBy.Before(a.options.Now()))

@@ -30,7 +30,7 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 	if err != nil {
 		return err
 	}
-	// Keep the bodies of pending events. Dropping such an event would lose its exchange, and flushing it would split it.
+	// Drop no pending events. Dropping one would lose its exchange, and flushing it would split the exchange.
 	matchesNothing, err := rowfilter.Compile(table.Filter{Scope: &table.Scope{}})
 	if err != nil {
 		return err
@@ -140,7 +140,6 @@ func hasLongValues(ctx context.Context, set rowset.RowSet, rows rowset.Selection
 	return false, nil
 }
 
-// digestObjects identifies a set of versions of files.
 func digestObjects(objects []objstore.Object) string {
 	var versions []string
 	for _, object := range objects {

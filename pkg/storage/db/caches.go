@@ -17,8 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// These are the caches' shares of the memory for caches, which is 300 MiB by default. Each has its own share, so that the
-// chunks of a scan do not push out the much smaller indexes, which save as many requests.
+// These fractions divide the cache memory, 300 MiB by default. Separate caches keep the data of a large scan from
+// evicting the small but equally useful indexes.
 const (
 	listingsShare  = 0.06
 	tailsShare     = 0.08
@@ -58,8 +58,8 @@ func newCaches(options *Options) *caches {
 	}
 }
 
-// purge empties all caches, as after an erasure. Each cache is filled from those before it, so in this order a running
-// query cannot copy old data into a cache that is already empty.
+// purge empties all caches, as after an erasure. Raw data goes before the data derived from it, so that a running query
+// cannot refill an emptied cache from a stale one.
 func (c *caches) purge() {
 	c.listings.Invalidate()
 	c.tails.Purge()
@@ -88,8 +88,8 @@ type cachedBucket struct {
 	caches *caches
 }
 
-// acquire returns an open block. The caller must call its Release method. Unless the block is cached, the lookups
-// can cause [block.ErrRuledOut].
+// acquire returns an open block, which the caller must release. If the block is not cached, and its index shows that no
+// row matches the lookups, the error is [block.ErrRuledOut].
 func (b cachedBucket) acquire(ctx context.Context, object objstore.Object, lookups ...rowset.Lookup) (*block.Block, error) {
 	blocks := b.caches.blocks
 	if cached, exists := blocks.Get(object); exists && cached.(*block.Block).Acquire() {
@@ -152,7 +152,6 @@ func (b cachedBucket) Open(ctx context.Context, object objstore.Object) (objstor
 	return observedReader{Reader: reader, observe: evictIfGone}, err
 }
 
-// observedReader passes the error of each read to observe.
 type observedReader struct {
 	objstore.Reader
 	observe func(error)

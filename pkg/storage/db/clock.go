@@ -91,12 +91,10 @@ func (r clockRecord) safeDay() time.Time {
 	return r.earliest().Truncate(24 * time.Hour)
 }
 
-// earliest returns the earlier of the clock and the trusted time.
 func (r clockRecord) earliest() time.Time {
 	return r.Reading.Add(-max(r.jump(), 0))
 }
 
-// latest returns the later of the clock and the trusted time.
 func (r clockRecord) latest() time.Time {
 	return r.Reading.Add(-min(r.jump(), 0))
 }

@@ -48,7 +48,7 @@ type compactor struct {
 	flusher *flusher
 	purger  *versionPurger
 	days    *uncompactedDays
-	// origin is the ID of any segment of this head. Its last 4 bytes identify the blocks that this table wrote.
+	// origin is the ID of one of this server's segments. Its last 4 bytes identify the blocks that this server wrote.
 	origin uuid.UUID
 
 	// sizes caches the sizes of the blocks of each uncompacted day.

@@ -21,11 +21,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// verdictsDir is the journal's directory for the final verdicts of old days. Each object is named DAY.json.
+// verdictsDir is the journal's directory for the final completeness summaries of old days, each named DAY.json.
 const verdictsDir = "verdicts/"
 
-// foldedDay holds the final verdicts of one UTC day, one for each service. Any server may write it, because all servers
-// have imported the same receipts by then.
+// foldedDay is the journal object with each service's final completeness summary for one UTC day. Any server may write
+// it, because by then all servers know the same events.
 type foldedDay struct {
 	journalHeader
 	Verdicts []completeness.Summary `json:"verdicts"`
@@ -35,8 +35,8 @@ func foldedDayName(day time.Time) string {
 	return verdictsDir + formatDay(day) + ".json"
 }
 
-// lossCounter counts missing events. For recent days, it counts from the sequence numbers in the head. For older days,
-// it stores final verdicts in the journal, so that neither the head nor a count grows with the table's age. It is safe
+// lossCounter counts missing events. For recent days, it uses the sequence numbers in the head. For older days, it
+// stores final summaries in the journal, so that neither the head nor a count grows with the table's age. It is safe
 // for concurrent use.
 type lossCounter struct {
 	options  *Options
@@ -45,11 +45,11 @@ type lossCounter struct {
 	servers  *serverTracker
 	removals *removalLog
 
-	// isLoaded is set once the head has imported the receipts of all days without a final verdict in the journal.
+	// isLoaded is set once the head has read from the journal which events arrived on the days not yet finalized.
 	isLoaded atomic.Bool
 }
 
-// ensureLoaded imports the receipts that are needed to count missing events, unless that has succeeded before.
+// ensureLoaded reads from the journal which events have arrived, unless that has succeeded before.
 func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	if c.isLoaded.Load() {
 		return nil
@@ -61,7 +61,7 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the verdicts in the journal: %w", err)
 	}
-	// Import the last day with a final verdict too, so that a gap at the following midnight is counted.
+	// Import the last day with a final summary too, so that a gap at the following midnight is counted.
 	var since time.Time
 	if len(folded) > 0 {
 		since, _ = time.Parse(verdictsDir+time.DateOnly+".json", folded[len(folded)-1].Name) // A zero time imports all.
@@ -99,7 +99,7 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]completenes
 	if err != nil {
 		return nil, err
 	}
-	// Read the journal after the head. A day's verdict that moves to the journal meanwhile is then found in one of them.
+	// Read the journal after the head. A day's summary that moves to the journal meanwhile is then found in one of them.
 	if mayBeFolded := since.Before(now.Add(-redeliveryWindow)); mayBeFolded {
 		folded, err := c.readFolded(ctx, since)
 		if err != nil {
@@ -147,9 +147,9 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 	return slices.Concat(days...), err
 }
 
-// mergeSummaries returns one sorted verdict for each service and day. A final verdict from the journal replaces the
-// head's verdict, because the head may have forgotten some of that day's events. Only the count of rows lost in storage
-// can rise: a server knows only its own lost rows, and another server may have stored the final verdict.
+// mergeSummaries combines the journal's final completeness summaries (folded) with the head's, into one sorted entry
+// per service and day. The journal's entry wins, because the head may have forgotten old events. Only a higher count of
+// rows lost in storage is taken from the head, because each server knows only its own.
 func mergeSummaries(folded, fromHead []completeness.Summary) []completeness.Summary {
 	slices.SortFunc(folded, completeness.Compare)
 	var added []completeness.Summary
@@ -166,20 +166,20 @@ func mergeSummaries(folded, fromHead []completeness.Summary) []completeness.Summ
 	return merged
 }
 
-// fold stores the verdicts of the days that ended before the redelivery window, and then lets the head forget their
-// sequence numbers. It also deletes the verdicts of the days that retention has deleted.
+// fold stores final completeness summaries for the days too old for redeliveries, and then lets the head forget their
+// sequence numbers. It also deletes the summaries of the days that retention has deleted.
 func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	if err := c.ensureLoaded(ctx); err != nil {
 		return err
 	}
-	// A day's verdict also depends on the next day's first events, so every server must have flushed the next day.
+	// A day's summary also depends on the next day's first events, so every server must have flushed the next day.
 	now := c.options.Now()
 	ownWatermark, _ := c.table.head.FlushWatermark(now)
 	othersWatermark := c.servers.othersWatermark(now)
 	limits := []time.Time{today.Add(-redeliveryWindow), ownWatermark.Add(-oneDay), othersWatermark.Add(-oneDay)}
 	cutoff := slices.MinFunc(limits, time.Time.Compare).Truncate(oneDay)
-	// The head keeps the day before the cutoff, but no earlier day. So that day needs a final verdict even if retention
-	// hides it: the operator may raise the retention.
+	// Finalize the day before the cutoff even if it is past retention. The head still remembers a part of that day, and
+	// would report it wrongly if the operator raised the retention.
 	keptSince := slices.MinFunc([]time.Time{c.retainedSince(today), cutoff.Add(-oneDay)}, time.Time.Compare)
 
 	verdicts, err := c.table.head.Completeness(ctx, keptSince, othersWatermark, now)
@@ -204,8 +204,8 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	return c.journal.deleteBefore(ctx, verdictsDir, foldedDayName(keptSince))
 }
 
-// foldDay stores a day's final verdicts, which say whether each service lost events, in the journal object with the
-// given name. A service that already has a verdict there keeps it.
+// foldDay stores a day's final summaries, which say whether each service lost events, in the journal object with the
+// given name. A service that already has a summary there keeps it.
 func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []completeness.Summary) error {
 	var stored foldedDay
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {

@@ -267,7 +267,7 @@ func (db *DB) erase(
 ) (erasure.Result, error) {
 	holdScores := db.HoldScores
 	if request.SkipsCascade {
-		// Only pause the attacher. No query follows, so other teams' tables need no reload.
+		// Only pause the attaching of scores. HoldScores would also reload all teams' tables, which is needless here.
 		holdScores = db.attacher.exclude
 	}
 	release, err := holdScores(ctx)
@@ -375,8 +375,8 @@ func (db *DB) Removals(ctx context.Context) (table.Removals, error) {
 	return db.removals.read(ctx)
 }
 
-// LatestTime returns the last reading of the clock, which may predate a restart. After a jump back of over a day that
-// is not believed yet, it returns the time without that jump. The result is zero for a new table.
+// LatestTime returns the last recorded wall clock time, possibly from before a restart, or zero for a new table. If the
+// clock has recently jumped back by over a day, it returns the time as it would be without that jump.
 func (db *DB) LatestTime() time.Time {
 	return db.exchanges.clock.current().latest()
 }

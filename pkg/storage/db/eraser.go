@@ -32,7 +32,7 @@ const (
 	maxEraseAttempts = 5
 	// maxParallelFiles is how many files an erasure searches at once, to hide the latency of a bucket.
 	maxParallelFiles = 96
-	// maxOpenChunkBytes keeps the chunks that those files are reading within the cache. That limits large files to 32.
+	// maxOpenChunkBytes bounds the downloaded chunks that an erasure reads at once, so that they fit into the cache.
 	maxOpenChunkBytes = 32 << 20
 
 	// Concurrent searches of files share maxSearchBytes of memory. Each reserves searchBytesPerRow for its row numbers. A
@@ -92,7 +92,6 @@ func (e *eraser) newJob(target eraseTarget) *eraseJob {
 	return &eraseJob{eraser: e, eraseTarget: target, teams: newTeamScope(target.matcher.Filter(), e.teamBy)}
 }
 
-// eraseJob is the state of one erasure.
 type eraseJob struct {
 	*eraser
 	eraseTarget
@@ -113,7 +112,6 @@ type removal struct {
 	onlyBodies bool
 }
 
-// finding is the result of the search of one file.
 type finding struct {
 	rows rowset.Selection
 	// opaqueBodies counts the unsearchable bodies among the rows that did not match.
@@ -216,7 +214,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	var removals []removal
 	for i, found := range findings {
 		e.result.OpaqueBodies += found.opaqueBodies
-		// A compacted file in another team's table is searched in case --team-by has changed.
+		// Track the Iceberg tables to purge. Another team's table can hold matching rows if --team-by has changed.
 		name := unknown[i].name
 		if len(found.rows) > 0 || e.teams.contains(name) {
 			e.teams.tables[name.CatalogTable()] = true
@@ -265,7 +263,7 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	return findings, cmp.Or(group.Wait(), ctx.Err())
 }
 
-// searchFile bypasses the caches, which may be stale, and the search index, which may be forged.
+// searchFile finds a file's rows to erase. It bypasses the caches and the search index, which may be stale or forged.
 func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
 	opened, err := e.files.openFresh(ctx, f)
 	if err != nil {

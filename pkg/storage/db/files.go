@@ -38,7 +38,7 @@ type file struct {
 	object objstore.Object
 }
 
-// fileList is sorted by name. It is shared, and must not be modified.
+// fileList is a list of blocks, sorted by name. It is shared, and must not be modified.
 type fileList []file
 
 func (l fileList) find(name string) (file, bool) {
@@ -56,7 +56,7 @@ func (l fileList) find(name string) (file, bool) {
 type fileStore struct {
 	bucket objstore.Bucket
 	caches *caches
-	// cached reads through the caches, and may be stale. Queries use it.
+	// cached reads the bucket through the caches, and can return outdated files. Queries use it.
 	cached cachedBucket
 }
 
@@ -76,9 +76,8 @@ func (s *fileStore) invalidate() {
 	s.caches.listings.Invalidate()
 }
 
-// listing is the files of some days.
 type listing struct {
-	// blocks together contain each row exactly once.
+	// blocks are the current files, which together contain each row exactly once.
 	blocks fileList
 	// superseded are the inputs of a merge that have not been deleted yet.
 	superseded fileList

@@ -69,7 +69,7 @@ func (f *flusher) catchUp(ctx context.Context) error {
 		return ignoreFullVolume(fmt.Errorf("read the journal: %w", err))
 	}
 
-	// Dropping a row changes a segment's ID, so a flush under the old ID cannot be resumed.
+	// Forget the failed flushes whose segment ID is gone. Dropping a row changes the ID, so they cannot be resumed.
 	closed := f.head.ClosedSegments()
 	maps.DeleteFunc(f.attempts, func(id uuid.UUID, _ map[block.Name]bool) bool { return !slices.Contains(closed, id) })
 	isResumed := func(segment string) bool {
@@ -115,7 +115,7 @@ func ignoreFullVolume(err error) error {
 
 // flush writes all rows of the head to blocks.
 func (f *flusher) flush(ctx context.Context) error {
-	// Flush even if the cut fails: on a full disk, flushing the closed segments frees space.
+	// Flush even if the open segment cannot be closed: on a full disk, flushing the closed segments frees space.
 	return f.countFailure(errors.Join(f.head.CutSegment(), f.flushClosed(ctx)))
 }
 
@@ -220,7 +220,7 @@ func (f *flusher) flushSegments(ctx context.Context) error {
 }
 
 func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
-	// The head quarantines a corrupt row before it reports the row, so this loop ends.
+	// Retry after each corrupt row. The loop ends, because the head removes such a row before reporting it.
 	err := f.writeSegment(ctx, id)
 	for errors.Is(err, errCorruptRow) {
 		if err = f.catchUp(ctx); err == nil {

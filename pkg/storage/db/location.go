@@ -56,12 +56,12 @@ func (db *DB) checkLocation() error {
 		return db.checkVolumeIsMoved(ctx)
 	}
 
-	// The old bucket cannot be inspected without its credentials. A moved owner file is the proof that the files moved.
+	// Accept the new bucket only if the owner file was moved there. The old bucket's credentials are not available.
 	owner, err := db.options.Bucket.TransferOwnership(ctx, saved.ownerName(from), saved.ownerName(to))
 	if err != nil {
 		return fmt.Errorf("check that the files of %s have been moved: %w", from.Bucket, err)
 	}
-	// The owner file alone is no proof, because an earlier start at this location may have created it.
+	// Require data files too, because an earlier start at this location may have created the owner file.
 	days, err := db.exchanges.files.days(ctx)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 
 func (db *DB) recordLocation() error {
 	if db.options.Location.Bucket != "" {
-		// A leftover owner file would let checkLocation accept a move back to the empty volume.
+		// Delete the volume's owner file, or checkLocation would later accept a move back to the empty volume.
 		err := os.Remove(filepath.Join(db.options.Dir, objstore.OwnerName))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("release the volume: %w", err)

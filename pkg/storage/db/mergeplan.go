@@ -24,11 +24,10 @@ var maxMerge = extent{
 	// The rows are bounded because a merge and a query keep a few numbers in memory for each row of a file.
 	rows:  1 << 19,
 	bytes: 256 << 20,
-	// Agent sessions compress a hundredfold. A merge of more raw bytes would outlast the deadline of its upload.
+	// Limit the uncompressed size too. AI agents' sessions compress a hundredfold, and their merge could time out.
 	rawBytes: 4 << 30,
 }
 
-// extent is the total size of some files.
 type extent struct {
 	files, segments, rows int
 	bytes, rawBytes       int64

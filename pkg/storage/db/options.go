@@ -26,7 +26,7 @@ const (
 	DefaultSegmentBytes  = head.DefaultSegmentBytes
 )
 
-// maxRetentionDays keeps the cutoff within the range of a timestamp.
+// maxRetentionDays is the longest allowed retention. It keeps the cutoff within the range of a timestamp.
 const maxRetentionDays = 100_000
 
 // Options configures a [DB]. Only Dir is required.
@@ -37,9 +37,9 @@ type Options struct {
 	Bucket objstore.Storage
 	// Location identifies Bucket. [Open] fails if the rows that were flushed from Dir are elsewhere.
 	Location objstore.Location
-	// Syncer defaults to fsync.Disk.
+	// Syncer makes files durable. It defaults to fsync.Disk.
 	Syncer fsync.Syncer
-	// Budget provides the memory for the caches, and must have no others. It may be nil.
+	// Budget provides the memory for the DB's caches. No other cache may use it. It may be nil.
 	Budget *membudget.Budget
 
 	// TeamBy is the metadata attribute whose values are teams, each of which gets its own blocks. If it is empty, each

@@ -44,7 +44,6 @@ type plainTable struct {
 	joinTimer *joinTimer
 }
 
-// tableConfig configures a plainTable.
 type tableConfig struct {
 	// options must already have their defaults filled in by applyDefaults. The table ignores their bucket and hooks.
 	options Options
@@ -52,7 +51,7 @@ type tableConfig struct {
 	files *fileStore
 	// acquireOwnership is called before each change of the bucket.
 	acquireOwnership func(context.Context) error
-	// These hooks are as in [Options], and may be nil.
+	// These hooks are FinalizeRow, OnCommit and OnUnreadable of [Options]. Each may be nil.
 	finalizeRow, onCommit func(*table.Exchange)
 	onUnreadable          func(file string)
 	// isErased reports whether a tombstone matches a new event. It may be nil.

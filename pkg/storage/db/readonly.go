@@ -152,7 +152,7 @@ func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, e
 		return v, nil
 	}
 
-	// A Reader cannot drop rows from the head. If another copy of the volume has flushed a segment, it reads the blocks.
+	// Find the segments that a copy of this volume has already flushed. Their rows are read from the blocks instead.
 	v.restoredSegments = v.findCopied(earlierBlocks)
 	for _, rows := range v.head.Segments {
 		if rows.HasDiscards {

@@ -32,7 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// These are the journal's directories for the receipts of flushes.
+// These are the journal's directories that record which events each flush has stored.
 const (
 	// flushingDir contains SHARD/SEGMENT while that segment is being flushed.
 	flushingDir = "flushing/"
@@ -67,9 +67,8 @@ func (r flushRecord) encode() []byte {
 	return content.Bytes()
 }
 
-// receiptLog writes the receipts of this head's flushes to the journal, and imports the receipts of other heads. Another
-// head belongs to another server, or to an earlier, a later or a copied volume. Unless noted, the methods need the
-// write lock.
+// receiptLog records in the journal which events this head has flushed, and reads the same records (receipts) from
+// other servers and from earlier or copied volumes. Unless noted, its methods need the write lock.
 type receiptLog struct {
 	options *Options
 	head    *head.Head
@@ -179,7 +178,7 @@ func (l *receiptLog) importRecent(ctx context.Context) error {
 	now := l.options.Now()
 	if l.importedAt.IsZero() || now.Sub(l.importedAt).Abs() > oneDay {
 		watermark, _ := l.head.FlushWatermark(now)
-		// After a long outage of the bucket, the last import can be older than the redelivery window.
+		// Go back at least to the last import, which after a long outage can precede the redelivery window.
 		starts := []time.Time{now.Add(-redeliveryWindow), watermark, cmp.Or(l.importedAt, now)}
 		since := slices.MinFunc(starts, time.Time.Compare)
 		if err := l.importSince(ctx, since.Add(-oneDay)); err != nil {

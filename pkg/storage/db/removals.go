@@ -36,7 +36,7 @@ type removalEntry struct {
 type erasureOutcome struct {
 	Exchanges int `json:"exchanges"`
 	Scores    int `json:"scores"`
-	// AllowedAnonymous is as in the request of the erasure.
+	// AllowedAnonymous lists the services whose rows without a user or session ID the operator allowed to stay.
 	AllowedAnonymous []string `json:"allowed_anonymous,omitempty"`
 	// IsComplete is false if the erasure has failed, or has reported data that it could not remove.
 	IsComplete bool `json:"complete"`

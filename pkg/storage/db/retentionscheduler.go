@@ -24,7 +24,7 @@ type retentionScheduler struct {
 
 	// cleanedDay is the last day on which cleanUp has succeeded.
 	cleanedDay time.Time
-	// retentionDelay is the time.Duration by which retention stays behind the clock.
+	// retentionDelay is how long deletions are postponed after the clock jumped ahead, as a time.Duration.
 	retentionDelay atomic.Int64
 }
 

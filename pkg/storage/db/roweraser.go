@@ -24,7 +24,7 @@ func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason stri
 	if err := erasure.ValidateReason(reason); err != nil {
 		return erasure.Result{}, err
 	}
-	// This is only one step of an erasure, so its entry must not say that the erasure is complete.
+	// Record the call as incomplete in the journal, because it is only one step of an erasure.
 	step := erasure.Request{Reason: reason, IsCascadeIncomplete: true}
 	return db.recordErasure(ctx, step, func(recordDays dayRecorder) (erasure.Result, error) {
 		return rowEraser{DB: db, recordDays: recordDays}.EraseRows(ctx, rows, reason)

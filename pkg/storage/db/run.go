@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// backgroundInterval is how often the clock is read, retention is considered, and open blocks are closed.
+// backgroundInterval is how often the DB reads the clock, checks whether retention is due, and closes cached blocks.
 const backgroundInterval = time.Minute
 
 // Run does the table's background work until ctx is done: it flushes, expires pending events, merges files and
@@ -105,7 +105,7 @@ func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 	return errors.Join(
 		store.table.cleanUp(ctx, today),
 		store.table.receipts.forget(today.Add(-redeliveryWindow)),
-		// An attached score stays in the file of the waiting scores until that file is rewritten.
+		// Rewrite the file of waiting scores, which still holds copies of the scores that have been attached.
 		store.waiting.Compact(),
 	)
 }
@@ -122,7 +122,7 @@ func repeat(
 ) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
-	// Some tasks run every second, and fail for as long as the storage is down.
+	// Log at most once a minute, because some tasks fail every second while the storage is down.
 	var loggedAt time.Time
 	for ctx.Err() == nil {
 		if err := task(ctx); err != nil && ctx.Err() == nil && time.Since(loggedAt) >= time.Minute {

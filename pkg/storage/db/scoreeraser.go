@@ -21,7 +21,7 @@ import (
 
 // HoldScores implements [erasure.Server].
 func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
-	// Each cascade begins here. Its queries must find the rows that another server has just flushed.
+	// Drop the cached listings, so that the erasure that follows finds the rows that other servers have just flushed.
 	defer db.exchanges.files.invalidate()
 	return db.attacher.exclude(ctx)
 }
@@ -72,8 +72,8 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 	}
 }
 
-// searchScores returns the rows of scores that have the filter's text in its period. It searches all teams, because a
-// score from before a change of --team-by does not name its team. It reports only the unreadable files of the filter's.
+// searchScores yields the score rows that contain the filter's text, within its period. It searches all teams, in case
+// --team-by has changed, but reports unreadable files only for the filter's team.
 func (db *DB) searchScores(
 	ctx context.Context, store *scoreStore, filter table.Filter,
 ) iter.Seq2[*table.Exchange, error] {

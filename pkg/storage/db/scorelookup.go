@@ -23,7 +23,7 @@ type period struct{ since, until time.Time }
 // lookup is the search for the exchange of one score.
 type lookup struct {
 	entry *waiting.Entry
-	// period is the time range in which a second exchange with the score's ID is ambiguous. The first match sets it.
+	// period is the time range in which the score's exchange ID must be unique. The first match sets it.
 	period period
 	// matches are the exchanges in period that carry the score's ID, newest first.
 	matches []*table.Exchange

@@ -22,9 +22,9 @@ import (
 
 const (
 	waitingName = "waiting.jsonl"
-	// maxWaitingBytes is enough for about 50,000 scores without an explanation.
+	// maxWaitingBytes bounds the memory of scores that await their exchange: about 50,000 without explanations.
 	maxWaitingBytes = 32 << 20
-	// scoreSegmentDivisor makes the segments of scores smaller, because many more of their rows fit into a MiB.
+	// scoreSegmentDivisor divides the segment size for the table of scores, whose rows are much smaller than exchanges.
 	scoreSegmentDivisor = 4
 )
 
@@ -101,7 +101,6 @@ func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
 	return k.open()
 }
 
-// open returns the storage for scores, which it creates on first use.
 func (k *scoreKeeper) open() (*scoreStore, error) {
 	k.openMu.Lock()
 	defer k.openMu.Unlock()

@@ -60,7 +60,7 @@ type serverTracker struct {
 
 	// importedUntil is the oldest flush watermark of the other servers at the last import, as a table.Timestamp.
 	importedUntil atomic.Int64
-	// listedNumbers sums all servers' status numbers at the last listing of the catalog. A new status changes it.
+	// listedNumbers is the sum of all servers' status counters at the last listing. A change invalidates that listing.
 	listedNumbers atomic.Uint64
 
 	// lock guards the remaining fields.
@@ -161,7 +161,7 @@ func (s *serverTracker) publish(ctx context.Context, isLast bool) error {
 		}
 		watermark, isEmpty := s.table.head.FlushWatermark(now)
 		interval := max(s.options.FlushInterval/statusesPerFlush, time.Second)
-		// A late event moves the watermark back, which makes the published watermark untrue.
+		// Publish at once if a late event has moved the flush watermark back, because the published one is then wrong.
 		progress := watermark.Sub(s.published.FlushedUntil)
 		isDue := now.Sub(s.published.Time).Abs() >= interval || progress >= interval || progress < 0
 		if !isDue && !isLast {
@@ -191,7 +191,7 @@ func (s *serverTracker) write(ctx context.Context, status serverStatus) (err err
 		return err
 	}
 	err = s.table.state.update(func(saved *state) {
-		// A restored volume must not repeat status numbers, or a later backup would pass for the current volume.
+		// Continue from the journal's number if that is higher, as after a restore, or a later restore could go unnoticed.
 		saved.StatusNumber = max(saved.StatusNumber, s.previousNumber) + 1
 		status.Owner, status.Number = saved.Owner, saved.StatusNumber
 	})

@@ -124,7 +124,8 @@ func (s *source) blockPartition(
 	return partition
 }
 
-// remotePartition lets a query download a block ahead of time, and not at all if a copy of its index rules the block out.
+// remotePartition adds prefetching to a cloud block's partition, and skips the block if its cached index shows no
+// match.
 func (s *source) remotePartition(partition query.Partition, f file, lookups []rowset.Lookup) query.Partition {
 	var askIndex sync.Once
 	var isRuledOut bool

@@ -113,7 +113,7 @@ func (f *stateFile) update(change func(*state)) error {
 // ensureOwner generates state.Owner for a new table. The host and time in it tell an operator who owns a bucket.
 func (f *stateFile) ensureOwner(now time.Time) error {
 	if f.get().Owner != "" {
-		// The previous process may have died before the file's name was durable.
+		// Sync the directory, in case the previous process died before the file's name was durable.
 		return f.syncer.SyncDir(filepath.Dir(f.path))
 	}
 	host, _ := os.Hostname() // The UUID makes the owner unique even without a host name.
@@ -122,7 +122,6 @@ func (f *stateFile) ensureOwner(now time.Time) error {
 	})
 }
 
-// sortedUnion returns a new slice with each of the strings once.
 func sortedUnion(a, b []string) []string {
 	union := slices.Concat(a, b)
 	slices.Sort(union)

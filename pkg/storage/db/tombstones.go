@@ -161,7 +161,7 @@ func (s *tombstoneStore) add(ctx context.Context, matcher *rowfilter.Matcher, no
 	return s.save()
 }
 
-// chooseKey reuses the newest hash key, because every incoming event is hashed once for each key.
+// chooseKey returns the newest hash key, or creates the first. Keys are reused, as each costs a hash per event.
 func (s *tombstoneStore) chooseKey() []byte {
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(s.groups))) {
 		if key := s.groups[name].Key; len(key) > 0 {

@@ -41,9 +41,9 @@ func (p *versionPurger) schedule(files []file) error {
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
 }
 
-// completeMerges deletes the leftover inputs of some teams' merges in a period, and returns the listing from before
-// that. It needs the rewrite lock. Call it before removing rows: the inputs hold copies, which deleting the merged
-// block reveals.
+// completeMerges deletes the input blocks that interrupted merges have left in a period, and returns the listing from
+// before the deletion. It needs the rewrite lock. Call it before removing rows, or their copies in those inputs could
+// reappear.
 func (p *versionPurger) completeMerges(ctx context.Context, period table.TimeRange, teams teamScope) (listing, error) {
 	teams.refresh(ctx, p.files.bucket)
 	listed, err := p.files.list(ctx, period)

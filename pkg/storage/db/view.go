@@ -23,7 +23,7 @@ type view struct {
 	// head is the snapshot of the head, or nil if only a bucket is read.
 	head   *head.Snapshot
 	blocks fileList
-	// laterSegments were flushed after the head's snapshot. Their blocks are hidden, because they repeat its events.
+	// laterSegments holds the segments flushed after the head's snapshot. Their blocks are skipped, to avoid duplicates.
 	laterSegments map[uuid.UUID]bool
 	// restoredSegments are in the head, but another copy of the volume has flushed them. The view shows their blocks, and
 	// hides their rows in the head.
@@ -105,7 +105,6 @@ func (w *viewer) openView() (*view, error) {
 	return v, nil
 }
 
-// closeView releases the head snapshot of a view that openView has returned.
 func (w *viewer) closeView(v *view) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

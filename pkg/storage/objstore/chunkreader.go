@@ -49,7 +49,7 @@ func (c Chunked) Open(ctx context.Context, object Object) (Reader, error) {
 	return r, nil
 }
 
-// chunkReader counts chunks from the end of its object, so that one request gets a file's footer and index.
+// chunkReader reads a remote object in cached chunks. They align with its end, so one holds the footer and the index.
 type chunkReader struct {
 	bucket Chunked
 	object Object

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// tempPrefix begins with a dot, so that Parquet readers that are given the whole directory skip these files.
+	// tempPrefix begins the names of temporary files. The dot makes Parquet readers skip them.
 	tempPrefix = ".tmp-"
 	// coarsestModTime is the resolution of modification times on FAT.
 	coarsestModTime = 2 * time.Second
@@ -136,7 +136,7 @@ func (t *fileTree) put(expected Object, write func(io.Writer) error) error {
 	if err != nil && !errors.Is(err, table.ErrConflict) {
 		return err
 	}
-	// Sync even if the name is taken. The caller takes that for success, but the earlier attempt may not have synced.
+	// Sync even if the name is taken: callers treat that as success, but the earlier attempt may not have synced.
 	if err := t.syncParents(expected.Name); err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (t *fileTree) unlink(object Object) error {
 		return err
 	}
 	for dir := path.Dir(object.Name); dir != "."; dir = path.Dir(dir) {
-		// Remove fails for a directory that is not empty, as intended. Lstat protects a symbolic link.
+		// Remove the parent directories that are now empty, but no symbolic link. Remove fails for the others, as intended.
 		if info, err := os.Lstat(t.path(dir)); err == nil && info.IsDir() {
 			os.Remove(t.path(dir))
 		}

@@ -43,7 +43,7 @@ type Storage interface {
 var ErrMisplaced = errors.New("move the table's day= directories into requests/, " +
 	"or name the parent directory if this one is requests/ itself")
 
-// ListFunc is like [Bucket.List] for the parent of [RequestsName].
+// ListFunc lists objects like [Bucket.List], but from the table's root directory instead of requests/.
 type ListFunc func(ctx context.Context, prefix string) ([]Object, error)
 
 // CheckNoneMisplaced returns [ErrMisplaced] if a day= directory lies outside [RequestsName]. An owner must refuse even

@@ -14,11 +14,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// listingLifetime is how long a query can miss the changes of other processes, as with a [Catalog].
+// listingLifetime is how long a listing is cached, and so how long a query can miss other processes' changes.
 const listingLifetime = time.Minute
 
-// ListingCache lets queries reuse the listings of a cloud bucket, whose most expensive requests they are. Only a call
-// with a context from Attach uses it, so whatever changes files lists afresh. It is safe for concurrent use.
+// ListingCache caches a cloud bucket's listings, which are expensive. Only calls with a context from Attach use it, so
+// code that changes files gets fresh listings. It is safe for concurrent use.
 type ListingCache struct {
 	cache *membudget.Cache
 	now   func() time.Time
@@ -27,7 +27,7 @@ type ListingCache struct {
 	expiredAt time.Time
 }
 
-// NewListingCache stores listings in a cache that has no other use. The clock may jump.
+// NewListingCache returns a ListingCache. cache must not be shared, because it is purged as a whole. now may jump.
 func NewListingCache(cache *membudget.Cache, now func() time.Time) *ListingCache {
 	return &ListingCache{cache: cache, now: now}
 }

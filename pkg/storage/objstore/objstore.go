@@ -39,9 +39,9 @@ type Bucket interface {
 	// A listing is no snapshot. But if another process creates an object and then deletes one that sorts before it in the
 	// same directory, a listing has at least one of the two.
 	List(ctx context.Context, prefix string) ([]Object, error)
-	// ListDirectories returns the sorted first elements of the names that begin with prefix, such as "day=2026-12-21/".
-	// A name without a slash stands for itself. The cost does not depend on the objects inside the directories, some of
-	// which may be empty. prefix must have no slash.
+	// ListDirectories returns the sorted top-level directories and objects that begin with prefix, such as
+	// "day=2026-12-21/". A directory may be empty, and its content does not affect the cost. prefix must not contain a
+	// slash.
 	ListDirectories(ctx context.Context, prefix string) ([]string, error)
 	// Path returns the name by which a user finds an object, such as "requests/day=2026-12-21/a.parquet". It does no I/O.
 	Path(object Object) string
@@ -97,12 +97,12 @@ func (u Upload) IsLarge() bool {
 	return u.Content == nil || len(u.Content) > MaxSmallUploadBytes
 }
 
-// Versioned is a [Bucket] that can hold rows which List does not show: in noncurrent versions, old snapshots and
-// abandoned uploads. Some have a name that nobody remembers, so PurgeVersions is never called for them.
+// Versioned is a [Bucket] that can retain deleted rows in noncurrent versions, old snapshots and abandoned uploads.
+// PurgeVersions alone cannot remove them all, because it needs the name of each file.
 type Versioned interface {
-	// FinishPurge expires old snapshots and deletes Sidenote's abandoned uploads. It then returns errors that say which
-	// old data is still listed, or could not be listed. It reads no rows, and ignores the files whose names do not
-	// satisfy mayMatch, and the tables of a [Catalog] whose compacted files do not.
+	// FinishPurge expires old snapshots and deletes Sidenote's abandoned uploads. It returns an error for each place where
+	// old data remains or cannot be checked. It reads no rows, and skips the files and the tables of a [Catalog] that
+	// mayMatch rules out by name.
 	FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error
 }
 
@@ -117,10 +117,10 @@ type Catalog interface {
 	Commit(ctx context.Context, change Change) error
 	// Invalidate makes the next List show what other processes have changed.
 	Invalidate()
-	// Reload is Invalidate for one table. If that table cannot be loaded, List shows it as unreadable.
+	// Reload makes the next List show the current state of one table, or show it as unreadable if loading fails.
 	Reload(ctx context.Context, tableName string)
-	// Identifier returns the levels of the namespace and the name of the table that has a listed block. It returns nil
-	// for a block that is stored outside the tables.
+	// Identifier returns the Iceberg identifier (namespace levels, then name) of the table that stores a block. It returns
+	// nil for a block outside the catalog.
 	Identifier(object Object) []string
 	// ListOutside returns the blocks that are stored outside the tables, where other engines cannot see them.
 	ListOutside(ctx context.Context) ([]Object, error)

@@ -248,7 +248,6 @@ func (e *Executor) MetadataKeys(ctx context.Context, filter table.Filter) ([]str
 	return slices.Sorted(maps.Keys(total.names)), nil
 }
 
-// nameSet collects strings in bounded memory.
 type nameSet struct {
 	names map[string]bool
 	bytes int

@@ -124,8 +124,8 @@ func (l *conversationLister) fillPage(ctx context.Context, m *merger) error {
 	}
 }
 
-// endsBefore reports whether the page is full before next. The following page starts after the last key, so a page
-// takes all conversations with that key, up to a hard bound that only forged events reach.
+// endsBefore reports whether the page is full before next. Conversations with equal keys stay on one page, because the
+// next page starts after that key. A hard limit guards against forged events.
 func (l *conversationLister) endsBefore(next *table.Exchange) bool {
 	if len(l.latest) < l.query.Limit {
 		return false
@@ -160,7 +160,7 @@ func (l *conversationLister) nextCandidates(ctx context.Context, m *merger, want
 			return nil, err
 		}
 		if slices.Contains(exchanges, nil) {
-			// A partition has turned out to be unreadable. Other turns of its conversations take the place of its rows.
+			// A partition is unreadable. Repeat the batch without it, to find its conversations by their other turns.
 			continue
 		}
 
@@ -260,7 +260,7 @@ func (l *conversationLister) newPage(ctx context.Context) (table.ConversationPag
 		if l.latest[i].ConversationID == "" {
 			total = singleTurn(l.latest[i])
 		}
-		// A conversation has no turns if they were erased since it was found.
+		// Skip a conversation whose turns were all erased during the query.
 		if total.Turns > 0 {
 			total.Latest = l.latest[i]
 			page.Conversations = append(page.Conversations, total.Conversation)

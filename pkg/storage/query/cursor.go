@@ -14,8 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// A merged file holds a whole day, but a page needs only its last rows. So a cursor sorts about minSortedRows at first,
-// and more each time that those are used up.
+// A cursor sorts a file's rows in batches that grow from minSortedRows to maxSortedRows, because a page of results
+// usually needs only a few rows of a large file.
 const (
 	minSortedRows = 512
 	maxSortedRows = 32 << 10
@@ -26,7 +26,7 @@ type timedRow struct {
 	row  int
 }
 
-// cursor is an open partition. Each matching row passes three stages: not sorted yet, sorted, and queued in the merger.
+// cursor iterates over an open partition's matching rows in time order. It sorts them lazily, in batches.
 type cursor struct {
 	partition *Partition
 	set       rowset.RowSet
@@ -64,7 +64,7 @@ func (c *cursor) sortNext(ctx context.Context, order direction, rows rowset.Sele
 		}
 		c.isUnsorted[row] = true
 	}
-	// Rows are mostly in ascending order already, which is the best case of the sort.
+	// Sort ascending and reverse if needed. That is fastest, because the rows are mostly ascending already.
 	slices.SortFunc(c.unmerged, func(a, b timedRow) int { return cmp.Compare(a.time, b.time) })
 	if order == newestFirst {
 		slices.Reverse(c.unmerged)

@@ -41,8 +41,8 @@ type Executor struct {
 	// MaxAggregationBytes bounds the memory for merging the results of one aggregation. It is 160 MiB unless it is set
 	// before the first query. Beyond it, the error matches [table.ErrInvalid].
 	MaxAggregationBytes int
-	// Scores has the rows of [scoring.Row]. Only queries that name a score or ask for scores read it. Set it before
-	// the first query, and purge Cache after an erasure in it too. If it is nil, nothing is joined.
+	// Scores is the source of the stored scores, or nil for none. Only queries that involve scores read it. Set it before
+	// the first query, and purge Cache after erasing scores.
 	Scores Source
 	// Cache holds partial results. To share a cache or a budget, replace it before the first query.
 	//

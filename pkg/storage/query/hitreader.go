@@ -124,9 +124,9 @@ func readAndReserve(
 	return exchanges, nil
 }
 
-// needsRequest reports whether a turn's request must be read for its snippets. It may have the words in a tool's
-// result, which says more than an answer that repeats them. A match in the input rules that out only for the first
-// matching turn: in a loop of tool calls, every turn has the same input, the user's original question.
+// needsRequest reports whether a chat turn's request body must be read for its snippets, because a tool result in it
+// may show the words best. That is needless only if this is the first matching turn, and all snippets are from its
+// input. Later turns in a loop of tool calls repeat the same input.
 func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
 	isElsewhere := func(snippet table.Snippet) bool { return snippet.Place != "input" }
 	return x.ConversationID != "" && (turn.followsMatch || slices.ContainsFunc(snippets, isElsewhere))

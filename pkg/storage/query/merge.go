@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// direction is the order of a query. Multiplied with the result of a comparison, it is negative for what comes first.
+// direction is a query's time order: 1 for ascending, -1 for descending. Comparison results are multiplied by it.
 type direction int
 
 const (
@@ -36,7 +36,7 @@ func (d direction) ends(times table.TimeRange) (first, last table.Timestamp) {
 	return times.Max, times.Min
 }
 
-// reference stands for a matching row that has not been read. It is valid until it is consumed.
+// reference locates a matching row that has not been read yet. It is valid until merger.consume removes it.
 type reference struct {
 	timedRow
 	cursor *cursor
@@ -59,7 +59,7 @@ type merger struct {
 	unopened []Partition
 	// openCount is how many partitions are opened next. It grows, so that a short query opens few.
 	openCount int
-	// opened counts the partitions that have left unopened.
+	// opened counts the partitions opened so far.
 	opened  int
 	cursors cursorHeap
 	queue   []reference
@@ -125,7 +125,6 @@ func (m *merger) enqueueNext(ctx context.Context) error {
 	return m.plan.handleFailure(c.partition, err)
 }
 
-// consume removes references from the front of the queue.
 func (m *merger) consume(count int) {
 	for _, ref := range m.queue[:count] {
 		ref.cursor.queued--
@@ -154,7 +153,7 @@ func (m *merger) mustOpen() bool {
 }
 
 func (m *merger) openNext(ctx context.Context) error {
-	// A query that has gone through many partitions probably needs many more.
+	// Prefetch in proportion to the partitions opened so far, because a long query probably needs many more.
 	const prefetchFactor = 8
 	if err := m.plan.prefetcher.advance(m.unopened[:min(prefetchFactor*m.opened, len(m.unopened))]); err != nil {
 		return err

@@ -32,7 +32,7 @@ const (
 	maxAttempts = 3
 )
 
-// plan is what a query reads in one window: a run of days that share one snapshot. It must be closed.
+// plan holds the filter and the partitions with which a query reads a range of days. It must be closed.
 type plan struct {
 	matcher *rowfilter.Matcher
 	// untimedMatcher is the filter without its period, for the partitions that lie wholly within the plan's days.
@@ -46,7 +46,7 @@ type plan struct {
 	scores     *scoreJoin
 	prefetcher *prefetcher
 	cache      *membudget.Cache
-	// purged is canceled by the first purge of the cache after the snapshot was begun.
+	// purged is canceled when the cache is next purged, which means that the plan's snapshot may hold erased rows.
 	purged     context.Context
 	unreadable *unreadableFiles
 }
@@ -77,8 +77,7 @@ func (p *plan) takeSnapshot(ctx context.Context, source Source, hint table.Filte
 	return snapshot.Partitions, nil
 }
 
-// isCacheable reports whether the plan's results may be cached: not for a lookup by IDs, or after an unreadable score
-// file.
+// isCacheable reports whether results may be cached: not for lookups by ID, or after an unreadable score file.
 func (p *plan) isCacheable() bool {
 	return !p.matcher.Filter().HasIDs() && (p.scores == nil || !p.scores.isIncomplete.Load())
 }
@@ -186,8 +185,7 @@ func inParallel(ctx context.Context, count, limit int, task func(ctx context.Con
 	return group.Wait()
 }
 
-// retryReplaced calls read again if it fails because a partition was replaced or deleted, but not if compaction moved
-// its rows.
+// retryReplaced retries read if its partition was replaced or deleted, but not if compaction moved the rows.
 func retryReplaced(read func() error) error {
 	err := read()
 	for attempt := 1; attempt < maxAttempts && isReplaced(err) && !errors.Is(err, ErrMoved); attempt++ {
@@ -200,7 +198,7 @@ func isReplaced(err error) bool {
 	return errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound)
 }
 
-// open is Open with a release function that is never nil.
+// open calls p.Open, and replaces a nil release function with one that does nothing.
 func (p *Partition) open(ctx context.Context) (set rowset.RowSet, release func(), err error) {
 	set, release, err = p.Open(ctx)
 	if release == nil {
@@ -300,7 +298,7 @@ type cacheKey struct {
 	partition string
 	// aggregation names the kind of result and its parameters.
 	aggregation string
-	// filter includes Filter.Scope, the teams that the caller may read.
+	// filter is the query's filter as text, including the teams that the caller may read.
 	filter string
 }
 

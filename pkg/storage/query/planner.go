@@ -31,13 +31,11 @@ const (
 // for each. A row has one time, so it is in one window, whichever snapshot that is read from.
 type planner struct {
 	executor *Executor
-	// period is the filter's time range.
-	period table.TimeRange
+	period   table.TimeRange
 	// untimedMatcher is the filter without its period.
 	untimedMatcher *rowfilter.Matcher
 	skipsPending   bool
-	// scansScores is set for a query that reads table.ScoresColumn apart from its filter, and fillsScores for one that
-	// returns Exchange.Scores.
+	// scansScores is set if the query groups by scores or sums them. fillsScores is set if it returns Exchange.Scores.
 	scansScores, fillsScores bool
 	unreadable               unreadableFiles
 

@@ -23,7 +23,7 @@ type prefetcher struct {
 	// ctx is the query's context. A download outlives the step that starts it.
 	ctx    context.Context
 	memory *membudget.Scope
-	// conversationIDs is nil unless the plan reads only the turns of these conversations.
+	// conversationIDs restricts downloads to the partitions that may contain these conversations. Nil means all.
 	conversationIDs []string
 
 	mu        sync.Mutex
@@ -40,8 +40,7 @@ func newPrefetcher(ctx context.Context, conversationIDs []string) *prefetcher {
 	}
 }
 
-// advance starts the downloads of the first partitions among those that the plan is going to open, in that order. It fails
-// only if the query gets no memory for them.
+// advance starts downloading the first of the upcoming partitions. It fails only if it cannot reserve memory.
 func (p *prefetcher) advance(upcoming []Partition) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -66,7 +65,7 @@ func (p *prefetcher) advance(upcoming []Partition) error {
 	return nil
 }
 
-// close waits for the downloads. If it canceled them, a page that refreshes itself would start the same ones each time.
+// close waits for the downloads instead of canceling them, so that a repeated query finds them in the cache.
 func (p *prefetcher) close() {
 	p.running.Wait()
 	p.memory.Release()

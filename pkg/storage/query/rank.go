@@ -17,8 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// maxRankedRows bounds the rows that a sorted query finds in one scan of all partitions. A longer result takes more
-// scans.
+// maxRankedRows bounds the rows that a sorted query keeps from one scan. A longer result takes more scans.
 const maxRankedRows = 16 << 10
 
 // rankedRow is a matching row with its position in the sort order.
@@ -46,7 +45,7 @@ type ranker struct {
 	isExhausted bool
 }
 
-// newRanker starts after a position, which may be nil. limit is the number of wanted rows, or 0 for all.
+// newRanker returns a ranker for the rows that follow after, which may be nil. limit is the row count, or 0 for all.
 func newRanker(p *plan, sort table.Sort, ties direction, after *table.Position, limit int) *ranker {
 	// Read the newest files first, because compaction is most likely to replace those after the snapshot.
 	slices.SortStableFunc(p.partitions, func(a, b Partition) int { return newestFirst.compare(a.Times.Max, b.Times.Max) })
@@ -150,7 +149,7 @@ func (r *ranker) scanValues(
 	return rows, err
 }
 
-// shortlist keeps, in order, the rows that can be among the next r.passRows results, evaluated without correlation IDs.
+// shortlist drops the rows that, by sort value and time alone, cannot be among the next r.passRows results.
 func (r *ranker) shortlist(rows []rankedRow) []rankedRow {
 	// r.after is the last row already returned. A row with the same sort value and time may have been returned too, so
 	// only the strictly later rows count toward r.passRows, the number of rows that one scan of the files selects.
@@ -232,8 +231,8 @@ func (r *ranker) references(rows []rankedRow) []reference {
 	return refs
 }
 
-// reopenedRows opens a partition for each call, because the rows of a sorted result can be in thousands of files. A
-// partition is replaced only to remove rows, so the rows still have their numbers if the size is the same.
+// reopenedRows is a row set that opens its partition for each call, because a sorted result can span thousands of
+// files. Rewrites only remove rows, so an unchanged row count proves that the row numbers are still valid.
 type reopenedRows struct {
 	partition *Partition
 	numRows   int

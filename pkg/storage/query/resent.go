@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// maxIndexedTurns is the size beyond which a turnIndex forgets the conversations of earlier batches.
+// maxIndexedTurns bounds a search's cache of matching chat turns (turnIndex). Beyond it, the cache is cleared.
 const maxIndexedTurns = 100_000
 
 type turnID struct {
@@ -67,7 +67,7 @@ func foldTurns(turns []turn) {
 	}
 }
 
-// turnIndex knows all matching turns of some conversations on some days. The zero value is empty.
+// turnIndex caches which matching chat turns only repeat the search words in their history. The zero value is empty.
 type turnIndex struct {
 	isLoaded map[dayID]bool
 	turns    map[turnID]turn
@@ -125,9 +125,7 @@ func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) erro
 	return nil
 }
 
-// turnFinder finds the matching turns of some conversations.
 type turnFinder struct {
-	// ids holds the sorted IDs of the conversations.
 	ids []string
 	// matches holds all matches of the filter, or is nil if the turns must be searched for.
 	matches []*table.Exchange

@@ -83,7 +83,7 @@ func (b *scoreBatch) read(ctx context.Context, partition *Partition, index []tim
 	return nil
 }
 
-// sortByRow reorders a list and removes its repetitions. It also returns the numbers of its rows.
+// sortByRow sorts a list by row number and removes duplicates. It also returns the row numbers.
 func sortByRow(list []timedRow) ([]timedRow, rowset.Selection) {
 	slices.SortFunc(list, func(a, b timedRow) int { return cmp.Compare(a.row, b.row) })
 	list = slices.Compact(list)

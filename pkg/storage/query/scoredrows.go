@@ -20,7 +20,7 @@ import (
 // maxJoinedRows bounds the exchanges whose scores are in memory at once, while their column is built.
 const maxJoinedRows = 16 << 10
 
-// scoredRows is an open partition of exchanges with [table.ScoresColumn].
+// scoredRows wraps a partition's exchanges, and adds their scores as the virtual column [table.ScoresColumn].
 type scoredRows struct {
 	rowset.RowSet
 	join     *scoreJoin

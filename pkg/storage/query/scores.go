@@ -36,7 +36,6 @@ type scoreJoin struct {
 	isIncomplete atomic.Bool
 }
 
-// scorePartition is a partition of score rows.
 type scorePartition struct {
 	*Partition
 

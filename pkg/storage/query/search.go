@@ -59,7 +59,7 @@ func (e *Executor) Search(ctx context.Context, query table.SearchQuery) iter.Seq
 	}
 }
 
-// searcher is the progress of a call to Search. While it yields, only its Select has files open.
+// searcher holds the state of one call to Search. While it yields, only the underlying Select keeps files open.
 type searcher struct {
 	planner *planner
 	query   table.SearchQuery
@@ -111,8 +111,8 @@ func (s *searcher) yieldAllHits(ctx context.Context) error {
 	return nil
 }
 
-// selectBatches returns the matches in the query's order. The first batch is small, so that the first hit comes early,
-// and each further one is twice as large. Unreadable files are left with the planner.
+// selectBatches yields the matching rows in the query's order. The first batch is small, for a fast first result, and
+// each further one is twice as large. Unreadable files are collected in s.planner.unreadable.
 func (s *searcher) selectBatches(ctx context.Context) iter.Seq2[matchBatch, error] {
 	selection := s.query.Query
 	selection.Limit = 0 // The limit counts hits, and not every match becomes one.
@@ -190,7 +190,7 @@ func (s *searcher) yieldFirstHits(ctx context.Context, matches []*table.Exchange
 	return count, nil
 }
 
-// yieldHit returns errSearchDone if no further hit is wanted.
+// yieldHit passes a hit to the caller. It returns errSearchDone if the caller stops or the limit is reached.
 func (s *searcher) yieldHit(hit table.Hit) error {
 	s.yieldedHits++
 	wantsMore := s.yield(hit, nil)

@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// Reading one row decompresses whole pages, so batches should be large. They start small for callers that stop early.
+// Select reads rows in growing batches. Small ones suit callers that stop early, and large ones decompress less often.
 const (
 	minBatchRows  = 64
 	maxBatchRows  = 16 << 10
@@ -31,7 +31,7 @@ const (
 	// maxBatchMemory ends a batch that takes far more than the recorded sizes of its bodies, as it does if the rows have
 	// many attributes.
 	maxBatchMemory = 4 * maxBatchBytes
-	// The rows of a sample are far apart and share few pages, so larger batches would only cost memory.
+	// A sampled query uses smaller batches. Its rows share few Parquet pages, so larger ones would only cost memory.
 	maxSampleBatchRows  = 2 << 10
 	maxSampleBatchBytes = 4 << 20
 )
@@ -63,7 +63,7 @@ func (e *Executor) Select(ctx context.Context, query table.Query) iter.Seq2[*tab
 	}
 }
 
-// selector is the progress of a call to Select. If a partition is replaced, it resumes from a new snapshot.
+// selector holds the state of one call to Select, so that it can resume from a new snapshot if a file changes.
 type selector struct {
 	planner *planner
 	query   table.Query
@@ -102,8 +102,8 @@ func (s *selector) yieldRemaining(ctx context.Context) error {
 		return err
 	}
 
-	// Snapshot the latest run of days first, in either order, and end all later snapshots where that one ends. A replay
-	// would otherwise go on to read its own requests.
+	// Snapshot the newest days first, and ignore rows that are newer than that snapshot. Otherwise "sidenote replay" would
+	// go on to read the requests that it has sent itself.
 	latestWindow := slices.MaxFunc(windows, func(a, b table.TimeRange) int { return cmp.Compare(a.Min, b.Min) })
 	latest, err := s.newReader(ctx, latestWindow)
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *selector) yieldWindow(ctx context.Context, reader *batchReader) (hasSto
 	maxRows, _ := reader.plan.batchLimits()
 	batchRows := minBatchRows
 	if s.query.Projection == table.ShortColumns && s.query.Limit == 0 {
-		// Growing batches would decode the same pages several times, and these rows are small.
+		// Start with the largest batch: rows without bodies are small, and smaller batches would decode pages repeatedly.
 		batchRows = maxRows
 	}
 	for s.query.Limit == 0 || s.returned < s.query.Limit {
@@ -247,7 +247,6 @@ func (s *selector) yieldBatch(ctx, purged context.Context, b batch) (hasStopped 
 	return false, nil
 }
 
-// batchBytes returns the size of some rows, which may be nil.
 func batchBytes(exchanges []*table.Exchange) (total int64) {
 	for _, x := range exchanges {
 		if x != nil {

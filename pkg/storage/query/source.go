@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// ErrMoved means that compaction has moved the rows of a partition to one that the snapshot does not have. It matches
+// ErrMoved means that compaction has merged a partition into a file outside the query's snapshot. It matches
 // [table.ErrConflict].
 var ErrMoved = fmt.Errorf("compacted during the query: %w", table.ErrConflict)
 
@@ -23,14 +23,14 @@ type Source interface {
 	// Snapshot returns partitions that together contain each matching exchange exactly once. The matcher is only a hint
 	// for omitting partitions: the executor applies it to all rows, and prunes by time itself.
 	Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (Snapshot, error)
-	// Days returns the distinct days that have partitions of their own, in any order. The executor takes a snapshot of a
-	// few of them at a time. No result depends on them, so they can be incomplete or out of date.
+	// Days returns the days for which files exist, in any order. The executor uses them only to split a query into steps,
+	// so an incomplete or outdated list does not change results.
 	Days(ctx context.Context) ([]table.TimeRange, error)
 }
 
 // Snapshot is the state of a table at one moment.
 type Snapshot struct {
-	// Partitions can be in any order. The executor does not modify the slice.
+	// Partitions lists the blocks and the parts of the head, in any order. The executor does not modify the slice.
 	Partitions []Partition
 	// Unreadable lists the files that are already known to be corrupt.
 	Unreadable []*table.UnreadableError
@@ -76,7 +76,7 @@ type Partition struct {
 	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
 	// than reading the column. Nil stands for a function that returns true.
 	MayContainConversations func(ctx context.Context, ids []string) (bool, error)
-	// Download is nil unless the partition is remote.
+	// Download prefetches a partition from a cloud bucket. It is nil for a local partition.
 	Download *Download
 }
 

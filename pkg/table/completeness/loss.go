@@ -30,8 +30,8 @@ const (
 	LossStorage LossReason = "storage"
 )
 
-// BodyLoss returns the reason for a value of the attribute omitted, which docs/reference/events.md lists. It returns ""
-// if no body is omitted, if a body or its media is omitted on purpose, and for the handshake of an upgrade.
+// BodyLoss maps an event's attribute "omitted" (see docs/reference/events.md) to a LossReason. It returns "" if nothing
+// was lost: the body is present, was omitted on purpose, or belongs to a WebSocket handshake.
 func BodyLoss(omitted string) LossReason {
 	switch reason := LossReason(omitted); reason {
 	case "", "policy", table.OmittedMedia, table.OmittedRedaction, table.OmittedExpired, "upgrade":

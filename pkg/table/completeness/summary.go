@@ -18,8 +18,8 @@ import (
 // about seven minutes.
 const WatermarkDelay = 10 * time.Minute
 
-// Watermark returns the time below which an absent event is missing, in whole seconds. othersWatermark is the oldest
-// flush watermark of the other table servers, or now if there are none.
+// Watermark returns the time before which absent events count as missing instead of in flight, in whole seconds.
+// othersWatermark is the time up to which all other table servers have flushed, or now if there are none.
 func Watermark(now, othersWatermark time.Time) time.Time {
 	earlier := slices.MinFunc([]time.Time{now.Add(-WatermarkDelay), othersWatermark}, time.Time.Compare)
 	return earlier.UTC().Truncate(time.Second)
@@ -36,7 +36,7 @@ const (
 	LimitStopped ProofLimit = "stopped"
 	// LimitRunning means that an agent's next report is not overdue yet.
 	LimitRunning ProofLimit = "running"
-	// LimitInFlight means that events above the watermark are absent: see [Summary.InFlight].
+	// LimitInFlight means that some recent events are absent, but may still arrive: see [Summary.InFlight].
 	LimitInFlight ProofLimit = "in_flight"
 	// LimitSilent means that an agent sent no final report. It was killed, or its events no longer arrive.
 	LimitSilent ProofLimit = "silent"
@@ -48,7 +48,7 @@ const (
 	LimitDamaged ProofLimit = "damaged"
 	// LimitOtherServers means that another table server has not flushed its events of the period yet.
 	LimitOtherServers ProofLimit = "other_servers"
-	// LimitVolume is the limit of the days in [table.RemovedWithVolume].
+	// LimitVolume means that a table server's disk was lost or replaced, perhaps with unflushed events of the day.
 	LimitVolume ProofLimit = "volume"
 )
 
@@ -91,14 +91,14 @@ type Summary struct {
 	Service   string    `json:"service"`
 	// LastEvent is the time of the latest event that has arrived, other than a report. It is zero if there is none.
 	LastEvent time.Time `json:"last_event,omitzero"`
-	// CountedUntil is the watermark, or the end of Day if that is earlier. It can be before Day.
+	// CountedUntil is the time up to which absent events count as missing, at most the end of Day. It can precede Day.
 	CountedUntil time.Time `json:"counted_until"`
-	// Missing counts the gaps below the watermark, between the sequence numbers that have arrived.
+	// Missing counts the overdue events, which show as gaps in the sequence numbers before CountedUntil.
 	Missing uint64 `json:"missing"`
-	// InFlight counts the gaps above the watermark. These events may still arrive, or be on another server's volume.
+	// InFlight counts the absent events that are not overdue yet. They may still arrive, or be on another server.
 	InFlight uint64 `json:"in_flight,omitempty"`
-	// Shed is how many of the missing events an overloaded agent has shed, and has added to the sampled_rate of an
-	// exchange that has arrived.
+	// Shed counts the missing events that an overloaded sidecar dropped on purpose. It raised the sampling weight of a
+	// stored exchange to make up for them.
 	Shed uint64 `json:"shed,omitempty"`
 	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
 	// lost, or are older than the table. They may belong to an earlier day.
@@ -158,7 +158,7 @@ func (s Summary) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// Merge adds the counts and the proof of another summary to s, for a total over several services or days.
+// Merge adds other's counts to s and combines their ProvenUntil, for a total over several services or days.
 func (s *Summary) Merge(other Summary) {
 	if other.LastEvent.After(s.LastEvent) {
 		s.LastEvent = other.LastEvent
@@ -202,7 +202,7 @@ func (s *Summary) AddProof(until time.Time, limit ProofLimit) {
 	}
 }
 
-// SaturatingAdd adds two counts. Forged sequence numbers can be high enough to overflow a sum.
+// SaturatingAdd returns a+b, capped at the largest uint64, because forged sequence numbers can overflow a sum.
 func SaturatingAdd(a, b uint64) uint64 {
 	return a + min(b, math.MaxUint64-a)
 }

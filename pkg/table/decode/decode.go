@@ -38,7 +38,7 @@ func Request(x *table.Exchange) payload.Payload {
 	return request
 }
 
-// Response is Request for the response.
+// Response sets the columns that derive from the response body, adds to SearchText, and returns the decoded body.
 func Response(x *table.Exchange) payload.Payload {
 	body := x.ResponseBody()
 	var response payload.Payload
@@ -63,8 +63,8 @@ func Response(x *table.Exchange) payload.Payload {
 	return response
 }
 
-// joinCalledTools returns [table.Exchange.CalledTools]. It skips a name with a comma, which no API allows, and which
-// would be read as two tools.
+// joinCalledTools returns the sorted, comma-separated names of the tools that messages call, plus mcpTool. It skips a
+// name that contains a comma, which would be read as two tools.
 func joinCalledTools(messages []llm.Message, mcpTool string) string {
 	names := []string{mcpTool}
 	for _, message := range messages {
@@ -76,7 +76,7 @@ func joinCalledTools(messages []llm.Message, mcpTool string) string {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.Contains(name, ",") })
 	slices.Sort(names)
-	// Join does not copy a single name, which would keep the whole body in memory.
+	// Clone the result. Join returns a single name without a copy, which would keep the whole body in memory.
 	return strings.Clone(strings.Join(slices.Compact(names), ","))
 }
 
@@ -114,8 +114,8 @@ func Reconcile(x *table.Exchange) {
 	}
 }
 
-// fillIdentity sets the identity columns that no attribute has set. The values are the client's claim, so they never
-// become Metadata, which decides the team.
+// fillIdentity copies the user, session and trace IDs found in a body to the columns that are still empty. The IDs are
+// unverified, so they never go into Metadata, which decides the team.
 func fillIdentity(x *table.Exchange, claimed payload.Identity) {
 	if x.UserID == "" && claimed.User != table.RedactedValue {
 		x.UserID = claimed.User
@@ -143,7 +143,7 @@ func addSearchText(x *table.Exchange, body payload.Body, embedded, readable stri
 		lines = append(lines, embedded)
 	}
 	if table.HasBinaryTensors(body) {
-		// The JSON before binary tensors can have parameters and other tensors.
+		// Make the JSON before the binary tensors searchable too. It can contain parameters and further tensors.
 		header := string(body.Data[:body.JSONBytes])
 		lines = append(append(lines, header), search.Reveal(header)...)
 	}

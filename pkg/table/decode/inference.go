@@ -30,7 +30,7 @@ func InferenceStatus(x *table.Exchange) string {
 		return table.InferenceAuxiliary
 	}
 
-	// This runs while the head is locked, so bodies are read only if the short columns leave a doubt.
+	// Classify by the path first, and decode the bodies only if needed, because the caller holds the head's lock.
 	byPath := payload.ForPath(x.Path)
 	if byPath.Protocol() == payload.ProtocolKServeForecast {
 		return "" // It names its model as a generation does, but need not count tokens.
@@ -98,7 +98,7 @@ func isCutOff(x *table.Exchange) bool {
 	if x.FinishReason != "" {
 		return slices.ContainsFunc(strings.Split(x.FinishReason, ","), payload.IsCutOff)
 	}
-	// A gateway sends [DONE] also after a stream that broke off.
+	// Inspect a stream's answers instead of trusting [DONE], which a gateway sends even after a broken stream.
 	isStream := x.FirstChunkMS != nil && x.Response != ""
 	isUnfinished := func(answer llm.Answer) bool { return !answer.IsFinished }
 	return isStream && slices.ContainsFunc(x.Decoder().DecodeAnswers(x.ResponseBody()), isUnfinished)

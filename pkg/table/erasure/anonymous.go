@@ -27,8 +27,8 @@ type AnonymousRows struct {
 	IsAccepted bool `json:"accepted,omitempty"`
 }
 
-// countAnonymous must follow the erasure of the linked rows, so that a second run gives the same counts. It ignores
-// conditions such as service=gateway, because any service can have a copy of a prompt.
+// countAnonymous counts, per service, the rows that lack the user or session ID by which the erasure selects. It
+// searches all services of the team, because any can hold a copy of a prompt. Call it after erasing the linked rows.
 func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
 	identity := w.matcher.IdentityColumn()
 	if identity == nil {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// clockMargin extends the search for derived exchanges to before their origin's time, to allow for wrong clocks.
+	// clockMargin is how long before an exchange the search for its replays and judgments starts, as clocks can differ.
 	clockMargin = 24 * time.Hour
-	// maxOriginBytes keeps a batch of IDs within the size of a query. A client chooses the values of derived_from.
+	// maxOriginBytes is the longest derived_from value that is put into a query. Clients can send longer values.
 	maxOriginBytes = 256
 )
 
-// followDerived erases the replays and judgments of origins, whichever user they name. A judge calls its model under
-// its own user ID, and only a request's sender can set derived_from.
+// followDerived erases the rows whose derived_from names one of origins, such as replays and an LLM judge's calls. It
+// ignores their user IDs, because a judge calls its model under its own ID.
 func (w *walker) followDerived(ctx context.Context, origins []*table.Exchange, depth int) error {
 	if w.isConfined() {
 		w.origins = append(w.origins, origins...)
@@ -37,8 +37,8 @@ func (w *walker) followDerived(ctx context.Context, origins []*table.Exchange, d
 	return err
 }
 
-// keepDerivedInOtherTeams lists the rows that other teams have derived from w.origins. It ignores unreadable files,
-// because followDerived has reported the unreadable files of the erasure's own team.
+// keepDerivedInOtherTeams reports, but does not erase, other teams' replays and judgments of the rows in w.origins. It
+// ignores unreadable files, because followDerived has reported those in the erasure's own team.
 func (w *walker) keepDerivedInOtherTeams(ctx context.Context) error {
 	origins := w.origins
 	w.origins = nil
@@ -76,8 +76,8 @@ func (w *walker) readDerived(
 	})
 }
 
-// followDerivedOfAllMatches reads the later files once to learn which matches are origins, where followDerived would
-// search them for each batch. It is the last step of the walk, so it also finds the rows that have arrived meanwhile.
+// followDerivedOfAllMatches erases the replays and judgments of all matching rows in a large erasure. It lists the
+// values of derived_from once, instead of searching the files for each batch. It runs last, to catch new rows too.
 func (w *walker) followDerivedOfAllMatches(ctx context.Context) error {
 	follow := func(matches []*table.Exchange) error {
 		defer w.open(matches)()
@@ -103,7 +103,7 @@ func (w *walker) followDerivedOfAllMatches(ctx context.Context) error {
 // listOrigins returns the values of derived_from in all teams, from the erasure's period on.
 func (w *walker) listOrigins(ctx context.Context) (ids []string, isComplete bool, err error) {
 	query := table.AggregateQuery{GroupBy: []string{"derived_from"}, Limit: table.MaxGroups}
-	// Every ID meets this condition. It lets the index rule out the files without a derived row.
+	// Select the rows with any derived_from. This condition lets the index skip the files without such rows.
 	query.Filter.Comparisons = []table.Comparison{{Field: "derived_from", Operator: table.GreaterOrEqual, Value: "\x00"}}
 	query.Filter.Engine = table.EngineEmbedded // Trino does not see the heads.
 	if since := w.request.Filter.Since; !since.IsZero() {

@@ -21,7 +21,7 @@ func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, dept
 	creators := make(map[string][]*table.Exchange)
 	earliest := table.MaxTimestamp
 	for _, x := range rows {
-		// A request with the ID in its path reads or cancels a response, which can be another person's.
+		// Follow only the request that created a response. One with the ID in its path may read another user's response.
 		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !strings.Contains(x.Path, x.ResponseID)
 		// Search only where GETs are likely, or erasing a month of chats would rescan the later files for each batch.
 		isWorthSearch := w.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")

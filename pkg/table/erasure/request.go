@@ -21,7 +21,7 @@ import (
 
 const maxReasonBytes = 1024
 
-// Request is the argument of store.Erasable.Erase.
+// Request says which exchanges an erasure deletes, and how. It is the argument of store.Erasable.Erase.
 type Request struct {
 	// Filter selects the exchanges. It must have a condition, and one value for each field. It cannot have a condition
 	// with [table.NotEqual].
@@ -35,13 +35,13 @@ type Request struct {
 	// SkipsCascade declares that the caller has already erased the linked rows and scores on all servers: see
 	// [Table.Erase]. A single server cannot see links to other servers' unflushed rows.
 	SkipsCascade bool
-	// IsCascadeIncomplete declares that the caller's cascade has found something that remains. The list of erasures
-	// then does not call this erasure complete.
+	// IsCascadeIncomplete declares that the caller could not erase all linked rows and scores. The journal then records
+	// this erasure as incomplete.
 	IsCascadeIncomplete bool
 	// AllowsOpaqueBodies accepts that bodies which cannot be read as text may still contain the filter's text.
 	AllowsOpaqueBodies bool
-	// AllowedAnonymous names the services whose [AnonymousRows] are accepted, or has [AllServices]. The filter must then
-	// select a user or a session.
+	// AllowedAnonymous lists the services whose rows without a user or session ID may stay, or contains [AllServices]. It
+	// is valid only in an erasure by user or session.
 	AllowedAnonymous []string
 	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
 	Progress func(Progress)
@@ -73,7 +73,7 @@ type Progress struct {
 // brokenCondition matches a word that begins like a condition, such as "user_id=" from an empty variable of a script.
 var brokenCondition = regexp.MustCompile(`^[\w.-]+!?=`)
 
-// ParseFilter is [table.ParseFilter], but the words of the search are one phrase together.
+// ParseFilter parses an erasure's filter. Unlike [table.ParseFilter], it joins all search words into one phrase.
 func ParseFilter(values url.Values, now time.Time) (table.Filter, error) {
 	for _, text := range values[table.SearchParameter] {
 		for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
@@ -85,7 +85,7 @@ func ParseFilter(values url.Values, now time.Time) (table.Filter, error) {
 			}
 			conditions, _ := table.SplitSearch(term)
 			start := brokenCondition.FindString(term)
-			// In user_id==42, the value would be "=42", which matches nobody.
+			// Refuse a malformed condition, such as user_id= or user_id==42, which would silently miss the user.
 			if start != "" && (len(conditions) == 0 || strings.HasPrefix(term, start+"=")) {
 				return table.Filter{}, table.Invalidf("refusing to erase by %.100q: write a condition as name=value, "+
 					"or put a text in double quotes", term)
@@ -100,7 +100,7 @@ func ParseFilter(values url.Values, now time.Time) (table.Filter, error) {
 	return table.ParseFilter(values, now)
 }
 
-// Validate checks what [table.Filter.Validate] does not. The error matches [table.ErrInvalid].
+// Validate refuses requests that are unsafe to erase by, such as an empty filter. The error matches [table.ErrInvalid].
 func (r Request) Validate() error {
 	if r.Filter.Search != "" {
 		return table.Invalidf("refusing to erase by words in any order: give one phrase as %s instead of %s",
@@ -124,13 +124,13 @@ func (r Request) Validate() error {
 			return table.Invalidf("refusing to erase by several values of %.100s: erase by one at a time", clause[0].Field)
 		}
 	}
-	// A request that awaits its response still has NULL columns, so status!=200 would match every request in flight. A
-	// negation with a misspelled value would match everything.
+	// Refuse negations. For example, status!=200 would match every request that still awaits its response, and a
+	// misspelled value would match everything.
 	if negations := r.Filter.Negations(); len(negations) > 0 {
 		return table.Invalidf("refusing to erase by %.100q, which also matches requests that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
-	// Scores are deleted before their exchanges, so a retried erasure could no longer find those exchanges.
+	// Refuse conditions on scores. Scores are deleted first, so a retry could no longer find their exchanges.
 	if len(r.Filter.ScoreConditions()) > 0 {
 		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Result is the result of store.Erasable.Erase.
+// Result reports what an erasure has deleted, and what may remain.
 type Result struct {
 	// Exchanges is the number of deleted exchanges, and Files the number of their files that were rewritten or deleted.
 	Exchanges int `json:"exchanges"`
@@ -24,8 +24,8 @@ type Result struct {
 	// Kept lists the exchanges that are linked to erased ones and were not erased, the oldest first. A repeated erasure
 	// no longer finds them.
 	Kept []KeptExchange `json:"kept,omitempty"`
-	// Anonymous counts the remaining rows that name nobody, in the namespace, team and period of an erasure by user or
-	// session. It is sorted by namespace and service.
+	// Anonymous counts the remaining rows without a user or session ID, which may still hold the person's data. It covers
+	// the erasure's namespace, team and period, and is sorted by namespace and service.
 	Anonymous []AnonymousRows `json:"anonymous,omitempty"`
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
@@ -34,8 +34,8 @@ type Result struct {
 	OpaqueBodies int `json:"opaque_bodies,omitempty"`
 	// CoversLateEvents is true if matching events from before the erasure are dropped for rowfilter.TombstoneLifetime.
 	CoversLateEvents bool `json:"covers_late_events,omitempty"`
-	// KnowsAttributes is true if the filter has metadata attributes, and this or earlier erasures have deleted exchanges
-	// by each. Their names are then not misspelled, even if no exchange has them any more.
+	// KnowsAttributes is true if the filter names metadata attributes, and this or an earlier erasure matched by each of
+	// them. The caller then must not report the names as misspelled, even if no row with them is left.
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
 
@@ -52,7 +52,7 @@ func (r *Result) AcceptsAnonymous() bool {
 	return !slices.ContainsFunc(r.Anonymous, func(rows AnonymousRows) bool { return !rows.IsAccepted })
 }
 
-// KeptExchange is an exchange that may have the same content as an erased one.
+// KeptExchange identifies an exchange that was not erased, but is linked to an erased one and may share its content.
 type KeptExchange struct {
 	Namespace     string          `json:"namespace,omitempty"`
 	Service       string          `json:"service,omitempty"`
@@ -75,7 +75,7 @@ const (
 	KeptIndirect KeptReason = "linked only indirectly"
 )
 
-// Add adds the result of a step that precedes the erasure by the filter. It names each place and file once.
+// Add merges the result of one step of an erasure into r, without duplicates in Remains and Unreadable.
 func (r *Result) Add(part Result) {
 	r.Exchanges += part.Exchanges
 	r.Files += part.Files
@@ -91,7 +91,7 @@ func (r *Result) Add(part Result) {
 	r.AddUnreadable(part.Unreadable...)
 }
 
-// AddUnreadable keeps the list sorted, and names each file once.
+// AddUnreadable inserts files into r.Unreadable, which stays sorted and free of duplicates.
 func (r *Result) AddUnreadable(files ...*table.UnreadableError) {
 	byName := func(a, b *table.UnreadableError) int { return strings.Compare(a.File, b.File) }
 	for _, file := range files {

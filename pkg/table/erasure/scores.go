@@ -34,7 +34,7 @@ func (w *walker) eraseScoresWithText(ctx context.Context) error {
 	return nil
 }
 
-// eraseScores deletes what a [scoring.Matcher] selects, on all servers. [table.MaxScoreTargetBytes] bounds the targets.
+// eraseScores deletes the scores of targets on all servers. The targets must fit into [table.MaxScoreTargetBytes].
 func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
 	if w.isPreview || !w.hasScores {
 		return nil

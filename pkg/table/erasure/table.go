@@ -24,12 +24,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
-// Table is all servers of an inference table.
+// Table erases the linked rows and the scores of an erasure's matches across all servers of an inference table.
 type Table struct {
 	// Querier reads the exchanges of all Servers.
 	Querier table.Querier
 	Servers []Server
-	// TeamBy is as for [table.Exchange.Tenant].
+	// TeamBy is the metadata attribute that names an exchange's team. If it is empty, each namespace is a team.
 	TeamBy string
 }
 
@@ -39,12 +39,13 @@ type Preview struct {
 	Linked int
 	// Scores counts the current scores of the matching exchanges, and ScoresWithText those that have the filter's text.
 	Scores, ScoresWithText int
-	// Kept is as in [Result].
+	// Kept lists the linked exchanges that the erasure would leave in place.
 	Kept       []KeptExchange
 	OtherTurns OtherTurns
 }
 
-// Preview changes nothing. Its memory grows with the number of linked exchanges and of matched conversations.
+// Preview reports what an erasure by filter would delete besides its matches, without deleting anything. Its memory
+// grows with the number of linked exchanges and of matched conversations.
 func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error) {
 	w, err := newWalker(t, Request{Filter: filter})
 	if err != nil {
@@ -65,9 +66,9 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 	return preview, err
 }
 
-// Erase deletes all that goes with the exchanges that match a request, and the scores that have its text. The caller
-// then erases the matches, and must hold the scores of all servers until that has ended. The result counts what is
-// done, also after an error.
+// Erase deletes the scores and linked rows of the matching exchanges, and the scores that contain the request's text.
+// The caller then erases the matches themselves, and must keep [Server.HoldScores] in effect on all servers until then.
+// The result counts what was deleted, even after an error.
 func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 	w, err := newWalker(t, request)
 	if err != nil {
@@ -144,12 +145,12 @@ type Server interface {
 	// erased: until then, a server may cache rows that another server flushes and then erases.
 	PurgeCaches(ctx context.Context) error
 
-	// FindScores returns a scoring.Row, without the explanation, for each version of a score in the filter's period that
-	// has the filter's text. The row of a waiting score has no time. The sequence ends at once with [table.ErrNotFound]
-	// if the server has never had a score.
+	// FindScores yields each score version in the filter's period that contains the filter's text, as a scoring.Row
+	// without the explanation. A score that awaits its exchange gets the time 0. It yields only [table.ErrNotFound] if the
+	// server has never stored a score.
 	FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error]
 	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
 	EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (Result, error)
-	// HoldScores attaches no score until release is called. New scores wait.
+	// HoldScores pauses the attaching of scores to exchanges until release is called. New scores are queued meanwhile.
 	HoldScores(ctx context.Context) (release func(), err error)
 }

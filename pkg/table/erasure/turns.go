@@ -15,16 +15,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
-// MaxConversations bounds the conversations of [OtherTurns], and so the size of a query and of a printed command.
+// MaxConversations limits how many conversations a preview checks for unmatched turns, to keep queries short.
 const MaxConversations = 1000
 
 // OtherTurns describes what an erasure by text leaves of the conversations that it matches, such as the turns before a
 // person gave their name.
 type OtherTurns struct {
 	Count int
-	// Filter selects the conversations that have such turns.
+	// Filter selects the conversations in which the erasure would leave some turns.
 	Filter table.Filter
-	// IsPartial is true if only [MaxConversations] of them were checked.
+	// IsPartial is true if the erasure matches more than [MaxConversations] conversations, so some were not checked.
 	IsPartial bool
 }
 
@@ -37,7 +37,7 @@ func (w *walker) noteTurns(matches []*table.Exchange) {
 	}
 }
 
-// findOtherTurns ignores the erasure's period, because a conversation can begin before it.
+// findOtherTurns counts the turns that the erasure would leave in the matched conversations, even outside its period.
 func (w *walker) findOtherTurns(ctx context.Context) (OtherTurns, error) {
 	const field = "conversation_id"
 

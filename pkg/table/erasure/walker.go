@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// maxDepth bounds the links from a match to an erased row, and so the batches in memory. A judgment of a replay behind
-	// a gateway is four links away.
+	// maxDepth limits how many links an erasure follows from a matching row, which bounds its memory. The longest usual
+	// path, to an LLM judge's call about a replay behind a gateway, takes four links.
 	maxDepth = 8
 	// maxKept bounds the list of linked exchanges that are reported as not erased.
 	maxKept = 10_000
@@ -36,14 +36,14 @@ type walker struct {
 	matcher *rowfilter.Matcher
 	// team is the namespace and team part of the request's filter. Links are followed only to rows that match it.
 	team table.Filter
-	// origins are the rows whose derived rows in other teams have not been looked for yet.
+	// origins queues the rows for which other teams' replays and judgments must still be looked up.
 	origins []*table.Exchange
 	// isLarge is set if the matches fill more than one batch.
 	isLarge bool
 	// isOpen marks the rows whose links are being followed, to break cycles.
 	isOpen map[hop.Ref]bool
 
-	// A preview changes nothing, and adds the linked rows to previewed instead.
+	// If isPreview is set, the linked rows are collected in previewed instead of being erased.
 	isPreview bool
 	previewed map[hop.Ref]bool
 	// matchedTurns counts the matches by their conversation ID.
@@ -107,8 +107,8 @@ func (w *walker) follow(ctx context.Context, rows []*table.Exchange, depth int) 
 	}
 	defer w.open(others)()
 
-	// Only a response has the response ID, so the other halves can lead to hops too. Package hop takes two halves with
-	// one key for the same row.
+	// Follow the hops of the separately stored requests and responses (others) too, because only a response carries the
+	// response ID. Use two passes, because package hop would confuse two rows with the same key.
 	for _, part := range [][]*table.Exchange{rows, others} {
 		if isMatchOfUser := depth == 0 && w.matcher.HasIdentity(); !isMatchOfUser {
 			part = slices.DeleteFunc(slices.Clone(part), func(x *table.Exchange) bool { return x.DerivedFrom == "" })
@@ -180,7 +180,8 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 	return split.NewSet(w.TeamBy, others).Rows(), nil
 }
 
-// followHops reads all chains before erasing any hop, because a deletion could make an ambiguous link look unique.
+// followHops erases the rows that downstream services logged for the same requests, such as a model behind a gateway.
+// It reads all links first, because a deletion could make an ambiguous link look unique.
 func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth int) error {
 	// levels groups the inner hops by their position in the chain.
 	levels := make(map[int][]*table.Exchange)
@@ -227,14 +228,15 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 	return nil
 }
 
-// mayErase reports whether inner hop x may be erased. taken is the chain's starting row, then the hops already chosen.
+// mayErase reports whether the downstream row x may be erased. It must share the tenant of taken[0], name no other
+// user, and link directly to one of taken, the rows already chosen.
 func (w *walker) mayErase(taken []*table.Exchange, x *table.Exchange) bool {
 	isSameTenant := x.Tenant(w.TeamBy) == taken[0].Tenant(w.TeamBy)
 	isDirect := slices.ContainsFunc(taken, func(outer *table.Exchange) bool { return hop.Fit(outer, x) })
 	return isSameTenant && !namesOtherUser(x, taken[0]) && isDirect
 }
 
-// explainKept returns why a hop or a candidate in the chain of an erased row stays.
+// explainKept returns the reason why x is not erased, although it may belong to the same request as an erased row.
 func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.Exchange) KeptReason {
 	switch {
 	case x.Tenant(w.TeamBy) != erased.Tenant(w.TeamBy):

@@ -31,7 +31,7 @@ var sampledRateColumn = table.MustColumn("sampled_rate")
 // column at a time. It is safe for concurrent use.
 type Aggregator struct {
 	query table.AggregateQuery
-	// steps is the result of AggregateQuery.Steps.
+	// steps holds the start of each time step, followed by the end of the last step.
 	steps []table.Timestamp
 }
 
@@ -48,7 +48,7 @@ func NewAggregator(query table.AggregateQuery) (*Aggregator, error) {
 	return &Aggregator{query: query, steps: steps}, nil
 }
 
-// CacheKey is the same for two aggregators only if they give the same [Partial] for rows that are in both periods.
+// CacheKey identifies the query's grouping and sums, without its filter, as a key for caching partial results.
 func (a *Aggregator) CacheKey() string {
 	q := a.query
 	var phase table.Timestamp
@@ -64,7 +64,7 @@ func (a *Aggregator) NewPartial() *Partial {
 	return newPartial(a.query.Limit, nil)
 }
 
-// EstimateBytes returns about the most memory that the result for a number of rows takes, if their values are short.
+// EstimateBytes estimates the peak memory of aggregating this many rows, assuming short group values.
 func (a *Aggregator) EstimateBytes(rows int) int {
 	groups := len(a.steps) + 1
 	if len(a.query.GroupBy) > 0 {
@@ -77,7 +77,7 @@ func (a *Aggregator) EstimateBytes(rows int) int {
 
 // Aggregate returns the result for some rows that match the filter. Besides the groups, it takes a few MiB while it runs.
 func (a *Aggregator) Aggregate(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
-	// A scan takes about 40 bytes for each row, and a query runs many scans at once.
+	// Scan in batches to bound memory. A scan takes about 40 bytes per row, and a query runs many scans at once.
 	const maxScanRows = 1 << 16
 
 	total := a.NewPartial()
@@ -95,7 +95,6 @@ func (a *Aggregator) Aggregate(ctx context.Context, set rowset.RowSet, rows rows
 	return total, nil
 }
 
-// scan aggregates the selected rows. The selection must not be empty.
 func (a *Aggregator) scan(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
 	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
 	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
@@ -111,7 +110,7 @@ func (a *Aggregator) scan(ctx context.Context, set rowset.RowSet, rows rowset.Se
 	if err := s.count(ctx, times); err != nil {
 		return nil, fmt.Errorf("count requests: %w", err)
 	}
-	// The measures reuse the memory of the times.
+	// Reuse the slice of times as the buffer for the values of sums and histograms.
 	s.numbers = slices.Grow(times[:0], len(rows))[:len(rows)]
 	for n, name := range a.query.Sums {
 		if err := s.sum(ctx, n, name); err != nil {
@@ -132,8 +131,8 @@ type aggregateScan struct {
 	set     rowset.RowSet
 	rows    rowset.Selection
 	partial *Partial
-	// These have an element for each of the rows. numbers has the measure that was read last. weights is nil if the
-	// query has none.
+	// These slices hold each row's group, its value in the column being summed, and its sampling weight. weights is nil
+	// for an unweighted query.
 	groups           []*partialGroup
 	numbers, weights []int64
 	// counted lists the distinct groups, by partialGroup.index.
@@ -161,7 +160,7 @@ func (s *aggregateScan) splitByField(ctx context.Context, field table.Field) err
 
 	column := field.Columns[0]
 	err := rowset.ScanIndexed(ctx, s.set, column, s.rows, func(i int, value table.Value) {
-		// A score can have a label after its number, and a foreign file can have a key twice in one map.
+		// Use only a row's first entry for the key. A score's label, or a file from another writer, can repeat the key.
 		if value.Key != field.MetadataKey || i < next {
 			return
 		}
@@ -176,7 +175,7 @@ func (s *aggregateScan) splitByField(ctx context.Context, field table.Field) err
 	return err
 }
 
-// splitByStep returns the time of each row, or nil if the query has no steps.
+// splitByStep subdivides the groups by time step. It returns each row's time, or nil for a query without steps.
 func (s *aggregateScan) splitByStep(ctx context.Context) ([]int64, error) {
 	if len(s.steps) == 0 {
 		return nil, nil
@@ -207,7 +206,7 @@ func (s *aggregateScan) splitByStep(ctx context.Context) ([]int64, error) {
 	return times, nil
 }
 
-// count settles the groups, and counts their rows. times holds the time of each row, or is nil without steps.
+// count applies the group limit, and counts each group's rows. times holds each row's time, or is nil without steps.
 func (s *aggregateScan) count(ctx context.Context, times []int64) error {
 	if s.query.IsWeighted {
 		s.weights = make([]int64, len(s.rows))
@@ -244,7 +243,6 @@ func (s *aggregateScan) weight(i int) int64 {
 	return max(s.weights[i], 1)
 }
 
-// sum computes the nth sum of each group.
 func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
 	if table.IsScore(name) {
 		return rowset.ScanIndexed(ctx, s.set, table.ScoresColumn, s.rows, func(i int, entry table.Value) {
@@ -304,7 +302,7 @@ func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
 	return nil
 }
 
-// readMeasure reads one of measureNames into s.numbers.
+// readMeasure reads each row's value of a numeric column, or of missing_tokens, into s.numbers.
 func (s *aggregateScan) readMeasure(ctx context.Context, name string) error {
 	if name != table.MissingTokens {
 		fillWithNull(s.numbers)

@@ -33,7 +33,7 @@ const (
 // it in all rows, so partials give the same result in whichever order they are merged.
 type Partial struct {
 	limit int
-	// size is the groups' total weight against the limit. Trimming needs a sort, so it waits for twice the limit.
+	// size counts the groups, with long keys counting extra. Excess groups are trimmed once it exceeds twice the limit.
 	size   int
 	groups map[groupKey]*partialGroup
 	// cutoff is the lowest key that was trimmed, or nil. Keys from cutoff on are counted in others.
@@ -48,9 +48,9 @@ type groupKey struct {
 
 type partialGroup struct {
 	groupKey
-	// isOther is true for the groups in Partial.others, and for those that were moved there. They have no values.
+	// isOther marks an overflow group, which collects the rows of all groups beyond the query's limit.
 	isOther bool
-	// totals is nil until rows are counted, and has neither Values nor Start.
+	// totals holds the group's counts, sums and histograms. It is nil until the first row is counted.
 	totals *table.Group
 	// index numbers the groups that one scan has counted, from 0. It is set together with totals.
 	index int
@@ -76,7 +76,7 @@ func (k groupKey) size() int {
 	return 1 + len(k.values)/valueBytesPerGroup
 }
 
-// Size returns what a group counts against [table.AggregateQuery.Limit].
+// Size returns how many groups g counts as toward [table.AggregateQuery.Limit]: one, or more if its values are long.
 func Size(g *table.Group) int {
 	var values []byte
 	for _, value := range g.Values {
@@ -162,7 +162,7 @@ func (g *partialGroup) add(other *partialGroup) {
 	g.totals.Add(*other.totals)
 }
 
-// Merge adds the result of the same query for other rows. It neither modifies nor keeps it.
+// Merge adds the result of the same query over different rows to p. It neither modifies nor retains other.
 func (p *Partial) Merge(other *Partial) {
 	if other.cutoff != nil {
 		p.cut(*other.cutoff)

@@ -18,9 +18,9 @@ import (
 const (
 	// maxDuration is how far back the search for an outer hop goes. Longer durations are capped to it.
 	maxDuration = time.Hour
-	// maxRounds bounds the links between a row and its farthest hop.
+	// maxRounds limits how many links in a row the search follows, with one round of queries for each link.
 	maxRounds = 8
-	// maxFitsPerOrigin bounds the memory for a client that sends the same ID in all requests.
+	// maxFitsPerOrigin limits a row's candidate hops per service component, in case a client always sends the same ID.
 	maxFitsPerOrigin = 100
 	// batchRows bounds the IDs of one query, and so the period that it reads.
 	batchRows = 50
@@ -37,13 +37,13 @@ func Find(
 	return FindAmong(ctx, querier, table.Filter{}, rows, unreadable)
 }
 
-// FindAmong is [Find] among the rows that match a filter without IDs.
+// FindAmong is like [Find], but considers only the hops that match among. That filter must not set IDs.
 func FindAmong(
 	ctx context.Context, querier table.Querier, among table.Filter, rows []*table.Exchange,
 	unreadable *table.UnreadableFiles,
 ) ([]Chain, error) {
 	fitting := make(map[Ref][]*table.Exchange)
-	// A link also depends on the other row's candidates, which may share other IDs. So search in rounds.
+	// Search in rounds: a link must be unique in both directions, so each candidate's own candidates are read next.
 	unread := rows
 	for range maxRounds {
 		unread = slices.DeleteFunc(slices.SortedFunc(slices.Values(unread), compareKeys), func(x *table.Exchange) bool {
@@ -102,7 +102,7 @@ func readFitting(
 				if !Fit(x, other) || Contains(known, other) {
 					continue
 				}
-				// Rows of later retries are read first, so reserve half the limit for rows that are nested in time.
+				// Reserve half the limit for candidates that overlap x in time, or later retries could use it up.
 				count := countOrigin(known, other)
 				if count < maxFitsPerOrigin/2 || count < maxFitsPerOrigin && isNested(x, other) {
 					fitting[NewRef(x)] = append(known, other)
@@ -113,8 +113,8 @@ func readFitting(
 	return nil
 }
 
-// decisiveFits returns the candidates whose own candidates must be read to decide a link. If two nested candidates
-// share an origin, the link to that origin is ambiguous anyway.
+// decisiveFits returns the candidate hops to search from in the next round. It skips a service component with several
+// candidates during the same request, because that link is ambiguous anyway.
 func decisiveFits(rows []*table.Exchange, fitting map[Ref][]*table.Exchange) []*table.Exchange {
 	var decisive []*table.Exchange
 	for _, x := range rows {

@@ -22,8 +22,8 @@ const maxSkew = time.Second
 const (
 	// MinUniqueIDBytes is the length from which a response ID is taken as unique. Ollama's chatcmpl-417 is shorter.
 	MinUniqueIDBytes = 16
-	// maxDelay is how long after a row that was cut short its inner hop can begin, as after a queue or a cold start. It
-	// is Knative's default for max-revision-timeout-seconds.
+	// maxDelay is how long after a request timed out or was abandoned a downstream service can still begin it, as after a
+	// cold start. It is Knative's default for max-revision-timeout-seconds.
 	maxDelay = 10 * time.Minute
 )
 
@@ -70,12 +70,12 @@ type Chain struct {
 	Candidates []*table.Exchange
 }
 
-// Outer returns the hops outside the row, the outermost first.
+// Outer returns the rows that upstream services, such as a gateway, logged for the request, the outermost first.
 func (c Chain) Outer() []*table.Exchange {
 	return c.Hops[:c.Index]
 }
 
-// Inner returns the hops inside the row, the innermost last.
+// Inner returns the rows that downstream services, such as a model, logged for the request, the innermost last.
 func (c Chain) Inner() []*table.Exchange {
 	return c.Hops[c.Index+1:]
 }
@@ -85,9 +85,9 @@ func (c Chain) Has(x *table.Exchange) bool {
 	return Contains(c.Hops, x)
 }
 
-// Link returns the chain of a row. Two rows are linked if they [Fit], and neither fits a second row of the other's
-// origin: clients choose the IDs. fitting has, for each row, all rows that fit it. A row without an entry is linked to
-// nothing.
+// Link returns the rows that were logged for the same request as x. fitting maps each row to the rows that [Fit] it.
+// Clients can reuse IDs, so two rows are linked only if each is the other's sole candidate from its service component.
+// A row without an entry in fitting is linked to nothing.
 func Link(x *table.Exchange, fitting map[Ref][]*table.Exchange) Chain {
 	chain := Chain{Hops: []*table.Exchange{x}}
 	for i := 0; i < len(chain.Hops); i++ {
@@ -128,16 +128,16 @@ func plausibleFits(x *table.Exchange, fitting map[Ref][]*table.Exchange) []*tabl
 	})
 }
 
-// Fit reports whether two rows have different origins and share an ID, and whether their times agree. The time of one
-// must enclose the other's, give or take [maxSkew], unless the earlier row was cut short. A row without a duration
-// counts as an instant.
+// Fit reports whether two rows can belong to the same request. They must share an ID and come from different service
+// components. One's time span must enclose the other's, within [maxSkew], unless the earlier request timed out or was
+// abandoned. A row without a duration counts as an instant.
 func Fit(a, b *table.Exchange) bool {
 	isRequestID := func(id string) bool { return id != "" && (id == b.RequestID || id == b.ClientRequestID) }
 	sharesID := isRequestID(a.RequestID) || isRequestID(a.ClientRequestID) || isSameResponse(a, b)
 	return sharesID && NewOrigin(a) != NewOrigin(b) && (isNested(a, b) || outlives(a, b) || outlives(b, a))
 }
 
-// isSameResponse trusts a short ID only together with the token counts. Unknown counts prove nothing.
+// isSameResponse reports whether two rows share a response ID. A short ID also requires known, equal token counts.
 func isSameResponse(a, b *table.Exchange) bool {
 	isEqual := func(m, n *int64) bool { return m == n || m != nil && n != nil && *m == *n }
 	hasSameTokens := isEqual(a.InputTokens, b.InputTokens) && isEqual(a.OutputTokens, b.OutputTokens)
@@ -152,7 +152,7 @@ func isCutShort(x *table.Exchange) bool {
 	return x.Failed == nil || *x.Failed && (x.Status < minErrorStatus || slices.Contains(timeoutStatuses, x.Status))
 }
 
-// outlives reports whether inner can be work that went on after outer was cut short.
+// outlives reports whether inner can be a downstream request that went on after outer timed out or was abandoned.
 func outlives(inner, outer *table.Exchange) bool {
 	return isCutShort(outer) && inner.Time > outer.Time && !inner.Time.Time().After(latestInnerStart(outer))
 }
@@ -213,7 +213,6 @@ func Contains(rows []*table.Exchange, x *table.Exchange) bool {
 	return slices.ContainsFunc(rows, func(row *table.Exchange) bool { return NewRef(row) == NewRef(x) })
 }
 
-// countOrigin counts the rows that have the origin of x.
 func countOrigin(rows []*table.Exchange, x *table.Exchange) int {
 	count := 0
 	for _, row := range rows {

@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// [FindMix] samples the newest rows per origin, so that the busiest origin does not crowd out the others.
+// [FindMix] samples this many service components, and this many rows of each, so a busy one cannot hide the others.
 const (
 	sampledOrigins       = 10
 	sampledRowsPerOrigin = 25
@@ -26,7 +26,7 @@ const (
 // request is known to be counted twice.
 type Mix []table.Comparison
 
-// CountOrigins returns how many rows of a selection each service and component has. The origins have no namespace.
+// CountOrigins counts the matching rows by service and component. The keys leave Namespace empty.
 func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filter) (map[Origin]int64, error) {
 	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"service", "component"}, Limit: sampledOrigins}
 	result, err := querier.Aggregate(ctx, query)
@@ -40,9 +40,9 @@ func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filte
 	return counts, nil
 }
 
-// FindMix looks in a sample of a selection for a request that is in it more than once. counts is what [CountOrigins]
-// returns. If lastRequests has the [table.Group.Last] of an origin, only the 24 hours up to then are sampled.
-// Unreadable files are skipped.
+// FindMix samples the matching rows for requests that several services logged, and returns the conditions that exclude
+// the duplicates. counts comes from [CountOrigins]. If lastRequests gives the time of a service's last request, only
+// the 24 hours before it are sampled. Unreadable files are skipped.
 func FindMix(
 	ctx context.Context, querier table.Querier, filter table.Filter,
 	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
@@ -52,7 +52,7 @@ func FindMix(
 	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
 	})
-	// A hop search scans the whole period of its rows, so origins that end on different days are searched separately.
+	// Group the samples by the day of their service's last request, because a search scans the whole span of its rows.
 	samples := make(map[int64][]*table.Exchange)
 	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
 		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
@@ -91,7 +91,7 @@ func FindMix(
 	return mix, nil
 }
 
-// Warning returns sentences with the filter to add. The mix must not be empty.
+// Warning tells the user that requests are counted twice, and which filter avoids that. m must not be empty.
 func (m Mix) Warning() string {
 	return "Some requests appear twice or more, because several hops have logged them, such as a gateway and its model. " +
 		"To leave out the outer hops, add the filter " + table.JoinSearch(m, "")
@@ -116,7 +116,7 @@ func leaveOut(outer, inner *table.Exchange, counts map[Origin]int64) table.Compa
 			return table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
 		}
 	}
-	// Two hops differ in their origins, so the inner hop has a value that the outer one lacks.
+	// All fields that differ are empty in the outer row, so select the inner row's value instead.
 	return table.Comparison{Field: fields[0], Operator: table.Equal, Value: columnText(inner, fields[0])}
 }
 

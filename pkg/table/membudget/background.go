@@ -24,8 +24,8 @@ func (b *Budget) Background(ctx context.Context) context.Context {
 	return context.WithValue(ctx, budgetKey{}, b)
 }
 
-// Throttle makes background work wait for memory like an event, and holds that until release is called. It cannot fail:
-// if the wait ends without memory, the work goes on anyway. It does nothing in other contexts.
+// Throttle waits for memory for background work, and holds it until release is called. If the wait times out, the work
+// proceeds anyway. Throttle does nothing unless ctx comes from [Budget.Background].
 func Throttle(ctx context.Context, bytes int64) (release func()) {
 	b, _ := ctx.Value(budgetKey{}).(*Budget)
 	if b == nil {

@@ -96,7 +96,7 @@ type Budget struct {
 	mu      sync.Mutex
 	used    usage
 	holders map[*Lease]bool
-	// waiters is ordered oldest first.
+	// waiters lists the leases that wait for memory, oldest first.
 	waiters []*Lease
 	// overdrafts maps an account to its only lease that may exceed the account's share.
 	overdrafts map[account]*Lease
@@ -130,7 +130,7 @@ func (b *Budget) freeBytes(kind Kind, used usage) int64 {
 	return free
 }
 
-// overdraftBytes is freeBytes for a lease that is large, or exceeds its share.
+// overdraftBytes returns the memory available to a large or over-quota lease: the free bytes minus a 1/8 reserve.
 func (b *Budget) overdraftBytes(kind Kind, used usage) int64 {
 	return b.freeBytes(kind, used) - b.sizeBytes/8
 }
@@ -201,7 +201,7 @@ func (b *Budget) abandon(l *Lease, err error) {
 	}
 }
 
-// evictFor disconnects the slow clients that a waiting lease outranks.
+// evictFor frees memory for waiter by disconnecting slow clients of its own account, or of one that uses more.
 func (b *Budget) evictFor(waiter *Lease) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -240,7 +240,7 @@ func (b *Budget) dispatch() {
 
 // precedes reports whether a new request must queue behind a waiting one.
 func (b *Budget) precedes(older, l *Lease) bool {
-	// Without priority, a steady flow of events would starve a flush until it proceeds without a reservation.
+	// Let waiting background work go first. Otherwise a steady flow of events would starve a flush of memory.
 	if older.account == backgroundAccount && b.rivalBytes(l) > b.sizeBytes/8 {
 		return true
 	}
@@ -279,7 +279,7 @@ func (b *Budget) grant(l *Lease) (isGranted bool) {
 	return true
 }
 
-// findDeadlock returns the lease to refuse if no waiting holder could go on even after all others have finished.
+// findDeadlock returns a lease to fail if the leases that hold memory all wait for each other, and otherwise nil.
 func (b *Budget) findDeadlock() *Lease {
 	stuck := slices.DeleteFunc(slices.Clone(b.waiters), func(l *Lease) bool { return !b.holders[l] })
 	var remaining usage
@@ -296,7 +296,7 @@ func (b *Budget) findDeadlock() *Lease {
 		return nil
 	}
 
-	// Spare the first lease, so that it finishes. At the lowest priority, refuse the largest account's newest lease.
+	// Choose the victim by lowest priority, then largest account, then newest lease. Spare the first, so that one ends.
 	slices.SortStableFunc(stuck, func(x, y *Lease) int { return cmp.Compare(y.priority(), x.priority()) })
 	victim := stuck[len(stuck)-1]
 	for _, l := range slices.Backward(stuck[1:]) {

@@ -18,7 +18,7 @@ import (
 const (
 	// entryBytes estimates what an entry of a cache takes apart from its value, including a key with a file's name.
 	entryBytes = 512
-	// protectionTime is how long after its last use a protected entry keeps its place against new entries.
+	// protectionTime is how long after its last use an entry in the cache's protected half cannot be displaced.
 	protectionTime = 5 * time.Minute
 )
 

@@ -34,7 +34,7 @@ type Lease struct {
 	budget  *Budget
 	account account
 	number  uint64
-	// isLarge means that the request has announced a body that is going to take more than an eighth of the budget.
+	// isLarge is true if the request's declared body size will need more than an eighth of the budget.
 	isLarge bool
 
 	// reserved is the sum of the current reservations, and held is what the budget has granted.
@@ -61,8 +61,8 @@ func (b *Budget) Open(ctx context.Context, kind Kind, team string) (context.Cont
 	return context.WithValue(ctx, scopeKey{}, &Scope{lease: l, maxBytes: math.MaxInt64}), l
 }
 
-// Announce tells the budget the size of the request's body, which is negative if it is unknown. Call it before any
-// reservation. It reserves nothing, because a claim costs the sender nothing.
+// Announce marks the lease as large if the request declares a large body. bodyBytes is negative if unknown. Call it
+// before any reservation. It reserves nothing, because the declared size is unverified.
 func (l *Lease) Announce(bodyBytes int64) {
 	if l != nil {
 		l.isLarge = bodyBytes > l.budget.sizeBytes/8/(1+RowCopies)
@@ -76,7 +76,7 @@ func (l *Lease) Close() {
 	}
 }
 
-// priority is higher for a request whose refusal does more harm.
+// priority ranks leases for breaking a deadlock. The lease with the lowest value is refused first.
 func (l *Lease) priority() int {
 	switch {
 	case l.hasResponded.Load():
@@ -131,7 +131,7 @@ func WithScope(ctx context.Context, maxBytes int64) (context.Context, *Scope) {
 	return context.WithValue(ctx, scopeKey{}, s), s
 }
 
-// Reserve is [Scope.Reserve] for the scope of a context. Without [WithScope], that lasts as long as the lease.
+// Reserve calls [Scope.Reserve] on the context's scope. Without [WithScope], the bytes are held until the lease closes.
 func Reserve(ctx context.Context, bytes int64) error {
 	s, _ := ctx.Value(scopeKey{}).(*Scope)
 	return s.Reserve(ctx, bytes)

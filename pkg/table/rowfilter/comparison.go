@@ -15,7 +15,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-// clauseCondition compiles a clause of a valid filter.
 func clauseCondition(clause []table.Comparison) condition {
 	var predicates []func(table.Value) bool
 	for _, c := range clause {

@@ -22,9 +22,9 @@ type Matcher struct {
 	filter table.Filter
 	// conditions must all hold. The cheapest come first.
 	conditions []condition
-	// search is nil for a filter without words. Its terms are the last conditions.
+	// search holds the filter's search words, or is nil. Each word also adds an entry at the end of conditions.
 	search *Search
-	// accepts is nil unless the matcher is from Narrow.
+	// accepts is an extra predicate that rows must satisfy. It is nil unless [Matcher.Narrow] has set it.
 	accepts func(*table.Exchange) bool
 }
 
@@ -42,7 +42,7 @@ type condition struct {
 	lookup *rowset.Lookup
 }
 
-// Compile validates a filter. The error matches [table.ErrInvalid].
+// Compile validates a filter and returns its Matcher. The error matches [table.ErrInvalid].
 func Compile(filter table.Filter) (*Matcher, error) {
 	if err := filter.Validate(); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func Compile(filter table.Filter) (*Matcher, error) {
 	return m, nil
 }
 
-// Narrow returns a matcher whose Select and Matches also ask a predicate, which gets the short columns of a row.
+// Narrow returns a copy of m that also requires accepts to be true. accepts gets rows without bodies and texts.
 func (m *Matcher) Narrow(accepts func(*table.Exchange) bool) *Matcher {
 	narrowed := *m
 	narrowed.accepts = accepts
@@ -144,7 +144,7 @@ func (m *Matcher) Select(ctx context.Context, set rowset.RowSet, rows rowset.Sel
 
 // Matches reports whether one exchange matches.
 func (m *Matcher) Matches(x *table.Exchange) bool {
-	// Rows fails only if the context is done.
+	// Ignore the error: selecting from rows in memory fails only if the context is canceled.
 	rows, _ := m.Select(context.Background(), rowset.Rows{x}, rowset.Selection{0})
 	return len(rows) == 1
 }

@@ -29,7 +29,7 @@ var (
 func (m *Matcher) SelectResent(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
 	found := make(map[int]search.Set)
 	for _, column := range table.SearchedColumns {
-		// Throughout a loop of tool calls, the input is the same old message.
+		// Skip the bodies, and the input too: during a loop of tool calls, it repeats an old user message.
 		if column.Class == table.ClassBody || column == inputColumn || len(rows) == 0 {
 			continue
 		}

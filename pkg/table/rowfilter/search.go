@@ -72,7 +72,7 @@ func (s *Search) conditions() []condition {
 		}
 		conditions = append(conditions, condition{columns: table.SearchedColumns, newPredicate: newPredicate})
 	}
-	// One pass over an index serves all terms.
+	// Attach the index lookup for all terms to the first condition, so that the index is read only once.
 	conditions[0].lookup = &rowset.Lookup{Terms: s.Terms}
 	return conditions
 }
@@ -82,10 +82,9 @@ var bodyColumns = []*table.Column{
 	table.MustColumn("response"), table.MustColumn("response_binary"),
 }
 
-// CountOpaqueBodies returns the number of bodies that a search for the filter's text can read only as bytes, in
-// those of the rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an
-// unknown encoding, also within base64. A row whose search_text was cut off counts as one. It returns 0 for a filter
-// without a text.
+// CountOpaqueBodies counts the bodies that may hide the filter's text from a search, such as images, compressed data
+// and unknown encodings, also within base64. It checks the rows that meet the filter's other conditions. A row with a
+// truncated search_text counts as one. It returns 0 for a filter without a text.
 func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (int, error) {
 	if m.search == nil {
 		return 0, nil
@@ -98,7 +97,7 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 	isReadable := func(text string) bool {
 		return !slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(text) })
 	}
-	// The elements of a binary tensor are not revealed one by one, so a search can miss a text in base64 there.
+	// A binary tensor's string counts as searchable only without base64, which is not decoded there.
 	isPlain := func(text string) bool { return isReadable(text) && !search.HasBlob(text) }
 	isCutOff := func(v table.Value) bool { return len(v.Text) >= table.MaxSearchTextBytes }
 	cutOff, err := set.Match(ctx, table.MustColumn("search_text"), rows, isCutOff)

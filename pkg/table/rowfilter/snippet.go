@@ -28,8 +28,8 @@ const (
 	placeHistory    = "history"
 )
 
-// Snippets returns up to three snippets, each of which shows a further word. It prefers what is new in the exchange to
-// its history, and decoded text to a raw body. isComplete is false if a word is missing, as it can be without bodies.
+// Snippets returns up to three excerpts of x, each with a different search word. It prefers new messages to history,
+// and decoded text to a raw body. isComplete is false if a word was not found, as when x was read without bodies.
 func (s *Search) Snippets(x *table.Exchange) (snippets []table.Snippet, isComplete bool) {
 	var found search.Set
 	for place, text := range s.searchedTexts(x) {
@@ -74,7 +74,7 @@ func (s *Search) newSnippet(place, line string) table.Snippet {
 	return table.Snippet{Place: place, Text: line, Marks: s.Find(line)}
 }
 
-// searchedTexts yields the places and the texts of an exchange, in the order of preference.
+// searchedTexts yields each text of x with a label such as "input", starting with the best source for a snippet.
 func (s *Search) searchedTexts(x *table.Exchange) iter.Seq2[string, string] {
 	return func(yield func(place, text string) bool) {
 		messages := sync.OnceValue(func() []llm.Message {
@@ -121,7 +121,7 @@ func latestMessages(messages []llm.Message) []llm.Message {
 	return slices.DeleteFunc(slices.Clone(messages[first:]), isPreamble)
 }
 
-// yieldMessages yields the parts of messages. textPlace is the place of what the user or the model wrote.
+// yieldMessages yields each message part with a label, such as "tool call". Ordinary text gets the label textPlace.
 func yieldMessages(messages []llm.Message, textPlace string, yield func(place, text string) bool) bool {
 	for _, message := range messages {
 		for _, part := range message.Parts {

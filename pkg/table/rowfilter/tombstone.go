@@ -33,14 +33,14 @@ type Tombstone struct {
 	Identity []byte `json:"identity"`
 	// Conditions maps the name of each other field to the hash of its value.
 	Conditions map[string][]byte `json:"conditions,omitempty"`
-	// MinTime and MaxTime are a [table.TimeRange] that ends before the erasure. As dates, not all would be valid in JSON.
+	// MinTime and MaxTime bound the erased period in Unix microseconds, inclusively. JSON dates could not express all.
 	MinTime   int64     `json:"min_time"`
 	MaxTime   int64     `json:"max_time"`
 	ExpiresAt time.Time `json:"expires_at"`
 }
 
-// NeedsTombstone reports whether a filter selects a user or a session, and has no condition that a hash cannot stand
-// for, such as a text or a comparison.
+// NeedsTombstone reports whether an erasure by this filter can also drop late events. The filter must select a user or
+// a session and use only equalities, because a tombstone stores hashes of the values.
 func (m *Matcher) NeedsTombstone() bool {
 	hasOnlyEqualities := !m.filter.HasWords() && len(m.filter.Comparisons) == 0 && !m.filter.HasIDs()
 	hasSingleValues := len(m.filter.Conditions()) == len(m.filter.Where)
@@ -98,7 +98,7 @@ func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
 	return t
 }
 
-// conditionHash is salted with the identity, so equal hashes cannot reveal that two tombstones share a team.
+// conditionHash hashes a condition, salted with the user's or session's hash so that tombstones cannot be correlated.
 func (t Tombstone) conditionHash(key []byte, name, value string) []byte {
 	return keyedHash(key, string(t.Identity), name, value)
 }
@@ -154,7 +154,7 @@ func (s *TombstoneSet) Matches(x *table.Exchange) bool {
 	return false
 }
 
-// canonicalName is the same for all spellings of a metadata attribute. It does not apply to the field id.
+// canonicalName returns a field's column name, or metadata.NAME for an attribute. Do not call it for the field id.
 func canonicalName(f table.Field) string {
 	if f.IsMetadata() {
 		return table.MetadataPrefix + f.MetadataKey
@@ -162,7 +162,7 @@ func canonicalName(f table.Field) string {
 	return f.Columns[0].Name
 }
 
-// MatchingValues returns each value that a filter on the field can have to match an exchange. Numbers are ranges.
+// MatchingValues returns every value v for which the condition f=v matches x. Numbers are formatted as "LOW..HIGH".
 func MatchingValues(f table.Field, x *table.Exchange) []string {
 	var values []string
 	for _, column := range f.Columns {

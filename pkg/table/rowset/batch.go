@@ -23,9 +23,9 @@ const (
 	minRowBytes   = 1 << 10
 )
 
-// ReadEach calls visit with each of the given rows and all its columns, in the given order, which need not be
-// ascending. It reads about 4 MiB at a time, or up to 16 MiB of a large set that is not in that order. It stops at the
-// first error of visit. Before each batch it calls throttle with the size of the largest row, and afterwards the result.
+// ReadEach calls visit with each of the rows, in the given order, and stops at the first error. It reads whole rows in
+// batches of about 4 MiB, or up to 16 MiB if they are not ascending. Before each batch it calls throttle with the size
+// of the largest row, and after the batch it calls the returned release function.
 func ReadEach(
 	ctx context.Context, set RowSet, rows []int,
 	throttle func(ctx context.Context, rowBytes int64) (release func()), visit func(row int, x *table.Exchange) error,

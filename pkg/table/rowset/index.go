@@ -21,11 +21,11 @@ type IndexedRowSet interface {
 	Candidates(ctx context.Context, rows Selection, lookup Lookup) (Selection, error)
 }
 
-// Lookup is a question to an index. One of its fields is set.
+// Lookup describes the words or the IDs to find in a block's index. Exactly one of its fields is set.
 type Lookup struct {
 	// Terms must each occur in one of [table.SearchedColumns].
 	Terms search.Terms
-	// IDHashes must contain the [HashID] of the value of one of [table.IndexedColumns], or of its [PresenceID].
+	// IDHashes holds the [HashID] of each wanted ID or [PresenceID]. A row is a candidate if it matches any of them.
 	IDHashes map[uint32]bool
 }
 
@@ -38,8 +38,8 @@ func NewIDLookup(ids ...string) Lookup {
 	return Lookup{IDHashes: hashes}
 }
 
-// PresenceID returns the ID that an index lists for rows in which a column is set, or for rows in which it is NULL. A
-// real ID with the same text only causes a needless scan.
+// PresenceID returns a pseudo-ID under which the index records that a column is set, or NULL, in some rows. A real ID
+// with the same text only causes a needless scan.
 func PresenceID(column *table.Column, isSet bool) string {
 	if isSet {
 		return column.Name + " is set"
@@ -47,7 +47,7 @@ func PresenceID(column *table.Column, isSet bool) string {
 	return column.Name + " is null"
 }
 
-// HashID returns what an index stores of an ID, so a change needs a new index version.
+// HashID returns the hash under which a block's index stores an ID. Changing it requires a new index version.
 func HashID(id string) uint32 {
 	return uint32(xxhash.Sum64String(id))
 }

@@ -46,13 +46,13 @@ func ReadNumbers(ctx context.Context, set RowSet, column *table.Column, rows Sel
 	return ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) { numbers[i] = max(value.Int, 0) })
 }
 
-// MatchByScan implements [RowSet.Match] for a set that has no dictionary to take a shortcut with.
+// MatchByScan implements [RowSet.Match] by scanning the column and testing every value.
 func MatchByScan(
 	ctx context.Context, set RowSet, column *table.Column, rows Selection, predicate func(table.Value) bool,
 ) (Selection, error) {
 	var matched Selection
 	err := set.Scan(ctx, column, rows, func(row int, value table.Value) {
-		// A map column has several values in one row.
+		// Add a row only once, although a map column yields several values for it.
 		isMatched := len(matched) > 0 && matched[len(matched)-1] == row
 		if !isMatched && predicate(value) {
 			matched = append(matched, row)

@@ -15,16 +15,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// Matcher selects the scores that an erasure deletes. A target is an exchange, which stands for all its scores, or
-// a [Row], which stands for all versions of that score. Without targets, it selects the rows that match the filter
-// and have its text in the score itself. It is safe for concurrent use.
+// Matcher selects the scores that an erasure deletes. Given target exchanges, it selects all their scores, and given a
+// score's [Row], all versions of that score. Without targets, it selects the scores that match the filter and contain
+// its text. It is safe for concurrent use.
 type Matcher struct {
 	filter, text, files *rowfilter.Matcher
 	targets             map[string][]*table.Exchange
 }
 
-// NewMatcher validates the filter, whose namespace and team the targets must be in. The error matches
-// [table.ErrInvalid].
+// NewMatcher returns a Matcher for an erasure's filter and targets. The targets must be in the filter's namespace and
+// team. The error matches [table.ErrInvalid].
 func NewMatcher(filter table.Filter, targets []*table.Exchange, teamBy string) (*Matcher, error) {
 	m := &Matcher{targets: make(map[string][]*table.Exchange)}
 	var err error
@@ -87,8 +87,9 @@ func (m *Matcher) Select(
 	})
 }
 
-// MatchesWaiting reports whether a waiting score may belong to a target, or has the text and may belong to an exchange
-// that matches the filter. namespaces and where are from its [table.ScoreRequest].
+// MatchesWaiting reports whether to erase a score that is not attached yet. That is so if it may belong to a target or,
+// without targets, if it contains the filter's text and may meet its other conditions. namespaces and where come from
+// the score's [table.ScoreRequest].
 func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where map[string]string) bool {
 	mayBelong := func(values func(field string) []string) bool {
 		for field, wanted := range where {
@@ -119,7 +120,8 @@ func (m *Matcher) isTargeted(score table.Score, isOwner func(*table.Exchange) bo
 	})
 }
 
-// HasSameTenant compares by the team attribute stored in the score's row, because --team-by may have changed since.
+// HasSameTenant reports whether a score's row and x share their namespace and team. It compares the team attribute
+// stored in the row, because --team-by may have changed since.
 func HasSameTenant(row, x *table.Exchange) bool {
 	for name, value := range row.Metadata {
 		if isTeam := !SetAttribute(new(table.Score), name, value); isTeam && x.Metadata[name] != value {

@@ -42,7 +42,7 @@ func readText(body string) (text string, isText bool) {
 		return text, !strings.ContainsFunc(text, isBinaryControl) && !strings.ContainsRune(text, unicode.ReplacementChar)
 	}
 	if utf8.ValidString(body) {
-		// UTF-32, and UTF-16 within other data, can be valid UTF-8.
+		// Treat NUL bytes as a sign of binary data, because UTF-32 and embedded UTF-16 can pass as valid UTF-8.
 		return body, !strings.Contains(body, "\x00") && !strings.HasPrefix(body, pdfHeader)
 	}
 	if strings.ContainsFunc(body, isBinaryControl) || strings.Contains(body, pdfHeader) {
@@ -67,7 +67,7 @@ func isBinaryControl(r rune) bool {
 	return r < ' ' && !unicode.IsSpace(r)
 }
 
-// detectUTF16 returns nil unless a value begins with a byte order mark, or with two Latin characters in UTF-16.
+// detectUTF16 returns a value's UTF-16 encoding, judging by a byte order mark or two Latin characters, or else nil.
 func detectUTF16(value string) encoding.Encoding {
 	if len(value) < 4 {
 		return nil

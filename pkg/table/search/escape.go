@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxEscapeDepth allows for JSON inside a JSON string.
+	// maxEscapeDepth is how many levels of JSON escaping a search decodes. Two levels cover JSON inside a JSON string.
 	maxEscapeDepth = 2
 
 	// shortEscapes lists the bytes that can follow a backslash in JSON, and shortEscaped what each decodes to.
@@ -24,7 +24,7 @@ const (
 	invalidByteBase = unicode.MaxRune + 1
 )
 
-// splitChars returns the characters of a text as readChar does without escapes.
+// splitChars splits a text into runes. Each invalid UTF-8 byte becomes a pseudo-rune, and escapes are not decoded.
 func splitChars(text string) []rune {
 	var chars []rune
 	for position := 0; position < len(text); {
@@ -35,7 +35,7 @@ func splitChars(text string) []rune {
 	return chars
 }
 
-// encodeChar is the inverse of splitChars for one character.
+// encodeChar returns the UTF-8 bytes of r, or the original byte if r stands for an invalid one.
 func encodeChar(r rune) []byte {
 	if r >= invalidByteBase {
 		return []byte{byte(r - invalidByteBase)}

@@ -21,7 +21,7 @@ var extraVariants = []string{
 	"iIİı", "αΑάΆ", "εΕϵέΈ", "ηΗήΉ", "ιΙ\u0345\u1fbeίΊ", "οΟόΌ", "υΥύΎ", "ωΩ\u2126ώΏ", "'’",
 }
 
-// caseVariants returns a character in all its cases. Like readChar and expansions, it is part of [VocabularyVersion].
+// caseVariants returns r in all its cases. Changing it, readChar or expansions requires a new [VocabularyVersion].
 func caseVariants(r rune) []rune {
 	for _, variants := range extraVariants {
 		if strings.ContainsRune(variants, r) {
@@ -40,8 +40,8 @@ func leastVariant(r rune) rune {
 	return slices.Min(caseVariants(r))
 }
 
-// expansions maps the letters that Unicode's full case folding turns into several characters, such as ß and the
-// ligature ﬁ, to the least variants of those. It omits İ, which is a variant of i.
+// expansions maps each letter that case-folds to several characters, such as ß and the ligature ﬁ, to those characters
+// in canonical case. It omits İ, which is treated as a case of i.
 var expansions = sync.OnceValue(func() map[rune][]rune {
 	table := make(map[rune][]rune)
 	fold := cases.Fold()
@@ -56,7 +56,7 @@ var expansions = sync.OnceValue(func() map[rune][]rune {
 	return table
 })
 
-// expand applies expansions to a text, so that ß becomes SS.
+// expand replaces each letter that case-folds to several characters with those characters, such as ß with SS.
 func expand(text string) string {
 	var expanded []byte
 	for _, r := range splitChars(text) {
@@ -69,7 +69,7 @@ func expand(text string) string {
 	return string(expanded)
 }
 
-// expandingLetters lists the keys of expansions by the first character of their expansion.
+// expandingLetters groups the letters that case-fold to several characters by the first one, such as ß under S.
 var expandingLetters = sync.OnceValue(func() map[rune][]rune {
 	letters := make(map[rune][]rune)
 	for letter, expansion := range expansions() {

@@ -15,7 +15,7 @@ type hashSet struct {
 	count int
 }
 
-// add reports whether a hash is new.
+// add inserts a hash, and reports whether it was new.
 func (s *hashSet) add(hash uint64) bool {
 	if 2*s.count >= len(s.slots) {
 		s.grow()
@@ -44,7 +44,7 @@ func (s *hashSet) grow() {
 	}
 }
 
-// reset may run after every row, so it drops a sparse table instead of clearing it.
+// reset empties the set. It drops a large, sparse table, because clearing it after every row would be slow.
 func (s *hashSet) reset() {
 	if isSparse := len(s.slots) > max(16*s.count, minSlots); isSparse {
 		s.slots = nil

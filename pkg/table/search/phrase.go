@@ -91,7 +91,7 @@ type phraseAutomaton struct {
 	// ASCII. A letter such as ß enters the state of its expansion's last character.
 	charStates  map[rune]stateSet
 	asciiStates [utf8.RuneSelf]stateSet
-	// gapStates are the states of all gaps, and gapEnds the last state of each.
+	// gapStates marks the states that match the characters between two words. gapEnds marks the last of each run.
 	gapStates, gapEnds stateSet
 }
 
@@ -174,7 +174,7 @@ func (a *phraseAutomaton) findEnd(text string) (int, bool) {
 	}
 }
 
-// searchSlots exceeds the length of the longest character: a surrogate pair whose 12 bytes are each escaped again.
+// searchSlots is the size of phraseSearch's ring buffer. It exceeds the 72 bytes of a twice-escaped surrogate pair.
 const searchSlots = 128
 
 // phraseSearch simulates an automaton on a text. A backslash can be read in several ways that end at different
@@ -183,7 +183,7 @@ type phraseSearch struct {
 	automaton *phraseAutomaton
 	text      string
 	states    []uint64
-	// lengths counts the words in use in each state set, so that a step can skip the unused words.
+	// lengths counts the uint64 elements in use in each state set, so that a step can skip the rest.
 	lengths [searchSlots]uint16
 	// lastActive is the last position that has active states.
 	lastActive int
@@ -198,7 +198,7 @@ func (s *phraseSearch) run(start, end int) (position int, isFound bool) {
 			continue
 		}
 
-		// Only a backslash begins an escape, and only an escaped backslash begins one that is escaped again.
+		// Try the character literally, then as a JSON escape, then as a double escape, for as long as it is a backslash.
 		for depth := 0; depth <= maxEscapeDepth; depth++ {
 			r, next, isValid := readChar(s.text, position, depth)
 			if isValid && s.step(active, r, next) {
@@ -258,7 +258,7 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 			next |= current & a.gapStates[i]
 		}
 
-		// A gap can end after any character. The sum carries into its last state if any state before that is active.
+		// The gap between two words may end early. Use an addition's carry to activate its last state from any earlier one.
 		var sum uint64
 		gapBodies := a.gapStates[i] &^ a.gapEnds[i]
 		sum, gapCarry = bits.Add64(next&gapBodies, gapBodies, gapCarry)

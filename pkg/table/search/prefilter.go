@@ -24,7 +24,7 @@ type bytePattern []string
 // prefilter finds the places where a phrase may begin: every way to write the phrase begins with one of its patterns.
 // It looks for all of them at once with the shift-and algorithm, at a few CPU cycles per byte whatever the text is.
 type prefilter struct {
-	// allowed has a bit for each offset of each pattern, which is set for the bytes that are allowed there.
+	// allowed maps each byte to a bit mask of the pattern positions at which that byte may occur.
 	allowed [256]uint64
 	// firstBits and lastBits mark the ends of the patterns.
 	firstBits, lastBits uint64
@@ -35,14 +35,14 @@ func newPrefilter(words []string) *prefilter {
 	f := new(prefilter)
 	chars := splitChars(words[0])
 
-	// The phrase begins with some characters in their shortest encoding. Either that goes on for a whole pattern, or the
-	// next character is escaped, or it is a longer variant such as the Kelvin sign for k, or ß for ss.
+	// Add a pattern for each position at which the text can first depart from the phrase's plain bytes, by an escape or by
+	// a longer variant such as ß for ss. plain collects the pattern for the text without such a departure.
 	var plain bytePattern
 	for len(chars) > 0 && len(plain)+2 <= maxPatternBytes {
 		variants := slices.Concat(caseVariants(chars[0]), contractions(chars))
 		shortest, longer := encodeVariants(variants)
 		if len(plain) == 0 && !hasIrregularEscape(chars[0]) {
-			// A backslash and one more byte would match too often in a body.
+			// Match the first character's whole \uXXXX escape, because \u alone occurs too often in bodies.
 			f.addUnicodeEscapes(variants)
 		} else {
 			longer[0] += `\`
@@ -77,7 +77,7 @@ func encodeVariants(variants []rune) (shortest, longer bytePattern) {
 	return shortest, longer
 }
 
-// shortEscape returns what follows the backslash in a character's escape of two bytes, if it has one.
+// shortEscape returns the character after the backslash in r's JSON escape, such as "n" for a newline, or else "".
 func shortEscape(r rune) string {
 	if i := strings.IndexRune(shortEscaped, r); i >= 0 {
 		return shortEscapes[i : i+1]
@@ -90,7 +90,7 @@ func hasIrregularEscape(r rune) bool {
 	return shortEscape(r) != "" || r == unicode.ReplacementChar
 }
 
-// gapBytes are the bytes with which a gap can begin.
+// gapBytes lists the bytes that can begin the separator between two words: all but ASCII letters.
 var gapBytes = func() string {
 	var allowed []byte
 	for b := range math.MaxUint8 + 1 {
@@ -111,7 +111,7 @@ func (f *prefilter) addUnicodeEscapes(variants []rune) {
 		}
 	}
 	f.add(slices.Concat(bytePattern{`\`, "u"}, digits))
-	// The second level can write the backslash as \u005c, the u as \u0075, and any digit as \u00XX.
+	// Add the doubly escaped forms, in which the backslash can be \u005c, the u \u0075, and any digit \u00XX.
 	f.add(bytePattern{`\`, "u", "0", "0", "5", "cC"})
 	f.add(bytePattern{`\`, `\`, `u\`, digits[0] + `\u`, digits[1] + `\u0`, digits[2] + `\u0`, digits[3] + `\u07`})
 }
@@ -136,7 +136,7 @@ func (f *prefilter) find(text string, position int) (end int, isFound bool) {
 	allowed, firstBits, lastBits := &f.allowed, f.firstBits, f.lastBits
 	var state uint64
 	for i, b := range []byte(text[position:]) {
-		// A search spends nearly all its time here. No last bit is set, so the sum equals an OR, but is one instruction.
+		// This is the search's hot loop. The operands share no bit, so + equals |, but saves an instruction.
 		state = (2*state + firstBits) & allowed[b]
 		if state&lastBits != 0 {
 			return position + i + 1, true

@@ -19,19 +19,19 @@ const (
 	deepEscape = `\\\u`
 	// escapedAmpersand is how the JSON encoders of Go, Java and .NET begin a character reference.
 	escapedAmpersand = `\u0026`
-	// escapeStrideBytes is how far a run of escapes is skipped at once, so that it needs few offsets.
+	// escapeStrideBytes is how far decodeEscapes skips after an escape, as one excerpt covers nearby escapes too.
 	escapeStrideBytes = 64
-	// maxEscapeBytes exceeds the length of a character reference.
+	// maxEscapeBytes is how far to look ahead to recognize an escape. It exceeds any HTML character reference.
 	maxEscapeBytes = 40
-	// maxBlobDepth allows for base64 in a file in base64. Anything deeper counts as binary.
+	// maxBlobDepth is how many nested levels of base64 are decoded. Anything deeper counts as binary.
 	maxBlobDepth = 2
 )
 
 var escapePrefix = regexp.MustCompile(`\\+u`)
 
-// Reveal returns what a text says in forms that a search does not read, decoded: excerpts around percent escapes,
-// character references and deeply nested JSON escapes, and the texts in base64. They are stored beside the text, so
-// decoding costs a search nothing, and the index has their words.
+// Reveal decodes the parts of a text that a search cannot match directly: percent escapes, HTML character references,
+// deeply nested JSON escapes, and base64. The caller stores the returned excerpts beside the text, so that they are
+// indexed and searched without further decoding.
 func Reveal(text string) []string {
 	lines := decodeEscapes(text)
 	visitBlobs(text, maxBlobDepth, func(blob unescape.Blob) {
@@ -57,7 +57,7 @@ func hasBinaryBlob(text string) (isFound bool) {
 // decodeEscapes returns the decoded text around each escape, with a single level of JSON escapes.
 func decodeEscapes(text string) []string {
 	var offsets []int
-	// Three single-byte searches are far faster than one combined. Look for u, as source code is full of backslashes.
+	// Search for each escape marker separately, which is faster. For \u, look for the u, as code is full of backslashes.
 	for _, sign := range []byte("%&u") {
 		for position := 0; position < len(text); position++ {
 			distance := strings.IndexByte(text[position:], sign)
@@ -111,7 +111,7 @@ func visitValue(key, value string, depth int, visit func(unescape.Blob)) {
 func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
 	if isURLEncoded := !strings.Contains(text, `"`) && !strings.Contains(text, " "); isURLEncoded {
 		for field := range strings.SplitSeq(text, "&") {
-			// An equals sign can also be the padding of base64.
+			// Split the field into key and value, unless its equals sign is only base64 padding.
 			key, value, _ := strings.Cut(field, "=")
 			if strings.Trim(value, "=\r\n") != "" && !strings.Contains(key, ",") {
 				visitValue(key, unescape.Decode(value).String(), depth, visit)
@@ -141,7 +141,7 @@ func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
 		if key != "b64" && strings.Contains(value, " ") && !strings.Contains(value, ";base64,") {
 			continue
 		}
-		// Some encoders escape the slash, the plus sign or the padding, and others wrap lines.
+		// Undo JSON escapes first, because some encoders escape base64's /, + and =, or wrap its lines.
 		for level := 0; level <= maxEscapeDepth && strings.Contains(value, `\`); level++ {
 			value = unescapeJSON(value)
 		}

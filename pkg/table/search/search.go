@@ -114,7 +114,7 @@ func (ts Terms) AddOccurring(found Set, text string) Set {
 	return found
 }
 
-// AddRevealed is AddOccurring for what [Reveal] finds in a text.
+// AddRevealed returns found plus the terms that occur in the encoded parts of a text, such as base64: see [Reveal].
 func (ts Terms) AddRevealed(found Set, text string) Set {
 	if found == ts.All() {
 		return found

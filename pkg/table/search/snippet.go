@@ -30,7 +30,7 @@ func (t *Term) Snippet(text string) (line string, isFound bool) {
 	end := min(match.End+windowBytes, match.Start+2*windowBytes, len(text))
 	before, matched, after := text[start:match.Start], text[match.Start:min(match.End, end)], text[min(match.End, end):end]
 
-	// In prose and in code, a backslash stands for itself.
+	// Decode escapes only if the text looks like JSON. In prose and in code, a backslash is literal.
 	isJSON := strings.Contains(text, `":`) || strings.HasPrefix(text, `["`) || strings.Contains(matched, `\`)
 	for depth := 0; isJSON && depth < maxEscapeDepth && t.OccursIn(unescapeJSON(matched)); depth++ {
 		before, matched, after = unescapeJSON(before), unescapeJSON(matched), unescapeJSON(after)

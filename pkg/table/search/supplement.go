@@ -16,9 +16,9 @@ import (
 // Phrases up to this length are always found. Storing whole texts would duplicate a chat's history.
 const excerptMarginBytes = 256
 
-// Supplement returns the excerpts that must be stored beside a raw body, so that a search finds a phrase in a text that
-// is split into parts, or that only [Reveal] decodes. It omits a text that equals readable, which is stored anyway. The
-// excerpts can share the memory of the body.
+// Supplement returns extra search text for a body: excerpts around the joints of texts that arrive in parts, and what
+// [Reveal] decodes. It skips a text equal to readable, which the caller stores anyway. The excerpts can share the
+// body's memory.
 func Supplement(body []byte, readable string) []string {
 	var lines []string
 	for _, split := range payload.SplitTexts(body) {

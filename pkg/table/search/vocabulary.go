@@ -24,7 +24,7 @@ const (
 	maxPlainEscapeBytes = 7
 	// escapeTailBytes is the length of uXXXX.
 	escapeTailBytes = 5
-	// maxHeadBytes bounds the head of a term's word: see splitWords.
+	// maxHeadBytes is how many leading ASCII bytes of a search word are looked up separately: see splitWords.
 	maxHeadBytes = 24
 	// minPieceBytes is the shortest piece of text that is worth deduplicating.
 	minPieceBytes = 64
@@ -46,7 +46,7 @@ type Vocabulary struct {
 // hashSeed is random, so nobody can choose a text that collides with another.
 var hashSeed = maphash.MakeSeed()
 
-// SizeBytes returns the length of both lists.
+// SizeBytes returns the total size of Words and HexWords.
 func (v *Vocabulary) SizeBytes() int {
 	return len(v.Words) + len(v.HexWords)
 }
@@ -63,7 +63,7 @@ func (v *Vocabulary) Reset() {
 // false if the lists would exceed maxBytes, if the value is not UTF-8, or if a letter's escape has further escapes
 // inside. Reset must then follow.
 func (v *Vocabulary) Add(value string, maxBytes int) bool {
-	// Splitting an image or a tensor into words takes 40 times as long as storing it, and yields too many words.
+	// Refuse binary data. Splitting an image or a tensor takes 40 times as long as storing it, and yields too many words.
 	if !utf8.ValidString(value) {
 		return false
 	}
@@ -73,7 +73,7 @@ func (v *Vocabulary) Add(value string, maxBytes int) bool {
 	return v.addText(value, maxBytes)
 }
 
-// addText skips the pieces that it has seen before, such as the history of a chat.
+// addText adds the words of a text. It skips the pieces that it has seen before, such as the history of a chat.
 func (v *Vocabulary) addText(text string, maxBytes int) bool {
 	for text != "" {
 		piece := firstPiece(text)
@@ -133,8 +133,8 @@ func (v *Vocabulary) addPiece(text string, maxBytes int) bool {
 	return v.addWord(word, maxBytes)
 }
 
-// addEscapeTail adds the word that begins at the u of an escape, for as long as the head of a term can reach. A match
-// can begin anywhere, so "e9s" occurs in `caf\u00e9s`.
+// addEscapeTail indexes the literal characters of a \uXXXX escape and the letters after it as a word. A search also
+// matches those characters: "e9s" occurs in `caf\u00e9s`.
 func (v *Vocabulary) addEscapeTail(text string, maxBytes int) bool {
 	v.tail = v.tail[:0]
 	position := 0
@@ -167,9 +167,9 @@ func (v *Vocabulary) addWord(word []byte, maxBytes int) bool {
 	return true
 }
 
-// readWordChar returns the folded character at a position, and the position after it. Of the ways in which a phrase can
-// read a backslash, at most one gives a character of a word. If none does, it returns 0 and skips only the backslash,
-// so `\nfoo` has the word NFOO, in which both "foo" and "nfoo" occur.
+// readWordChar returns the unescaped, case-folded word character at a position, and the position after it. For any
+// other character it returns 0, and of an escape it then skips only the backslash. So `\nfoo` is indexed as NFOO, in
+// which both "foo" and "nfoo" occur.
 func readWordChar(text string, position int) (char rune, next int) {
 	char, afterLiteral, _ := readChar(text, position, 0)
 	next = afterLiteral
@@ -192,7 +192,6 @@ func foldChar(r rune) rune {
 	return least
 }
 
-// foldedChars is a lookup table for foldChar.
 var foldedChars = sync.OnceValue(func() *[1 << 16]uint16 {
 	var folded [1 << 16]uint16
 	for r := range folded {
@@ -210,8 +209,8 @@ func isHex(word []byte) bool {
 	return true
 }
 
-// splitWords returns strings that the words of a [Vocabulary] contain if a phrase occurs. It cuts each word after its
-// head of ASCII, which can match inside an escape. The rest cannot, because it is too far in, or is not ASCII.
+// splitWords returns the substrings that a [Vocabulary] must contain if the phrase occurs. Each word is split after its
+// leading ASCII characters, because those can also match the digits of an escape, which are indexed separately.
 func splitWords(phrase string) [][]byte {
 	var folded []rune
 	for _, r := range splitChars(phrase) {
@@ -229,8 +228,8 @@ func splitWords(phrase string) [][]byte {
 	return parts
 }
 
-// MayOccurIn returns false only if one of the terms occurs in none of the values of a [Vocabulary], given its lists. It
-// calls hexWords only if the answer depends on them, but may do so repeatedly.
+// MayOccurIn checks the terms against the word lists of a [Vocabulary]. It returns false only if some term is certainly
+// absent. It calls hexWords only if that list is needed, but may do so repeatedly.
 func (ts Terms) MayOccurIn(words []byte, hexWords func() []byte) bool {
 	if ts.lackPart(func(part []byte) bool { return !isHex(part) && !bytes.Contains(words, part) }) {
 		return false
@@ -240,7 +239,7 @@ func (ts Terms) MayOccurIn(words []byte, hexWords func() []byte) bool {
 	})
 }
 
-// lackPart reports whether some term cannot match, because each of its forms needs a part that is missing.
+// lackPart reports whether some term cannot match, because each of its Unicode forms needs a missing substring.
 func (ts Terms) lackPart(isMissing func(part []byte) bool) bool {
 	isComplete := func(form *phraseAutomaton) bool { return !slices.ContainsFunc(form.parts, isMissing) }
 	return slices.ContainsFunc(ts, func(term *Term) bool { return !slices.ContainsFunc(term.phrase, isComplete) })

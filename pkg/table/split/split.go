@@ -23,7 +23,7 @@ const (
 	// maxUnnumberedDuration is the most time between the events of one exchange of KServe's logger, whose clients can
 	// reuse an ID. Knative ends a request after ten minutes by default.
 	maxUnnumberedDuration = time.Hour
-	// searchMargin is how far from a half the other one is looked for.
+	// searchMargin is how far before and after an unpaired request or response its counterpart is searched for.
 	searchMargin = 24 * time.Hour
 )
 
@@ -32,12 +32,12 @@ func IsHalf(x *table.Exchange) bool {
 	return IsRequest(x) || x.RequestSequence == 0 && x.RequestBytes == nil && x.RequestOmitted == ""
 }
 
-// IsRequest reports whether a half is a request. Only a response or a failure sets Failed.
+// IsRequest reports whether an unpaired row is a request. Only a response or a failure sets Failed.
 func IsRequest(half *table.Exchange) bool {
 	return half.Failed == nil
 }
 
-// MayComplete reports whether half can belong to the same exchange as an event with the same IDs at otherTime.
+// MayComplete reports whether an unpaired request or response can pair with an event with the same IDs at otherTime.
 func MayComplete(half *table.Exchange, otherTime table.Timestamp) bool {
 	if half.Agent != "" {
 		return true // An agent uses an ID once.
@@ -49,14 +49,14 @@ func MayComplete(half *table.Exchange, otherTime table.Timestamp) bool {
 	return 0 <= duration && duration <= maxUnnumberedDuration
 }
 
-// Set is a set of rows, which tells the two halves of an exchange apart.
+// Set is a set of rows, in which the separately stored request and response of an exchange are distinct elements.
 type Set struct {
 	teamBy    string
 	rows      map[rowKey]*table.Exchange
 	exchanges map[exchangeKey]bool
 }
 
-// rowKey identifies a row, and exchangeKey has what both halves of an exchange share.
+// rowKey identifies a row. exchangeKey holds the fields that an exchange's request and response share.
 type (
 	rowKey struct {
 		exchangeKey
@@ -92,14 +92,14 @@ func (s *Set) key(x *table.Exchange) rowKey {
 	return rowKey{exchangeKey: shared, time: x.Time, isRequest: IsRequest(x)}
 }
 
-// Contains reports whether a row is in the set, or is the joined row of a half in the set. It needs only the short
-// columns.
+// Contains reports whether x is in the set, or was joined from a request or response in the set. It reads only the
+// short columns of x.
 func (s *Set) Contains(x *table.Exchange) bool {
 	key := s.key(x)
 	if s.rows[key] != nil || IsHalf(x) {
 		return s.rows[key] != nil
 	}
-	// A joined row has the time of its request. An agent uses an ID once.
+	// x is a joined row. Look for its request, which shares its time, or for any event with its sidecar's unique ID.
 	key.isRequest = true
 	return s.rows[key] != nil || x.Agent != "" && s.exchanges[key.exchangeKey]
 }
@@ -127,7 +127,7 @@ func (s *Set) Filter() table.Filter {
 			team = ""
 		}
 	}
-	// A filter cannot have a blank value.
+	// Restrict the filter to the common namespace and team. Skip blank values, which a filter rejects.
 	shared := map[string]string{table.NamespaceColumn.Name: namespace, table.TeamField(s.teamBy): team}
 	for field, value := range shared {
 		if strings.TrimSpace(value) != "" {
@@ -137,8 +137,8 @@ func (s *Set) Filter() table.Filter {
 	return filter
 }
 
-// FindOthers searches a table for the missing half of each element. The elements must be halves, and need not be in
-// that table. If an ID was reused, a response belongs to the last request before it. The set must not be empty.
+// FindOthers searches a table for the missing request or response of each row in the set. The set must hold only
+// unpaired rows, and at least one. If an ID was reused, a response belongs to the last request before it.
 func (s *Set) FindOthers(
 	ctx context.Context, exchanges table.Querier, unreadable *table.UnreadableFiles,
 ) (*Set, error) {

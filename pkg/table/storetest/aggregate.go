@@ -17,7 +17,7 @@ import (
 
 var (
 	measures = []string{"duration_ms", "input_tokens", "output_tokens", "failed", "sampled_rate", table.MissingTokens}
-	// timeZones change their clocks before and within a dataset, or have an offset that is no whole hour.
+	// timeZones lists the zones to test: some switch daylight saving time near the dataset, and one is offset by 5:45.
 	timeZones = []string{"", "Europe/Berlin", "America/New_York", "Asia/Kathmandu", "Pacific/Auckland"}
 )
 
@@ -75,7 +75,7 @@ func (s *suite) checkAggregate() error {
 	return s.tryAlternatives(s.tryCount)
 }
 
-// aggregateChanges returns a function for each part of a query that makes it random. The first is for the filter.
+// aggregateChanges returns functions that each randomize one part of query. The first randomizes the filter.
 func (s *suite) aggregateChanges(query *table.AggregateQuery) []func() {
 	some := func(names []string, counts ...int) (picked []string) {
 		for range pick(s.random, counts...) {
@@ -102,7 +102,7 @@ func (s *suite) tryCount(filter table.Filter) error {
 	return s.tryAggregate(query, s.model.matching(filter).aggregate(query))
 }
 
-// tryAggregate asks twice, because the second answer can come from a cache.
+// tryAggregate checks a query's result against want. It runs the query twice, to test the cached result too.
 func (s *suite) tryAggregate(query table.AggregateQuery, want table.Aggregation) error {
 	for range 2 {
 		got, err := s.querier.Aggregate(s.t.Context(), query)
@@ -120,7 +120,7 @@ func (s *suite) tryAggregate(query table.AggregateQuery, want table.Aggregation)
 }
 
 func (m model) aggregate(query table.AggregateQuery) table.Aggregation {
-	// No value of a dataset has a NUL, so these keys sort as the values do.
+	// Group the rows by their NUL-joined values. No value contains a NUL, so the keys sort as the values do.
 	byValues := make(map[string]model)
 	for _, r := range m {
 		key := strings.Join(r.groupValues(query), "\x00")

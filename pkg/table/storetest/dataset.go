@@ -31,14 +31,14 @@ var (
 	// Teams are the values of TeamAttribute. One needs escaping in a URL and in a file name.
 	Teams = []string{"risk", "R&D/ü=1"}
 
-	// firstNoon is on the last day of a month, and on the last before New York changes its clocks.
+	// firstNoon is when a dataset starts. The next day begins a new month, and ends daylight saving time in New York.
 	firstNoon = time.Date(2026, 10, 31, 12, 0, 0, 0, time.UTC)
-	// words make up all texts. One is part of another, one is a user's name too, one is escaped in JSON, and
-	// one is longer in capitals.
+	// words is the vocabulary of the generated texts. It covers hard cases for a search: a substring (voice), a user's
+	// name (ada), a JSON escape (Zürich) and a letter that expands in upper case (Straße).
 	words = []string{
 		"parcel", "refund", "Invoice", "voice", "Zürich", "ada", "weather", "delay", "customs", "lost", "coupon", "Straße",
 	}
-	// systemPrompt is long enough for a search to skip it as a shared prefix.
+	// systemPrompt begins every chat request. It is long enough to test that a search skips repeated prefixes.
 	systemPrompt = strings.Repeat("Be brief. ", 120)
 )
 
@@ -168,7 +168,7 @@ func (g *generator) newTenant(namespace, service string) table.Exchange {
 		return x
 	}
 	x.Metadata = map[string]string{TeamAttribute: pick(g.random, Teams...)}
-	// One attribute has a team's name as its value, one has a column's name, and one reveals its namespace.
+	// Add one tricky attribute: its value is a team's name, its name is a column's, or it occurs in one namespace only.
 	extras := map[string]string{"tier": pick(g.random, "gold", Teams[0]), "model": "m1", "of" + namespace: "yes"}
 	name := pick(g.random, slices.Sorted(maps.Keys(extras))...)
 	x.Metadata[name] = extras[name]
@@ -286,7 +286,7 @@ func (g *generator) identify(x *table.Exchange) {
 	}
 }
 
-// deliver records what arrives of an exchange.
+// deliver adds an exchange to the dataset, and randomly loses, reorders or repeats its events.
 func (g *generator) deliver(x table.Exchange, newMessages string) {
 	request, response := requestEvent(x), responseEvent(x)
 	record := Record{Exchange: &x, events: []table.Event{request, response}, newMessages: newMessages}

@@ -31,7 +31,7 @@ type row struct {
 	columns map[string]any
 	// texts are the strings that a search reads, and newTexts the ones outside a resent history. Both are in lower case.
 	texts, newTexts []string
-	// scores are the current ones. The number of each score's field is among the columns, and its label in labels.
+	// scores holds the newest version of each score. Their mean values are in columns, and their labels in labels.
 	scores []table.Score
 	labels map[string]string
 }
@@ -55,7 +55,7 @@ func (r *row) collectTexts(newMessages string) {
 	unescape := strings.NewReplacer(`\n`, "\n", `\u00fc`, "ü").Replace
 	for name, value := range r.columns {
 		text, isString := value.(string)
-		// No random word is long enough to be searched in a trace ID.
+		// Skip the request's columns, which are added below, and the IDs that a search for short words ignores.
 		isSkipped := slices.Contains([]string{"conversation_id", "trace_id", "input", "request", "request_binary"}, name)
 		if isString && !isSkipped {
 			r.newTexts = append(r.newTexts, fold(unescape(text)))
@@ -151,7 +151,7 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		return false
 	}
 	order := compareOperand(field, value, operand)
-	// An operator is spelled with the signs of the orders that it accepts, as in <=.
+	// The condition holds if the operator contains the sign of the result: "<=" contains both "<" and "=".
 	return strings.Contains(string(operator), []string{"<", "=", ">"}[order+1])
 }
 
@@ -172,7 +172,7 @@ func compareOperand(field string, value any, operand string) int {
 	}
 }
 
-// format writes a value as a filter has it.
+// format returns a value as it is written in a filter.
 func format(value any) string {
 	if text, isString := value.(string); isString {
 		return text
@@ -199,7 +199,7 @@ func wordPatterns(filter table.Filter) []*regexp.Regexp {
 	return patterns
 }
 
-// fold returns a text of a dataset in one case.
+// fold converts a text to lower case, and ß to ss.
 func fold(text string) string {
 	return strings.ReplaceAll(strings.ToLower(text), "ß", "ss")
 }
@@ -217,7 +217,7 @@ func compareKeys(a, b table.Key) int {
 	return cmp.Or(cmp.Compare(a.Time, b.Time), strings.Compare(a.CorrelationID, b.CorrelationID))
 }
 
-// position returns the cursor that a caller would make of a row.
+// position returns the pagination cursor that continues after this row.
 func (r *row) position(sort table.Sort) table.Position {
 	position := table.Position{HasValue: r.value(sort.By) != nil, Key: r.Key()}
 	switch value := r.value(sort.By).(type) {
@@ -262,7 +262,7 @@ func comparePositions(query table.Query, a, b table.Position) int {
 // selected returns the rows of all pages of a query, in ascending order of keys.
 func (m model) selected(query table.Query) model {
 	return m.matching(query.Filter).keep(func(r *row) bool {
-		// Key.Hash is the definition of a sample.
+		// Use the product's Key.Hash here, because that hash defines which rows are in a sample.
 		hash := r.Key().Hash(0)
 		isSampled := query.Sample == table.Sample{} || query.Sample.From <= hash && hash < query.Sample.To
 		return isSampled && !(query.SkipPending && r.isPending)
@@ -280,8 +280,8 @@ func (m model) ordered(query table.Query) model {
 	return m
 }
 
-// fold drops the matches that only resend the words of a filter, and counts them for the hit before them on the
-// same day.
+// fold drops the chat turns that match only in their repeated history. resent counts them under the conversation's
+// previous hit of the same day.
 func (m model) fold(filter table.Filter) (hits model, resent map[*row]int) {
 	patterns := wordPatterns(filter)
 	resent = make(map[*row]int)
@@ -350,7 +350,6 @@ func (m model) firstWithInput() *row {
 	return nil
 }
 
-// summarize sums up the turns of one conversation.
 func (m model) summarize(withScores bool) table.Conversation {
 	c := table.Conversation{Latest: m.last().project(table.WithoutBodies, withScores), Start: m[0].Time, Turns: len(m)}
 	c.Latest.Input, c.Latest.Output = excerpt(c.Latest.Input), excerpt(c.Latest.Output)
@@ -383,7 +382,7 @@ func excerpt(text string) string {
 	return string(line)
 }
 
-// wantCompleteness returns the verdicts for a dataset, in which each agent runs within one day and has long ended.
+// wantCompleteness returns the expected summaries for a dataset, whose sidecars each ran within one past day.
 func wantCompleteness(data Dataset, since time.Time) []completeness.Summary {
 	type serviceDay struct {
 		day                time.Time
@@ -420,7 +419,7 @@ func wantCompleteness(data Dataset, since time.Time) []completeness.Summary {
 	return verdicts
 }
 
-// evaluateAgents returns the verdict for the events of one service and day.
+// evaluateAgents returns the expected completeness summary for the events of one service and day.
 func evaluateAgents(byAgent map[string][]table.Event) completeness.Summary {
 	if byAgent[""] != nil {
 		return completeness.Summary{Unnumbered: true}

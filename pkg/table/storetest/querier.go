@@ -15,7 +15,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxPages is how many pages of one query are read.
 const maxPages = 4
 
 func (s *suite) checkSelect() error {
@@ -84,7 +83,7 @@ func (s *suite) trySearch(query table.SearchQuery) error {
 	})
 }
 
-// checkSnippets requires that a search for words shows them. The choice of places is left to the implementation.
+// checkSnippets verifies that a hit includes snippets exactly if words were searched, and that they mark those words.
 func checkSnippets(hit table.Hit, patterns []*regexp.Regexp) error {
 	if (len(hit.Snippets) > 0) != (len(patterns) > 0) {
 		return fmt.Errorf("%s has %d snippets for %d terms", hit.Exchange.RequestID, len(hit.Snippets), len(patterns))
@@ -102,7 +101,7 @@ func checkSnippets(hit table.Hit, patterns []*regexp.Regexp) error {
 	return nil
 }
 
-// comparePages reads the pages of a query as a caller would, each after the last exchange of the page before.
+// comparePages pages through a query's results, and compares each page with the expected rows.
 func (s *suite) comparePages(
 	query table.Query, matches model, resent map[*row]int, readPage func(table.Query) ([]table.Hit, error),
 ) error {
@@ -141,7 +140,7 @@ func (s *suite) comparePages(
 	return nil
 }
 
-// alignTies gives the rows that have the same key the order that the implementation has chosen, because any is right.
+// alignTies reorders the expected rows with equal keys to match got, because their order is unspecified.
 func alignTies(rows model, got []table.Hit) {
 	for i := range min(len(rows), len(got)) {
 		for j := i + 1; j < len(rows) && rows[j].Key() == rows[i].Key(); j++ {
@@ -191,7 +190,6 @@ func normalize(x *table.Exchange) {
 	}
 }
 
-// expectInvalidFilters passes each of invalidFilters to a method.
 func expectInvalidFilters[T any](call func(table.Filter) (T, error)) error {
 	for _, filter := range invalidFilters {
 		_, err := call(filter)
@@ -303,12 +301,12 @@ func nextPage(query table.ConversationQuery, remaining []model) (table.Conversat
 	return page, summed
 }
 
-// normalizeConversations makes the model's choice wherever Querier leaves one open: the order of conversations with the
-// same key, and which of several turns at the same time is the first.
+// normalizeConversations rewrites got to match the reference model where the result is unspecified: the order of
+// conversations with equal keys, and which of several simultaneous turns is the first.
 func normalizeConversations(got []table.Conversation, remaining []model) {
 	for i := range got {
 		normalize(got[i].Latest)
-		// A dataset has no more than two exchanges with one key.
+		// Order ties by request ID. One swap suffices, because at most two exchanges share a key.
 		if i > 0 && got[i].Latest.Key() == got[i-1].Latest.Key() && got[i].Latest.RequestID < got[i-1].Latest.RequestID {
 			got[i-1], got[i] = got[i], got[i-1]
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	// orderedFields have each type of column, with and without NULL, and with a zero that is not NULL.
+	// orderedFields lists the columns to compare and sort by. They cover each type, NULLs, and zeros that are not NULL.
 	orderedFields = []string{
 		"service", "model", "user_id", "conversation_id", "status", "grpc_status", "duration_ms", "input_tokens", "failed",
 	}
@@ -26,7 +26,7 @@ var (
 	invalidFilters = []table.Filter{
 		{Where: map[string][]string{"status": {"ok"}}},
 		{Comparisons: []table.Comparison{{Field: TeamAttribute, Operator: table.Less, Value: "a"}}},
-		// A misspelled name would select everything.
+		// A negation with a misspelled name is invalid, because it would select everything.
 		{Comparisons: []table.Comparison{{Field: "staus", Operator: table.NotEqual, Value: "200"}}},
 		{Comparisons: []table.Comparison{{Field: "score.helpfull", Operator: table.NotEqual, Value: "1"}}},
 		{Comparisons: []table.Comparison{{Field: "score.helpful", Operator: table.Less, Value: "good"}}},
@@ -36,8 +36,8 @@ var (
 	}
 )
 
-// randomFilter returns up to three conditions. They take their values from one exchange, so that together they often
-// match, and lie exactly on its bounds. Now and then that exchange is outside the backend's view.
+// randomFilter returns a filter of up to three conditions. Their values come from one random exchange, so they often
+// match, and test exact bounds. Sometimes that exchange belongs to a team that the backend hides.
 func (s *suite) randomFilter() table.Filter {
 	anchor := pick(s.random, pick(s.random, s.model, s.model, s.model, s.all)...)
 	filter := table.Filter{Where: make(map[string][]string)}
@@ -46,7 +46,7 @@ func (s *suite) randomFilter() table.Filter {
 			s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords, s.addScoreCondition)
 		addCondition(&filter, anchor)
 	}
-	// A negation is invalid if no exchange in the scope has the attribute or the score.
+	// Add no scope to comparisons on attributes or scores: a negation fails if no exchange in the scope uses the name.
 	isOfAttribute := func(c table.Comparison) bool {
 		return slices.Contains(attributeFields, c.Field) || slices.Contains(scoreFields, c.Field)
 	}
@@ -56,7 +56,7 @@ func (s *suite) randomFilter() table.Filter {
 	return filter
 }
 
-// operand returns the value of a field in an exchange, or in another if it is NULL there.
+// operand returns a value to compare a field with: anchor's value, or a random row's if anchor's is NULL.
 func (s *suite) operand(field string, anchor *row) string {
 	if field == "id" {
 		id := pick(s.random, anchor.CorrelationID, anchor.ClientRequestID, anchor.ResponseID, anchor.TraceID)
@@ -74,7 +74,7 @@ func (s *suite) operand(field string, anchor *row) string {
 
 func (s *suite) addEquality(filter *table.Filter, anchor *row) {
 	field := pick(s.random, pick(s.random, orderedFields, orderedFields, attributeFields, []string{"id", "namespace"})...)
-	// The view of one namespace may refuse to look into another.
+	// Filter by ID instead if the namespace is empty or hidden, because a restricted backend may refuse that query.
 	if field == "namespace" && (anchor.Namespace == "" || !anchor.isInScope(s.backend.View)) {
 		field = "id"
 	}
@@ -225,7 +225,7 @@ func (s *suite) randomConversationQuery() table.ConversationQuery {
 	query := table.ConversationQuery{Filter: s.randomFilter(), Limit: pick(s.random, 1, 4, 15, 1000)}
 	query.WithScores = oneIn(s.random, 2)
 	if oneIn(s.random, 3) {
-		// As if the later exchanges had arrived while the caller was paging.
+		// Set AsOf to simulate that the later exchanges arrived while the caller was paging.
 		query.AsOf = new(pick(s.random, s.all...).Key())
 	}
 	return query

@@ -87,7 +87,6 @@ func millionths(number float64) int64 {
 	return int64(math.Round(number * 1e6))
 }
 
-// returnsScores reports whether the results of a query have their scores.
 func returnsScores(query table.Query) bool {
 	return query.WithScores || slices.Contains(scoreFields, query.Sort.By)
 }

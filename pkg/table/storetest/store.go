@@ -65,7 +65,7 @@ func (s *suite) compareCompleteness(since time.Time, want []completeness.Summary
 	return compare("verdicts", got, want)
 }
 
-// refusedErasures must delete nothing.
+// refusedErasures lists invalid requests, which Erase must refuse without deleting anything.
 var refusedErasures = []erasure.Request{
 	{},
 	{Filter: table.Filter{Search: "parcel"}},
@@ -83,7 +83,7 @@ func (s *suite) checkErase() error {
 		}
 	}
 
-	// The first erasure meets rows wherever the backend has put them. A phrase also matches the turns that resend it.
+	// Erase by text first, while some rows may still be unflushed. The text also matches the turns that repeat it.
 	filter := table.Filter{Text: pick(s.random, words...), Where: map[string][]string{"namespace": {Namespaces[0]}}}
 	for range 6 {
 		if err := s.tryErase(filter); err != nil {
@@ -93,7 +93,7 @@ func (s *suite) checkErase() error {
 	}
 
 	if s.backend.supports("Completeness") {
-		// An erased event is not a lost one.
+		// Check that erased events are not reported as missing.
 		if err := s.compareCompleteness(time.Time{}, wantCompleteness(s.data, time.Time{})); err != nil {
 			return fmt.Errorf("after the erasures: %w", err)
 		}
@@ -102,14 +102,14 @@ func (s *suite) checkErase() error {
 }
 
 func (s *suite) tryErase(filter table.Filter) error {
-	// A cache must not keep this count.
+	// Count before the erasure to fill the caches, so that the count afterwards would reveal a stale entry.
 	if err := s.tryCount(filter); err != nil {
 		return fmt.Errorf("before: %w", err)
 	}
 	erased := s.model.matching(filter)
 	s.model = s.model.keep(func(r *row) bool { return !slices.Contains(erased, r) })
 
-	// A repetition finds nothing.
+	// Erase twice. The second run must find nothing.
 	for _, want := range []int{len(erased), 0} {
 		got, err := s.store().Erase(s.t.Context(), erasure.Request{Filter: filter, AllServers: true})
 		if err != nil {

@@ -34,7 +34,7 @@ var seeds = flag.Uint64("storetest.seeds", 2, "number of random datasets that th
 // Feature is a method of [store.Erasable], by its name, or [FilterScope].
 type Feature string
 
-// FilterScope is [table.Filter.Scope].
+// FilterScope is the feature of restricting a query to some teams with [table.Filter.Scope].
 const FilterScope Feature = "Filter.Scope"
 
 // Backend describes an implementation.
@@ -65,7 +65,7 @@ var (
 		{FilterScope, (*suite).checkScope},
 		{"ScoreNames", (*suite).checkScoreNames},
 	}
-	// Erase changes the data, so it comes last.
+	// These checks apply only to a store.Erasable. Erase changes the data, so it comes last.
 	storeChecks = []check{
 		{"ServerInfo", (*suite).checkServerInfo},
 		{"Completeness", (*suite).checkCompleteness},
@@ -99,7 +99,7 @@ func runSeed(t *testing.T, backend Backend, seed uint64) {
 			s := &suite{
 				t: t, backend: backend, querier: querier, data: data, all: all,
 				model: all.matching(table.Filter{Scope: backend.View}),
-				// A stream for each check gives it the same queries when it runs alone.
+				// Seed each check separately, so that it makes the same queries when it runs alone.
 				random: rand.New(rand.NewPCG(seed, uint64(i+1))),
 			}
 			if err := backend.evaluate(c.feature, c.run(s)); err != nil {
@@ -113,7 +113,7 @@ func (b Backend) supports(feature Feature) bool {
 	return !slices.Contains(b.Unsupported, feature)
 }
 
-// evaluate returns nil if a check has ended as the backend has declared.
+// evaluate returns a check's error. For a feature declared unsupported, it instead requires the matching refusal.
 func (b Backend) evaluate(feature Feature, result error) error {
 	refusal := errors.ErrUnsupported
 	if feature == FilterScope {
@@ -130,16 +130,15 @@ func (b Backend) evaluate(feature Feature, result error) error {
 	}
 }
 
-// suite is the state of one check.
 type suite struct {
 	t       *testing.T
 	backend Backend
 	querier table.Querier
 	data    Dataset
-	// all has the whole dataset, and model the rows that the implementation should show.
+	// all holds every row of the dataset, and model only the rows that the implementation should show.
 	all, model model
 	random     *rand.Rand
-	// covered counts the queries that met each situation.
+	// covered counts, by name, how many queries exercised each case that the test must reach: see suite.cover.
 	covered map[string]int
 }
 
@@ -149,7 +148,7 @@ const (
 	shortQueriesPerCheck = 10
 )
 
-// repeat tries random queries. It also fails if they were too tame to prove anything.
+// repeat calls try with random queries. It also fails if the queries miss a case that the test must reach.
 func repeat[Q any](s *suite, newQuery func() Q, try func(Q) error) error {
 	queries := queriesPerCheck
 	if testing.Short() {
@@ -170,10 +169,10 @@ func repeat[Q any](s *suite, newQuery func() Q, try func(Q) error) error {
 	return s.checkCoverage()
 }
 
-// selective is the situation that a third of the queries must meet.
+// selective names the coverage case that at least a third of the random queries must reach.
 const selective = "a result that is neither empty nor the whole table"
 
-// cover records whether a query has met a situation. Some query must meet each situation that is named.
+// cover records whether a query exercised a named case. checkCoverage fails for a case that no query exercised.
 func (s *suite) cover(situation string, isMet bool) {
 	if s.covered == nil {
 		s.covered = make(map[string]int)
@@ -185,7 +184,7 @@ func (s *suite) cover(situation string, isMet bool) {
 	s.covered[situation] = count
 }
 
-// coverRows records what the expected rows of a query have.
+// coverRows records which cases a query's expected rows exercise, such as equal times or several tenants.
 func (s *suite) coverRows(rows model) {
 	times := make(map[table.Timestamp]bool)
 	tenants := make(map[[2]string]bool)

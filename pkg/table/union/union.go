@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// maxBatchBytes is about how much of its rows a union aggregates at once.
+// maxBatchBytes is the size of the batches in which the rows from several servers are aggregated.
 const maxBatchBytes = 1 << 20
 
 // New returns a Querier that reads several servers as one table. An exchange that several of them have, because they
@@ -137,12 +137,12 @@ func (q querier) merge(
 // serverStream is the rest of one server's result.
 type serverStream struct {
 	next func() (table.Hit, error, bool)
-	// front has no exchange at the end.
+	// front is the stream's next hit. Its Exchange is nil once the stream has ended.
 	front    table.Hit
 	position table.Position
 }
 
-// merger is the progress of one query.
+// merger holds the state of merging several servers' sorted results for one query.
 type merger struct {
 	query      table.Query
 	streams    []*serverStream
@@ -164,8 +164,8 @@ func (m *merger) run() {
 	}
 }
 
-// yieldPosition yields the exchanges at one position. Senders choose the keys, so one server can have several there,
-// in any order. Each is yielded as often as the server with the most copies has it.
+// yieldPosition yields the exchanges at one sort position, without the copies from other servers. One server can hold
+// several exchanges with the same key, so each is yielded as often as it occurs on any single server.
 func (m *merger) yieldPosition(position table.Position) (continues bool) {
 	yielded := make(map[hop.Origin]int)
 	for _, stream := range m.streams {
@@ -188,15 +188,15 @@ func (m *merger) yieldPosition(position table.Position) (continues bool) {
 	return true
 }
 
-// mergeCopies returns the next hit of a stream, with the highest count of resent turns that any server has for it, and
-// with the scores of all. The turns and scores that are not flushed yet are known to one server only.
+// mergeCopies returns a stream's next hit, merged with the other servers' copies: all their scores, and the highest
+// Resent count. The copies differ because unflushed turns and scores exist on one server only.
 func (m *merger) mergeCopies(stream *serverStream) table.Hit {
 	hit := stream.front
 	for _, other := range m.streams {
 		x := other.front.Exchange
 		if x != nil && hop.NewRef(x) == hop.NewRef(hit.Exchange) {
 			hit.Resent = max(hit.Resent, other.front.Resent)
-			// A caller resumes from the position of an exchange, so the score that it is sorted by must stay.
+			// Merge scores only from a copy at the same sort position, because callers use that position as their cursor.
 			isSameRow := maps.Equal(x.Metadata, hit.Exchange.Metadata) && m.compare(other.position, stream.position) == 0
 			if other != stream && isSameRow && len(x.Scores) > 0 {
 				hit.Exchange.Scores = scoring.Current(slices.Concat(hit.Exchange.Scores, x.Scores))
@@ -239,8 +239,8 @@ func (m *merger) compare(a, b table.Position) int {
 	return cmp.Or(m.query.Sort.CompareValues(a, b), byKey)
 }
 
-// NewGroup is [New] for all servers of one catalog. Trino reads the rows of all through any one of them, so a query for
-// Trino goes only to the first.
+// NewGroup is like [New] for servers that share one catalog. It sends queries for Trino only to the first server,
+// because Trino reads the flushed rows of all servers.
 func NewGroup(servers ...table.Querier) table.Querier {
 	return serverGroup{Querier: New(servers...), first: servers[0]}
 }
@@ -266,7 +266,7 @@ func (g serverGroup) MetadataKeys(ctx context.Context, filter table.Filter) ([]s
 	return querier.MetadataKeys(ctx, filter)
 }
 
-// choose sets the engine of a filter, and returns the querier that has it.
+// choose resolves filter.Engine. It returns the first server for Trino, and otherwise the union of all servers.
 func (g serverGroup) choose(ctx context.Context, filter *table.Filter) (_ table.Querier, err error) {
 	if filter.Engine, err = table.ChooseEngine(ctx, g.first, *filter); filter.Engine == table.EngineTrino {
 		return g.first, err

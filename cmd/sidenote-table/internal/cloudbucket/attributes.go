@@ -24,7 +24,7 @@ type attributes struct {
 	size    int64
 	modTime time.Time
 	md5     []byte
-	// etag is set only for S3, whose modification times have another precision in a listing than in a response header.
+	// etag identifies the version on S3, whose modification times differ between listings and reads. Elsewhere it is "".
 	etag string
 }
 
@@ -51,7 +51,7 @@ func (a attributes) object(name string) objstore.Object {
 	return objstore.Object{Name: name, Version: a.version(), Size: a.size}
 }
 
-// parseVersion is the inverse of attributes.object, except that it omits md5.
+// parseVersion recovers the size, and the ETag or the modification time, from a listed object.
 func parseVersion(object objstore.Object) attributes {
 	if etag, _, isS3 := strings.Cut(object.Version, "/"); isS3 {
 		return attributes{size: object.Size, etag: etag}
@@ -68,7 +68,7 @@ func (a attributes) describes(response *blob.Reader) bool {
 	if response.As(&get) && a.etag != "" && get.ETag != nil {
 		return unquote(get.ETag) == a.etag
 	}
-	// The header Last-Modified has whole seconds.
+	// Also accept the time truncated to seconds, which is the precision of the Last-Modified header.
 	sameTime := response.ModTime().Equal(a.modTime) || response.ModTime().Equal(a.modTime.Truncate(time.Second))
 	return sameTime && response.Size() == a.size
 }

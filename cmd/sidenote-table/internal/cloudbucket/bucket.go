@@ -48,7 +48,7 @@ type Bucket struct {
 
 	// parent is the directory of the table, which stores the owner and the journal.
 	parent *Bucket
-	// isNoneHidden is set in the parent once objstore.CheckNoneHidden has succeeded.
+	// isNoneHidden caches, in the parent bucket, that queries miss no file in a misplaced day= directory.
 	isNoneHidden atomic.Bool
 
 	// changeMu makes checking a version and replacing or deleting it one step.
@@ -99,7 +99,7 @@ func openPrefix(ctx context.Context, location url.URL, prefix string) (*Bucket, 
 	}
 	location.Path = ""
 	location.RawQuery = parameters.Encode()
-	// Google's client requests its tokens with this context, also for the flush during a shutdown.
+	// Detach the context: Google's client keeps it to refresh tokens, which the flush at shutdown still needs.
 	client, err := blob.OpenBucket(context.WithoutCancel(ctx), location.String())
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (b *Bucket) Path(object objstore.Object) string {
 	return b.prefix + object.Name
 }
 
-// checkNoneHidden calls objstore.CheckNoneHidden until it has succeeded once, which saves later requests.
+// checkNoneHidden fails if queries would miss files in day= directories outside requests/. It caches a success.
 func (b *Bucket) checkNoneHidden(ctx context.Context) error {
 	if b.parent == nil || b.parent.isNoneHidden.Load() {
 		return nil
@@ -221,7 +221,7 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	return reader{bucket: b, object: current.object(object.Name)}, nil
 }
 
-// OpenCurrent is like Open for whichever version a name has now.
+// OpenCurrent opens the current version of an object.
 func (b *Bucket) OpenCurrent(ctx context.Context, name string) (objstore.Reader, error) {
 	current, err := b.stat(ctx, name)
 	if err != nil {
@@ -308,7 +308,7 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 	return b.DeleteCurrent(ctx, object.Name)
 }
 
-// DeleteCurrent is like Delete for whichever version a name has now.
+// DeleteCurrent deletes an object without checking its version. A missing object is no error.
 func (b *Bucket) DeleteCurrent(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
@@ -354,7 +354,7 @@ func (s *Storage) TransferOwnership(ctx context.Context, from, to string) (strin
 	return to, s.parent.upload(ctx, objstore.OwnerName, options, objstore.WriteBytes([]byte(to)))
 }
 
-// upload stores nothing if write fails.
+// upload stores the output of write as an object. It stores nothing if write fails.
 func (b *Bucket) upload(
 	ctx context.Context, name string, options *blob.WriterOptions, write func(io.Writer) error,
 ) error {

@@ -12,10 +12,10 @@ import (
 	"gocloud.dev/blob"
 )
 
-// maxIdleConnections covers the parallel requests of queries and a flush. By default, the SDKs keep 2 to 10.
+// maxIdleConnections sizes the HTTP connection pool for parallel queries and a flush. The SDKs default to 2 to 10.
 const maxIdleConnections = 128
 
-// These settings are global, and must precede the first client.
+// init enlarges the SDKs' connection pools. The settings are global, and must be made before any client exists.
 func init() {
 	blob.DefaultURLMux().SetOptions(&blob.URLOpenerOptions{
 		ConfigureHTTPTransport: func(_ string, transport *http.Transport) {

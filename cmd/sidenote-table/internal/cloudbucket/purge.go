@@ -50,8 +50,8 @@ func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(na
 	return purge.run(ctx, b.prefix+prefix, func(key *string) bool { return match(b.trimKeyPrefix(key)) })
 }
 
-// FinishPurge implements objstore.Versioned. It is supported only for S3. It deletes no noncurrent version, because
-// that may be the only copy of a file that someone has deleted or overwritten by mistake.
+// FinishPurge implements objstore.Versioned, for S3 only. It reports noncurrent versions instead of deleting them,
+// because one may be the only copy of a file that was deleted or overwritten by mistake.
 func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()

@@ -51,7 +51,7 @@ const (
 type Options struct {
 	Catalog   Catalog
 	Namespace []string
-	// Fallback stores the owner, and may have blocks from before the catalog was configured.
+	// Fallback is plain storage for the owner file, the journal, and the blocks that are not in an Iceberg table.
 	Fallback objstore.Storage
 	// Logger is optional.
 	Logger *zap.Logger
@@ -63,7 +63,7 @@ type Options struct {
 type Storage struct {
 	*Bucket
 	scores *Bucket
-	// outside is Options.Fallback.
+	// outside is the plain storage outside the catalog, which holds the owner file and the journal.
 	outside objstore.Storage
 }
 
@@ -113,7 +113,7 @@ func Open(_ context.Context, address string, fallback objstore.Storage, logger *
 			properties[name] = value
 		}
 	}
-	// iceberg-go asks for vended credentials and prefers them, but Polaris's and Nessie's cannot purge versions.
+	// Prefer the user's own keys to the catalog's credentials, which on Polaris and Nessie cannot purge old versions.
 	hasOwnKeys := os.Getenv("AWS_ACCESS_KEY_ID") != "" || properties[icebergio.S3AccessKeyID] != ""
 	if hasOwnKeys && properties[delegationProperty] == "" {
 		properties[delegationProperty] = "none"
@@ -195,7 +195,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 			}
 		}
 	}
-	// A table's file hides its copy in the fallback bucket.
+	// Deduplicate by name. If a block is in both an Iceberg table and the fallback bucket, the table's file wins.
 	objects = append(objects, inFallback...)
 	slices.SortStableFunc(objects, func(a, b objstore.Object) int { return strings.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(objects, func(a, b objstore.Object) bool { return a.Name == b.Name }), nil
@@ -325,7 +325,7 @@ func (b *Bucket) Reload(ctx context.Context, tableName string) {
 	}
 }
 
-// reader notices when another process has purged its file, so that the next List shows what replaced it.
+// reader reads a data file. If the file is gone, it invalidates the table cache, so that List shows the replacement.
 type reader struct {
 	objstore.Reader
 	tables *tableCache

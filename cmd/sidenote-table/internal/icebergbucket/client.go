@@ -37,11 +37,10 @@ type Catalog interface {
 type restClient struct {
 	properties iceberg.Properties
 	connecting *semaphore.Weighted
-	// session is nil while there is no connection.
+	// session is the current connection to the catalog, or nil.
 	session atomic.Pointer[session]
 }
 
-// session is a connection with its token.
 type session struct{ Catalog }
 
 func newRESTClient(properties iceberg.Properties) *restClient {
@@ -82,7 +81,7 @@ func (c *restClient) doOnce(ctx context.Context, request func(Catalog) error) er
 		return fmt.Errorf("connect to the catalog: %w", err)
 	}
 	err = request(current)
-	// iceberg-go hides the status of a response that is not JSON, such as the 401 of a gateway.
+	// Reconnect after any REST error that may be about the token. iceberg-go hides the status of a non-JSON 401.
 	isTokenAccepted := errors.Is(err, rest.ErrForbidden) || errors.Is(err, icebergtable.ErrCommitFailed)
 	if errors.Is(err, rest.ErrRESTError) && !isTokenAccepted && c.session.CompareAndSwap(current, nil) {
 		if closer, canClose := current.Catalog.(io.Closer); canClose {

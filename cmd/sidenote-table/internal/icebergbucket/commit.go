@@ -47,7 +47,7 @@ type change struct {
 type upload struct {
 	objstore.Upload
 	name block.Name
-	// file is set once the block is in the table's storage.
+	// file is the block's manifest entry. It is nil until the block has been uploaded.
 	file iceberg.DataFile
 	// isCommitted means that the block is durable, and isTaken that another file has its name.
 	isCommitted, isTaken bool
@@ -97,8 +97,8 @@ func (b *Bucket) apply(ctx context.Context, team *teamTable, c change) (err erro
 	return b.commit(ctx, team, c)
 }
 
-// resolve compares a change with a table. It marks the uploads that are no longer pending, and returns the data files
-// that are still to be removed.
+// resolve checks how much of a change the table already contains. It marks the uploads that are committed or whose
+// names are taken, and returns the data files that are still to be removed.
 func (b *Bucket) resolve(ctx context.Context, team *teamTable, c change) (_ *teamTable, removed []dataFile, err error) {
 	team, err = b.tables.read(ctx, team, func(team *teamTable) error {
 		removed = nil
@@ -162,7 +162,7 @@ func (b *Bucket) uploadFile(ctx context.Context, team *teamTable, u *upload) (ic
 	return entry, nil
 }
 
-// describeFile downloads the footer of an upload only if the content is not in memory.
+// describeFile builds an upload's manifest entry from its Parquet footer, which it downloads unless it is in memory.
 func (t *teamTable) describeFile(ctx context.Context, location string, u *upload) (iceberg.DataFile, error) {
 	content := io.NewSectionReader(bytes.NewReader(u.Content), 0, int64(len(u.Content)))
 	if u.Content == nil {
@@ -214,7 +214,7 @@ func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
 	}
 }
 
-// tryCommit returns the new state of the table. It returns false if the commit can no longer take effect.
+// tryCommit makes one commit attempt, and returns the reloaded table. False without an error means: retry safely.
 func (b *Bucket) tryCommit(
 	ctx context.Context, before *teamTable, c change, removed []dataFile,
 ) (*teamTable, bool, error) {
@@ -266,7 +266,7 @@ func (b *Bucket) tryCommit(
 	return after, true, nil
 }
 
-// checkUnchanged fails if a table has stopped accepting a file since its upload began.
+// checkUnchanged fails if the table's partitioning or schema no longer fits an uploaded file.
 func (b *Bucket) checkUnchanged(team *teamTable, file iceberg.DataFile) error {
 	if int(file.SpecID()) != team.Metadata().DefaultPartitionSpec() {
 		return fmt.Errorf("the partitioning of Iceberg table %s has changed", team.name)

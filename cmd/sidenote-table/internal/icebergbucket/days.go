@@ -19,7 +19,7 @@ import (
 
 const (
 	secondsPerDay = 24 * 60 * 60
-	// maxManifestDays bounds the directories that are listed for a manifest without reading it.
+	// maxManifestDays is the widest day range that is taken from a manifest's bounds. A wider manifest is read instead.
 	maxManifestDays = 1000
 )
 
@@ -36,7 +36,7 @@ type dayRange struct{ first, last iceberg.Date }
 
 var (
 	allDays = dayRange{math.MinInt32, math.MaxInt32}
-	// unknownDay overlaps only allDays.
+	// unknownDay stands for a directory without a date. It overlaps no range except allDays.
 	unknownDay = dayRange{math.MinInt32, math.MinInt32}
 	// namedDays is the range of dates that a directory name can express.
 	namedDays = dayRange{
@@ -49,7 +49,7 @@ func toDate(midnight time.Time) iceberg.Date {
 	return iceberg.Date(midnight.Unix() / secondsPerDay)
 }
 
-// newDayRange returns allDays for a range that cannot be listed day by day.
+// newDayRange returns the days from first to last, or allDays if that range is invalid or too long to enumerate.
 func newDayRange(first, last iceberg.Date) dayRange {
 	if first < namedDays.first || last > namedDays.last || first > last || last-first >= maxManifestDays {
 		return allDays
@@ -61,7 +61,7 @@ func (r dayRange) overlaps(other dayRange) bool {
 	return r.first <= other.last && other.first <= r.last
 }
 
-// midnight returns the zero time unless the range is one known day.
+// midnight returns the start of a one-day range, or the zero time for any other range.
 func (r dayRange) midnight() time.Time {
 	if r.first != r.last || r == unknownDay {
 		return time.Time{}

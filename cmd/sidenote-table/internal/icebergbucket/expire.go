@@ -22,8 +22,8 @@ const errDeletionDisabled = objstore.UnsupportedPurgeError(
 	"erasure and retention free nothing in Iceberg tables with gc.enabled=false, whose old files remain: " +
 		"on Nessie, delete old tags and branches and run its garbage collector, nessie-gc. Elsewhere, unset the property")
 
-// allowsDeletion is false in a catalog that manages history by itself, as Nessie does. Such a catalog need not show all
-// snapshots that it keeps, so a file that looks unused may belong to one of its tags.
+// allowsDeletion reports whether the table's gc.enabled property permits deleting files. Nessie disables it, because a
+// file that looks unused may belong to a snapshot that Nessie does not show.
 func (t *teamTable) allowsDeletion() bool {
 	return t.Properties().GetBool(icebergtable.GCEnabledKey, icebergtable.GCEnabledDefault)
 }
@@ -41,7 +41,7 @@ func expireSnapshots(team *teamTable, transaction *icebergtable.Transaction, max
 func (t *teamTable) recentSnapshots(maxAge time.Duration) []int64 {
 	ids := []int64{t.snapshotID()}
 	for snapshot := t.CurrentSnapshot(); snapshot != nil && snapshot.ParentSnapshotID != nil; {
-		// The clock of another server can be ahead.
+		// Treat a negative age as zero, because another server's clock can be ahead.
 		if age := max(time.Since(time.UnixMilli(snapshot.TimestampMs)), 0); age >= maxAge {
 			break
 		}
@@ -66,7 +66,7 @@ func addExpiry(request *icebergtable.TableCommit, team *teamTable, maxAge time.D
 	return err
 }
 
-// deleteExpired deletes the files that one state of a table refers to, and a later one does not.
+// deleteExpired deletes the files that the table referenced before a commit, but no longer references after it.
 func (b *Bucket) deleteExpired(ctx context.Context, before, after *teamTable) error {
 	var expired []string
 	_, err := b.tables.read(ctx, after, func(after *teamTable) (err error) {
@@ -133,8 +133,8 @@ func (t *teamTable) statisticsFiles() []string {
 	return locations
 }
 
-// addExpiredManifests adds the manifests, data files and delete files of snapshots that the table no longer has, unless
-// a remaining snapshot needs them. A missing file means that another process already deleted it and its children.
+// addExpiredManifests adds to expired the manifests and files that only the given expired snapshots reference. It skips
+// a missing manifest, which another process has already deleted together with its files.
 func (t *teamTable) addExpiredManifests(
 	ctx context.Context, snapshots []icebergtable.Snapshot, expired map[string]bool,
 ) error {
@@ -187,9 +187,8 @@ func (t *teamTable) addExpiredManifests(
 	return nil
 }
 
-// neighbours returns the snapshots, apart from the current one, that must be read to learn which files of some expired
-// snapshots are still needed. A snapshot inherits files from its parent, so these are the remaining ones at either
-// end of a gap in the history, and those with a name.
+// neighbours returns the remaining old snapshots that must be read to learn which expired files are still in use. Files
+// are inherited from parents, so these are the snapshots next to an expired one, and those with a tag or branch.
 func (t *teamTable) neighbours(expired []icebergtable.Snapshot) []icebergtable.Snapshot {
 	isNeeded := map[int64]bool{}
 	for _, ref := range t.Metadata().Refs() {

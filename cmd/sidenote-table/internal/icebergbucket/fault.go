@@ -28,14 +28,14 @@ const (
 	divertAfter = 5 * time.Minute
 )
 
-// faultObject is the placeholder for an unreadable table. Its name is a compacted file's, so it covers the whole day.
+// faultObject returns a placeholder that stands for one day of an unreadable table in a listing. Opening it fails.
 func faultObject(tableName string, day dayRange, fault error) objstore.Object {
 	cause := strings.TrimPrefix(fault.Error(), table.ErrUnavailable.Error()+": ")
 	name := block.NewCompactedName(tableName, day.midnight(), "")
 	return objstore.Object{Name: name.String(), Version: faultPrefix + cause}
 }
 
-// unlessReplaced returns fault, a read error, unless another process may have just replaced and purged the object.
+// unlessReplaced returns table.ErrNotFound if the catalog no longer lists this version of a block, and else fault.
 func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version string, fault error) error {
 	_, current, err := b.findCurrent(ctx, name)
 	switch {
@@ -83,7 +83,7 @@ func (b *Bucket) createInFallback(ctx context.Context, u *upload) error {
 	return nil
 }
 
-// fallbackVersion returns the empty string if the fallback bucket does not have the object.
+// fallbackVersion returns the version of a block in the fallback bucket, or "" if the block is not there.
 func (b *Bucket) fallbackVersion(ctx context.Context, name block.Name) (string, error) {
 	objects, err := b.fallback.List(ctx, name.String())
 	if err != nil || len(objects) == 0 || objects[0].Name != name.String() {
@@ -92,7 +92,7 @@ func (b *Bucket) fallbackVersion(ctx context.Context, name block.Name) (string, 
 	return objects[0].Version, nil
 }
 
-// hasWorkingTable reports whether the catalog and the storage answer now for a table that has not refused a block.
+// hasWorkingTable reports whether some table without failed writes is readable now, which rules out a general outage.
 func (b *Bucket) hasWorkingTable(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()
@@ -110,8 +110,8 @@ func (b *Bucket) hasWorkingTable(ctx context.Context) bool {
 	})
 }
 
-// deleteCopies deletes the objects of the fallback bucket that List hides behind these versions in a table. A block is
-// in both if it was diverted although an earlier commit had taken effect. The copy must not outlive a change.
+// deleteCopies deletes the fallback bucket's duplicates of blocks that are about to leave a table, or their rows would
+// reappear. A duplicate arises if a commit seemed to fail but took effect, and the block was stored again.
 func (b *Bucket) deleteCopies(ctx context.Context, versions map[block.Name]string) error {
 	directories := map[string]bool{}
 	for name := range versions {

@@ -19,9 +19,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// dropHistory removes from the current snapshot what describes rows that are gone, and then expires the snapshots that
-// have no tag or branch, and were not current within a grace period. It returns the new state, and the ID of the
-// snapshot that was current when that period began.
+// dropHistory removes deleted files' column bounds from the manifests. It then expires the snapshots without a tag or
+// branch that were not current within grace. It returns the reloaded table, and the ID of the snapshot that was current
+// when the grace period began.
 func (b *Bucket) dropHistory(
 	ctx context.Context, team *teamTable, grace time.Duration,
 ) (_ *teamTable, keptID int64, err error) {
@@ -100,14 +100,14 @@ func (t *teamTable) findRevealing(ctx context.Context) ([]string, error) {
 	return locations, nil
 }
 
-// stageDeletedEntries rewrites the manifests from findRevealing, which drops the entries of removed files.
+// stageDeletedEntries rewrites the manifests that still store column bounds of removed files, to drop those values.
 func stageDeletedEntries(ctx context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
 	revealing, err := team.findRevealing(ctx)
 	if err != nil || len(revealing) == 0 {
 		return err
 	}
 	isRevealing := func(manifest iceberg.ManifestFile) bool { return slices.Contains(revealing, manifest.FilePath()) }
-	// Without clustering, iceberg-go leaves a single manifest as it is.
+	// Put all files into one cluster to force the rewrite. Otherwise iceberg-go leaves a single manifest unchanged.
 	oneCluster := icebergtable.WithRewriteManifestClusterBy(func(iceberg.DataFile) any { return 0 })
 	_, err = transaction.RewriteManifests(ctx, icebergtable.WithRewriteManifestPredicate(isRevealing), oneCluster)
 	return err

@@ -20,8 +20,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// FinishPurge implements objstore.Versioned. It leaves a table with only its current snapshot if an older one may have
-// a match.
+// FinishPurge implements objstore.Versioned. It expires all old snapshots of a table if one of them may still hold
+// erased rows.
 func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
 	var errs []error
 	if fallback, isVersioned := b.fallback.(objstore.Versioned); isVersioned {
@@ -31,7 +31,7 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 	if err != nil {
 		return append(errs, fmt.Errorf("cannot check old snapshots: %w", err))
 	}
-	// A compacted file's name covers its whole table. If even that name cannot match, the table is another team's.
+	// Skip other teams' tables. To recognize one, test a made-up file name that stands for all rows of the table.
 	isIgnored := func(tableName string) bool {
 		return !mayMatch(block.NewCompactedName(tableName, time.Time{}, "").String())
 	}
@@ -149,7 +149,7 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 	if err := cmp.Or(remainsErr, team.storage.PurgeMatching(ctx, prefix, isLeftover)); err != nil {
 		return err
 	}
-	// A version of a file that the table still needs may be the only way to restore it.
+	// Only report old versions of the files still in use, because such a version may be needed to restore its file.
 	return team.storage.CheckVersions(ctx, prefix, func(key string) bool {
 		return needed[key] && strings.HasSuffix(key, objstore.Extension)
 	})

@@ -21,7 +21,7 @@ import (
 // time of the upload in Unix nanoseconds before the extension.
 var uploadPattern = regexp.MustCompile(`^.*/(` + block.DayPrefix + `.+)\.([0-9]{1,19})\.parquet$`)
 
-// parseBlockName returns false for the names that are not stored in the catalog.
+// parseBlockName parses an object's name. It returns false for anything but a block, which the catalog does not store.
 func parseBlockName(text string) (block.Name, bool) {
 	name, err := block.ParseName(text)
 	return name, err == nil

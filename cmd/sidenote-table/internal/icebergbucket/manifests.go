@@ -38,7 +38,6 @@ type manifest struct {
 
 // manifestContent holds the entries of a manifest that are not marked as deleted.
 type manifestContent struct {
-	// files are sorted by name.
 	files []dataFile
 	// isRevealing is set if the manifest stores column bounds of a removed file. Sidenote writes no such bounds, but
 	// another engine may ignore metricsProperties.
@@ -56,7 +55,7 @@ func (f dataFile) exists() bool {
 	return f.location != ""
 }
 
-// version is empty if the file does not exist.
+// version returns the file's objstore version, which is based on its location, or "" if the file does not exist.
 func (f dataFile) version() string {
 	if !f.exists() {
 		return ""
@@ -109,7 +108,7 @@ func (t *teamTable) list(ctx context.Context, prefix string) ([]dataFile, error)
 	return files, nil
 }
 
-// find returns the zero value if the table does not have the object, or is nil.
+// find returns a block's data file in the current snapshot, or the zero value if there is none or t is nil.
 func (t *teamTable) find(ctx context.Context, name block.Name) (dataFile, error) {
 	if t == nil {
 		return dataFile{}, nil
@@ -144,7 +143,7 @@ func (t *teamTable) hasManifest(location string) bool {
 	return slices.ContainsFunc(t.manifests, func(m manifest) bool { return m.FilePath() == location })
 }
 
-// readManifestLists returns the manifests of some snapshots, each once. They share the caches of those in known.
+// readManifestLists returns the distinct manifests of the snapshots. It reuses content that known has already cached.
 func (t *teamTable) readManifestLists(
 	ctx context.Context, known []manifest, snapshots ...icebergtable.Snapshot,
 ) ([]manifest, error) {
@@ -179,7 +178,6 @@ func (t *teamTable) readManifestLists(
 	return manifests, nil
 }
 
-// spec returns the partition spec of a manifest, or nil.
 func (t *teamTable) spec(file iceberg.ManifestFile) *iceberg.PartitionSpec {
 	return t.Metadata().PartitionSpecByID(int(file.PartitionSpecID()))
 }
@@ -236,7 +234,6 @@ func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestCon
 	return content, err
 }
 
-// visitEntries calls visit for each entry, and closes the reader.
 func visitEntries(reader *iceberg.ManifestReader, visit func(iceberg.ManifestEntry) error) error {
 	defer reader.Close()
 	for {

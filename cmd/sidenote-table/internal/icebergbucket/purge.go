@@ -58,7 +58,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		return b.purgeDataFiles(ctx, team, name, current)
 	}
 
-	// The inputs of a merge are purged one after the other, and only the first needs the work on the whole table.
+	// Expire snapshots only if the table has changed since its last purge, because files are purged one by one.
 	keptID := team.snapshotID()
 	purged, _ := b.purgedMetadata.Load(team.name)
 	isPurged := purged == team.MetadataLocation()
@@ -67,7 +67,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		if team, keptID, err = b.dropHistory(ctx, team, grace); err != nil {
 			return err
 		}
-		// Without an expiry there is no metadata to purge, which saves a listing for each input of a merge.
+		// If no snapshot expired, skip the purge of metadata files. That saves a listing for each input of a merge.
 		isPurged = grace > 0 && team.MetadataLocation() == before
 	}
 
@@ -154,7 +154,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 	}
 	bucketURL := strings.TrimSuffix(prefix, objectKey(prefix))
 	if name.Kind() == block.KindCompacted {
-		// The name does not reveal where the other engine has put the original.
+		// Search the whole table's location, because another engine may have written the file anywhere in it.
 		prefix = commonPrefix(prefix, team.Location()+"/")
 	}
 	hasName := func(key string) bool {
@@ -184,7 +184,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		}
 	}
 	mayHaveRows := func(key string) bool {
-		// The rows of a compacted file can come from any earlier data file of the table.
+		// For a file that another engine compacted, purge all data files' old versions: any may have held its rows.
 		isDataFile := strings.HasPrefix(key, objectKey(team.Location()+"/")) && strings.HasSuffix(key, objstore.Extension)
 		return hasName(key) || name.Kind() == block.KindCompacted && isDataFile
 	}

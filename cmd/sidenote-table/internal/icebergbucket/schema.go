@@ -40,8 +40,8 @@ var initialProperties = iceberg.Properties{
 	// Each commit writes a new metadata file, so old files must be deleted.
 	icebergtable.MetadataDeleteAfterCommitEnabledKey: "true",
 	icebergtable.MetadataPreviousVersionsMaxKey:      "10",
-	// These are for other engines. Only a page that holds many turns of a conversation compresses its resent history: with
-	// its defaults, Spark writes 30 times as much.
+	// Make other engines write large zstd pages, in which the repeated history of chats compresses well. With its
+	// defaults, Spark writes 30 times as much.
 	icebergtable.ParquetCompressionKey:      "zstd",
 	icebergtable.ParquetCompressionLevelKey: "9",
 	icebergtable.ParquetPageSizeBytesKey:    strconv.Itoa(16 << 20),
@@ -120,7 +120,7 @@ func missingFields(current *iceberg.Schema, lastAssignedID int, want *iceberg.Sc
 	return missing, nil
 }
 
-// loadOrCreateTable tolerates that another server creates the table at the same time.
+// loadOrCreateTable loads a table, and creates it if necessary. Another server may create it at the same time.
 func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable, error) {
 	team, err := b.tables.loadIfExists(ctx, name)
 	if err != nil || team != nil {
@@ -129,7 +129,7 @@ func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()
 
-	// An account that may create tables need not be allowed to create namespaces.
+	// Report this error only if the namespace is missing. The account may be allowed to create only tables.
 	namespaceErr := b.catalog.CreateNamespace(ctx, b.tables.namespace, nil)
 
 	properties := maps.Clone(initialProperties)
@@ -202,7 +202,7 @@ func upgrades(metadata icebergtable.Metadata, want *iceberg.Schema) ([]icebergta
 		updates = append(updates, icebergtable.NewAddSchemaUpdate(schema))
 		updates = append(updates, icebergtable.NewSetCurrentSchemaUpdate(lastAddedSchema))
 
-		// Readers need this for files without field IDs. It must not fall behind the schema.
+		// Update the name mapping together with the schema. Readers need it for files without field IDs.
 		mapping, err := json.Marshal(schema.NameMapping())
 		if err != nil {
 			return nil, err

@@ -88,7 +88,6 @@ func (w *snapshotWriter) write(ctx context.Context) (request icebergtable.TableC
 	return request, nil
 }
 
-// writeManifests returns all manifests of the new snapshot.
 func (w *snapshotWriter) writeManifests(ctx context.Context) ([]iceberg.ManifestFile, error) {
 	spec := w.team.Spec()
 	var manifests, joined []iceberg.ManifestFile
@@ -195,7 +194,7 @@ func (w *snapshotWriter) copyEntries(
 		case entry.Status() == iceberg.EntryStatusDELETED:
 			return nil
 		case w.isRemoved(entry.DataFile().FilePath()):
-			// Other engines need this entry to notice a conflict with their own commit.
+			// Record the removal as a DELETED entry, which other engines need to detect conflicts with their own commits.
 			w.count(entry.DataFile(), "deleted-data-files", "deleted-records", "removed-files-size")
 			return writer.Delete(entry)
 		default:
@@ -207,7 +206,7 @@ func (w *snapshotWriter) copyEntries(
 func (w *snapshotWriter) writeList(ctx context.Context, manifests []iceberg.ManifestFile) error {
 	s, metadata := &w.snapshot, w.team.Metadata()
 	if metadata.Version() >= 3 {
-		// The list assigns row IDs to the manifests that have none.
+		// Count the rows that get new row IDs, which Iceberg v3 assigns to each manifest that lacks them.
 		s.FirstRowID, s.AddedRows = new(metadata.NextRowID()), new(int64)
 		for _, m := range manifests {
 			if m.ManifestContent() == iceberg.ManifestContentData && m.FirstRowID() == nil {

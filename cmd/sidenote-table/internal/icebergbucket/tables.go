@@ -48,7 +48,7 @@ type teamTable struct {
 	connectedAt time.Time
 }
 
-// snapshotID returns 0 if the table has no snapshot yet.
+// snapshotID returns the ID of the current snapshot, or 0 if there is none yet.
 func (t *teamTable) snapshotID() int64 {
 	if snapshot := t.CurrentSnapshot(); snapshot != nil {
 		return snapshot.SnapshotID
@@ -65,7 +65,7 @@ type tableCache struct {
 
 	mu      sync.Mutex
 	entries map[string]cacheEntry
-	// loads counts the loads that have begun.
+	// loads counts the table loads that have begun, to give each a sequence number.
 	loads uint64
 	// generation counts invalidations. A refresh that began before an invalidation does not make the cache fresh.
 	generation int
@@ -74,7 +74,7 @@ type tableCache struct {
 }
 
 type cacheEntry struct {
-	// table is nil if it does not exist.
+	// table is the last loaded state of the Iceberg table, or nil if the table does not exist.
 	table *teamTable
 	// load is a sequence number, so that a slow load cannot overwrite the result of a later load.
 	load uint64
@@ -122,8 +122,8 @@ func (c *tableCache) all(ctx context.Context) ([]*teamTable, map[string]error, e
 	return tables, faults, nil
 }
 
-// read calls use with a state of a table, and with a newer one if another process has expired that state meanwhile. It
-// returns the last state that it has tried.
+// read calls use with team. If another process has expired that snapshot meanwhile, it reloads the table and retries.
+// It returns the table state that it used last.
 func (c *tableCache) read(ctx context.Context, team *teamTable, use func(*teamTable) error) (*teamTable, error) {
 	for attempt := 1; ; attempt++ {
 		err := use(team)
@@ -138,8 +138,8 @@ func (c *tableCache) read(ctx context.Context, team *teamTable, use func(*teamTa
 	}
 }
 
-// collect joins the results of a function for all tables. It returns the faults as [tableCache.all] does, including
-// the faults that the function returns.
+// collect calls list for all tables in parallel, and concatenates the results. It also returns, by name, the error of
+// each table that could not be loaded or listed.
 func collect[T any](
 	ctx context.Context, c *tableCache, list func(*teamTable) ([]T, error),
 ) ([]T, map[string]error, error) {
@@ -170,7 +170,7 @@ func collect[T any](
 	return slices.Concat(results...), faults, nil
 }
 
-// refreshIfStale shares one refresh between concurrent callers. The refresh continues even if all callers cancel.
+// refreshIfStale reloads all tables if the cache has expired. Callers share one reload, which they cannot cancel.
 func (c *tableCache) refreshIfStale(ctx context.Context) error {
 	c.mu.Lock()
 	isFresh, err, generation := c.now().Before(c.freshUntil), c.refreshErr, c.generation
@@ -250,7 +250,6 @@ func (c *tableCache) reload(ctx context.Context, name string) (isLoaded bool) {
 	return true
 }
 
-// beginLoad returns the number of a new load, and the last known state of the table.
 func (c *tableCache) beginLoad(name string) (uint64, *teamTable) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -271,7 +270,7 @@ func (c *tableCache) load(ctx context.Context, name string) (*teamTable, error) 
 func (c *tableCache) loadIfExists(ctx context.Context, name string) (*teamTable, error) {
 	team, err := c.loadOnce(ctx, name)
 	if errors.Is(err, errMetadataMissing) {
-		// Another process may have replaced and expired the snapshot since the catalog has answered.
+		// Retry once, because another process may have expired the snapshot just after the catalog answered.
 		return c.loadOnce(ctx, name)
 	}
 	return team, err
@@ -309,7 +308,7 @@ func (c *tableCache) store(name string, entry cacheEntry) {
 	}
 }
 
-// newTeamTable reuses what is still valid of the previous state, which may be nil.
+// newTeamTable wraps a loaded table. It reuses the storage client and the manifests of previous, which may be nil.
 func (c *tableCache) newTeamTable(
 	ctx context.Context, name string, loaded *icebergtable.Table, previous *teamTable,
 ) (*teamTable, error) {
@@ -342,7 +341,7 @@ func (c *tableCache) newTeamTable(
 	return team, nil
 }
 
-// connect gives a table's storage the credentials that came with the table.
+// connect creates or renews a table's bucket client, with the credentials that the catalog supplied.
 func (c *tableCache) connect(ctx context.Context, team *teamTable) error {
 	// The client outlives this call, and Google's SDK keeps this context to request tokens.
 	fileIO, err := team.FS(context.WithoutCancel(ctx))

@@ -84,7 +84,7 @@ func (b *Bucket) flushTable(ctx context.Context, tableName string, uploads []*up
 		case version == "":
 			c.uploads = append(c.uploads, u)
 		default:
-			// This repeats a flush that was diverted, or that began before the catalog was configured.
+			// An earlier attempt stored this block in the fallback bucket, so finish it there instead of duplicating it.
 			if err := b.createInFallback(ctx, u); err != nil {
 				return err
 			}
@@ -105,7 +105,8 @@ func (b *Bucket) flushTable(ctx context.Context, tableName string, uploads []*up
 	return nil
 }
 
-// merge never writes to the fallback bucket: other engines and servers would miss the block, and keep its inputs.
+// merge replaces inputs with the merged block in one commit. It never uses the fallback bucket for that block, because
+// other engines and servers would miss it.
 func (b *Bucket) merge(ctx context.Context, merged *upload, inputs []objstore.Object) error {
 	c := change{operation: icebergtable.OpReplace, uploads: []*upload{merged}, removed: map[block.Name]string{}}
 	var diverted []objstore.Object
@@ -119,7 +120,7 @@ func (b *Bucket) merge(ctx context.Context, merged *upload, inputs []objstore.Ob
 			diverted = append(diverted, input)
 		}
 	}
-	// Incremental readers skip "replace" snapshots, but rows from the fallback bucket are new to the table.
+	// Use "replace" only if no input is from the fallback bucket. Incremental readers would skip such new rows.
 	if len(diverted) == len(inputs) {
 		c.operation = icebergtable.OpAppend
 	} else if len(diverted) > 0 {
@@ -212,7 +213,7 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 	return err
 }
 
-// deleteInFallback returns table.ErrConflict if the table is known to have the name too.
+// deleteInFallback deletes a block from the fallback bucket. It returns table.ErrConflict if its table lists a copy.
 func (b *Bucket) deleteInFallback(ctx context.Context, name block.Name, object objstore.Object) error {
 	if err := b.fallback.Delete(ctx, object); err != nil {
 		return err

@@ -41,7 +41,7 @@ type Server struct {
 	LegalHold atomic.Bool
 	// HidesVersions makes the server refuse to list versions.
 	HidesVersions atomic.Bool
-	// LacksVersions makes the server answer a listing of versions as Garage does.
+	// LacksVersions makes the server answer a listing of versions with 501 Not Implemented, as the Garage store does.
 	LacksVersions atomic.Bool
 	// OnRequest, if set, is called before each request is served, also concurrently.
 	OnRequest atomic.Pointer[func()]
@@ -78,7 +78,7 @@ func Start(t testing.TB) *Server {
 		key := s.AccessKey.Load()
 		switch {
 		case s.Down.Load():
-			// The client does not retry this, unlike a broken connection.
+			// Simulate the outage with a 403, because the SDK would retry a broken connection.
 			refuse(w, http.StatusForbidden, "AllAccessDisabled", "The server is down.")
 		case key != nil && !strings.Contains(r.Header.Get("Authorization"), "Credential="+*key+"/"):
 			refuse(w, http.StatusBadRequest, "ExpiredToken", "The credentials have expired.")
@@ -155,7 +155,7 @@ func (s *Server) CountVersions(part string) int {
 	return count
 }
 
-// Versions yields the key and the content of every version, current or not. A table may be running.
+// Versions yields the key and content of every object version. It skips versions that are purged meanwhile.
 func (s *Server) Versions() iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		list, err := s.Backend.ListBucketVersions(BucketName, nil, nil)

@@ -71,7 +71,7 @@ func (c *Client) Aggregate(
 	return result, nil
 }
 
-// MetadataKeys is [table.Querier.MetadataKeys] with the arguments of Aggregate. It returns up to 50,000 names.
+// MetadataKeys returns up to 50,000 attribute names of the matching exchanges. The tables are as for Aggregate.
 func (c *Client) MetadataKeys(
 	ctx context.Context, filter table.Filter, exchanges, scores [][]string,
 ) ([]string, error) {
@@ -127,7 +127,7 @@ func scanGroup(ctx context.Context, rows *sql.Rows, query table.AggregateQuery) 
 	return group, membudget.Reserve(ctx, int64(groupby.SizeBytes(&group)))
 }
 
-// parseHistogram reads the result of [histogram].
+// parseHistogram parses the text "MIN COUNT MIN COUNT …" that the SQL from [histogram] produces.
 func parseHistogram(text string) (table.Histogram, error) {
 	numbers := strings.Fields(text)
 	buckets := make(table.Histogram, len(numbers)/2)

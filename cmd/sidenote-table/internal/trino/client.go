@@ -34,7 +34,7 @@ import (
 const (
 	maxConcurrentStatements = 4
 	maxAttempts             = 3
-	// statementTimeout includes the wait for the other statements. Trino takes a minute to notice a dead worker.
+	// statementTimeout bounds a statement, including its wait for a connection. Noticing a dead worker takes a minute.
 	statementTimeout = objstore.MaxQueryDuration
 	// retryTimeout is how long a request is repeated while the coordinator cannot be reached.
 	retryTimeout = 3 * time.Second
@@ -64,7 +64,7 @@ func Open(address string) (*Client, error) {
 		return nil, fmt.Errorf("configure TLS for Trino: %w", err)
 	}
 	transport.Proxy = func(request *http.Request) (*url.URL, error) {
-		// The driver sends the credentials to whichever URL Trino names for the next page.
+		// Refuse a downgrade to HTTP, because the driver sends the credentials to any URL that Trino returns.
 		if server.Scheme == "https" && request.URL.Scheme != "https" {
 			return nil, errors.New("it links to its results without TLS: set http-server.process-forwarded=true")
 		}
@@ -115,15 +115,15 @@ func newConfig(address string) (*driver.Config, error) {
 		Source:      "sidenote",
 		AccessToken: token,
 		SSLCert:     caCerts,
-		// Trino refuses some names of the local zone.
+		// Use UTC instead of the local time zone, whose name Trino may reject.
 		TimeZone: "UTC",
-		// A prepared statement would travel in a header, which is too long for a proxy.
+		// Send the SQL in the body. A prepared statement travels in a header, which can exceed a proxy's limit.
 		DisableExplicitPrepare: true,
 		RequestRetryTimeout:    new(retryTimeout),
 	}, nil
 }
 
-// Close waits for the statements that are running.
+// Close waits for the running statements, and closes the connections.
 func (c *Client) Close() error {
 	defer c.transport.CloseIdleConnections()
 	return c.db.Close()
@@ -133,7 +133,7 @@ func (c *Client) Close() error {
 // there is an error.
 func (c *Client) run(ctx context.Context, statement fragment, scan func(*sql.Rows) (bool, error)) error {
 	for _, parameter := range statement.parameters {
-		// Trino would replace the invalid bytes, and then match other values.
+		// Refuse invalid UTF-8. Trino would replace the invalid bytes, and then match other values.
 		if text, isText := parameter.(string); isText && !utf8.ValidString(text) {
 			return table.Invalidf("invalid name or value in the query: must be UTF-8")
 		}
@@ -164,8 +164,8 @@ func (c *Client) run(ctx context.Context, statement fragment, scan func(*sql.Row
 	return c.explain(ctx, rows.Err())
 }
 
-// start returns when a statement has its first rows. Every statement sorts, so it has read all files by then. It
-// retries if a file is unreadable, because an erasure, retention or a server's start deletes old snapshots at once.
+// start runs a statement until its first rows arrive. All statements sort, so Trino has read every file by then. It
+// retries after Iceberg errors, because an erasure, retention or a restart can delete the snapshot being read.
 func start(ctx context.Context, connection *sql.Conn, statement fragment) (*sql.Rows, error) {
 	for attempt := 1; ; attempt++ {
 		rows, err := connection.QueryContext(ctx, statement.text, statement.parameters...)

@@ -54,7 +54,7 @@ func filterCondition(filter table.Filter) (fragment, error) {
 	return join(" AND ", conditions), nil
 }
 
-// operators maps NotEqual to "=", because that condition is negated as a whole.
+// operators maps each operator to its SQL. NotEqual maps to "=", because filterCondition negates the result.
 var operators = map[table.Operator]template{
 	table.Equal:          "? = ?",
 	table.NotEqual:       "? = ?",
@@ -64,7 +64,7 @@ var operators = map[table.Operator]template{
 	table.GreaterOrEqual: "? >= ?",
 }
 
-// compare translates a valid comparison, without the negation of NotEqual.
+// compare translates a valid comparison to SQL. It treats != as =, and leaves the negation to the caller.
 func compare(c table.Comparison) (fragment, error) {
 	if table.IsScore(c.Field) {
 		return compareScore(c), nil
@@ -94,7 +94,7 @@ func compare(c table.Comparison) (fragment, error) {
 	return build("(?)", join(" OR ", alternatives)), nil
 }
 
-// compareRange is compare for a column whose operand can be a range, such as 5xx.
+// compareRange translates a comparison on a number, boolean or time to SQL. The value can be a range, such as 5xx.
 func compareRange(c table.Comparison, stored *table.Column) (fragment, error) {
 	low, high, err := c.Range()
 	if err != nil {

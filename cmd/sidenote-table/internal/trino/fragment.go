@@ -20,7 +20,7 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 // template is trusted SQL. Only constants convert to it implicitly, which keeps user input out of statements.
 type template string
 
-// fragment is a part of a statement. Only templates and checked names become its text.
+// fragment is a piece of SQL with its parameters. Its text comes only from constants and validated names.
 type fragment struct {
 	text string
 	// parameters holds a value for each question mark in the text.
@@ -63,7 +63,7 @@ func column(c *table.Column) fragment {
 	return fragment{text: quoted, columns: []string{quoted}}
 }
 
-// union returns the union of the tables' rows, with only the columns that readers reference.
+// union returns a UNION ALL of the tables, with only the columns that the SQL fragments in readers use.
 func union(tables [][]string, readers ...fragment) (fragment, error) {
 	columns := slices.Compact(slices.Sorted(slices.Values(join("", readers).columns)))
 	var branches []string

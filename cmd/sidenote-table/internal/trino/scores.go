@@ -43,7 +43,7 @@ const scoreFields = `transform_values(
 		array_max(filter(same, s -> s.label <> '')).label
 	) AS ROW(number BIGINT, label VARCHAR)))`
 
-// scoredExchanges is the [union] of the exchanges with the column scores, which is NULL or a result of scoreFields.
+// scoredExchanges returns SQL for all exchanges with an added column scores, a map from name to value and label.
 func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment) (fragment, error) {
 	if len(tables.scores) == 0 {
 		rows, err := union(tables.exchanges, readers...)
@@ -87,7 +87,7 @@ WHERE ? AND ? IS NOT NULL AND coalesce(?, ?) IS NOT NULL
 GROUP BY ?`, keyNames, version, rows, keys, periodCondition(period), name, value, label, keyNames), err
 }
 
-// scoreNumber returns the number of a field score.NAME, in units of [table.ScoreScale].
+// scoreNumber returns SQL for the numeric value of the field score.NAME, in units of [table.ScoreScale].
 func scoreNumber(field string) fragment {
 	return build("element_at(scores, ?).number", table.ParseField(field).MetadataKey)
 }
@@ -99,13 +99,13 @@ func scoreLabel(field string) fragment {
 	return build("element_at(scores, ?).label", table.ParseField(field).MetadataKey)
 }
 
-// scoreText returns the number as [table.FormatScoreValue] writes it, or else the label.
+// scoreText returns SQL for a score as text: its value as [table.FormatScoreValue] writes it, or else its label.
 func scoreText(field string) fragment {
 	return build("coalesce(rtrim(rtrim(CAST(? * DECIMAL '0.000001' AS VARCHAR), '0'), '.'), ?)",
 		scoreNumber(field), scoreLabel(field))
 }
 
-// compareScore is [compare] for a field score.NAME.
+// compareScore translates a comparison on score.NAME to SQL. It leaves the negation for != to the caller.
 func compareScore(c table.Comparison) fragment {
 	if c.Value == table.AnyValue {
 		return build("? IS NOT NULL", scoreText(c.Field))

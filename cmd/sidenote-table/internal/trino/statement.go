@@ -44,8 +44,8 @@ func metadataKeysStatement(filter table.Filter, tables tables) (fragment, error)
 		rows, names, condition, table.MaxGroups), err
 }
 
-// aggregateStatement selects the first groups of a valid query, one more than its Limit, with the columns that
-// [scanGroup] reads. If cutoff is set, it selects [table.Aggregation.Others] for the groups from those values on.
+// aggregateStatement returns the SQL for a valid query's first Limit+1 groups, in the form that [scanGroup] reads. If
+// cutoff is set, the SQL instead sums up the groups from those values on, for [table.Aggregation.Others].
 func aggregateStatement(query table.AggregateQuery, tables tables, cutoff []string) (fragment, error) {
 	condition, err := filterCondition(query.Filter)
 	if err != nil {
@@ -100,8 +100,8 @@ func stepStart(steps []table.Timestamp) fragment {
 		bounds, column(table.TimeColumn), seconds)
 }
 
-// aggregates returns the count, the weight, the last time of a step, the total and the count of each sum, and each
-// histogram.
+// aggregates returns the SQL aggregates of a group, in order: the row count, the sampling weight, the latest time (only
+// with steps), the total and the count of each sum, and each histogram.
 func aggregates(query table.AggregateQuery) []fragment {
 	weight := build("1")
 	if query.IsWeighted {
@@ -121,7 +121,7 @@ func aggregates(query table.AggregateQuery) []fragment {
 	return list
 }
 
-// measure returns the integer for a name in Sums or Histograms, or NULL.
+// measure returns SQL for a row's value of a name in the query's Sums or Histograms. The value can be NULL.
 func measure(name string) fragment {
 	switch {
 	case table.IsScore(name):
@@ -159,7 +159,7 @@ func multiply(a, b fragment) fragment {
 	return saturate(build("CAST(? AS DECIMAL(19)) * ?", a, b))
 }
 
-// saturate returns the nearest BIGINT. A sender can forge any count, and an overflow would fail everybody's report.
+// saturate returns SQL that clamps a decimal to a BIGINT, so that a forged count cannot fail a query by overflow.
 func saturate(decimal fragment) fragment {
 	return build("CAST(greatest(least(?, ?), -?) AS BIGINT)", decimal, maxBigint, maxBigint)
 }

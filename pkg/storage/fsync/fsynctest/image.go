@@ -21,7 +21,7 @@ type image struct {
 	alwaysDurable []string
 	// random chooses which unsynced changes survive the power failure. If it is nil, none does.
 	random *rand.Rand
-	// survivors has one decision per inode, so that both halves of a rename survive or are lost together.
+	// survivors records whether each inode's unsynced name changes survive, so that a rename stays atomic.
 	survivors map[*inode]bool
 }
 

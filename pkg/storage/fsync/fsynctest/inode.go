@@ -19,18 +19,17 @@ import (
 // probeBytes is how much of each end of a file is compared to tell an append from a rewrite.
 const probeBytes = 4 << 10
 
-// inode is a file or a directory, whatever its name.
+// inode tracks the durable state of a file or a directory across renames.
 type inode struct {
 	// handle stays open, so that the file system cannot reuse the inode number.
 	handle *os.File
 	info   fs.FileInfo
 
-	// content and entries are the durable state of a file and of a directory.
+	// content holds a file's synced bytes, and entries holds a directory's synced names.
 	content []byte
 	entries entries
 }
 
-// entries are the names in a directory.
 type entries map[string]*inode
 
 // recordContent makes the current content of a file durable.
@@ -62,7 +61,6 @@ func (n *inode) wasAppendedTo() bool {
 	return true
 }
 
-// readFrom returns the current content from an offset to the end.
 func (n *inode) readFrom(offset int) ([]byte, error) {
 	info, err := n.handle.Stat()
 	if err != nil {
@@ -124,7 +122,6 @@ func (t *inodeTable) lookupFile(file *os.File) (*inode, error) {
 	return nil, fmt.Errorf("fsynctest: %s left its directory before its first sync", file.Name())
 }
 
-// readDir returns the current entries of a directory.
 func (t *inodeTable) readDir(path string) (entries, error) {
 	list, err := os.ReadDir(path)
 	if err != nil {

@@ -130,7 +130,7 @@ type shortColumnReader struct {
 	cache  *membudget.Cache
 	column *table.Column
 
-	// These fields cache the run of records that the previous call read.
+	// These fields cache the group of records (chunk) that the previous call read.
 	chunk   *chunk
 	records []cachedRecord
 	starts  []uint32

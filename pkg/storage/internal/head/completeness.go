@@ -20,14 +20,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// verdictBytes estimates the memory of one verdict while it is counted.
+// verdictBytes estimates the memory for computing the completeness summary of one service and day.
 const verdictBytes = 512
 
 var errTooManyVerdicts = errors.New("too many services have sent events: " +
 	"choose a shorter period, raise the memory limit, or restrict the senders with --routes")
 
-// Completeness returns a verdict for each service and UTC day since a time, the latest day first. It fails if the
-// verdicts take more than Options.MaxCompletenessBytes.
+// Completeness returns a summary for each service and UTC day since a time, the latest day first. It fails if the
+// summaries take more than Options.MaxCompletenessBytes.
 //
 // othersWatermark is the oldest flush watermark of the other servers, or now if there are no other servers. The head
 // must have imported all receipts below that watermark.
@@ -50,7 +50,7 @@ func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now tim
 	defer func() { _ = snapshot.tx.Rollback() }()
 
 	v := newVerdicts(since, othersWatermark, now)
-	// An agent whose last event is from the day before may still be running, and so affects the first day's verdict.
+	// Start a day early: a sidecar last heard from on that day may still be running, which affects the first summary.
 	err = snapshot.forEachSender(table.NewTimestamp(v.since.Add(-oneDay)), func(s *sender) error {
 		v.addSender(s)
 		if int64(len(v.byDay))*verdictBytes > h.options.MaxCompletenessBytes {
@@ -64,7 +64,7 @@ func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now tim
 	return v.finish(lost), nil
 }
 
-// estimateCountBytes estimates the memory of Head.Completeness, assuming a verdict for each day of each sender.
+// estimateCountBytes estimates the memory of Head.Completeness, assuming a summary for each day of each sender.
 func (h *Head) estimateCountBytes() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

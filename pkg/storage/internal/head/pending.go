@@ -17,7 +17,6 @@ import (
 // expiryBatchBytes bounds the memory of one batch of timed-out events, and so how long the batch blocks appends.
 const expiryBatchBytes = 4 << 20
 
-// keyedEvent is a copy of an entry of Head.pending.
 type keyedEvent struct {
 	key table.Digest
 	pendingEvent

@@ -59,7 +59,7 @@ func (h *Head) discardCorrupt(at location) *table.UnreadableError {
 	return h.unreadableError(name)
 }
 
-// quarantineOrLog only logs a failure. Snapshots then report the whole segment, and deleteSegment tries again.
+// quarantineOrLog quarantines a segment's corrupt bytes. It only logs a failure, because deleteSegment tries again.
 func (h *Head) quarantineOrLog(s *segment) {
 	if h.options.ReadOnly {
 		return

@@ -102,7 +102,7 @@ type RowSet struct {
 
 	head *Head
 	rows []location
-	// segment and notes, the segment's records that are not rows, are nil in the row set of the pending events.
+	// segment is the log file, and notes locates its records that are not rows. Both are nil for the pending events.
 	segment *segment
 	notes   []note
 }
@@ -183,7 +183,7 @@ func (r *RowSet) Read(
 		if err := membudget.Reserve(ctx, int64(len(x.Metadata))*table.MetadataEntryBytes); err != nil {
 			return nil, err
 		}
-		// The texts precede the bodies in a record, so they were read even if only the bodies are wanted.
+		// Clear the unwanted text columns. They precede the bodies in a record, so they were read anyway.
 		for _, column := range columnsBySection[textSection] {
 			if !projection.Includes(column) {
 				column.Set(x, table.Value{})

@@ -42,7 +42,6 @@ func (s *timeSet) get(key []byte) (_ table.Timestamp, exists bool, err error) {
 	return table.Timestamp(decodeUint(value)), value != nil, err
 }
 
-// store writes the set's unsaved changes to the checkpoint.
 func (s *timeSet) store(tx *bolt.Tx) (err error) {
 	bucket := tx.Bucket(s.bucket)
 	for _, key := range slices.Sorted(maps.Keys(s.overlay)) {

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// TwinDelay is the time within which the exchanges that share an ID arrive, such as a transformer's and its
+	// TwinDelay is how long a lookup waits for further exchanges with the same ID, such as a transformer's and its
 	// predictor's.
 	TwinDelay = 5 * time.Second
 	// entryOverheadBytes estimates the memory of an entry beyond its strings.
@@ -37,7 +37,7 @@ const (
 	reserveDivisor = 16
 )
 
-// Entry is a score, with the exchanges that its sender may mean: see [table.ScoreRequest]. It must not be modified.
+// Entry is a waiting score, with the conditions on its exchange from [table.ScoreRequest]. It must not be modified.
 type Entry struct {
 	// ID is the same for all deliveries of the score.
 	ID         table.Digest      `json:"id"`
@@ -202,7 +202,6 @@ func (s *Set) enqueue(added batch) (*batch, error) {
 	return s.next, nil
 }
 
-// writeNext writes and syncs the batch s.next. It needs fileMu.
 func (s *Set) writeNext() {
 	s.mu.Lock()
 	b := s.next
@@ -234,7 +233,7 @@ func (s *Set) makeRoom(sender string) bool {
 	return true
 }
 
-// evict removes the oldest searched scores of the largest sender, and reports whether it removed any. It needs mu.
+// evict removes the largest sender's oldest scores whose lookup has failed, and reports success. It needs mu.
 func (s *Set) evict() bool {
 	var largest string
 	for sender, share := range s.shares {
@@ -262,7 +261,6 @@ func (s *Set) evict() bool {
 	return len(isEvicted) > 0
 }
 
-// entries iterates over all waiting scores. It needs mu.
 func (s *Set) entries(yield func(*entryState) bool) {
 	for entries := range maps.Values(s.byID) {
 		for _, e := range entries {

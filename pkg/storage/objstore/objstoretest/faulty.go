@@ -36,9 +36,8 @@ type Hook func(op Op, name string) error
 // FaultyBucket wraps a bucket to count calls and to inject failures. It is safe for concurrent use.
 type FaultyBucket struct {
 	storage objstore.Storage
-	// bucket is one of the two buckets of storage.
-	bucket objstore.Bucket
-	scores *FaultyBucket
+	bucket  objstore.Bucket
+	scores  *FaultyBucket
 
 	mu            sync.Mutex
 	before, after Hook

@@ -46,7 +46,7 @@ func MustRead(t testing.TB, bucket objstore.Bucket, object objstore.Object) []by
 	return content
 }
 
-// WantMisplaced fails the test unless a bucket refuses both kinds of listing, and an owner, with objstore.ErrMisplaced.
+// WantMisplaced fails the test unless List, ListDirectories and AcquireOwnership all return objstore.ErrMisplaced.
 func WantMisplaced(t testing.TB, bucket objstore.Storage) {
 	t.Helper()
 	_, listErr := bucket.List(t.Context(), "day=")

@@ -36,8 +36,8 @@ var errWrite = errors.New("the writer gave up")
 type Suite struct {
 	// NewBucket returns an empty bucket.
 	NewBucket func(t *testing.T) objstore.Storage
-	// Content returns a file that the bucket accepts, and another one for each label. By default it is the label itself.
-	// The labels have equal lengths, so that a bucket cannot tell versions apart by their size.
+	// Content returns valid file content that differs for each label. By default it returns the label itself. All labels
+	// are equally long, so that a bucket cannot tell versions apart by their size.
 	Content func(t *testing.T, label string) []byte
 	// CannotPurge is set if PurgeVersions is expected to return errors.ErrUnsupported.
 	CannotPurge bool
@@ -277,7 +277,6 @@ func testScoresAreApart(f *fixture) {
 	f.wantContent(exchanges, "old")
 }
 
-// fixture is one test with its bucket.
 type fixture struct {
 	*testing.T
 	suite   Suite

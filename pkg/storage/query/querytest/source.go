@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package querytest has sources in memory, which give a test a real [query.Executor] without files.
+// Package querytest provides in-memory sources, which give a test a real [query.Executor] without files.
 package querytest
 
 import (
@@ -54,8 +54,7 @@ func RowsSource(sets ...rowset.Rows) query.Source {
 	return fixedSource(partitions...)
 }
 
-// NewExecutor returns an executor that has the rows and the scores of a dataset in memory. It caches results for them as it
-// does for blocks.
+// NewExecutor returns an executor over a dataset's rows and scores in memory. It caches results as for blocks.
 func NewExecutor(data storetest.Dataset) *query.Executor {
 	completeRows, pendingRows := data.Rows()
 	complete := NewPartition("rows", completeRows)
