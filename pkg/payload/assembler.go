@@ -15,7 +15,7 @@ import (
 // maxFragments limits the fragments of a message or a response.
 const maxFragments = 1000
 
-// section tells a message's own text from reasoning and tool results. In nested sections, the higher value wins.
+// section says whether a text is message content, reasoning or a tool result. If sections nest, the higher value wins.
 type section int
 
 const (
@@ -30,7 +30,7 @@ type position struct {
 	// item is the index in the outermost list of a choice, such as its content blocks. part is the index in the
 	// innermost list below that item.
 	choice, item, part int
-	// hasItem reports that item is set, so an index in a nested list goes into part.
+	// hasItem reports whether item is set. Once it is, the index of a nested list is stored in part instead.
 	hasItem bool
 	// field is the name of the JSON field that contains the text. It is empty for a call.
 	field   string
@@ -77,8 +77,8 @@ func (f *fragment) rank() int {
 	return 1
 }
 
-// assembler joins the pieces of texts and tool calls by their position. It reads no JSON. Unlike the merger, it also
-// serves a stream that failed or broke off. A fragment that it returns is valid until the next one is added.
+// assembler joins streamed pieces into whole texts and tool calls, by their position. Unlike the merger, it also
+// handles failed or truncated streams. A fragment that it returns is valid until the next one is added.
 type assembler struct {
 	fragments []fragment
 	// open maps a position to the index of the fragment that the next piece continues.

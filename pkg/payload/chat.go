@@ -24,12 +24,12 @@ var (
 	naturalEnds  = concatLists(chatProtocols, func(t *traits) []string { return t.naturalEnds })
 )
 
-// DecodeChat is DecodeRequest for a reader who needs exactly what the model was given. It keeps what DecodeRequest
-// drops or changes for the sake of people:
+// DecodeChat decodes a request into exactly what the model was given. It keeps what DecodeRequest drops or changes for
+// readability:
 //
 //   - A message or a part stays even if it has no text, so that its [llm.Inexactness] is not lost.
 //   - Texts are as they were sent, and each result of a tool is a message.
-//   - The arguments of calls and the schemas of tools are JSON objects that any parser reads, or are marked.
+//   - Tool arguments and schemas are JSON objects that any parser can read. Otherwise they are marked as inexact.
 func (d Decoder) DecodeChat(body Body) Payload {
 	request, isValid := parseWhole(body.Data)
 	if !isValid {

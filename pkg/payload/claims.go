@@ -32,7 +32,7 @@ func newClaim(field, value string) Claim {
 	return Claim{Field: field, Value: value}
 }
 
-// RequestClaims returns the claims of a request without copying it. A truncated body gives the fields that are whole.
+// RequestClaims returns the user and the session that a request names. It ignores fields that are truncated.
 func (d Decoder) RequestClaims(body Body) Claims {
 	if body.IsForm() {
 		return Claims{User: newClaim("user", formLabel(body.Data, "user"))}

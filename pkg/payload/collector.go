@@ -30,9 +30,9 @@ type collector struct {
 
 	// isStream reports that the values passed to read are the frames of a stream.
 	isStream bool
-	// isVerbatim also collects what no person reads, such as empty parts and data URLs. See [Decoder.DecodeChat].
+	// isVerbatim keeps content that is useless for display, such as empty parts and data URLs. See DecodeChat.
 	isVerbatim bool
-	// participant and isOutsideHistory go into the message that flushMessage adds.
+	// participant and isOutsideHistory become the Name and IsOutsideHistory of the next flushed message.
 	participant      string
 	isOutsideHistory bool
 
@@ -57,7 +57,7 @@ type cursor struct {
 	resultID string
 }
 
-// inCall returns the cursor for a tool call at the same place.
+// inCall returns a copy of the cursor that is marked as being inside a tool call.
 func (at cursor) inCall() cursor {
 	at.isCall, at.field = true, ""
 	return at
@@ -69,7 +69,7 @@ func (c *collector) read(at cursor, value gjson.Result) {
 	c.readValue(at, value)
 }
 
-// readError collects the texts of an error, which a stream never divides.
+// readError collects the texts of an error. Errors arrive whole, so their texts are not joined across frames.
 func (c *collector) readError(value gjson.Result) {
 	c.readValue(cursor{isError: true}, value)
 }
@@ -175,7 +175,7 @@ func (c *collector) readField(at cursor, object *typedObject, name string, value
 	case object.isReadable(at, name):
 		c.readTextField(at, object, name, value)
 	case name == "data", name == "type" && value.Type == gjson.String:
-		// Neither speech in base64 nor the name of a type is a piece of a text.
+		// Skip base64 audio and type names, so that they are not joined into the searchable text.
 	case c.unknown != nil && at.isPiece:
 		at.field = name
 		c.unknown.add(int(maphash.Comparable(c.unknown.seed, at.position)), value, jsonview.MaxDepth-at.depth)
@@ -253,8 +253,8 @@ func (c *collector) readContent(at cursor, value gjson.Result) {
 	}
 }
 
-// markInexact returns the cursor for a value whose texts are not exactly what the model gets. The outermost reason
-// counts, so an image within an annotation is an annotation.
+// markInexact returns the cursor with a reason why its texts differ from what the model received. An enclosing value's
+// reason is kept, so an image within an annotation remains an annotation.
 func (c *collector) markInexact(at cursor, inexact llm.Inexactness) cursor {
 	c.hasMedia = c.hasMedia || inexact == llm.Media
 	if at.inexact != llm.Exact || inexact == llm.Exact {
@@ -285,7 +285,7 @@ func (c *collector) fragmentAt(at cursor) *fragment {
 	return target.add(empty, limit)
 }
 
-// keepEmpty adds a fragment without text if the collector is verbatim.
+// keepEmpty records a fragment at the cursor even if no text follows. It does so only if isVerbatim is set.
 func (c *collector) keepEmpty(at cursor) {
 	if c.isVerbatim {
 		c.fragmentAt(at)

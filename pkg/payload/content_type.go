@@ -20,10 +20,10 @@ type contentType struct {
 	inexact llm.Inexactness
 	// content lists groups of alternative fields. A group's first non-empty field is content, the rest annotations.
 	content [][]string
-	// annotations are the other fields that a person reads. A field that is in neither list is skipped.
+	// annotations are further fields to display, such as citations. Fields not listed here or in content are skipped.
 	annotations []string
 	media       []string
-	// isItem marks what can be an element of a history without having a role.
+	// isItem marks a type that may appear in a chat history without a role, such as function_call.
 	isItem bool
 	// isResult marks the result of a tool that the client runs.
 	isResult bool
@@ -50,8 +50,8 @@ var (
 	compactionType  = contentType{inexact: llm.ServerState, annotations: []string{"content"}}
 )
 
-// textFields are read in an object without an entry in contentTypes, such as a citation or the result of a built-in
-// tool. "resource" and "uri" belong to MCP.
+// textFields names the fields to display for an object whose type is not in contentTypes, such as a citation or the
+// result of a built-in tool. "resource" and "uri" belong to MCP.
 var textFields = slices.Concat(concatLists(chatProtocols, func(t *traits) []string { return t.textFields }),
 	[]string{"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri"},
 	schemaFields)

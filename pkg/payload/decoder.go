@@ -65,7 +65,7 @@ type Decoder struct {
 	fallback    protocol
 	// isClassifier reports that the response matches no LLM API, and that its usage lists only input tokens.
 	isClassifier bool
-	// isBrief is set by Brief, and isVerbatim by DecodeChat.
+	// isBrief skips most of a long history (see Brief). isVerbatim keeps texts exactly as sent (see DecodeChat).
 	isBrief, isVerbatim bool
 }
 
@@ -90,8 +90,8 @@ func ForPath(path string) Decoder {
 	return Detect(Request{Path: path})
 }
 
-// ForRequest continues Detect for a caller that did not have the body then. The body never moves a request out of
-// FamilyLLM or FamilyAgent, so a client cannot hide a call by adding fields to it.
+// ForRequest refines the detected protocol once the request's header and body are known. The body never moves a request
+// out of FamilyLLM or FamilyAgent, so a client cannot hide a call by adding fields to it.
 func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 	if !d.isPathKnown && d.Family() != FamilyAgent {
 		request := Request{Method: d.method, Path: d.path, Header: header, Body: body}
@@ -103,7 +103,7 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 		}
 	}
 
-	// Methods other than POST fetch or change a stored response, whose tokens were counted at its creation.
+	// Guess an LLM API only for POST. Other methods access a stored response, whose tokens were already counted.
 	isPost := d.method == http.MethodPost || d.method == ""
 	key := jsonview.FirstKey(body.Data)
 	hasFeatures := key == "instances" || strings.HasPrefix(key, "dataframe_") || d.Protocol() == ProtocolOpenInference
@@ -126,9 +126,9 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 	return d
 }
 
-// ForResponse lets the response decide what the path has left open. One in the shape of an LLM API, or with token
-// counts or OpenAI's error, makes the exchange LLM traffic. Any other JSON that is no error shows that it is none, as
-// when a server only counts the tokens of a chat. A2A, which is served at any path, is recognised too.
+// ForResponse refines a guessed protocol by the response body. The exchange is LLM traffic if the body matches an LLM
+// API, or contains token counts or an OpenAI error. Any other successful JSON response rules LLM traffic out.
+// ForResponse also recognises A2A, which can be served at any path.
 func (d Decoder) ForResponse(body Body) Decoder {
 	text := jsonview.View(body.Data)
 	mayBeA2A := d.Family() == FamilyGeneric && strings.Contains(text, `"jsonrpc"`)
@@ -148,7 +148,7 @@ func (d Decoder) ForResponse(body Body) Decoder {
 	return d
 }
 
-// forFrame is ForResponse for a tentative Decoder and one frame, which is a server-sent event or a JSON document.
+// forFrame refines a guessed protocol by one response frame, which is a server-sent event or a JSON document.
 func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 	response := readShape(frame.Raw)
 	api, operation := response.responseAPI()
@@ -187,11 +187,11 @@ func (d Decoder) MayDecode(head []byte) bool {
 	return d.HasMetadata() || d.isTentative && mayBeLLM(head)
 }
 
-// BriefAnswers is the most answers that a brief decoder reads at the end of a history. Earlier ones may be empty.
+// BriefAnswers is how many of a history's latest answers [Decoder.Brief] decodes. Earlier answers may be empty.
 const BriefAnswers = 16
 
-// Brief returns a decoder that saves time on long histories. Its payloads may lack Tools, and after the first few
-// turns all Messages but the user's and the answer before each. The rest is the same, including Input.
+// Brief returns a faster decoder for long chat histories. It may omit Tools, and after the first few turns it may keep
+// only the user's messages and the answer before each. All other results, including Input, are unchanged.
 func (d Decoder) Brief() Decoder {
 	d.isBrief = true
 	return d
@@ -207,8 +207,8 @@ func (d Decoder) Family() Family {
 	return d.protocol.family()
 }
 
-// Predicts reports whether the model answers with labels, scores or forecasts. Classifiers, rerankers and forecasters
-// do, also if they borrow an API of FamilyLLM, by which their tokens are counted.
+// Predicts reports whether the model returns labels, scores or forecasts. This includes classifiers, rerankers and
+// forecasters that use an LLM API, and therefore belong to FamilyLLM.
 func (d Decoder) Predicts() bool {
 	borrowsLLMAPI := d.isClassifier || d.operation == OperationRerank || d.Protocol() == ProtocolKServeForecast
 	return borrowsLLMAPI || d.Family() == FamilyPredictive
@@ -230,13 +230,13 @@ func (d Decoder) RequestMetadata(body Body) Metadata {
 	return metadata
 }
 
-// ResponseMetadata returns the metadata of a response, which may be a stream whatever its content type is. Its shape
-// counts as in ForResponse. Unless MayDecode or MayReportError is true, only server-sent events are read.
+// ResponseMetadata returns the metadata of a response, detecting streams and the protocol from the body. It skips a
+// body that is not server-sent events, unless MayDecode or MayReportError is true.
 func (d Decoder) ResponseMetadata(body Body) Metadata {
 	return d.readStream(body, 0).Metadata()
 }
 
-// Merge returns the merged form of a whole stream. See Stream.Merged.
+// Merge converts a complete streamed response into the equivalent non-streaming JSON. See Stream.Merged.
 func (d Decoder) Merge(body Body) ([]byte, error) {
 	return d.readStream(body, maxWholeMergeBytes).Merged()
 }
@@ -264,7 +264,7 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	stream := d.readStream(body, 0)
 	p := Payload{Metadata: stream.Metadata()}
 	stream.protocol.decodeResponse(d, body, &p)
-	// If an LLM's answer is empty, the remaining strings in its frames are metadata, not output.
+	// Skip the generic fallback for an empty LLM answer, because it would show the frames' metadata as output.
 	isEmptyAnswer := stream.isRecognized && p.Operation.GeneratesText() || p.HasMedia
 	if len(p.Messages) == 0 && p.Text == "" && p.ErrorMessage == "" && !isEmptyAnswer {
 		decodeGeneric(withoutMedia(body), p.IsStream || strings.Contains(strings.ToLower(d.path), "stream"), &p)

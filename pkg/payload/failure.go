@@ -13,10 +13,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// ReportsError reports whether a JSON object is an error, if its protocol defines no errors with status 200. That takes
-// a field "error" that is not empty, beside a "status" of failed or error, as Cog sends it. Unless the error is a
-// number, such as the error of an estimate, it also counts beside "success": false, or if all other fields are null or
-// empty. Beside a real result, it may be a prediction.
+// ReportsError guesses whether a JSON response with status 200 is an error. The field "error" must be non-empty, but
+// could also be a prediction, so a second sign is required: "status" is failed or error, "success" is false, or all
+// other fields are empty. If "error" is a number, such as the error of an estimate, only "status" counts.
 func ReportsError(object gjson.Result) bool {
 	return reportsError(object, false)
 }

@@ -27,7 +27,7 @@ type HistoryCache struct {
 	requests []*cachedRequest
 }
 
-// cachedRequest is a chat request, split around the elements of its array of messages.
+// cachedRequest is a decoded chat request, with its JSON split into the message array and the text around it.
 type cachedRequest struct {
 	decoder Decoder
 	chat    chatProtocol
@@ -151,7 +151,7 @@ func (r *cachedRequest) decodeElements(text string) bool {
 	return strings.HasPrefix(r.tail, "]") && len(r.messages) > 0
 }
 
-// decodeEnvelope returns false if the request has further messages outside the array. The base may be nil.
+// decodeEnvelope decodes the fields outside the message array, and fails if they contain a turn. base may be nil.
 func (r *cachedRequest) decodeEnvelope(base *cachedRequest) bool {
 	if base != nil && base.head == r.head && base.tail == r.tail {
 		r.envelope = base.envelope

@@ -20,8 +20,8 @@ import (
 type Item struct {
 	// ID is the ID that the server gave the item. It may be empty.
 	ID string
-	// JSON is the item as a server accepts it that never stored it: messages, reasoning, calls and their results lack
-	// the field "id", which OpenAI would look up. All other values are byte for byte as in the body.
+	// JSON is the item in a form that can be sent to another server. The field "id" is removed from messages,
+	// reasoning, tool calls and tool results, because OpenAI would look it up. All other values are unchanged.
 	JSON string
 	// IsReference reports that the item only stands for the stored item with its ID.
 	IsReference bool

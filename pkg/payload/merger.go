@@ -24,7 +24,7 @@ const (
 	// nodeBytes is an upper bound for a node with its entry in its parent, and mapBytes for a small map.
 	nodeBytes = 192
 	mapBytes  = 320
-	// maxOverheadBytes limits the memory of the nodes of any merged form.
+	// maxOverheadBytes limits the memory of a merger's tree nodes, not counting the text in them.
 	maxOverheadBytes = 8 << 20
 
 	noIndex = -1
@@ -40,7 +40,7 @@ const (
 	nodeArray
 )
 
-// node is a JSON value of the merged form. The methods that read it accept nil.
+// node is a JSON value in the response that a merger builds from a stream. Its read methods accept a nil receiver.
 type node struct {
 	kind nodeKind
 	// index is the index by which frames refer to an item of an array, or noIndex.
@@ -82,9 +82,9 @@ func (n *node) sortedObjects() []*node {
 	return slices.DeleteFunc(slices.Clone(n.items), func(item *node) bool { return item.kind != nodeObject })
 }
 
-// merger builds the merged form of a stream. Within a delta field, strings are concatenated and arrays are extended.
-// Array items with the same index are merged. Any other array gains the elements that it does not repeat. Every other
-// value replaces the previous one, unless it is empty.
+// merger combines the frames of a stream into one non-streaming response, the merged form. Within a delta field, it
+// concatenates strings and extends arrays. Array items with the same index are merged, and other arrays gain any new
+// elements. Every other value replaces the previous one, unless it is empty.
 type merger struct {
 	// protocol is nil outside FamilyLLM, because only LLM streams can be merged.
 	protocol llmProtocol
@@ -123,7 +123,7 @@ func (m *merger) fail(err error) {
 	m.template = frameTemplate{}
 }
 
-// accepts reports whether a frame is to be merged.
+// accepts reports whether merging can continue with frame. A non-LLM protocol or invalid UTF-8 fails the merge.
 func (m *merger) accepts(frame string) bool {
 	if m.err != nil {
 		return false
@@ -146,7 +146,7 @@ func (m *merger) memoryBytes() int64 {
 	return 2*m.contentBytes + m.overheadBytes + int64(cap(m.template.frame))
 }
 
-// checkLimits reports whether merging can go on.
+// checkLimits fails the merge with ErrTooLarge if a size limit is exceeded, and reports whether merging can go on.
 func (m *merger) checkLimits() bool {
 	maxOverhead := min(4*m.maxBytes+256<<10, maxOverheadBytes)
 	if m.contentBytes > m.maxBytes || m.overheadBytes > maxOverhead {
@@ -268,7 +268,7 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 }
 
 func (m *merger) mergeString(target *node, name string, value gjson.Result, isFragment bool, depth int) {
-	// Half of a surrogate pair cannot be decoded. The other half is in the next frame.
+	// Give up if a UTF-16 surrogate pair is split across frames, because neither half can be decoded alone.
 	hasReplacement := strings.Contains(value.Str, "\uFFFD")
 	if hasReplacement && (strings.Contains(value.Raw, `\ud`) || strings.Contains(value.Raw, `\uD`)) {
 		m.fail(ErrNotMergeable)
@@ -391,7 +391,7 @@ type itemKey struct {
 	index      int64
 	id         string
 	hasEmptyID bool
-	// A choice, and a text within a delta field, continue the last item even without an index.
+	// isChoice and isText mark a choice and a streamed text. Both can extend an earlier item without an index.
 	isChoice, isText bool
 }
 

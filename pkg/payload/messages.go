@@ -16,8 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// flushMessage appends the fragments to p as a message of a request. The results and the thoughts in a user message
-// become a tool message before it.
+// flushMessage appends the collected fragments to p as one message. Tool results and reasoning within a user message
+// are moved into separate tool messages before it.
 func (c *collector) flushMessage(role string, p *Payload) {
 	render := renderReadable
 	if c.isVerbatim {
@@ -29,7 +29,7 @@ func (c *collector) flushMessage(role string, p *Payload) {
 		p.addMessage(llm.RoleTool, result...)
 	}
 	if role == llm.RoleUser {
-		// A picture without a text is a turn too. Otherwise, its answer would look like the assistant's greeting.
+		// Keep a user message that contains only media. Otherwise the chat would seem to lack the user's turn.
 		if c.hasMedia && len(parts)+len(results) == 0 {
 			parts = []llm.Part{{Inexact: llm.Media}}
 		}
@@ -58,7 +58,7 @@ func (c *collector) flushResponse(p *Payload) {
 	p.HasMedia = c.hasMedia
 }
 
-// renderReadable returns a message for people, with all results of tools in one further message.
+// renderReadable converts fragments into message parts for display. All tool results form one extra message.
 func renderReadable(own, asides []fragment, role string) (parts []llm.Part, results [][]llm.Part) {
 	if result := readableParts(asides, llm.RoleTool); len(result) > 0 {
 		results = append(results, result)
@@ -82,7 +82,7 @@ func readableParts(fragments []fragment, role string) []llm.Part {
 	return parts
 }
 
-// renderVerbatim returns a message as [Decoder.DecodeChat] describes it, with one further message for each result.
+// renderVerbatim converts fragments into exact parts for [Decoder.DecodeChat]. Each tool result is a separate message.
 func renderVerbatim(own, asides []fragment, role string) (parts []llm.Part, results [][]llm.Part) {
 	for _, result := range groupFragments(asides, func(f fragment) int { return f.result }) {
 		results = append(results, verbatimParts(result, llm.RoleTool))

@@ -24,7 +24,7 @@ const (
 	maxParameters = 200
 )
 
-// The fields of a message and of an error, with those that servers and gateways add.
+// messageType and errorType list the fields to read in a message and an error, including vendor extensions.
 var (
 	messageType = contentType{
 		content: [][]string{{"content"}, {"refusal"}, reasoningFields},
@@ -42,9 +42,9 @@ var (
 	}}
 )
 
-// openAIStyle reads the APIs that resemble OpenAI's: a request has a model, and messages with a role and content.
-// Servers mix their fields, and without a path they cannot be told apart, so all are read for each. It has no answers
-// about secrets, redaction and replay, which each decoder must give.
+// openAIStyle is embedded by the decoders of OpenAI-like APIs, whose requests contain a model and messages. It reads
+// the fields of all these APIs, because servers mix them. It deliberately omits describe and replayBlocker, so that
+// each decoder must define its own rules for secrets, redaction and replay.
 type openAIStyle struct{}
 
 func (openAIStyle) family() Family                  { return FamilyLLM }
@@ -216,7 +216,7 @@ func collectMessageAs(c *collector, at cursor, role string, message gjson.Result
 	c.flushMessage(role, p)
 }
 
-// collectToolMessage reads a message that is the result of one call. The name of the tool is no part of the result.
+// collectToolMessage reads a message with the role "tool". It stores the tool's name apart from the result's text.
 func collectToolMessage(c *collector, at cursor, message gjson.Result) {
 	at.section, at.depth = sectionResult, 1
 	object := typedObject{value: message, contentType: toolMessageType}
@@ -242,7 +242,7 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 	const briefTurns = 4
 
 	var lastAnswer gjson.Result
-	// latest holds messages back until it is known whether they are among the last.
+	// latest buffers the most recent messages, because only the last BriefAnswers answers are decoded in full.
 	var latest []gjson.Result
 	turns, wasAssistant := 0, false
 	for _, message := range jsonview.Elements(messages) {
@@ -349,8 +349,8 @@ func (p *Payload) addTools(tools, namespace gjson.Result) {
 	}
 }
 
-// customToolSchema describes a tool that takes any text as a function of one string, which is all that chat templates
-// know. The string's description is the grammar of the text.
+// customToolSchema returns a JSON schema with one string argument for a tool that takes free text, because chat
+// templates support only functions. The tool's grammar becomes the argument's description.
 func customToolSchema(tool gjson.Result) string {
 	grammar := jsonview.FirstField(tool, "format.definition", "custom.format.grammar.definition").Str
 	return fmt.Sprintf(`{"type":"object","properties":{"input":{"type":"string","description":%s}},"required":["input"]}`,

@@ -66,7 +66,7 @@ const (
 const (
 	// ErrorTypeOther is OpenTelemetry's error.type for an error without a type or code.
 	ErrorTypeOther = "_OTHER"
-	// ErrorTypeIncomplete is the failure of a response that is Incomplete or lacks a choice, and reports no error.
+	// ErrorTypeIncomplete is the error type of a response that ends early or lacks choices without reporting an error.
 	ErrorTypeIncomplete = "incomplete"
 	// ErrorTypeTool is an MCP result with isError.
 	ErrorTypeTool = "tool_error"
@@ -105,7 +105,7 @@ type Metadata struct {
 	LacksChoice bool
 	// IsStream reports whether the response consists of frames.
 	IsStream bool
-	// BackgroundID identifies a response that was generated in the background. Every poll repeats its usage.
+	// BackgroundID is the ID of a response generated in the background. Polls with the same ID repeat the same usage.
 	BackgroundID string
 }
 
@@ -203,9 +203,9 @@ type Payload struct {
 	Truncated bool
 }
 
-// Input returns the last words that the user wrote in a request: see [llm.Message.OwnWords]. Without any words, Input
-// returns the last user message, unless the words are in a previous response. Of a request with only system messages,
-// it returns the last. Otherwise it returns Text.
+// Input returns the latest text that the user wrote in a request: see [llm.Message.OwnWords]. If there is none, it
+// falls back to the last user message, then to the last system message of a request without turns, and then to Text. A
+// request that continues a stored response falls back directly to Text.
 func (p Payload) Input() string {
 	var lastMessage string
 	for i, message := range slices.Backward(p.Messages) {
@@ -260,7 +260,7 @@ func withQuestion(earlier []llm.Message, words string) string {
 // Output returns the texts and the tool calls of a response, or else Text, and then its error message, one per
 // line.
 func (p Payload) Output() string {
-	// A citation divides an answer into parts, also inside a sentence. The texts of a Responses API are whole messages.
+	// Join adjacent texts, because citations can split a sentence. The Responses API never splits its texts that way.
 	joinsTexts := p.Operation == OperationChat && p.Protocol != ProtocolOpenAIResponses
 	var generated strings.Builder
 	for _, message := range p.Messages {

@@ -62,8 +62,8 @@ func formatTensorRows(data gjson.Result, width int, flat string) string {
 	return strings.Join(rows, ", ")
 }
 
-// leadingValues returns up to limit elements. A truncated array loses its last element, unless that is its only element
-// and a list or an object.
+// leadingValues returns the first limit elements of array, and whether any are missing. If the JSON is truncated, the
+// last element may be partial and is dropped, unless it is the only element and is a list or an object.
 func leadingValues(array gjson.Result, limit int) (values []gjson.Result, isCut bool) {
 	for _, value := range jsonview.Elements(array) {
 		if len(values) == limit {

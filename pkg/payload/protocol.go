@@ -11,8 +11,8 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// A decoder is in exactly one of these lists, whose type makes the compiler ask it for all that it must know. Decoders
-// are tried in this order.
+// These lists register the decoders, in the order in which they are tried. Add a new decoder to exactly one list. The
+// list's element type determines which methods the decoder must implement.
 var (
 	chatProtocols   = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
 	llmProtocols    = extend(chatProtocols, []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}, kserveForecast{}})
@@ -27,7 +27,7 @@ var (
 type protocol interface {
 	name() Protocol
 	family() Family
-	// describe is called once. Use Protocol.traits to read the result.
+	// describe returns the protocol's constant properties. It is called once; use Protocol.traits to read them.
 	describe() traits
 
 	// matchPath reports whether the path belongs to the protocol.
@@ -56,8 +56,8 @@ type nonLLMProtocol interface {
 	matchRequest(request Request) bool
 }
 
-// llmProtocol is a protocol of FamilyLLM. Servers and gateways mix these APIs, so the lists and maps of all
-// implementations apply to each, and shape.go tells them apart.
+// llmProtocol is the decoder of an LLM API. Servers and gateways mix these APIs, so the field lists in the traits of
+// all LLM decoders are combined. shape.go detects which API a body uses.
 type llmProtocol interface {
 	protocol
 
@@ -66,7 +66,7 @@ type llmProtocol interface {
 	finishMerge(m *merger, s *summary)
 	// mergeRule says how merger.mergeFrame treats a field, at any depth.
 	mergeRule(name string) mergeRule
-	// continuesText reports whether an element of a list that has a text, and no index, continues the last item.
+	// continuesText reports whether a streamed text element without an index extends item, the list's last entry.
 	continuesText(item *node, element gjson.Result) bool
 	// allowsTemplate reports whether the latest frame may serve as a template: later frames that differ from it only in
 	// their text are then merged without being parsed. Return true only if such frames cannot change s. It is always
@@ -87,7 +87,7 @@ type textLister interface {
 type chatProtocol interface {
 	llmProtocol
 
-	// collectTurn adds an element of the history to p. It may leave a turn of the model in c, to be continued.
+	// collectTurn decodes one history element into p. It may keep a model turn in c, for the next element to extend.
 	collectTurn(c *collector, turn gjson.Result, p *Payload)
 	// collectAnswers yields the finish reason of each choice of a whole response, after adding its messages to p.
 	collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string]
@@ -113,8 +113,8 @@ func (p Protocol) HasWholeFrames() bool {
 	return p.traits().hasWholeFrames
 }
 
-// AssignsCallIDs reports whether the server gives each tool call an ID that the client must send back. Where the ID is
-// optional, clients invent or drop it, and a history does not show whose it is.
+// AssignsCallIDs reports whether the server gives each tool call an ID that the client must send back. In other
+// protocols, clients may invent or drop the IDs, so they do not identify a call reliably.
 func (p Protocol) AssignsCallIDs() bool {
 	return p.traits().assignsCallIDs
 }
@@ -124,7 +124,7 @@ func (p Protocol) StoresResponses() bool {
 	return p.traits().storesResponses
 }
 
-// baseProtocol has the answers for a protocol outside FamilyLLM that has no messages.
+// baseProtocol provides default methods, mostly no-ops, for the decoders of non-LLM protocols to embed.
 type baseProtocol struct{}
 
 func (baseProtocol) matchPath(string) (Operation, bool)                { return OperationNone, false }
@@ -136,7 +136,7 @@ func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
 func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
 func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
 
-// observeLLMFrame adds a frame to the summary if it matches any LLM API, as many other APIs do, or else returns false.
+// observeLLMFrame adds a frame to the summary if it is shaped like any LLM API's, and reports whether it was.
 func observeLLMFrame(frame gjson.Result, s *summary) bool {
 	for _, candidate := range llmProtocols {
 		if candidate.matchResponse(frame) {
@@ -148,12 +148,12 @@ func observeLLMFrame(frame gjson.Result, s *summary) bool {
 	return false
 }
 
-// observe understands an error, and the final event of an LLM API.
+// observe records a frame's error in s. A frame that is shaped like an LLM API's is passed to that API's decoder.
 func (baseProtocol) observe(frame gjson.Result, s *summary) {
 	if observeLLMFrame(frame, s) {
 		return
 	}
-	// A number is more likely to be a prediction, such as the error of an estimate.
+	// Ignore a numeric "error" field, which is probably a prediction, such as the error of an estimate.
 	if value := frame.Get("error"); value.Type != gjson.Number {
 		s.observeError(value)
 	}

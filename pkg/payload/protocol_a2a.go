@@ -51,7 +51,7 @@ func (a2a) describe() traits {
 	}
 }
 
-// flatPushCredentials have names that other APIs use too, so they only apply if hasFlatPushConfig.
+// flatPushCredentials are the secrets of an A2A 1.0 push configuration. Their names are common: see hasFlatPushConfig.
 var flatPushCredentials = []string{"token", "authentication.credentials", "params.token", "result.token"}
 
 // hasFlatPushConfig reports whether a body, its parameters or its result is a push notification configuration, as in

@@ -94,8 +94,8 @@ func (anthropic) observe(frame gjson.Result, s *summary) {
 	}
 }
 
-// fallbackModel returns the model that takes over at the event content_block_start, if the block is a server-side
-// fallback. The event message_start named the model that declined, whereas a whole message names the last model.
+// fallbackModel returns the new model if a content_block_start event says that the server fell back to another one.
+// That name must replace the one from message_start, to match what a non-streaming response reports.
 func fallbackModel(frame gjson.Result) gjson.Result {
 	if block := frame.Get("content_block"); block.Get("type").Str == "fallback" {
 		return block.Get("to.model")
@@ -136,7 +136,7 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 		if model := fallbackModel(frame); model.Str != "" {
 			m.set(m.root, "model", nodeString, model.Str)
 		}
-		// A block is whole at its start, except for the strings and citations that deltas extend.
+		// Start a content block. Later deltas extend only its strings and citations, so other fields stay raw JSON.
 		block := m.appendItem(m.array(m.root, "content"), nodeObject, "", parseIndex(frame.Get("index")))
 		for name, value := range jsonview.Fields(frame.Get("content_block")) {
 			if name == "citations" || value.Type == gjson.String {
@@ -212,7 +212,7 @@ func (anthropic) finishMerge(m *merger, _ *summary) {
 	}
 }
 
-// decodeResponse keeps the joined text of withdrawn blocks searchable, because a name may be split across frames.
+// decodeResponse decodes the answer. The text of blocks that the server withdrew goes only into p.SearchText.
 func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 	var withdrawn []string
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {

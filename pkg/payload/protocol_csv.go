@@ -37,9 +37,9 @@ func (b Body) IsCSV() bool {
 	return hasMediaType(b.ContentType, "text/csv")
 }
 
-// csvValue returns the rows in the form of ResponseValue.
+// csvValue parses CSV into a list of rows for ResponseValue. ok is false if the data is invalid or too large.
 func (p *ValueParser) csvValue(data []byte) (value any, ok bool) {
-	// The records exist beside the tree, and a row takes as much as another cell.
+	// Reserve memory for each cell and row twice: for the CSV reader's records, and for the result.
 	if !p.reserve(2 * elementBytes * (bytes.Count(data, []byte(",")) + 2*bytes.Count(data, []byte("\n")))) {
 		return nil, false
 	}

@@ -142,7 +142,7 @@ func (gemini) mergeRule(name string) mergeRule {
 	return mergeDefault
 }
 
-// continuesText keeps thoughts apart from the answer. A signature ends its part.
+// continuesText joins two parts if both are reasoning or both are not, unless a thoughtSignature ended the first.
 func (gemini) continuesText(item *node, element gjson.Result) bool {
 	isThought, wasThought := element.Get("thought").Type == gjson.True, item.field("thought").text() == "true"
 	return isThought == wasThought && item.field("thoughtSignature") == nil
@@ -300,7 +300,7 @@ func (g gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	return ReplaySafe
 }
 
-// joinGeminiTurns is the partListReader of a history. The SDK resends each streamed chunk as a turn of the model.
+// joinGeminiTurns appends the texts that span consecutive model turns. The SDK resends each streamed chunk as a turn.
 func joinGeminiTurns(texts []SplitText, turns gjson.Result, depth int) []SplitText {
 	var joiner partJoiner
 	for _, turn := range jsonview.Elements(turns) {

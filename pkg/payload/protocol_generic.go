@@ -57,14 +57,14 @@ func (generic) describe() traits {
 	}
 }
 
-// observe leaves a field named error to ReportsError, unless the stream has the frames of an LLM API.
+// observe records metadata only for streams that resemble an LLM API. ReportsError detects errors in other bodies.
 func (generic) observe(frame gjson.Result, s *summary) {
 	if !observeLLMFrame(frame, s) && s.hasLLMFrame {
 		s.observeError(frame.Get("error"))
 	}
 }
 
-// decodeGeneric sets the texts of a body in which the protocol's decoder found none.
+// decodeGeneric is the fallback that sets p.Text and p.SearchText if the protocol's decoder found no text.
 func decodeGeneric(body Body, isStream bool, p *Payload) {
 	switch {
 	case body.IsProtobuf():
@@ -139,7 +139,7 @@ func (p *Payload) setText(text string) {
 	p.Text = strutil.Clip(text, maxTextBytes)
 }
 
-// letterEscapes also matches an escaped backslash, so that the letter after it is not taken for an escape.
+// letterEscapes matches \uXXXX and \/ in JSON. It also matches \\, so that \\u0041 is not mistaken for an escape.
 var letterEscapes = regexp.MustCompile(`\\\\|(\\u[0-9a-fA-F]{4}|\\/)+`)
 
 // unescapeJSON replaces the escapes that some JSON encoders write for ordinary characters.
@@ -166,9 +166,9 @@ func isJSONLines(data []byte) bool {
 	return jsonview.FirstKey(data[n:]) != ""
 }
 
-// joinFrames returns the strings in the frames of a stream of any API, one text per line. Strings at the same place in
-// each frame form one text, so it has the names that are split over frames. Data that is not JSON forms one text too.
-// The types of events are left out.
+// joinFrames extracts the text from a stream of an unknown API. It concatenates the strings at the same JSON path
+// across frames, so that split words become searchable, and returns one line per path. Non-JSON data is concatenated
+// too. Fields named "type" are skipped.
 func joinFrames(data []byte) string {
 	joiner := newFrameJoiner()
 	text := string(data)
@@ -229,7 +229,7 @@ func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
 		parent, position, index int
 		name                    string
 	}
-	// The frames of several choices are interleaved, and differ only in their index.
+	// Make the "index" field part of the path, to keep the interleaved frames of different choices apart.
 	index := 0
 	if value.IsObject() && depth < jsonview.MaxDepth {
 		index = int(value.Get("index").Int())
@@ -349,7 +349,7 @@ func formText(form []byte) string {
 	return strings.Join(lines, "\n")
 }
 
-// decodeValue implements Decoder.ResponseValue.
+// decodeValue parses a body as binary tensors, JSON or CSV for ResponseValue. Any other body is returned as a string.
 func (p *ValueParser) decodeValue(d Decoder, body Body) any {
 	if body.JSONBytes > 0 || d.Protocol() == ProtocolOpenInference {
 		if value, ok := p.binaryTensorsValue(body); ok {

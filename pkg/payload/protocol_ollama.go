@@ -110,7 +110,7 @@ func (ollama) merge(frame gjson.Result, m *merger) {
 	m.mergeFrame(frame)
 }
 
-// replayBlocker recognises a request without input, which loads or unloads a model, as "ollama stop" does.
+// replayBlocker blocks a request without input, because Ollama treats it as a command to load or unload the model.
 func (ollama) replayBlocker(d Decoder, request gjson.Result) ReplayBlocker {
 	hasInput := jsonview.FirstField(request, "prompt", "messages", "input", "images", "suffix").Exists()
 	if !hasInput && d.operation != OperationEmbeddings && request.Get("model").Exists() {

@@ -74,7 +74,7 @@ func (d Decoder) IsGRPCStreamInfer() bool {
 	return strings.HasSuffix(d.path, grpcStreamInferMethod)
 }
 
-// isGenerate reports whether the path is of Triton's generate extension, whose bodies have one field for each tensor.
+// isGenerate reports whether the request goes to Triton's /generate or /generate_stream endpoint.
 func (d Decoder) isGenerate() bool {
 	return d.Protocol() == ProtocolOpenInference && hasAnySuffix(d.path, "/generate", "/generate_stream")
 }
@@ -85,7 +85,7 @@ func (openInference) matchPath(path string) (Operation, bool) {
 	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, grpcStreamInferMethod)
 }
 
-// replayBlocker recognises Triton's shared-memory extension, in which a tensor is in the memory of the server.
+// replayBlocker blocks a request whose tensors are in Triton's shared memory instead of the body.
 func (openInference) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	for _, list := range [...]string{"inputs", "outputs"} {
 		for _, tensor := range jsonview.Elements(request.Get(list)) {
@@ -168,7 +168,7 @@ func decodeStreamResponses(body Body, p *Payload) {
 	p.ResponseModel, p.ResponseID = message.Model, message.ID
 	p.ErrorMessage = strings.TrimSuffix(errorLines.String(), "\n")
 	p.IsStream = true
-	// A streamed piece may end between words or within a word, so both readings must be searchable.
+	// Make the streamed pieces searchable separately as well as joined, because each piece may be a whole word.
 	if separated := strings.TrimSuffix(pieces.String(), "\n"); separated != p.SearchText {
 		p.SearchText = strutil.JoinLines(p.SearchText, separated)
 	}
@@ -198,7 +198,7 @@ const (
 	maxTensorElements = 1000
 )
 
-// inferenceMessage is a request or a response. Its exported fields are its readable form.
+// inferenceMessage is an Open Inference request or response. Its exported fields are encoded as JSON for display.
 type inferenceMessage struct {
 	Model   string           `json:"model_name,omitempty"`
 	ID      string           `json:"id,omitempty"`
@@ -246,7 +246,7 @@ func parseInferenceMessage(d Decoder, body Body, isRequest bool) inferenceMessag
 	return m
 }
 
-// describe sets the texts of a payload that has binary tensors. A body that is all JSON is readable as it is.
+// describe renders binary tensors into p.Text and p.SearchText. It does nothing if all tensors are already JSON.
 func (m *inferenceMessage) describe(body Body, p *Payload) {
 	if !slices.ContainsFunc(m.tensors, func(t tensor.Tensor) bool { return t.IsBinary }) {
 		return
@@ -354,7 +354,7 @@ func writeTensorStrings(lines *strings.Builder, t tensor.Tensor) {
 	}
 }
 
-// binaryTensorsValue returns a response in the form of ResponseValue, with the binary tensors in their places.
+// binaryTensorsValue parses a response's JSON header, and decodes each binary tensor into its output's "data" field.
 func (p *ValueParser) binaryTensorsValue(body Body) (value any, ok bool) {
 	header, data := tensor.SplitBinary(body.Data, body.JSONBytes)
 	value, ok = p.ParseJSON(string(header))
@@ -424,9 +424,9 @@ func (p *ValueParser) parseTexts(data any) {
 	}
 }
 
-// HasOnlyTextTensors reports whether a body of the Open Inference Protocol has binary tensors, and is nevertheless
-// all text: each binary element is UTF-8, and isReadable accepts it and the text around the tensors. Numbers are no
-// text, because they may be tokens or pixels.
+// HasOnlyTextTensors reports whether an Open Inference body contains binary tensors, and all of them hold UTF-8 text.
+// isReadable must accept each element, and the rest of the body. Numeric tensors do not qualify, because they may
+// encode tokens or pixels.
 func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string) bool) bool {
 	if jsonview.FirstKey(body) == "" {
 		message := tensor.ParseProtobuf(body, isRequest)

@@ -101,7 +101,7 @@ func (openAIChat) observe(frame gjson.Result, s *summary) {
 		return
 	}
 
-	// llama.cpp sends usage only on request, and reports each choice separately.
+	// Fall back to llama.cpp's "timings" if usage is absent. It counts each choice separately, so add the counts up.
 	reported := parseTimings(timings)
 	if !usage.IsObject() {
 		s.setUsage(reported)
@@ -111,7 +111,7 @@ func (openAIChat) observe(frame gjson.Result, s *summary) {
 	}
 }
 
-// observeChoices reports whether one of the choices is unfinished.
+// observeChoices records the choices' finish reasons and usage in s, and reports whether any choice is unfinished.
 func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
 	for i, choice := range jsonview.Elements(choices) {
 		if i == maxChoices {
@@ -137,7 +137,7 @@ func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
 	return isRunning
 }
 
-// mergeRule includes the fields that llama.cpp adds from its native API.
+// mergeRule says how to merge a streamed field. It reuses llama.cpp's rules, as that server adds its native fields.
 func (openAIChat) mergeRule(name string) mergeRule {
 	if name == "id" {
 		return mergeFirst // Groq's compound models give each frame another ID, and the last frame "stub".
@@ -145,7 +145,7 @@ func (openAIChat) mergeRule(name string) mergeRule {
 	return llamaCpp{}.mergeRule(name)
 }
 
-// listText serves Mistral, whose content is a list of blocks during the reasoning, and then a string.
+// listText wraps a string in a list of one text block. Mistral streams content first as blocks, and then as strings.
 func (openAIChat) listText(text gjson.Result) gjson.Result {
 	return gjson.Parse(`[{"type":"text","text":` + text.Raw + `}]`)
 }

@@ -149,7 +149,7 @@ func observeResponseObject(response gjson.Result, s *summary) {
 
 func (openAIResponses) mergeRule(string) mergeRule { return mergeWhole }
 
-// merge ignores the intermediate events of an item or a response, because the final event repeats their content.
+// merge adds finished output items and the final response to m. It skips deltas, because those events repeat them.
 func (openAIResponses) merge(frame gjson.Result, m *merger) {
 	switch eventType := frame.Get("type").Str; {
 	case eventType == "response.output_item.done":
@@ -197,7 +197,7 @@ func (r openAIResponses) decodeRequest(d Decoder, body Body, p *Payload) {
 	if !slices.Contains(p.Parameters, llm.Parameter{Name: "type", Value: responseCreate}) {
 		return
 	}
-	// This parameter stays, because it explains why the response is empty.
+	// "generate": false marks a warm-up. Keep that parameter, because it explains why the response is empty.
 	p.IsWarmUp = slices.Contains(p.Parameters, llm.Parameter{Name: "generate", Value: "false"})
 	p.Parameters = slices.DeleteFunc(p.Parameters, func(parameter llm.Parameter) bool {
 		return parameter.Name == "type" || parameter.Name == "stream_id"
@@ -264,7 +264,7 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 	}
 	hasStoredHistory := RefersToResponses(Body{Data: jsonview.Bytes(request.Raw)}) ||
 		!jsonview.IsEmpty(request.Get("conversation"))
-	// A background request only returns an ID, and leaves a job running.
+	// Block background requests too: a replay would return only an ID, and leave a job running on the server.
 	if hasStoredHistory || request.Get("background").Bool() {
 		return ReplayServerState
 	}

@@ -129,9 +129,9 @@ var credentialPatterns = sync.OnceValue(func() []string {
 	return expandPatterns([]string{"detail.*.input"}, patterns, slices.Clone(patterns)...)
 })
 
-// Structure returns the values in a request or a response that have no data of a user, and without which the rest is
-// unusable: roles, token counts, and the names and definitions of tools. A sensitive name does not apply to them, so
-// "token" spares max_tokens, and "password" the parameters of a tool.
+// Structure returns the spans of the values that the protocol itself needs: roles, token counts, and tool names and
+// definitions. Redaction by field name skips them, so that the sensitive name "token" does not mask max_tokens, and
+// "password" does not mask a tool's parameter schema.
 func (d Decoder) Structure(data []byte) []Span {
 	return findPatterns(data, d.structurePatterns())
 }
@@ -143,7 +143,7 @@ func OutputRepeats(response []byte) []Span {
 	return findPatterns(response, concatLists(protocols, func(t *traits) []string { return t.outputRepeats }))
 }
 
-// structurePatterns returns the patterns of the protocol. Servers mix LLM APIs, so each gets the patterns of all.
+// structurePatterns returns the field patterns for Structure. LLM APIs share one list, because servers mix them.
 func (d Decoder) structurePatterns() []string {
 	if d.Family() == FamilyLLM {
 		return concatLists(llmProtocols, func(t *traits) []string { return t.structure })
@@ -207,7 +207,7 @@ func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitT
 	return texts
 }
 
-// joinParts is the partListReader for parts that have a field "text".
+// joinParts concatenates the "text" fields of a message's parts, and appends the result to texts if there are several.
 func joinParts(texts []SplitText, parts gjson.Result, _ int) []SplitText {
 	var joiner partJoiner
 	joiner.add(parts)
@@ -244,7 +244,7 @@ func isPieceList(value gjson.Result) bool {
 	return hasContinuation
 }
 
-// continuesText is true for spaces, for punctuation within sentences and addresses, and for scripts without spaces.
+// continuesText reports whether a string that starts with r probably continues the preceding string's text.
 func continuesText(r rune) bool {
 	return unicode.IsSpace(r) || strings.ContainsRune(".,!@", r) ||
 		unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai, unicode.Lao, unicode.Khmer,
@@ -259,8 +259,8 @@ func joinPieces(texts []SplitText, pieces gjson.Result) []SplitText {
 	return joiner.flush(texts)
 }
 
-// mayHaveSplitText is a fast check for a field named text, or a list that begins with a string. It looks for the end of
-// the name, because an x is rarer than a quote.
+// mayHaveSplitText is a fast check for a field named "text", or a list that begins with a string. It searches for the
+// suffix xt" because a search that starts with a rare byte is faster.
 func mayHaveSplitText(raw string) bool {
 	if strings.Contains(raw, `xt"`) || strings.Contains(raw, "007") { // In JSON, x is also \u0078, and t \u0074.
 		return true
@@ -331,7 +331,7 @@ func orderSpans(spans []Span, bodyBytes int) []Span {
 	return ordered
 }
 
-// appendMatches visits every field, so it also finds a field that occurs twice or has an escaped name.
+// appendMatches appends the spans of the non-empty values that match a pattern, even under duplicate or escaped keys.
 func appendMatches(spans []Span, value gjson.Result, patterns []string) []Span {
 	if value.Type != gjson.JSON {
 		return spans

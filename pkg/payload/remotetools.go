@@ -31,13 +31,13 @@ func isMCPServer(list string, object gjson.Result) bool {
 		// Require a second field, because "type":"mcp" alone could be a feature of a predictive model.
 		return jsonview.HasAnyField(object, "server_label", "server_url", "url", "transport", "authorization", "headers")
 	default:
-		// A truncated tool may lack its type.
+		// Treat any tool with credentials as an MCP server, because truncation may have removed its "type" field.
 		return list == "tools" && jsonview.FirstField(object, "authorization", "headers").Exists()
 	}
 }
 
-// findRemoteTools returns the credentials in the definitions of tools, and whether one defines an MCP server. APIs take
-// and repeat such definitions in many places, such as input items, sessions and batches, so only the shape counts.
+// findRemoteTools returns the spans of the credentials in tool definitions, and whether any tool is an MCP server. It
+// searches at every depth, because APIs put such definitions in many places, such as input items and batches.
 func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 	if !mayHaveRemoteTool(jsonview.View(data)) {
 		return nil, false
@@ -72,7 +72,7 @@ func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 	return orderSpans(credentials, len(data)), hasMCPServer
 }
 
-// remoteToolHints are substrings of the definitions that findRemoteTools detects, plus the escape that could hide them.
+// remoteToolHints are substrings that suggest a remote tool's definition. \u00 is listed because keys may be escaped.
 var remoteToolHints = []string{"mcp", `authorization"`, `headers"`, "domain_secrets", `\u00`}
 
 // mayHaveRemoteTool is a fast check that spares most values from being parsed.

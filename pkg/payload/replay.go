@@ -49,9 +49,9 @@ func joinPaths(bases []string, suffixes ...string) []string {
 // has an escape, a backslash or a semicolon.
 var plainPath = regexp.MustCompile(`^(/[\w-][\w.:@-]*)+$`)
 
-// MatchInferencePath reports whether an untrusted, escaped path ends with a path that a decoder lists as inference, and
-// whether a prefix comes before that, as with a gateway. A listed path with one fixed segment, such as /responses, is
-// too common to count after a prefix.
+// MatchInferencePath reports whether an untrusted, escaped path ends with a known inference path, and whether a prefix,
+// such as a gateway's, precedes it. A known path with only one fixed segment, such as /responses, is too common to
+// match after a prefix.
 func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 	// Some clients escape the colon in /v1/models/NAME:predict.
 	requestPath = strings.ReplaceAll(requestPath, "%3A", ":")
@@ -74,7 +74,7 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 // ReplayBlocker reports whether the body of a request asks for side effects, or depends on the state of the server. The
 // Decoder must have been detected with the method and the body. The path is for the caller to check.
 func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
-	// The target would call the tools of an MCP server again.
+	// Block agent calls and requests that name an MCP server, because a replay would run the tools again.
 	if _, hasMCPServer := findRemoteTools(request.Data); hasMCPServer || d.Family() == FamilyAgent {
 		return ReplayAgentCall
 	}

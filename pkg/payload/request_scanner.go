@@ -75,7 +75,7 @@ func (s *RequestScanner) writeForm(piece []byte) {
 	}
 }
 
-// Result returns the metadata and the claims of the body so far, whose shape counts as in ForRequest.
+// Result returns the metadata, user and session found so far. If necessary, it detects the protocol from the body.
 func (s *RequestScanner) Result() (Metadata, Claims) {
 	body := Body{ContentType: s.contentType, Data: s.form}
 	if s.abridger != nil {

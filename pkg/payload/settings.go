@@ -21,7 +21,7 @@ import (
 
 const (
 	maxStopSequences = 64
-	// settingGroup is the alias of a field whose value is an object with settings. maxSettingDepth limits their nesting.
+	// settingGroup marks, in settingAliases, an object that contains more settings. maxSettingDepth limits nesting.
 	settingGroup    = "{}"
 	maxSettingDepth = 2
 )
@@ -33,7 +33,7 @@ var settingAliases = mergeMaps(func(t *traits) map[string]string { return t.sett
 //
 // Except for Content and PromptName, the fields are numbers and words from fixed lists, so they cannot carry a text.
 type Settings struct {
-	// The floats are finite.
+	// These sampling parameters are never NaN or infinite.
 	Temperature, TopP, FrequencyPenalty, PresencePenalty *float64
 	TopK, MaxTokens, Seed, Choices, Dimensions           *int64
 	// Stream reports whether the body or the path asks for a stream.
@@ -104,7 +104,7 @@ func TaskSettings(body Body) map[string]json.RawMessage {
 	return settings
 }
 
-// walkSettings visits the fields of an LLM request under OpenAI's names, and its groups of settings down to a depth.
+// walkSettings calls visit for each field of an LLM request, under OpenAI's name. It descends into setting groups.
 func walkSettings(object gjson.Result, depth int, visit func(name string, value gjson.Result)) {
 	for name, value := range jsonview.Fields(object) {
 		name = cmp.Or(settingAliases[name], name)
@@ -159,7 +159,7 @@ func finiteFloat(value gjson.Result) *float64 {
 	return new(value.Num)
 }
 
-// wholeNumber also accepts 40.0, which Gemini's SDK writes for topK.
+// wholeNumber parses an integer, or returns nil. It accepts 40.0, which Gemini's SDK writes for topK.
 func wholeNumber(value gjson.Result) *int64 {
 	number, err := strconv.ParseInt(strings.TrimSuffix(value.Raw, ".0"), 10, 64)
 	if err != nil {
@@ -180,7 +180,7 @@ func reasoningLevel(value gjson.Result) string {
 	return knownWord(value, "none", "minimal", "low", "medium", "high", "xhigh", "max")
 }
 
-// outputType reads the name of a format, a media type, or an object with a type, which may be a JSON schema.
+// outputType maps a response format to "json", "text" or "". format is a name, a media type or an object with a type.
 func outputType(format gjson.Result) string {
 	if format.IsObject() {
 		format = format.Get("type")

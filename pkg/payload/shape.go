@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxShapeFields limits the fields of a shape. An LLM API has less than a hundred.
+	// maxShapeFields limits the top-level JSON fields that readShape indexes. LLM APIs use fewer than a hundred.
 	maxShapeFields = 256
 	// edgeBytes is how much of each end of a body is searched for the fields of an LLM API.
 	edgeBytes = 4 << 10
@@ -31,7 +31,7 @@ func mayBeLLM(data []byte) bool {
 	return hasAnyPrefix(text, "data:", "event:", "id:", "retry:", ":")
 }
 
-// mayHaveLLMShape searches only both ends of a body, in constant time. The middle of a large body is usually one value.
+// mayHaveLLMShape reports whether a field of an LLM API occurs within edgeBytes of either end of text.
 func mayHaveLLMShape(text string) bool {
 	head := text[:min(len(text), edgeBytes)]
 	if mentionsLLMField(head) {
@@ -77,7 +77,7 @@ func mentionsLLMField(text string) bool {
 // shape indexes the top-level fields of a JSON object without copying them, so a lookup needs no further scan.
 type shape map[string]gjson.Result
 
-// readShape returns nil for what is not an object, or is certainly no LLM traffic. text may be truncated.
+// readShape indexes the top-level fields of possibly truncated JSON. It returns nil if text cannot be an LLM body.
 func readShape(text string) shape {
 	text = strings.TrimLeft(text, jsonview.LeadingSpace)
 	if !strings.HasPrefix(text, "{") || !mayHaveLLMShape(text) {
@@ -140,8 +140,8 @@ func (s shape) requestAPI() (llmProtocol, Operation) {
 	return nil, OperationNone
 }
 
-// responseAPI returns the LLM API whose shape a response or a frame has, or nil. It asks for more than
-// protocol.matchResponse, which only has to tell LLM APIs apart: a recommender has "choices" or "candidates" too.
+// responseAPI returns the LLM API that a response or a frame matches, or nil. It is stricter than matchResponse,
+// because it must reject other models too: a recommender may also return "choices" or "candidates".
 func (s shape) responseAPI() (llmProtocol, Operation) {
 	kind, choice, item := s["type"].Str, s.first("choices"), s.first("data")
 	isOllama := s["done"].IsBool() && s.has("model")

@@ -17,9 +17,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// The reasons why a stream has no merged form.
+// The errors that [Stream.Merged] returns if it cannot combine the frames into one response.
 var (
-	// ErrNotMergeable means that the stream is incomplete, has an error, or would lose more than padding.
+	// ErrNotMergeable means that the stream is incomplete or reports an error, or that merging would lose content.
 	ErrNotMergeable = errors.New("stream cannot be merged")
 	// ErrTooLarge means that the merged form exceeds StreamOptions.MaxMergedBytes.
 	ErrTooLarge = errors.New("merged stream exceeds the size limit")
@@ -30,7 +30,7 @@ var (
 const (
 	// baseFrameBytes is the size up to which a frame is buffered whole if the stream is not being merged.
 	baseFrameBytes = 64 << 10
-	// maxWholeMergeBytes is the limit of Decoder.Merge.
+	// maxWholeMergeBytes limits the size of the response that Decoder.Merge builds from a stream.
 	maxWholeMergeBytes = 64 << 20
 	// streamBytes is an upper bound for the size of a Stream with its model and error type.
 	streamBytes = 4 << 10
@@ -40,7 +40,7 @@ const (
 type StreamOptions struct {
 	// ContentType is the response's. It only matters for a body whose shape is ambiguous, such as an empty one.
 	ContentType string
-	// MaxMergedBytes limits the merged form. If it is 0, the Stream only collects metadata.
+	// MaxMergedBytes limits the size of the result of [Stream.Merged]. If it is 0, the Stream only collects metadata.
 	MaxMergedBytes int64
 }
 
@@ -174,7 +174,7 @@ func (s *Stream) Metadata() Metadata {
 	metadata.LacksChoice = s.lacksChoice()
 	metadata.BackgroundID = s.summary.backgroundID
 	metadata.FinishReasons = s.summary.listFinishReasons(metadata.Completion)
-	// A client that fetches a stored response has already received its usage, unless it ran in the background.
+	// Omit the usage of a fetched stored response, which was counted at creation unless it ran in the background.
 	requested, isLLM := s.decoder.protocol.(llmProtocol)
 	if metadata.BackgroundID != "" || !isLLM || !requested.fetchesResponse(s.decoder.path) {
 		metadata.Usage = s.summary.usage
@@ -200,7 +200,7 @@ func (s *Stream) hasUnknownPath() bool {
 	return s.decoder.path == ""
 }
 
-// readsOnlyEvents reports whether metadata comes only from server-sent events. ReportsError still applies to JSON.
+// readsOnlyEvents reports whether metadata is read only from server-sent events. Plain JSON is only checked for errors.
 func (s *Stream) readsOnlyEvents() bool {
 	return !s.decoder.HasMetadata() && !s.hasUnknownPath()
 }
@@ -245,7 +245,7 @@ func (s *Stream) completion(isStream bool) Completion {
 	if isOpenEnded && s.protocol.family() == FamilyAgent {
 		return CompletionUnknown
 	}
-	// An application may stream its own format at a path such as /api/chat.
+	// Do not call a stream of unknown format incomplete: applications use their own at paths such as /api/chat.
 	isEmpty := s.frameCount == 0 && !s.hasForeignFrame && !s.splitter.HasOtherText
 	if s.isRecognized || isEmpty || s.summary.errorType != "" {
 		return Incomplete
@@ -278,7 +278,7 @@ func (s *Stream) consumeFrame(data string, state frames.State) {
 	if !s.isRecognized {
 		s.recognize(frame)
 	}
-	// An element of an array is the result for one input of a batch.
+	// Ignore errors in array elements, because each concerns one input of a batch and not the whole response.
 	if !s.hasDefinedEnd() && !s.splitter.IsArray && reportsError(frame, state == frames.Abridged) {
 		s.summary.observeError(frame.Get("error"))
 	}
@@ -306,8 +306,8 @@ func (s *Stream) limitFrameBytes() {
 	}
 }
 
-// recognize checks the shape of a frame. A server may answer in the shape of another LLM API than the path suggests,
-// as llama.cpp does at /completions.
+// recognize confirms or corrects the stream's protocol by the fields of a frame. A server may answer with a different
+// LLM API than the path suggests, as llama.cpp does at /completions.
 func (s *Stream) recognize(frame gjson.Result) {
 	if s.decoder.isTentative {
 		s.decoder = s.decoder.forFrame(frame, s.splitter.HasEvents)

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxChoices is the limit of OpenAI's API.
+	// maxChoices limits the choices that are tracked per response. OpenAI's API allows no more.
 	maxChoices           = 128
 	maxFinishReasonBytes = 64
 	// maxUsageBytes and maxUsageDepth limit the usage object that is read.
@@ -29,7 +29,7 @@ const (
 // summary accumulates the metadata of the frames of a response.
 type summary struct {
 	model, responseID, errorType, backgroundID string
-	// hasLLMFrame is set if a frame of another API had the shape of an LLM API.
+	// hasLLMFrame is set once a non-LLM protocol's response contained a frame in the format of an LLM API.
 	hasLLMFrame bool
 	// finishReasons is indexed by choice. The entry of an unfinished choice is empty.
 	finishReasons []string
@@ -42,10 +42,10 @@ type summary struct {
 	perChoice choiceOutput
 
 	hasFinalEvent bool
-	// hasTextAfterFinish shows that the server's finish reasons mark no end. KServe's Hugging Face runtime has one in
-	// every chunk.
+	// hasTextAfterFinish is set if text followed a finish reason, so finish reasons do not prove that the stream ended.
+	// KServe's Hugging Face runtime sends one in every chunk.
 	hasTextAfterFinish bool
-	// needsFinishReason reports whether the answer has ended in an API that always says why.
+	// needsFinishReason is set once the API must have sent a finish reason. Without one, the answer was abandoned.
 	needsFinishReason bool
 	// expectsMore reports whether the latest frame announced another one.
 	expectsMore bool
@@ -58,7 +58,7 @@ type choiceOutput struct {
 	earlierTokens, latestTokens int64
 }
 
-// tokenCounts has the counts of all APIs, by their names there.
+// tokenCounts holds token counts as the server reported them, with a field for each API's name for a count.
 type tokenCounts struct {
 	prompt, completion, input, output, total int64
 	cached, cacheWrite                       int64
@@ -109,7 +109,7 @@ func (c *tokenCounts) read(usage gjson.Result, depth int) {
 	}
 }
 
-// readIterations replaces Anthropic's totals, which lack compaction, advisor calls and declined attempts.
+// readIterations sums Anthropic's usage.iterations into c, because its totals omit steps such as compaction.
 func (c *tokenCounts) readIterations(iterations gjson.Result) {
 	var sums tokenCounts
 	for _, iteration := range jsonview.Elements(iterations) {
@@ -122,8 +122,8 @@ func (c *tokenCounts) readIterations(iterations gjson.Result) {
 	}
 }
 
-// normalize gives the counts the same meaning for every server. Some leave the cache out of the input, or the reasoning
-// out of the output. The total reveals that, and so does a part that is larger than its whole.
+// normalize converts the counts to a Usage whose input includes cached tokens and whose output includes reasoning. It
+// detects servers that exclude them by a larger total, or by a partial count that exceeds the input or output.
 func (c *tokenCounts) normalize() Usage {
 	usage := Usage{
 		InputTokens:      max(c.prompt, c.input) + c.toolUse,
@@ -144,7 +144,7 @@ func (c *tokenCounts) normalize() Usage {
 	default:
 		usage.OutputTokens += missing // xAI, and Gemini's compatible and Interactions APIs.
 	}
-	// Reads and writes can be the same tokens, as with Gemini through OpenRouter. Anthropic's never are.
+	// Add cached tokens if the input is too small to include them. Reads and writes may overlap, except for Anthropic.
 	if max(usage.CachedTokens, usage.CacheWriteTokens, separateInput) > usage.InputTokens {
 		usage.InputTokens += usage.CachedTokens + usage.CacheWriteTokens
 	}
@@ -256,7 +256,7 @@ func (s *summary) observeChoice(index int64, reason string) {
 	}
 	reason = strings.Clone(strutil.Clip(reason, maxFinishReasonBytes))
 	s.finishReasons[index] = reason
-	// The stream may still end regularly, as vLLM's does. Portkey passes on a provider's error, such as overloaded_error.
+	// Some finish reasons are errors even if the stream ends normally: vLLM's "abort", Portkey's "overloaded_error".
 	isError := reason == "abort" || reason == "error" || reason == "failed" || strings.HasSuffix(reason, "_error")
 	if s.errorType == "" && isError {
 		s.errorType = reason
@@ -282,8 +282,8 @@ func (s *summary) hasEnded() bool {
 	return s.hasFinalEvent || hasAllFinishReasons && !s.hasTextAfterFinish
 }
 
-// isAbandoned recognises an answer that the server gave up. It has no finish reason, which is the only sign in vLLM's
-// Messages API. Ollama's usage is also all zeros.
+// isAbandoned reports whether the server gave up on an answer without an error. No choice has finished, and either the
+// API requires a finish reason (vLLM's Messages API) or the usage is all zeros (Ollama).
 func (s *summary) isAbandoned() bool {
 	hasZeroUsage := len(s.finishReasons) > 0 && s.hasUsage && s.usage == Usage{}
 	return s.finishedChoices() == 0 && (s.needsFinishReason || hasZeroUsage)

@@ -17,19 +17,19 @@ import (
 // maxTemplateBytes limits the frame that a frameTemplate keeps.
 const maxTemplateBytes = 1 << 10
 
-// frameTemplate saves parsing most frames of a chat completion, which differ only in the text of their token. If all
-// that a frame did to the merged form was to extend one text, then so does the same frame with another text.
+// frameTemplate remembers a frame whose only effect was to append text to the merged response. Later frames that differ
+// from it only in that text, as most frames of a chat do, can then be merged without being parsed.
 type frameTemplate struct {
-	// changes counts what the latest parsed frame did to the merged form.
+	// changes counts the modifications that the latest parsed frame made to the merged response.
 	changes int
-	// target is the text that it extended, and start and end are the position of its string, without the quotes.
+	// target is the node to which the frame appended text. frame[start:end] is that text, without its quotes.
 	target     *node
 	start, end int
-	// frame is a copy of that frame, or empty if it is no template.
+	// frame is a copy of the latest parsed frame, or empty if that frame cannot serve as a template.
 	frame []byte
 }
 
-// reset must be called before a parsed frame is merged.
+// reset forgets the template. Call it before merging a parsed frame.
 func (t *frameTemplate) reset() {
 	*t = frameTemplate{frame: t.frame[:0]}
 }
@@ -56,7 +56,7 @@ func (t *frameTemplate) learn(frame string) {
 	}
 }
 
-// match returns the text of a frame that equals the template otherwise. A text with escapes does not match.
+// match returns a frame's text if the frame differs from the template only in that text, and the text needs no escapes.
 func (t *frameTemplate) match(frame string) (text string, matches bool) {
 	if len(t.frame) == 0 {
 		return "", false

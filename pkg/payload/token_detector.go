@@ -18,9 +18,9 @@ import (
 // maxFramesBeforeLLM is how many frames may precede the first one that shows an exchange to be LLM traffic.
 const maxFramesBeforeLLM = 8
 
-// TokenDetector finds the first token in a response as it arrives. That is the first frame in which DecodeResponse
-// finds output: text, reasoning, a refusal, a tool call or media. A role, a ping, an error and the announcement of a
-// response are none. The caller has the clock.
+// TokenDetector detects the first token of a streamed response, so that the caller can measure the time until it. A
+// token is any frame with text, reasoning, a refusal, a tool call or media. Frames with only a role, a ping, an error
+// or a start event do not count.
 //
 // A TokenDetector holds one frame, and at most 256 KiB. It is not safe for concurrent use.
 type TokenDetector struct {
@@ -76,13 +76,13 @@ func (s *Stream) hasOutput(frame gjson.Result) bool {
 	if s.decoder.isGenerate() {
 		return frame.Get("text_output").Str != ""
 	}
-	// The message of a gateway or of an error can be in a field that has output in another API.
+	// Ignore frames that do not match the LLM API, or a gateway's "message" field would be mistaken for output.
 	if s.protocol.family() != FamilyLLM || !s.protocol.matchResponse(frame) {
 		return false
 	}
 	p := Payload{Metadata: Metadata{IsStream: true}}
 	s.protocol.decodeResponse(s.decoder, Body{Data: jsonview.Bytes(frame.Raw)}, &p)
-	// An item of an unknown type that is no call may be the server's own, as mcp_list_tools is.
+	// Ignore unknown items other than tool calls. They may come from the server, not the model, like mcp_list_tools.
 	isGenerated := func(part llm.Part) bool { return part.Kind != llm.PartReasoning || part.Inexact != llm.Unsupported }
 	hasGenerated := func(message llm.Message) bool { return slices.ContainsFunc(message.Parts, isGenerated) }
 	return p.HasMedia || slices.ContainsFunc(p.Messages, hasGenerated)

@@ -25,17 +25,17 @@ type traits struct {
 	// credentials are the patterns of the fields that the API defines as secrets, or noCredentials. An MCP server's
 	// secrets can occur anywhere: see findRemoteTools.
 	credentials []string
-	// structure lists the patterns of the fields that contain no data of a user, and without which the rest is
-	// unusable, such as roles, token counts and the definitions of tools.
+	// structure lists the patterns of the fields that redaction by name must keep, because the protocol needs them.
+	// Examples are roles, token counts and tool definitions.
 	structure []string
 	// outputRepeats are the patterns of the response fields that repeat the output in a form that redaction cannot
-	// read, such as speech. Tokens need no pattern.
+	// read, such as speech. Token lists need not be listed, because package rewrite detects them itself.
 	outputRepeats []string
-	// partLists says, by the name of their field, how to read the lists over which a text can be split.
+	// partLists maps the name of a list field, such as "content", to the function that joins the texts in that list.
 	partLists map[string]partListReader
 	// volatileFields are the patterns of the response fields that differ between two equal answers.
 	volatileFields []string
-	// These are described at the methods of [Protocol].
+	// These are the results of [Protocol.HasWholeFrames], [Protocol.AssignsCallIDs] and [Protocol.StoresResponses].
 	hasWholeFrames, assignsCallIDs, storesResponses bool
 
 	// streamsAsArray reports whether an LLM's response that is a JSON array is a stream.
@@ -51,7 +51,7 @@ type traits struct {
 	naturalEnds []string
 	// contentTypes describes the objects in a message, by their field "type".
 	contentTypes map[string]contentType
-	// textFields names the fields that a person reads in all other objects. Nothing else is shown.
+	// textFields names the fields to display for objects whose type is not in contentTypes.
 	textFields []string
 	// hiddenInputs are the fields of a request that give the model more than the messages and tools.
 	hiddenInputs map[string]llm.Inexactness

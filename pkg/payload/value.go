@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// What the nodes of a tree take in memory, without the text that they share with the body.
+// The estimated memory of a parsed JSON array element, field and object, excluding text shared with the body.
 const (
 	elementBytes = 32
 	fieldBytes   = 96
@@ -27,13 +27,13 @@ type ValueParser struct {
 	remainingBytes int
 }
 
-// NewValueParser returns a parser whose trees take 16 MiB, and 8 MiB for each MiB of the body, up to 64 MiB. That is
-// two million numbers. The steps let two similar bodies run out at the same place.
+// NewValueParser returns a parser with a memory budget of 16 MiB plus 8 MiB per full MiB of body, up to 64 MiB. The
+// budget grows in steps, so that two bodies of similar size are parsed equally far and can be compared.
 func NewValueParser(bodyBytes int) *ValueParser {
 	return &ValueParser{remainingBytes: min(bodyBytes>>20+2, 8) * (8 << 20)}
 }
 
-// reserve reports whether there was enough memory.
+// reserve takes size bytes from the memory budget. It returns false, and takes nothing, if too few remain.
 func (p *ValueParser) reserve(size int) bool {
 	if size > p.remainingBytes {
 		return false

@@ -24,14 +24,14 @@ import (
 const (
 	// maxMissingSeries bounds the per-service series, because senders can invent service names.
 	maxMissingSeries = 2000
-	// countTimeout leaves most of Prometheus's default scrape timeout to the other metrics.
+	// countTimeout limits the query for missing events, to stay well within Prometheus's default scrape timeout.
 	countTimeout = 3 * time.Second
 	// A count is cached for reuseFactor times its query's duration, up to maxReuse.
 	reuseFactor = 100
 	maxReuse    = 2 * time.Minute
 )
 
-// Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
+// These metrics use the label model_namespace, because Prometheus sets namespace to the table server's own.
 var (
 	missingDesc = prometheus.NewDesc("sidenote_table_missing_events",
 		"Number of a service's overdue events, counted from gaps in sequence numbers, for today and yesterday in UTC. A "+

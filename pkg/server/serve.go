@@ -27,7 +27,7 @@ const (
 	maxConnections = 512
 	// drainTimeout is how long a shutdown waits for the requests in flight, before the head is flushed.
 	drainTimeout = 10 * time.Second
-	// driftStartDelay leaves the first minute to recovery, and spares the bucket if a server restarts in a loop.
+	// driftStartDelay postpones the first drift check, so that it neither slows recovery nor runs in a crash loop.
 	driftStartDelay = time.Minute
 
 	readHeaderTimeout = time.Minute
@@ -62,10 +62,10 @@ type Listeners struct {
 	// UI serves [Server.UIHandler] behind UIGuard.
 	UI      net.Listener
 	UIGuard access.Guard
-	// TeamUI is optional, and serves the web UI for teams to TeamProxy, under the hosts of UIGuard.
+	// TeamUI optionally serves the web UI for teams. It accepts only clients in TeamProxy, and UIGuard's host names.
 	TeamUI    net.Listener
 	TeamProxy netip.Prefix
-	// PlainGroups means that TeamProxy does not encode the groups. See web.TeamOptions.
+	// PlainGroups means that the proxy sends the user's group names without encoding them. See web.TeamOptions.
 	PlainGroups bool
 }
 
@@ -113,7 +113,7 @@ func (s *Server) servePort(
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    ingest.MaxHeaderBytes,
 	}
-	// This ends the requests that outlast the drain. Their senders have no acknowledgement, and retry.
+	// Close aborts requests that outlast drainTimeout. Their senders get no acknowledgement, so they retry.
 	defer server.Close()
 
 	s.options.Logger.Info("listening", zap.Stringer("address", listener.Addr()))

@@ -54,7 +54,7 @@ const maxReplayBytes = 64 << 20
 type Database interface {
 	store.Erasable
 	table.Appender
-	// LatestTime returns the last reading of the clock, or the trusted time if that is later. It is zero for a new table.
+	// LatestTime returns the last clock reading, ignoring a suspicious jump backwards. It is zero for a new table.
 	LatestTime() time.Time
 	// Run does the database's background work until ctx is done.
 	Run(ctx context.Context)
@@ -64,12 +64,12 @@ type Database interface {
 
 // DatabaseOptions is what a Server gives to its [Database].
 type DatabaseOptions struct {
-	// FinalizeRow must be called for each row before it is written: after a join or an expiry. It completes
-	// the row's redaction.
+	// FinalizeRow completes a row's redaction. The database must call it before writing each row, once the request and
+	// the response are joined, or the wait for one of them has expired.
 	FinalizeRow func(*table.Exchange)
 	// OnCommit must be called once for each new row, after it is durable. Calls may be concurrent.
 	OnCommit func(*table.Exchange)
-	// OnErase must be called whenever an erasure ends, also after a failure. No query may return its rows afterwards.
+	// OnErase must be called after each erasure, even a failed one, once queries no longer return the erased rows.
 	OnErase func()
 	// Budget provides the memory for the caches of the database.
 	Budget     *membudget.Budget
@@ -90,7 +90,7 @@ type Options struct {
 	OTLPEndpoint string
 	// OTLPContent adds inputs and outputs to the spans.
 	OTLPContent bool
-	// Prices gives requests a cost.
+	// Prices is the price list from which the cost of requests is calculated.
 	Prices *usage.Prices
 	// Notice is shown at the top of each page of the operator's UI.
 	Notice string
@@ -108,10 +108,10 @@ type Options struct {
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
 type Server struct {
-	// Database needs a call of Run, which Serve makes.
+	// Database stores the rows. Serve calls its Run method; callers that do not use Serve must do so themselves.
 	Database Database
 	Ingest   *ingest.Handler
-	// Drift checks the models for drift. It needs a call of Run too.
+	// Drift checks the models for drift. Serve calls its Run method.
 	Drift *monitor.Monitor
 	// Metrics is the registry of all sidenote_table_* metrics.
 	Metrics *prometheus.Registry
@@ -123,9 +123,9 @@ type Server struct {
 	models  *modelmetrics.Collector
 	// erasures counts the erasures that have ended.
 	erasures atomic.Uint64
-	// exporter is nil without an OTLP endpoint.
+	// exporter sends a span for each row. It is nil without an OTLP endpoint.
 	exporter *otlp.Exporter
-	// publisher is nil without ExchangeEvents.
+	// publisher sends an event for each row. It is nil unless Options.ExchangeEvents is set.
 	publisher    *exchangeevent.Publisher
 	droppedConns *prometheus.CounterVec
 }
@@ -147,7 +147,7 @@ func Open(options Options, openDatabase func(DatabaseOptions) (Database, error))
 		return nil, err
 	}
 	if options.Redact.IsEnabled() {
-		// A pattern may quote the value that it looks for, so only their number is logged.
+		// Log only the number of patterns, because a pattern may contain the sensitive value that it matches.
 		options.Logger.Info("redacting", zap.Strings("names", options.Redact.Names),
 			zap.Strings("values", options.Redact.Values), zap.Int("patterns", len(options.Redact.Patterns)))
 	}
@@ -281,7 +281,7 @@ func (s *Server) EventHandler() http.Handler {
 	return mux
 }
 
-// metricsHandler bounds the scrapes, because each one holds all series in memory until its client has read them.
+// metricsHandler serves /metrics. It limits concurrent scrapes and their duration, as each holds all series in memory.
 func (s *Server) metricsHandler() http.Handler {
 	const (
 		maxScrapes    = 4

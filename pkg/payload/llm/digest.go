@@ -61,7 +61,7 @@ func withoutSpace(text string) string {
 }
 
 func normalArguments(arguments string) string {
-	// Each value takes up to 400 bytes once it is decoded.
+	// Do not parse arguments with more values than this, because each decoded value takes up to 400 bytes.
 	const maxValues = 20_000
 	if strings.Count(arguments, ",")+strings.Count(arguments, "{")+strings.Count(arguments, "[") > maxValues {
 		return withoutSpace(arguments)
@@ -76,7 +76,7 @@ func normalArguments(arguments string) string {
 	return string(normal)
 }
 
-// withNormalNumbers modifies decoded JSON in place, and returns it.
+// withNormalNumbers applies normalNumber to every number in decoded JSON, in place, and returns the value.
 func withNormalNumbers(value any) any {
 	switch value := value.(type) {
 	case json.Number:

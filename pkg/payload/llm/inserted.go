@@ -13,10 +13,10 @@ import (
 
 // insertion is a block of text that a client sends with the role user, although no user wrote it.
 type insertion struct {
-	// client and version say where the block was seen.
+	// client and version name the client release that was observed to send this block.
 	client, version string
 	kind            insertionKind
-	// start must be at the start of a line. If end is empty, the block extends to the end of the message.
+	// start and end delimit the block. start must begin a line, and an empty end means the end of the message.
 	start, end string
 }
 
@@ -66,7 +66,7 @@ var insertions = [...]insertion{
 	{"smolagents", "1.26.0", toolResult, "Observation:", ""},
 	{"smolagents", "1.26.0", toolResult, "Call id: ", "try a completely different approach."},
 	{"smolagents", "1.26.0", toolResult, "Error:\n", "try a completely different approach."},
-	// These are conventions of prompts that describe tools, and belong to no client.
+	// These tags wrap tool results in many prompts, and are not specific to one client.
 	{kind: toolResult, start: "<tool_response>", end: "</tool_response>"},
 	{kind: toolResult, start: "<tool_result>", end: "</tool_result>"},
 	{kind: toolResult, start: "<function_results>", end: "</function_results>"},
@@ -129,7 +129,7 @@ func (f *blockFinder) find(rest string, followsWords bool) (_ insertion, length 
 	return insertion{}, 0
 }
 
-// CutResult returns the result of a tool with which a text of the user begins, and the rest of the text.
+// CutResult splits a user message's text into the tool result at its start, if there is one, and the rest.
 func CutResult(text string) (result Part, rest string, isFound bool) {
 	result.Kind = PartToolResult
 	if match := quotedResult.FindStringSubmatch(text); match != nil {

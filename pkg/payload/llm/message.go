@@ -27,13 +27,13 @@ type Message struct {
 	// Name is the name of the participant, if the request has one.
 	Name  string
 	Parts []Part
-	// IsOutsideHistory marks the texts of a request's other fields, such as a system prompt that has its own field.
+	// IsOutsideHistory marks a message that comes from outside the request's message list, such as the field "system".
 	IsOutsideHistory bool
 }
 
 // Answer is a choice of a response.
 type Answer struct {
-	// Messages has several elements if the API spreads an answer over items.
+	// Messages holds the answer. The Responses API yields one message per output item.
 	Messages []Message
 	// IsFinished reports whether the model ended the answer, rather than a limit, a filter or an error.
 	IsFinished bool
@@ -75,7 +75,7 @@ const (
 	Unsupported
 	// ServerState stands for something that only the server has, such as a stored prompt.
 	ServerState
-	// InvalidArguments is a call without a name, or whose arguments are no portable JSON object.
+	// InvalidArguments is a tool call without a name, or whose arguments are not a JSON object that any parser reads.
 	InvalidArguments
 	// Unreadable is invalid JSON, or more than a decoder's limits allow.
 	Unreadable

@@ -57,8 +57,8 @@ func SeparateThoughts(parts []Part) []Part {
 	return separated
 }
 
-// splitThoughts returns the thoughts at the beginning of a text, and the rest. The closing tag is missing if the model
-// got no further, and the opening tag if the chat template has put it into the prompt.
+// splitThoughts splits a text into its leading reasoning, such as <think>...</think>, and the answer. The closing tag
+// may be missing if the output was cut off, and the opening tag if the chat template put it into the prompt.
 func splitThoughts(text string) (thoughts, answer string) {
 	var blocks []string
 	answer = text

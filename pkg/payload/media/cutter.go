@@ -40,7 +40,7 @@ type Cutter struct {
 type run struct {
 	// chars is the run's length without line breaks, lineChars its last line's length, and padding its count of "=".
 	chars, lineChars, padding int64
-	// inputBytes and outputBytes are the sizes of the run with its escapes.
+	// inputBytes is the run's size in the input, including escapes. outputBytes is how much was copied to the output.
 	inputBytes             int64
 	outputBytes            int
 	endsWithCarriageReturn bool
@@ -69,7 +69,7 @@ func (c *Cutter) SavedBytes() int64 {
 	return c.savedBytes
 }
 
-// PendingBytes returns how many bytes at the end of the output a note may still replace. It is less than 64 KiB.
+// PendingBytes returns how many bytes at the end of the output a placeholder may still replace. It is below 64 KiB.
 func (c *Cutter) PendingBytes() int {
 	return c.run.outputBytes + len(c.escape)
 }
@@ -172,8 +172,8 @@ func (r *run) tryAdd(char byte) bool {
 	return true
 }
 
-// CutText returns a decoded string as it would be in a body that was cut. A chat resends its messages until the request
-// is too large, so a message must be compared in this form to be recognised in later turns.
+// CutText replaces long base64 in a plain string with placeholders, as a Cutter does in JSON. Use it before comparing
+// messages, because a later, larger request may contain the same message with its media removed.
 func CutText(text string) string {
 	if !mayContainRun(text) {
 		return text
@@ -198,7 +198,7 @@ func mayContainRun(text string) bool {
 	return false
 }
 
-// HasNote reports whether a text contains the note of a Cutter.
+// HasNote reports whether a text contains the placeholder that a Cutter leaves in place of removed media.
 func HasNote(text string) bool {
 	return strings.Contains(text, notePrefix)
 }

@@ -21,7 +21,7 @@ const (
 
 var (
 	isBase64 [1 << 8]bool
-	// isBase64Pair is indexed by two bytes. It halves the lookups, which are most of the cost of cutting a picture.
+	// isBase64Pair says whether both bytes of its index are base64. Checking pairs halves the number of lookups.
 	isBase64Pair [1 << 16]bool
 )
 

@@ -94,7 +94,7 @@ func (r *grpcReader) readCompressedMessage() error {
 	return r.messages.readMessage(content, r.skipFrame)
 }
 
-// skipFrame consumes the rest of a message without inflating it, because each is compressed on its own.
+// skipFrame discards the rest of a message without decompressing it. Later gRPC messages do not depend on it.
 func (r *grpcReader) skipFrame() error {
 	if r.frame.N == 0 {
 		return nil

@@ -37,7 +37,7 @@ type openExchange struct {
 	isAnswered   bool
 	// hasDefinedEnd is true if the server is certain to say when the response has ended.
 	hasDefinedEnd bool
-	// modelHash is set for ModelStreamInfer, and responseIDHash for the Responses API.
+	// These hashes match responses to the exchange: by model for ModelStreamInfer, by ID for the Responses API.
 	modelHash, responseIDHash uint64
 	// endless is the exchange's entry in laneSet.endless, or nil.
 	endless *list.Element
@@ -55,7 +55,7 @@ type lane struct {
 type laneSet struct {
 	observer Observer
 	memory   *memoryAccount
-	// byKey keeps a lane only while it contains open exchanges or unpaired requests.
+	// byKey maps a stream or request ID to its lane. A lane without open exchanges or unpaired requests is deleted.
 	byKey map[string]*lane
 	// endless lists the answered exchanges whose end the server may never signal, least recently answered first.
 	endless list.List

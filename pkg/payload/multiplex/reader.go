@@ -40,7 +40,7 @@ type messageReader struct {
 	hasEnded bool
 	// hasCloseFrame is true once the sender has closed a WebSocket.
 	hasCloseFrame bool
-	// isAbandoned says that the rest of the current message was sent, but not seen.
+	// isAbandoned is set if reading stopped while the connection stayed open, so the message is not marked Truncated.
 	isAbandoned bool
 	err         error
 
@@ -125,7 +125,7 @@ func (r *messageReader) buffer(content io.Reader) (Message, error) {
 	data := r.smallBuffer[:0]
 	for {
 		if len(data) == cap(data) {
-			// One more byte shows whether a message has exactly the maximum size.
+			// Allow one byte beyond the limit, to tell a message of exactly the maximum size from a larger one.
 			capacity := int(min(2*int64(len(data)), r.maxBytes()+1))
 			if capacity <= len(data) {
 				return Message{Data: data, Omission: TooLarge}, nil
@@ -148,7 +148,7 @@ func (r *messageReader) buffer(content io.Reader) (Message, error) {
 
 // tryGrow moves the current message to a larger buffer, and returns false if the memory limit does not allow that.
 func (r *messageReader) tryGrow(data *[]byte, capacity int) bool {
-	// Both buffers exist during the copy.
+	// Reserve the new buffer before releasing the old one, because both exist during the copy.
 	if !r.memory.addForBody(capacity) {
 		return false
 	}

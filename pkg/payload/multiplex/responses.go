@@ -29,7 +29,7 @@ func (p *responsesPairer) onRequest(m Message) error {
 	request := gjson.Parse(jsonview.View(m.Data))
 	isCreate := request.IsObject() && request.Get("type").Str == "response.create"
 	if !p.isRecognized {
-		// The Realtime API has a response.create too, with its settings in a nested object.
+		// Require a top-level model or input. The Realtime API also sends response.create, but nests its settings.
 		p.isRecognized = isCreate && (request.Get("model").Exists() || request.Get("input").Exists())
 	}
 
@@ -82,7 +82,7 @@ func (p *responsesPairer) onResponse(m Message) error {
 		p.failedIDHash = 0 // The server uses the ID again.
 	}
 	if responseIDHash != 0 && responseIDHash == p.failedIDHash {
-		// OpenAI repeats an error event as response.failed.
+		// Drop the events of a response that already failed. response.failed only repeats the error, so it is no loss.
 		if eventType != "response.failed" {
 			p.observer.SkipMessage()
 		}
@@ -116,7 +116,7 @@ func (p *responsesPairer) findExchange(streamID string, responseIDHash uint64) (
 		x = p.lanes.oldest(streamID)
 	}
 	if x == nil {
-		// After response.steer, the server starts a response by itself.
+		// Start an exchange without a request. After response.steer, the server begins a response on its own.
 		var err error
 		if x, err = p.lanes.start(streamID, nil); err != nil {
 			return nil, err
@@ -127,8 +127,8 @@ func (p *responsesPairer) findExchange(streamID string, responseIDHash uint64) (
 	return x, nil
 }
 
-// onError ends an exchange with an error event. An error with a status rejects a request, as that status does over
-// HTTP. An error without any open request concerns only the connection, such as its maximum age.
+// onError ends the exchange to which an error event belongs. An error with an HTTP status rejects the oldest request
+// that awaits its response. If no exchange is open, the error concerns the connection and is ignored.
 func (p *responsesPairer) onError(streamID string, event gjson.Result, m Message) {
 	x := p.lanes.oldest(streamID)
 	if x == nil {

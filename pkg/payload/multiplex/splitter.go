@@ -24,7 +24,7 @@ var (
 const (
 	// idleBytes is the memory of an idle Splitter: its two coroutines and their buffers.
 	idleBytes = 16 << 10
-	// minReservedBytes covers a few exchanges, so that a quiet connection is still logged when memory is exhausted.
+	// minReservedBytes is always reserved, so that a few exchanges can still be logged when memory is exhausted.
 	minReservedBytes = idleBytes + 4<<10
 )
 
@@ -43,7 +43,7 @@ type Omission int
 const (
 	// NotOmitted is a whole message.
 	NotOmitted Omission = iota
-	// TooLarge is a message that no event could carry.
+	// TooLarge is a message that exceeds the payload size limit of an event.
 	TooLarge
 	// NoMemory is a message that did not fit the memory limit.
 	NoMemory
@@ -56,8 +56,8 @@ const (
 // Message is a request, or a part of a response, as it would be in the body of an HTTP exchange: JSON, a server-sent
 // event, or an uncompressed gRPC message with its prefix.
 type Message struct {
-	// Data is only valid during the call that receives it. If the message lacks more than media, Data is good for its
-	// metadata alone: it is abridged JSON, or the start of a protobuf message.
+	// Data is the content, and is valid only during the call that receives it. If more than media was omitted, Data is
+	// abridged JSON or the start of a protobuf message, and is useful only for reading metadata.
 	Data     []byte
 	Omission Omission
 	// MissingBytes is by how much Data is known to be shorter than the message.
@@ -102,7 +102,7 @@ type Observer interface {
 	SkipMessage()
 	// MaxPayloadBytes returns the size of the largest body that an event can carry.
 	MaxPayloadBytes() int64
-	// IsMemoryShort reports whether exchanges that may be finished should end.
+	// IsMemoryShort reports whether memory is low. The Splitter then ends idle exchanges that may already be finished.
 	IsMemoryShort() bool
 	// Retain reports whether the Splitter may hold size more bytes of its Reservation until the connection ends.
 	Retain(size int) bool
@@ -198,8 +198,7 @@ func (s *Splitter) stopReaders() {
 type memoryAccount struct {
 	reservation Reservation
 	bytes       int64
-	// retain is Observer.Retain.
-	retain func(size int) bool
+	retain      func(size int) bool
 }
 
 // add reserves essential memory. If it returns false, the Splitter must stop.

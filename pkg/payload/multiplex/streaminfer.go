@@ -48,7 +48,7 @@ func (p *streamInferPairer) onRequest(m Message) error {
 	modelHash := hash(request.Model)
 	hasDefinedEnd := request.BoolParameter(finalResponseParameter)
 
-	// For a client that waits for each answer, this keeps the unpaired responses to one request together.
+	// A new request ends the exchange that collects unpaired responses, so that two answers are not mixed in it.
 	if x := p.lanes.oldest(id); x != nil && x.hasNoRequest {
 		p.lanes.end(x, Finished)
 	}
@@ -101,8 +101,8 @@ func (p *streamInferPairer) onResponse(m Message) error {
 	return nil
 }
 
-// observeOrder records what a response says about its model. A final error says nothing, because both kinds of model
-// send one.
+// observeOrder infers from a response whether its model answers requests in order. It ignores a final error, which both
+// ordinary and decoupled Triton models send.
 func (p *streamInferPairer) observeOrder(response tensor.StreamResponse) error {
 	if response.Error != "" && !response.MayContinue {
 		return nil
@@ -126,7 +126,7 @@ func (p *streamInferPairer) observeOrder(response tensor.StreamResponse) error {
 func (p *streamInferPairer) findExchange(response tensor.StreamResponse) (*openExchange, error) {
 	l := p.lanes.byKey[response.ID]
 	if l == nil && len(p.lanes.byKey) == 1 {
-		// MLServer gives a request an ID if the client has not.
+		// Try the requests without an ID, because MLServer generates an ID for their responses.
 		l = p.lanes.byKey[""]
 	}
 	if l == nil {

@@ -28,7 +28,7 @@ const (
 	deflateTail = "\x00\x00\xff\xff\x01\x00\x00\xff\xff"
 
 	maxWindowBits = 15
-	// minWindowBits is what zlib uses if it is asked for 8.
+	// minWindowBits is the smallest deflate window, as a power of two. zlib uses 9 even if 8 was negotiated.
 	minWindowBits = 9
 
 	// maxEscapeRatio is the factor by which JSON escapes can make an event larger than its merged form.
@@ -127,7 +127,7 @@ func (r *webSocketReader) readCompressedMessage() error {
 	}
 	defer inflaters.Put(inflater)
 
-	// A sender may end a message with a final block of its own, which leaves bytes that the inflater does not read.
+	// Discard the unread bytes afterwards: the inflater stops early if the sender wrote its own final deflate block.
 	return r.messages.readMessage(io.TeeReader(inflater, &r.window), func() error {
 		// The wrapper hides WriteTo, which allocates 32 KiB at each call.
 		_, err := io.Copy(io.Discard, struct{ io.Reader }{compressed})

@@ -123,14 +123,14 @@ func (w *walker) walkFrame(span payload.Span) {
 	w.walk(frame, scope{columns: w.topColumns})
 }
 
-// place identifies a text that is split into pieces: by the hash of its path in the frames of a stream, or by its
-// position among payload.SplitTexts.
+// place is the key that groups the pieces of one text. It is either the hash of their JSON path in a stream's frames,
+// or the text's number in the result of payload.SplitTexts.
 type place struct {
 	pathHash  uint64
 	splitText int
 }
 
-// piece is where a piece of a text is in the body.
+// piece locates one part of a split text in the body, such as the token in one frame of a stream.
 type piece struct {
 	payload.Span
 	isQuoted bool

@@ -29,13 +29,13 @@ const partBytes = 32
 
 var pathSeed = maphash.MakeSeed()
 
-// walker finds the edits for JSON: a body, or a string within one.
+// walker traverses JSON and collects the edits that redact it. The JSON is a whole body, or is embedded in a string.
 type walker struct {
 	editor
 	// nesting is how many more levels of documents within strings may be parsed.
 	nesting int
 
-	// The other fields are set only for a body.
+	// isBody is true for a whole body, and false for JSON embedded in a string, which leaves the fields below unset.
 	isBody     bool
 	topColumns columns
 	// copies collects the edits that remove tokens and other copies of a text. The embedded editor redacts values.
@@ -90,11 +90,11 @@ type scope struct {
 	depth int
 	// key is the name of the nearest field.
 	key string
-	// isMasked reports that the value has a sensitive name.
+	// isMasked reports that the value must be masked, because its field or an enclosing one has a sensitive name.
 	isMasked bool
-	// columns apply to the lists of scalars within the value.
+	// columns marks the sensitive positions in each list of scalars within the value.
 	columns columns
-	// pathHash is set only in a stream.
+	// pathHash is the hash of the value's JSON path, which links its pieces across frames. It is set only in a stream.
 	pathHash uint64
 }
 
@@ -153,7 +153,7 @@ func (w *walker) walkString(value gjson.Result, s scope) {
 
 func (w *walker) rewriteString(value gjson.Result, key string) {
 	edits := w.findInText(value.Str, w.nesting)
-	// The description of a tool is often a docstring, with lines such as "email: The address of the customer".
+	// Do not redact by name in a tool's description, where "email: The customer's address" only documents a parameter.
 	if len(edits) > 0 && key == "description" && w.isStructure(value) {
 		w.sparesNames = true
 		edits = w.findInText(value.Str, w.nesting)
@@ -205,8 +205,8 @@ func (p *pass) listStrings(list gjson.Result) []string {
 	return texts
 }
 
-// findListedColumns returns the columns of feature_names in the parameters of a request or a tensor, or else fallback.
-// The names are a list, or one string with commas, because the Open Inference Protocol allows only scalars there.
+// findListedColumns returns the sensitive columns among parameters.feature_names, or fallback if there are none. The
+// names are a list, or a comma-separated string, because the Open Inference Protocol allows only scalar parameters.
 func (p *pass) findListedColumns(parameters gjson.Result, fallback columns) columns {
 	list := parameters.Get("feature_names")
 	if !list.Exists() {
@@ -240,7 +240,7 @@ func (w *walker) extendPath(pathHash uint64, key string, index int) uint64 {
 type outline struct {
 	// label is the name of the sibling values, as in: {"name":"ssn","data":[1,2]} or {"key":"ssn","value":1}.
 	label string
-	// columns come from a list of names: {"columns":["age","ssn"],"data":[[41,1]]}.
+	// columns marks the sensitive entries of the object's column names: {"columns":["age","ssn"],"data":[[41,1]]}.
 	columns  columns
 	hasNames bool
 	// lists counts the fields that are arrays.
@@ -274,7 +274,7 @@ func (w *walker) readOutline(object gjson.Result, s scope) outline {
 			names := w.listStrings(value)
 			o.columns, o.hasNames = w.findColumns(names), len(names) > 0 && names[0] != "0"
 		}
-		// At the top of a frame, TGI counts the tokens in a field named index.
+		// Index fields distinguish parallel texts. Ignore a top-level "index", which TGI uses as a token counter.
 		if key == "index" && s.depth > 0 || strings.HasSuffix(key, "_index") {
 			o.pathHash = w.extendPath(o.pathHash, key, int(value.Int()))
 		}
@@ -322,7 +322,7 @@ func (w *walker) walkObject(object gjson.Result, s scope) {
 	}
 }
 
-// walkTensors is walkArray for the inputs of a model that has a sensitive feature name.
+// walkTensors redacts a list of input tensors, giving each tensor its share of the sensitive columns in s.
 func (w *walker) walkTensors(list gjson.Result, s scope) {
 	features := w.tensorFeatures(s.columns, tensor.FromJSON(list, nil))
 	s.depth++
@@ -341,8 +341,8 @@ func isValueField(name string) bool {
 	return false
 }
 
-// columnsFor returns the columns of a field. The object's columns pass only to its values, and not to one of several
-// named lists.
+// columnsFor returns the sensitive columns that apply to one field of the object. They apply only to data fields (see
+// isValueField), or to the object's only list.
 func (o outline) columnsFor(name string, value gjson.Result, inherited columns) columns {
 	switch {
 	case o.hasNames && isValueField(name):

@@ -34,8 +34,8 @@ var ErrUnsafe = errors.New("the body cannot be rewritten safely")
 type Rules interface {
 	// HasName reports whether a sensitive name occurs in a text. It is asked about the names of fields and columns.
 	HasName(text string) bool
-	// Find yields each range to replace in a text without escapes, with its replacement, which is
-	// [payload.Mask] only for the value of a name. Ranges may overlap.
+	// Find yields each sensitive range of an unescaped text, with its replacement. Ranges may overlap. The replacement
+	// is [payload.Mask] only if the range follows a sensitive name, as in "password: x".
 	Find(text string) iter.Seq2[payload.Span, string]
 }
 
@@ -116,7 +116,7 @@ func isMedia(body payload.Body) bool {
 type pass struct {
 	rules  Rules
 	source Source
-	// features are the sensitive positions among the feature names.
+	// features marks which of the columns in Source.FeatureNames are sensitive.
 	features columns
 	// hasName caches the results of isSensitive, because each record of a batch repeats the same names.
 	hasName map[[2]string]bool
@@ -152,7 +152,7 @@ func (p *pass) spend(bytes int) bool {
 	return p.err == nil
 }
 
-// isSensitive reports whether a field has a sensitive name. As in package rows, {"card":{"number":1}} has card.number.
+// isSensitive reports whether a field's name is sensitive, alone or joined to its parent's name, as in card.number.
 func (p *pass) isSensitive(parent, name string) bool {
 	const maxRemembered = 4096
 
@@ -229,7 +229,7 @@ func (p *pass) findColumns(names []string) columns {
 	return found
 }
 
-// findHeader is findColumns for a first row that may be data. It ignores cells that look like sentences.
+// findHeader returns the sensitive columns of a row that may be a header. It ignores cells that look like sentences.
 func (p *pass) findHeader(cells []string) columns {
 	const maxSpaces = 2
 
@@ -241,8 +241,8 @@ func (p *pass) findHeader(cells []string) columns {
 	return p.findColumns(cells)
 }
 
-// covers reports whether the element at an index is sensitive, in a list of one or more whole rows. In a list of
-// another length, the sensitive value can be anywhere.
+// covers reports whether the element at index is in a sensitive column, in a flat list of rows. If length is not a
+// multiple of the column count, the columns cannot be located, and every element counts as sensitive.
 func (c columns) covers(index, length int) bool {
 	return c != nil && (length%len(c) != 0 || c[index%len(c)])
 }

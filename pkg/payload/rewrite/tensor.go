@@ -63,9 +63,9 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 	return apply(header, merge(e.edits)), newData
 }
 
-// tensorFeatures returns a function that gives the sensitive columns of each tensor, in the order of the tensors. The
-// feature names count through their columns, unless a tensor has a sensitive name itself. If their number is wrong,
-// the sensitive feature can be in any tensor.
+// tensorFeatures returns a function, to be called once per tensor in order, that returns the tensor's sensitive
+// columns. It distributes features over the tensors' columns. If the counts differ, every column is sensitive. If any
+// tensor's own name is sensitive, features is ignored.
 func (p *pass) tensorFeatures(features columns, tensors iter.Seq[tensor.Tensor]) func(tensor.Tensor) columns {
 	count, width, hasName := 0, int64(0), false
 	for t := range tensors {
@@ -140,7 +140,7 @@ func (p *pass) rewriteTensor(
 	return contents, isChanged
 }
 
-// floatDatatype returns a datatype that has NaN, and that keeps the digits of the other elements.
+// floatDatatype returns the float type to which a tensor is converted, so that NaN can replace its redacted elements.
 func floatDatatype(datatype string) string {
 	if datatype == "FP32" || datatype == "FP16" || datatype == "BF16" {
 		return "FP32"
@@ -178,7 +178,7 @@ func (p *pass) rewriteGRPC(data []byte) []byte {
 		return p.rewriteFrames(data, func(_ element, text string) string { return p.rewriteText(text, maxNesting) })
 	}
 
-	// An LLM sends its text in pieces. The first round collects them, and the second one puts them back.
+	// Redact streamed text in two passes: collect the pieces to redact them as one text, and then write them back.
 	texts := map[element][]string{}
 	p.rewriteFrames(data, func(at element, text string) string {
 		if text != "" && p.spend(pieceBytes) && (texts[at] != nil || p.spend(elementBytes)) {
@@ -199,7 +199,7 @@ func (p *pass) rewriteGRPC(data []byte) []byte {
 }
 
 func (p *pass) rewriteFrames(data []byte, rewrite func(element, string) string) []byte {
-	// No protobuf field begins with 0, and the first field of these messages has a small number.
+	// The first byte tells a gRPC frame from a bare protobuf message, which never starts with either flag.
 	const plainFlag, trailerFlag = 0, 0x80
 
 	if len(data) > 0 && data[0] != plainFlag && data[0] != trailerFlag {

@@ -89,7 +89,7 @@ func (p *pass) findAfterLabel(label, text string) []edit {
 // rewritePieces rewrites the pieces of one text in place. A replacement is in the piece where its match began:
 // "Write to ada@exa", "mple.com now" becomes "Write to <EMAIL_ADDRESS>", " now".
 func (p *pass) rewritePieces(pieces []string, nesting int) {
-	// Some servers send the whole text so far in each frame, and all repeat fields such as the model's name.
+	// Detect pieces that each repeat all earlier text, as some servers send them. The last one is then the whole text.
 	isCumulative := true
 	for i := 1; i < len(pieces) && isCumulative; i++ {
 		isCumulative = strings.HasPrefix(pieces[i], pieces[i-1])

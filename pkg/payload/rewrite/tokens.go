@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// tokenFieldEndings end the names under which vLLM, SGLang, TGI, llama.cpp, Ollama, Triton and the hosted APIs send
-// tokens, in lower case and without underscores.
+// tokenFieldEndings are the suffixes of the field names that hold tokens, in lower case and without underscores. They
+// cover vLLM, SGLang, TGI, llama.cpp, Ollama, Triton and the hosted APIs.
 var tokenFieldEndings = []string{
 	"tokens", "tokenids", "tokenstrs", "tokenstrings", "inputids", "outputids", "completionprobabilities",
 }
@@ -34,8 +34,8 @@ func isTokenField(name string) bool {
 	return (hasEnding || strings.Contains(plain, "logprob")) && !isSetting
 }
 
-// hasTokens reports whether a field of an object is tokens or log probabilities. A count or a switch is neither:
-// "logprobs": 5 asks for them.
+// hasTokens reports whether a field contains tokens or log probabilities. Counts and request settings, such as
+// "logprobs": 5, do not qualify.
 func (w *walker) hasTokens(object gjson.Result, o outline, parent, name string, value gjson.Result) bool {
 	isLLM := w.source.Decoder.Family() == payload.FamilyLLM
 	var isTokens bool

@@ -29,7 +29,7 @@ func oddArray(name string, problem Problem) array {
 	return array{name: name, cells: []Cell{oddCell(problem)}, width: 1, isFlat: true}
 }
 
-// problem returns the problem of an odd array.
+// problem returns why the array is unreadable (see oddArray), or ProblemNone.
 func (a array) problem() Problem {
 	if len(a.cells) == 1 && a.cells[0].Kind == cellOdd {
 		return Problem(a.cells[0].Category)
@@ -37,7 +37,7 @@ func (a array) problem() Problem {
 	return ProblemNone
 }
 
-// rowCount returns 0 for an unreadable array (see oddArray).
+// rowCount returns the number of rows, or 0 for an unreadable array.
 func (a array) rowCount() int {
 	if a.problem() != ProblemNone {
 		return 0
@@ -91,7 +91,7 @@ func (s arraySet) hasRowCount(rowCount int) bool {
 	return rowCount > 0 && slices.ContainsFunc(s.arrays, func(a array) bool { return a.rowCount() == rowCount })
 }
 
-// commonRowCount returns the number of rows above 1 that most arrays have, or 0 for a tie.
+// commonRowCount returns the most frequent row count among the arrays with several rows, or 0 for a tie.
 func (s arraySet) commonRowCount() int {
 	votes := make(map[int]int)
 	winner, mostVotes := 0, 0
@@ -107,7 +107,7 @@ func (s arraySet) commonRowCount() int {
 	return winner
 }
 
-// join returns the table of arrays that agree in their number of rows.
+// join puts the arrays side by side in one table. It reports ProblemRagged if their row counts differ.
 func (s arraySet) join() table {
 	if len(s.arrays) == 0 {
 		return table{problem: ProblemEmpty}

@@ -39,7 +39,7 @@ func BoolCell(value bool) Cell {
 	return NumberCell(0)
 }
 
-// IntCell returns a number, or a category if that would lose digits.
+// IntCell returns a number cell, or a category cell with the decimal digits if a float64 could lose precision.
 func IntCell(value int64) Cell {
 	if value >= maxExactInteger || value <= -maxExactInteger {
 		return Cell{Kind: CellCategory, Category: strconv.FormatInt(value, 10)}

@@ -63,7 +63,7 @@ func csvLayouts(firstLine []string, cells []Cell) layouts {
 	if len(rest) == 0 || slices.Contains(firstLine, payload.Mask) {
 		return layouts{preferred: withoutHeader}
 	}
-	// The first name is empty if pandas wrote its index.
+	// The first line is text if all its cells are. Its first cell may be empty, as pandas leaves its index unnamed.
 	isText := !hasKind(first, CellNumber) && !hasKind(first[1:], CellMissing) && first[width-1].Kind == CellCategory
 	isNumbered := isDefaultHeader(firstLine)
 
@@ -119,7 +119,7 @@ func (p *parser) csvCell(field string) Cell {
 	return cell
 }
 
-// ParseCell types a field of a CSV file. A category aliases the field.
+// ParseCell converts a CSV field to a number, a category or a missing value. A category shares the field's memory.
 func ParseCell(field string) Cell {
 	trimmed := strings.TrimSpace(field)
 	switch trimmed {
@@ -130,7 +130,7 @@ func ParseCell(field string) Cell {
 	case "false", "False", "FALSE":
 		return BoolCell(false)
 	}
-	// ParseFloat allocates each error, and accepts hexadecimal numbers.
+	// Check the characters first, because ParseFloat allocates on each failure and would accept hexadecimal numbers.
 	if !strings.ContainsFunc(trimmed, isNotDecimal) {
 		number, err := strconv.ParseFloat(trimmed, 64)
 		if isLargeInteger(trimmed, number) {

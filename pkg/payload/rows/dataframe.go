@@ -17,7 +17,7 @@ import (
 // features in this form. For TensorFlow Serving, the same object is one row with lists in it.
 type dataFrame struct {
 	series []series
-	// rowKeys are the keys of the series that are objects.
+	// rowKeys are the row numbers in columns that are JSON objects, such as "0" and "1" in {"0":1,"1":2}.
 	rowKeys []string
 }
 
@@ -129,7 +129,7 @@ func stackFrames(builder *recordBuilder, frames []dataFrame) table {
 	return builder.table()
 }
 
-// flattenFrames makes one row of each frame, with the columns that the frame would have as a record.
+// flattenFrames turns each data frame into a single row, with one column for each of its values.
 func flattenFrames(frames []dataFrame, maxCells int) table {
 	builder := recordBuilder{maxCells: maxCells}
 	for _, frame := range frames {

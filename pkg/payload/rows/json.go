@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
-// maxObjectDepth limits the objects within a record.
+// maxObjectDepth limits how many levels of nested objects are flattened into columns.
 const maxObjectDepth = 8
 
 // parseJSON parses KServe V1, MLflow, the Open Inference Protocol with or without binary tensors, and plain JSON.
@@ -183,8 +183,8 @@ func (p *parser) addRecord(record gjson.Result) {
 	}
 }
 
-// addRanking adds one row for a list, such as the labels of one text with their scores. The field "label" of its first
-// element is the column {label 0}.
+// addRanking adds a ranked list, such as a classifier's labels and scores, as one row. Each field of each element
+// becomes a column, such as label_0, score_0 and label_1.
 func (p *parser) addRanking(ranking gjson.Result) {
 	if !ranking.IsArray() {
 		p.fail(ProblemRagged)
@@ -212,7 +212,7 @@ func (p *parser) leaves(object gjson.Result) iter.Seq2[string, gjson.Result] {
 	}
 }
 
-// yieldLeaves reports whether the iteration goes on.
+// yieldLeaves is the recursive part of leaves. It returns false if the iteration must stop.
 func (p *parser) yieldLeaves(
 	prefix string, object gjson.Result, depth int, yield func(string, gjson.Result) bool,
 ) bool {

@@ -17,7 +17,7 @@ type columnNames struct {
 	problem           Problem
 }
 
-// columnNamer remembers its last result, because most exchanges have the columns of the one before.
+// columnNamer names feature and output columns. It caches its last result, because most exchanges share their columns.
 type columnNamer struct {
 	features, outputs []column
 	hasTensorNames    bool
@@ -48,7 +48,7 @@ func cloneColumns(columns []column) []column {
 	return clones
 }
 
-// nameColumns applies the rules in the documentation of Batch.
+// nameColumns gives each feature and output column a unique name, as documented at [Batch].
 func nameColumns(features, outputs table, featureNames string) columnNames {
 	var names columnNames
 	names.features, names.problem = nameFeatures(features, featureNames)
@@ -68,15 +68,15 @@ func nameColumns(features, outputs table, featureNames string) columnNames {
 	return names
 }
 
-// nameFeatures returns the given names if they apply. Otherwise it returns the names in the request, with the reason if
-// the given names are at fault.
+// nameFeatures names the feature columns after the comma-separated featureNames, if the table accepts them. Otherwise
+// it uses the request's own names or feature_N. The Problem says why featureNames was invalid.
 func nameFeatures(features table, featureNames string) ([]string, Problem) {
 	columns := features.columns
 	if !features.acceptsFeatureNames() {
 		return formatNames(columns, "feature"), ProblemNone
 	}
 	if features.hasTensorNames && len(columns) > 1 {
-		// Clients name the only input of a model as they like, so that name would not be stable.
+		// Ignore the name of a single input tensor, because it varies from client to client.
 		columns = make([]column, len(columns))
 	}
 	if featureNames == "" {
@@ -105,7 +105,7 @@ func formatNames(columns []column, defaultName string) []string {
 	return names
 }
 
-// makeUnique numbers the names that are taken or repeated, and adds all to taken. No other name changes.
+// makeUnique appends _2, _3 and so on to names that are taken or repeated, and adds all names to taken.
 func makeUnique(names []string, taken map[string]bool) {
 	var repeats []int
 	for i, name := range names {

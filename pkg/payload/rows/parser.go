@@ -19,7 +19,7 @@ type parser struct {
 	problem  Problem
 	maxCells int
 
-	// The other fields are memory that is reused from one body to the next.
+	// The fields below are buffers that are reused from one body to the next.
 	cells      []Cell
 	arrays     []array
 	records    recordBuilder
@@ -34,9 +34,9 @@ const (
 	roleResponse
 )
 
-// parse returns the layouts of a body, which are valid until the next call. The body's shape decides its format,
-// because custom servers accept the usual formats at any path. For a response, batchRows is [layouts.batchRows] of its
-// request.
+// parse returns the possible table layouts of a body, which are valid until the next call. It detects the format from
+// the content, because custom servers use any path. For a response, batchRows is the number of rows in its request, or
+// 0 if the request may be a single row.
 func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole, batchRows int) layouts {
 	p.problem = ProblemNone
 	p.cells = p.cells[:0]
@@ -124,7 +124,7 @@ func (p *parser) arraySet(hasTensorNames bool) arraySet {
 	return arraySet{arrays: p.arrays, hasTensorNames: hasTensorNames, maxCells: p.maxCells}
 }
 
-// textCell returns a category, or an odd cell for an image in base64 and for media that was omitted.
+// textCell returns a category cell for a string. Base64 images and omitted media are marked as unreadable instead.
 func (p *parser) textCell(value string) Cell {
 	if isImage(value) || media.HasNote(value) {
 		return oddCell(ProblemBinary)

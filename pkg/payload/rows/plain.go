@@ -104,7 +104,7 @@ func isProbabilities(t table) bool {
 	return len(t.columns) == 1 && slices.ContainsFunc(t.cells, isFraction) && math.Abs(sum-1) < roundingError
 }
 
-// splitRecord rereads a record as a batch with shared options (see isBatchBesideOptions), overwriting its first layout.
+// splitRecord parses an object such as {"texts":["a","b"],"lang":"en"} again, as rowCount rows that repeat the scalars.
 func (p *parser) splitRecord(record gjson.Result, rowCount int) table {
 	for name, value := range p.leaves(record) {
 		if startsWith(value.Raw, "[{") && seriesLength(value) == rowCount {

@@ -108,12 +108,12 @@ func (r *Reader) outputsAlone(problem Problem, response layouts, requestRows int
 	if !isUnreadableInput(problem) {
 		return r.noRows(problem)
 	}
-	// A request that is too large may be a batch. A tensor of fractions may still be the scores of one image.
+	// Take an oversized request's row count from the response, unless that may be the class scores of one image.
 	mayBeScores := response.preferred.hasTensorNames && slices.ContainsFunc(response.preferred.cells, isFraction)
 	if problem == ProblemTooLarge && !mayBeScores {
 		requestRows = cmp.Or(requestRows, response.declaredRows)
 	}
-	// Unless the request says otherwise, a flat list is the scores of one input.
+	// Try the request's row count first, then a single row, and then the response's own row count.
 	var outputs table
 	for _, rowCount := range []int{requestRows, 1, response.likelyRows()} {
 		if rowCount > 0 && outputs.rowCount() == 0 {

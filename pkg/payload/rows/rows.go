@@ -15,7 +15,7 @@ type CellKind uint8
 
 // The kinds of cells.
 const (
-	// CellMissing is null, NaN, an infinity, an absent field or an empty CSV field.
+	// CellMissing is a missing value: null, NaN, an infinity, an absent field or an empty CSV field.
 	CellMissing CellKind = iota
 	CellNumber
 	CellCategory
@@ -27,12 +27,12 @@ const (
 // which is usually an ID, is a category, so that it keeps its digits.
 type Cell struct {
 	Kind CellKind
-	// IsRedacted is true if Category has a placeholder, which may stand for a number. A Reader cannot tell, and leaves
-	// it to its caller.
+	// IsRedacted is true if Category contains a redaction placeholder, so the original may have been a number. A Reader
+	// never sets this field; its caller does.
 	IsRedacted bool
-	// Number is finite.
+	// Number is the value of a CellNumber. It is never NaN or infinite.
 	Number float64
-	// Category is valid UTF-8.
+	// Category is the value of a CellCategory. It is valid UTF-8.
 	Category string
 }
 
@@ -51,11 +51,11 @@ func (c Cell) String() string {
 // reads well after a count and a colon.
 type Problem string
 
-// The problems of a request, of a response, and of given names.
+// The reasons why a request, a response or the configured feature names cannot be used.
 const (
 	ProblemNone Problem = ""
-	// ProblemLLM is an exchange of payload.FamilyLLM or payload.FamilyAgent, or one that looks like it, unless its
-	// model predicts: see [payload.Decoder.Predicts].
+	// ProblemLLM is LLM or AI agent traffic, which is not tabular. Classifiers, rerankers and forecasters that use an
+	// LLM API are exempt: see [payload.Decoder.Predicts].
 	ProblemLLM Problem = "LLM or agent traffic"
 	// ProblemNoBody is a body that is empty, was omitted, or has not arrived.
 	ProblemNoBody Problem = "no body stored"
@@ -75,8 +75,8 @@ const (
 	ProblemEmpty Problem = "empty batch"
 	// ProblemTooLarge is a body beyond MaxColumns or MaxCells, or with a name of more than 1 KiB.
 	ProblemTooLarge Problem = "too many values"
-	// ProblemAmbiguous is a body with two layouts, such as a flat list that may be one row or one column, if neither
-	// the response nor the given names decide.
+	// ProblemAmbiguous is a body that can be read as a table in two ways, such as a flat list that may be one row or
+	// one column, when neither the response nor the feature names show which is right.
 	ProblemAmbiguous Problem = "unclear number of rows"
 
 	// ProblemFailed is the response to a request that failed.
@@ -84,7 +84,7 @@ const (
 	// ProblemRowCount is a response with another number of rows than its request.
 	ProblemRowCount Problem = "response with another number of rows"
 
-	// ProblemNameCount is more or fewer given names than features.
+	// ProblemNameCount means that the number of configured feature names differs from the number of features.
 	ProblemNameCount Problem = "wrong number of feature names"
 	// ProblemNameInvalid is a list of given names in which one is empty, repeated or longer than 1 KiB.
 	ProblemNameInvalid Problem = "empty, repeated or overlong feature name"
@@ -133,6 +133,6 @@ type Batch struct {
 	Count int
 	// Features and Outputs each have Count rows, or else a Problem. The rows of an image classifier have only outputs.
 	Features, Outputs Frame
-	// NamesProblem is why the given names were not applied. The features are then named by position.
+	// NamesProblem is why the configured FeatureNames were not applied. The features are then named by position.
 	NamesProblem Problem
 }

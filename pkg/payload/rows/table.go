@@ -54,8 +54,8 @@ func (t table) rowCount() int {
 	return len(t.cells) / len(t.columns)
 }
 
-// acceptsFeatureNames reports whether the columns are the elements of one list or tensor. Only then is their order the
-// order of the model's features.
+// acceptsFeatureNames reports whether configured feature names may be assigned to the columns by position. That
+// requires the columns to come from a single list or tensor, whose order is fixed.
 func (t table) acceptsFeatureNames() bool {
 	if len(t.columns) == 1 {
 		return t.columns[0].name == "" || t.hasTensorNames
@@ -173,9 +173,9 @@ func (l layouts) batchRows() int {
 // alternative is a second way to arrange an ambiguous body in rows. The zero value means that the body is unambiguous.
 type alternative struct {
 	rowCount int
-	// isAsLikely reports that the body itself gives no reason to prefer the other layout.
+	// isAsLikely reports that, judging by the body alone, this layout is as plausible as the preferred one.
 	isAsLikely bool
-	// arrange builds the table from the parsed values. Few exchanges need it.
+	// arrange builds the table in this layout. It is a function, because the table is rarely needed.
 	arrange func() table
 }
 

@@ -31,7 +31,7 @@ func (p *parser) parseTaskRequest(decoder payload.Decoder, request gjson.Result)
 	}
 }
 
-// parseTaskResponse is parseTaskRequest for the response.
+// parseTaskResponse parses the response of a reranker, classifier or forecaster that uses an LLM API.
 func (p *parser) parseTaskResponse(decoder payload.Decoder, response gjson.Result, batchRows int) layouts {
 	results := firstList(response, "data", "results", "@this")
 	switch {

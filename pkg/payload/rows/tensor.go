@@ -66,7 +66,7 @@ func (p *parser) parseTensors(tensors iter.Seq[tensor.Tensor]) layouts {
 	return result
 }
 
-// addTensor adds the cells of a tensor as an array, if they have its shape. MLServer allows -1 for the number of rows.
+// addTensor adds a tensor's cells as an array, which is malformed unless they fit shape. The row count may be -1.
 func (p *parser) addTensor(name string, shape []int64, cells []Cell) {
 	count := int64(len(cells))
 	height, width := int64(1), int64(1)
@@ -117,7 +117,7 @@ func (p *parser) addJSONTexts(texts array) {
 		for row := range fields.rowCount() {
 			p.addCell(fields.cells[row*len(fields.columns)+i])
 		}
-		// The texts are several rows, or the entities of a single row. So the array is flat whatever its shape was.
+		// Mark the array as flat, because the JSON texts may be one per row, or all belong to a single row.
 		p.addArray(array{name: texts.name + "." + name, cells: p.endList(start, ProblemNone), width: 1, isFlat: true})
 	}
 }
@@ -128,7 +128,7 @@ func (p *parser) tensorCells(datatype string, data gjson.Result) []Cell {
 	if datatype != "FP32" && datatype != "FP16" {
 		return cells
 	}
-	// NumPy's tolist writes the float32 5.1 as 5.099999904632568.
+	// Restore the short decimal of each float32: NumPy's tolist writes 5.1 as 5.099999904632568.
 	for i, cell := range cells {
 		if narrow := float32(cell.Number); cell.Kind == CellNumber && float64(narrow) == cell.Number {
 			cells[i] = Float32Cell(narrow)

@@ -20,13 +20,13 @@ import (
 const (
 	// dataURLMarker precedes the data of a data URL (RFC 2397).
 	dataURLMarker = ";base64,"
-	// minUndeclaredChars is the length below which too many words are base64 by chance.
+	// minUndeclaredChars is the shortest string that is guessed to be base64. Shorter words often decode by chance.
 	minUndeclaredChars = 8
-	// maxIDChars is the length of a hash of 512 bits. The smallest PNG is longer.
+	// maxIDChars is the longest base64 that may be an ID rather than a file: a 512-bit hash. Any PNG is longer.
 	maxIDChars = 88
 	// minLineChars is the shortest length at which encoders wrap their lines.
 	minLineChars = 60
-	// sniffedChars is how much is decoded to rule out text, so that an image costs no memory.
+	// sniffedChars is how much base64 is decoded first to detect binary data, so that images are not decoded in full.
 	sniffedChars = 64
 )
 
@@ -41,11 +41,11 @@ var (
 
 // Blob is base64 in a string.
 type Blob struct {
-	// Start and End are its range of bytes, without the prefix of a data URL.
+	// Start and End are the byte offsets of the base64 in the string, excluding the prefix of a data URL.
 	Start, End int
 	// Text is the decoded content, or empty unless IsText is true.
 	Text string
-	// IsText means UTF-8 without the control characters of binary data, and no PDF, which can encode its text in ASCII.
+	// IsText reports whether the content is UTF-8 without binary control characters. A PDF never counts as text.
 	IsText bool
 }
 
@@ -58,7 +58,7 @@ type Blob struct {
 //   - The whole string, if it looks like encoded bytes, and is longer than any ID, in a field that is named like
 //     content, or begins like a well-known kind of file. Signatures and embeddings do not count.
 func Blobs(key, value string) iter.Seq[Blob] {
-	// This much is inlined, so a string without base64 costs no allocation.
+	// Keep this wrapper small enough to be inlined, so that a string without base64 costs no allocation.
 	return func(yield func(Blob) bool) { yieldBlobs(key, value, yield) }
 }
 
@@ -80,7 +80,7 @@ func yieldBlobs(key, value string, yield func(Blob) bool) {
 			return
 		}
 		start := end + distance + len(dataURLMarker)
-		// In prose, the next line is not a part of the URL.
+		// Allow line breaks in the base64 only if the data URL is the whole string. In prose, a line break ends it.
 		isFirst := end == 0 && strings.HasPrefix(value, "data:")
 		isWhole := isFirst && start+base64Length(value[start:], true) == len(value)
 		end = start + base64Length(value[start:], isWhole)
@@ -95,7 +95,7 @@ func newBlob(value string, start, end int) Blob {
 	return Blob{Start: start, End: end, Text: text, IsText: isText}
 }
 
-// wholeBlob decides about a string that has only the characters of base64, as most words and IDs do.
+// wholeBlob decodes a string of base64 characters, and guesses whether it really is base64 rather than a word or an ID.
 func wholeBlob(key, value string) (blob Blob, isBase64 bool) {
 	key = strings.ToLower(key)
 	isDeclared := strings.Contains(key, "b64") || strings.Contains(key, "base64")
@@ -106,7 +106,7 @@ func wholeBlob(key, value string) (blob Blob, isBase64 bool) {
 	return blob, isDeclared || blob.IsText || isEncodedFile(key, value)
 }
 
-// isEncodedFile tells encoded bytes from hexadecimal digits, amino acids, a list of words, a path and an ID.
+// isEncodedFile guesses whether value is a base64 file, rather than hex digits, a protein, words, a path or an ID.
 func isEncodedFile(key, value string) bool {
 	firstLine := value
 	if end := strings.IndexAny(value[:min(len(value), minLineChars)], "\r\n"); end >= 0 {
@@ -140,7 +140,7 @@ func base64Length(text string, allowsLineBreaks bool) int {
 	return len(text)
 }
 
-// isBase64Char is a table, because the branches of comparisons are unpredictable in an image.
+// isBase64Char marks the bytes of both base64 alphabets. On image data, a lookup is faster than range comparisons.
 var isBase64Char = func() (table [256]bool) {
 	for c := range table {
 		table[c] = isAlphanumeric(byte(c)) || strings.ContainsRune("+/-_", rune(c))
@@ -172,7 +172,7 @@ func appendDecoded(buffer []byte, unpadded string) ([]byte, error) {
 	return base64.RawStdEncoding.AppendDecode(buffer, []byte(unpadded))
 }
 
-// isBinaryControl reports whether a character is a control character that texts do not have. Logs have escapes.
+// isBinaryControl reports whether r is a control character other than white space and ESC, which colored logs contain.
 func isBinaryControl(r rune) bool {
 	return r < ' ' && !unicode.IsSpace(r) && r != '\x1b'
 }

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// maxDepth allows for a URL in the query of a URL in HTML.
+	// maxDepth limits the nested levels of escaping that are decoded. Three cover a URL in a URL's query in HTML.
 	maxDepth = 3
 	// maxReferenceBytes is the length of the longest named character reference.
 	maxReferenceBytes = len("&CounterClockwiseContourIntegral;")
 	// percentBytes is the length of a percent escape.
 	percentBytes = len("%XX")
-	// markIntervalBytes is the distance between the marks of a layer.
+	// markIntervalBytes is the distance between the checkpoints that map decoded offsets back to the source.
 	markIntervalBytes = 128
 )
 
@@ -43,7 +43,7 @@ type layer struct {
 	marks  []mark
 }
 
-// mark has the offsets of a character before and after decoding.
+// mark is a checkpoint that records one character's offsets before and after decoding.
 type mark struct {
 	source, decoded int
 }
@@ -103,7 +103,7 @@ func (l *layer) decode() string {
 	return decoded.String()
 }
 
-// locate returns the offsets in the source at or around an offset in the decoded text. They differ within an escape.
+// locate maps a decoded offset to the source. If it falls inside an escape, before and after are that escape's bounds.
 func (l *layer) locate(offset int) (before, after int) {
 	at := l.marks[sort.Search(len(l.marks), func(i int) bool { return l.marks[i].decoded > offset })-1]
 	for at.decoded < offset {
@@ -167,7 +167,7 @@ func readReference(text string) (char string, size int) {
 		return "", 0
 	}
 
-	// Of an unknown name, package html keeps at least the last letter and the semicolon.
+	// Reject an unknown entity name, which html.UnescapeString reveals by leaving the semicolon in place.
 	char = html.UnescapeString(text[:end] + ";")
 	if len(char) > 1 && strings.HasSuffix(char, ";") {
 		return "", 0

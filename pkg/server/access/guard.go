@@ -91,9 +91,9 @@ func (g Guard) hasToken(r *http.Request) bool {
 	return slices.ContainsFunc(r.Cookies(), func(cookie *http.Cookie) bool { return g.isToken(cookie.Value) })
 }
 
-// exchangeTokenForCookie keeps the token out of the address bar, so that the user can share links.
+// exchangeTokenForCookie sets the token as a cookie, and redirects to the URL without it, which is safe to share.
 func (g Guard) exchangeTokenForCookie(w http.ResponseWriter, r *http.Request) {
-	// A path that begins with two slashes would name another host.
+	// Collapse leading slashes, because a redirect to //example.com would lead to another host.
 	location := "/" + strings.TrimLeft(r.URL.EscapedPath(), "/")
 	parameters := r.URL.Query()
 	parameters.Del(TokenParameter)
@@ -129,7 +129,7 @@ func SetSecurityHeaders(header http.Header) {
 	header.Set("Cache-Control", "no-store")
 }
 
-// tokenPageStyle is inline, because the web UI's style sheet needs the token too.
+// tokenPageStyle is the CSS of the "token required" page, which cannot load the UI's style sheet without a token.
 const tokenPageStyle = `
 :root { color-scheme: light dark; font: 1rem/1.5 system-ui, sans-serif; }
 main { max-width: 34rem; margin: 15vh auto 0; padding: 0 1rem; }

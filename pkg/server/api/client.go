@@ -39,7 +39,7 @@ var ErrUnreachable = errors.New("cannot connect to a table server")
 // Client is a [store.Erasable] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An erasure or
 // a search can take hours, so the caller's context is the only deadline of a call.
 type Client struct {
-	// baseURL has no credentials, because errors quote it.
+	// baseURL is the server's URL without credentials, so that it is safe to include in errors.
 	baseURL    string
 	host       string
 	user       *url.Userinfo
@@ -62,7 +62,7 @@ func NewClient(serverURL *url.URL) *Client {
 		user:    serverURL.User,
 		token:   serverURL.Query().Get(access.TokenParameter),
 		httpClient: &http.Client{
-			// A redirect would turn a DELETE into a GET, and usually leads to a login page.
+			// Do not follow redirects: they would turn a DELETE into a GET, and usually lead to a login page.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}
@@ -339,7 +339,7 @@ func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request
 	return httpRequest, nil
 }
 
-// transportError leaves out the URL that net/http adds, because its filter can hold personal data.
+// transportError wraps a network error. It removes the request URL, whose filter can contain personal data.
 func (c *Client) transportError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -31,7 +31,7 @@ type Feed struct {
 type subscriber struct {
 	queue       chan *table.Exchange
 	queuedBytes atomic.Int64
-	// dropped counts the rows that did not fit, and have not been reported.
+	// dropped counts the rows that were discarded because the queue was full, since the client was last told.
 	dropped atomic.Int64
 }
 

@@ -22,7 +22,7 @@ type scoresResponse struct {
 	States []table.ScoreState `json:"states"`
 }
 
-// addScores stores nothing unless every line is a valid score.
+// addScores stores the scores in the request body, one JSON object per line. If any is invalid, it stores none.
 func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parameters) error {
 	where, err := params.filter.ScoreWhere()
 	if err != nil {
@@ -58,7 +58,7 @@ func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parame
 	return writeJSON(w, http.StatusOK, scoresResponse{States: states})
 }
 
-// AddScores implements [table.Scorer]. The server always looks for the exchanges, as with Await.
+// AddScores implements [table.Scorer]. The server always behaves as if add.Await were true.
 func (c *Client) AddScores(ctx context.Context, add table.ScoreRequest) ([]table.ScoreState, error) {
 	if add.Namespaces != nil {
 		return nil, table.Invalidf("the API cannot confine scores to namespaces: use Where")

@@ -54,15 +54,15 @@ type Server struct {
 	replays ReplaySaver
 	logger  *zap.Logger
 	mux     *http.ServeMux
-	// feed is nil unless WithFeed was called.
+	// feed supplies new rows to GET /tail. It is nil unless WithFeed was called.
 	feed *Feed
-	// budget is nil unless WithBudget was called.
+	// budget limits the memory of queries. It is nil unless WithBudget was called.
 	budget *membudget.Budget
-	// prices is nil unless WithPrices was called.
+	// prices is the price list that GET /prices returns. It is nil unless WithPrices was called.
 	prices *usage.Prices
 }
 
-// route is one operation. Its path follows a prefix.
+// route is one API endpoint. Its path is relative to Prefix or InternalPrefix.
 type route struct {
 	method, path string
 	// options lists the parameters that the operation accepts in addition to a filter.
@@ -107,7 +107,7 @@ func (s *Server) WithPrices(prices *usage.Prices) *Server {
 	return s
 }
 
-// admit runs a handler within the operator's share of the budget, if the fields of its filter are known.
+// admit wraps a handler, so that each request first waits for the memory budget, and has its filter validated.
 func (s *Server) admit(handle handlerFunc) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
 		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, "")
@@ -128,8 +128,8 @@ func (s *Server) routes() []route {
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
 		{http.MethodPost, "/exchanges/select", nil, s.admit(s.selectByForm)},
-		// A browser sends no DELETE for another site without a preflight request, which is never granted.
-		// An erasure is background work, which is never refused memory.
+		// Erasure uses DELETE, which browsers cannot send cross-site because no CORS preflight is granted. It bypasses
+		// admit, because an erasure must never be refused for lack of memory.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
 		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
 		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
@@ -148,7 +148,7 @@ func (s *Server) routes() []route {
 	}
 }
 
-// internalRoutes serve [erasure.Server], and an erasure whose caller has done the cascade.
+// internalRoutes returns the endpoints through which a client coordinates an erasure across several servers.
 func (s *Server) internalRoutes() []route {
 	return []route{
 		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},
@@ -214,7 +214,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 		return err
 	}
 
-	// The JSON of all groups at once would take several times the memory of the result.
+	// Encode the groups one by one, apart from the other fields. Encoding all at once would multiply the memory.
 	otherFields, err := json.Marshal(struct {
 		table.Aggregation
 		Groups []table.Group `json:"groups,omitempty"` // Hides the field of Aggregation.
@@ -234,7 +234,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 	return nil
 }
 
-// encodeGroup writes an empty histogram as [], and not as null. A MarshalJSON method would double the cost of this.
+// encodeGroup encodes a group as JSON, with [] instead of null for empty histograms. MarshalJSON would be slower.
 func encodeGroup(group table.Group) []byte {
 	group.Histograms = slices.Clone(group.Histograms)
 	for i, histogram := range group.Histograms {
@@ -295,7 +295,7 @@ func (s *Server) removals(w http.ResponseWriter, r *http.Request, _ parameters) 
 	if err != nil {
 		return err
 	}
-	// Between drops the causes without days, which JSON would encode as null.
+	// Call Between without bounds to drop empty lists of days, which JSON would encode as null.
 	return writeJSON(w, http.StatusOK, removals.Between(time.Time{}, time.Time{}))
 }
 
@@ -376,8 +376,8 @@ func startStream(w http.ResponseWriter, r *http.Request) recordEncoder {
 	return newRecordEncoder(w, mediaType)
 }
 
-// writeStream returns an error only if no record has been sent. After that, the HTTP status is fixed, so an error is
-// sent as the last record.
+// writeStream sends hits to the client, one record each. It returns an error only if no record has been sent. After
+// that, the HTTP status is fixed, so an error is sent as the last record.
 func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.Seq2[table.Hit, error]) error {
 	connection := http.NewResponseController(w)
 	encoder := startStream(w, r)
@@ -430,7 +430,7 @@ func writeJSON(w http.ResponseWriter, status int, value any) error {
 	return nil
 }
 
-// writeBody ignores errors, because they mean that the client has left.
+// writeBody sends a complete response. It ignores write errors, which mean that the client has disconnected.
 func writeBody(w http.ResponseWriter, status int, mediaType string, body []byte) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	w.Header().Set("Content-Type", mediaType)

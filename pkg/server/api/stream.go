@@ -37,7 +37,7 @@ type record struct {
 	Error      *wireError             `json:"error,omitempty"`
 	End        bool                   `json:"end,omitempty"`
 	Report     string                 `json:"report,omitempty"`
-	// Heartbeat keeps a stream without an end alive. Dropped occurs only in GET /tail, beside any other field.
+	// Heartbeat keeps an idle stream alive. Dropped counts the rows that GET /tail skipped, and can be in any record.
 	Heartbeat bool  `json:"heartbeat,omitempty"`
 	Dropped   int64 `json:"dropped,omitempty"`
 	// Progress and Erasure occur only in the stream of an erasure.
@@ -61,7 +61,7 @@ type recordEncoder interface {
 	Encode(record any) error
 }
 
-// cborEncoding keeps the fractions of a second that order the versions of a score.
+// cborEncoding encodes times with nanoseconds, because the versions of a score are ordered by time.
 var cborEncoding, _ = cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode()
 
 func newRecordEncoder(w io.Writer, mediaType string) recordEncoder {
@@ -71,8 +71,8 @@ func newRecordEncoder(w io.Writer, mediaType string) recordEncoder {
 	return jsonEncoder{w: w}
 }
 
-// jsonEncoder writes one line of JSON for each record. encoding/json holds a whole line in memory, in which an escape
-// takes up to six bytes for one, so this writes the long texts of an exchange first, in pieces.
+// jsonEncoder writes each record as one line of JSON. It encodes an exchange's long texts in pieces, because
+// encoding/json would buffer the whole line, which escapes can make six times as large.
 type jsonEncoder struct {
 	w io.Writer
 }
@@ -114,7 +114,7 @@ func (e jsonEncoder) Encode(value any) error {
 		_, _ = w.WriteString(`",`)
 	}
 
-	// The trailing comma is valid, because at least the exchange's time still follows.
+	// Append the remaining fields. There is always at least one, so the comma written above is valid JSON.
 	piece.Reset()
 	if err := encodeJSON(&piece, next); err != nil {
 		return err
@@ -137,7 +137,7 @@ type streamReader struct {
 	// limited enforces maxRecordBytes. Its limit is reset before each record.
 	limited *io.LimitedReader
 	decoder *cbor.Decoder
-	// report is the Report of the last record, once exchanges has reached it.
+	// report is the replay report from the stream's End record. It is set once the stream has been read to its end.
 	report string
 }
 

@@ -43,7 +43,7 @@ func (s *Server) WithFeed(feed *Feed) *Server {
 	return s
 }
 
-// tail matches rows here and not in the feed, so that a costly filter delays only its own client.
+// tail streams new matching rows to a client. It applies the filter itself, so a slow filter delays no other client.
 func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters) error {
 	if s.feed == nil {
 		return fmt.Errorf("%w: this server receives no events", table.ErrNotFound)

@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// maxEvidence bounds the evidence of all tenants. A first turn leaves about four entries, and a later turn three,
-	// and one for each ID in its response.
+	// maxEvidence limits the entries of the evidenceIndex, across all tenants. A turn adds three or four entries, plus
+	// one for each ID in its response.
 	maxEvidence = 200_000
-	// recentPeriod is how long a quote can link turns, and how long a digest that two conversations share stays ambiguous.
+	// recentPeriod is how long a quoted answer can link two turns, and how long a reused ID stays ambiguous.
 	recentPeriod = time.Hour
 )
 
-// evidenceIndex maps evidence to its conversation. Evidence is the scoped digest of something that two turns share,
-// such as the ID of a tool call: one turn offers it in its response, and a later turn refers to it. The least recently
-// used evidence is forgotten.
+// evidenceIndex is an LRU cache from digests to conversations. A digest identifies something that two turns share, such
+// as a tool call's ID: one turn produces ("offers") it, and a later request refers to it. Keys include the scope, which
+// is the namespace, team and user.
 type evidenceIndex struct {
 	entries cache[table.Digest, evidence]
 }
@@ -32,11 +32,11 @@ type evidence struct {
 	conversation table.Digest
 	time         table.Timestamp
 	state        evidenceState
-	// quoteLengths is set for a question. Bit n means that an answer to it has offered a quote of n words.
+	// quoteLengths is a bit set in a question's entry. Bit n means that an n-word excerpt of an answer is indexed.
 	quoteLengths uint64
 }
 
-// evidenceState says who has used a digest. The values are ordered, and claim never lowers a state.
+// evidenceState says whether a digest was only referred to, produced by one conversation, or produced by several.
 type evidenceState uint8
 
 const (
@@ -90,7 +90,7 @@ func mergeKey(conversation table.Digest) table.Digest {
 	return table.NewDigest("merged", string(conversation[:]))
 }
 
-// refer records that a conversation has referred to evidence, unless the evidence is known.
+// refer records that a conversation's request referred to key, unless the index already contains key.
 func (i evidenceIndex) refer(key, conversation table.Digest, now table.Timestamp) {
 	i.entries.ContainsOrAdd(key, evidence{conversation: conversation, time: now, state: evidenceAwaited})
 }
@@ -106,8 +106,8 @@ func (i evidenceIndex) offer(key, conversation table.Digest, now table.Timestamp
 	i.entries.Add(key, offered)
 }
 
-// claim records that a conversation has awaited or offered content. Content that two conversations have claimed, such
-// as a canned answer or a few-shot example, stays ambiguous for as long as it is in use.
+// claim assigns a content digest to a conversation, and never lowers its state. If a second conversation claims it, as
+// with a canned answer or a few-shot example, the digest is ambiguous until it is evicted.
 func (i evidenceIndex) claim(key, conversation table.Digest, state evidenceState, now table.Timestamp) {
 	earlier := i.get(key)
 	if earlier.hasConversation() && earlier.conversation != conversation {
@@ -118,8 +118,8 @@ func (i evidenceIndex) claim(key, conversation table.Digest, state evidenceState
 	}
 }
 
-// recordAnswer makes a question ambiguous once it has received two different answers. Its requests may differ in what
-// no digest covers, such as the picture after "Which animal is this?".
+// recordAnswer marks a question as ambiguous once it has received two different answers. Requests with the same text
+// may still differ, for example in an attached image, which the digest ignores.
 func (i evidenceIndex) recordAnswer(question, answer table.Digest) {
 	key := table.NewDigest("answer", string(question[:]))
 	i.claim(key, answer, evidenceOffered, 0)
@@ -128,7 +128,7 @@ func (i evidenceIndex) recordAnswer(question, answer table.Digest) {
 	}
 }
 
-// findOffered returns the keys of the digests that only one conversation of a scope has offered.
+// findOffered returns the index keys of the digests that exactly one conversation in scope has produced.
 func (i evidenceIndex) findOffered(scope table.Digest, digests []table.Digest) []table.Digest {
 	var keys []table.Digest
 	for _, digest := range digests {
@@ -139,7 +139,7 @@ func (i evidenceIndex) findOffered(scope table.Digest, digests []table.Digest) [
 	return keys
 }
 
-// offerQuotes records the quotes by which a first answer to a scoped question can be recognised.
+// offerQuotes indexes excerpts of the first answer to a question, so that a request that quotes one links to id.
 func (i evidenceIndex) offerQuotes(question table.Digest, quotes []quote, id table.Digest, now table.Timestamp) {
 	asked := i.get(question)
 	for _, quote := range quotes {
@@ -149,7 +149,7 @@ func (i evidenceIndex) offerQuotes(question table.Digest, quotes []quote, id tab
 	i.entries.Add(question, asked)
 }
 
-// findQuotes returns the keys of the recent, unambiguous quotes among the words that follow a scoped question.
+// findQuotes searches words for excerpts of recent answers to question, and returns the unambiguous ones' index keys.
 func (i evidenceIndex) findQuotes(question table.Digest, words []string, now table.Timestamp) []table.Digest {
 	var keys []table.Digest
 	lengths := i.get(question).quoteLengths

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxLinkedTurns is how many of the latest questions and answers of a history serve as evidence.
+	// maxLinkedTurns is how many of a history's latest questions and answers are used to find its conversation.
 	maxLinkedTurns = payload.BriefAnswers
 	// minLongAnswerBytes is the size from which an answer counts as long: about ten English words without their spaces.
 	// It counts bytes, because some languages have no spaces between words.
@@ -25,14 +25,14 @@ const (
 // history holds digests of the messages that a request resends. A digest links turns only if a logged turn produced it,
 // because unrelated requests share few-shot examples. The digests do not include the tenant.
 type history struct {
-	// opening identifies the opening turn, and then each of its calls.
+	// opening holds the digest of the first question with its answer, and then one digest per tool call in that answer.
 	opening []table.Digest
-	// prefixes identify the opening turn with the user's words up to each later message, the longest first. A request
-	// offers its longest prefix, which the later turns of its chat have too.
+	// prefixes holds cumulative digests, longest first. Each covers the first turn and the user's messages up to some
+	// point. A request's longest prefix recurs in all later requests of the same chat, which links them.
 	prefixes []table.Digest
-	// endsWithQuestion is false in a loop of tool calls, whose steps all have the same prefixes.
+	// endsWithQuestion is true if no assistant message follows the user's last one, so false in a tool call loop.
 	endsWithQuestion bool
-	// answers identify the long answers and the calls with random IDs, even if their questions were dropped.
+	// answers holds digests of long answers and random call IDs, which link turns even if the questions were dropped.
 	answers []table.Digest
 }
 
@@ -44,7 +44,7 @@ func newHistory(request payload.Payload, first opening, openingDigest table.Dige
 
 	prefix := table.NewDigest("prefix", string(openingDigest[:]))
 	prefixes := []table.Digest{prefix}
-	// Most answers of a long chat are too old to serve, so their parts are not read.
+	// Only group the assistant's messages here. Digests are computed later, for the last maxLinkedTurns answers.
 	var answers [][]llm.Message
 	start := 0
 	for i, message := range first.later {
@@ -102,7 +102,7 @@ func isLongAnswer(parts []llm.Part) bool {
 	return size >= minLongAnswerBytes
 }
 
-// answeredPrefixes returns the prefixes that an answer follows in the history.
+// answeredPrefixes returns h.prefixes without the one that ends in the new, unanswered question.
 func (h history) answeredPrefixes() []table.Digest {
 	if h.endsWithQuestion {
 		return h.prefixes[1:]

@@ -24,7 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxCachedBodies should cover the events that wait for the other event of their exchange.
+// maxCachedBodies limits the Linker's caches of body digests. It should cover all events that wait to be joined.
 const maxCachedBodies = 20_000
 
 // Linker assigns conversation IDs. By default, an ID is a hash of the scope (namespace, team and user) and of
@@ -59,7 +59,7 @@ type Linker struct {
 	teamBy string
 	index  evidenceIndex
 
-	// links and answers are keyed by bodyKey.
+	// links and answers cache the digests of request and response bodies, keyed by bodyKey.
 	links   cache[uint64, link]
 	answers cache[uint64, answer]
 	seed    maphash.Seed
@@ -71,7 +71,7 @@ type cache[K comparable, V any] interface {
 	ContainsOrAdd(key K, value V) (contained, evicted bool)
 }
 
-// NewLinker returns a Linker without evidence. teamBy is the attribute that names a team: see [table.Exchange.Team].
+// NewLinker returns an empty Linker. teamBy is the attribute that names a team: see [table.Exchange.Team].
 func NewLinker(teamBy string) *Linker {
 	// New fails only for a size that is not positive.
 	links, _ := lru.New[uint64, link](maxCachedBodies)
@@ -85,7 +85,7 @@ func NewLinker(teamBy string) *Linker {
 	}
 }
 
-// ObserveRequest takes a request event, after redaction, with its decoded body.
+// ObserveRequest caches a redacted request's digests for Assign, and sets x.ConversationID if it is already known.
 func (l *Linker) ObserveRequest(x *table.Exchange, request payload.Payload) {
 	if x.DerivedFrom != "" {
 		return
@@ -108,7 +108,7 @@ func (l *Linker) ObserveRequest(x *table.Exchange, request payload.Payload) {
 	}
 }
 
-// ObserveResponse takes a response or failure event, after redaction, with its decoded body.
+// ObserveResponse caches a redacted response's digests for Assign, or sets x.ConversationID from its session.
 func (l *Linker) ObserveResponse(x *table.Exchange, response payload.Payload) {
 	switch {
 	case x.DerivedFrom != "":
@@ -120,9 +120,9 @@ func (l *Linker) ObserveResponse(x *table.Exchange, response payload.Payload) {
 	}
 }
 
-// Assign settles the ConversationID of a row, and records its evidence.
+// Assign sets the final ConversationID of a row, and indexes the row so that other turns can link to it.
 func (l *Linker) Assign(x *table.Exchange) {
-	// A replay or a judgment is not a turn. KServe's logger may name the origin in only one of the two events.
+	// Replays and judge requests belong to no conversation. Clear any ID set by an event that lacked DerivedFrom.
 	if x.DerivedFrom != "" {
 		x.ConversationID, x.ParentConversationID = "", ""
 		return
@@ -191,9 +191,9 @@ type chatTurn struct {
 	scope table.Digest
 	// offers are digests of the response's IDs and tool calls, to which later requests can refer.
 	offers []table.Digest
-	// asked is the opening turn or the longest prefix, and answered is a long answer. Each has at most one digest.
+	// asked is the digest of the chat up to this question, and answered the digest of a long answer. Both are optional.
 	asked, answered []table.Digest
-	// quotes are set for a first turn.
+	// quotes are excerpts of the answer that the next request may repeat. They are set only for a first turn.
 	quotes     []quote
 	hasPrefill bool
 }
@@ -201,7 +201,7 @@ type chatTurn struct {
 func (t *chatTurn) complete(link link, answer answer) {
 	t.link, t.hasPrefill = link, link.kind == linkPrefill
 	if link.kind == linkNone {
-		// A chat without messages may fetch a response that was generated earlier.
+		// Link a request without messages by its response ID, because it may fetch a response generated earlier.
 		t.references = slices.Clone(t.offers)
 	}
 	t.offers = append(t.offers, answer.items...)
@@ -222,7 +222,7 @@ func (t *chatTurn) complete(link link, answer answer) {
 		t.references = []table.Digest{t.digest}
 		t.asked = t.references
 	}
-	// A prefill such as "Yes or no:" would quote the answer of another run.
+	// Index no excerpts if the client began the answer. A prefill such as "Yes or no:" would match unrelated runs.
 	if link.kind == linkQuestion {
 		t.quotes = answer.quotes
 	}
@@ -271,7 +271,7 @@ func (l *Linker) findPredecessor(scope table.Digest, link link) (id table.Digest
 	return table.Digest{}, false
 }
 
-// findSuccessor finds a later turn that has overtaken this one, or another attempt or hop of the same turn.
+// findSuccessor returns the conversation of a later turn that was logged before t, or of a duplicate or retry of t.
 func (l *Linker) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 	for _, offer := range slices.Concat(t.offers, t.asked, t.answered) {
 		entry := l.index.get(combine(t.scope, offer))
@@ -333,13 +333,13 @@ func (l *Linker) bodyKey(x *table.Exchange, body string) uint64 {
 	return maphash.Comparable(l.seed, [4]string{x.Namespace, x.Team(l.teamBy), x.Path, body})
 }
 
-// ownID is the ID of a conversation that only this exchange can begin. It omits the user, whom a late body can name.
+// ownID returns a new conversation ID that is unique to x. It ignores the user, who may not be known until the join.
 func (l *Linker) ownID(x *table.Exchange) table.Digest {
 	tenant := x.Tenant(l.teamBy)
 	return table.NewDigest("exchange", string(tenant[:]), x.Service, x.Agent, x.Key().String())
 }
 
-// scope is the digest of the namespace, team and user of an exchange. The last two may contain any byte.
+// scope hashes an exchange's namespace, team and user. The team's length is included to keep the fields apart.
 func (l *Linker) scope(x *table.Exchange) table.Digest {
 	team := x.Team(l.teamBy)
 	return table.NewDigest(x.Namespace, strconv.Itoa(len(team)), team, x.UserID)
@@ -359,8 +359,8 @@ func parseID(text string) (table.Digest, bool) {
 
 // assignThread sets ConversationID and ParentConversationID of an exchange that has a session, and returns the former.
 //
-// Each thread of a session is a conversation. The main thread has the session's ID or none, and its caller is another
-// session. Any other thread was called within its session: by the main thread, unless it names another.
+// Each thread of a session is a conversation. The main thread's ID is empty or equals the session ID, and its parent,
+// if any, is another session. Any other thread's parent is in the same session, and defaults to the main thread.
 func (l *Linker) assignThread(x *table.Exchange) table.Digest {
 	session := x.SessionID
 	thread := cmp.Or(x.Metadata[cloudevent.ThreadID], session)
@@ -378,7 +378,7 @@ func (l *Linker) assignThread(x *table.Exchange) table.Digest {
 	return id
 }
 
-// threadID includes the session, because the ID of a thread need not be unique beyond it.
+// threadID returns a thread's conversation ID. It hashes the session too, as thread IDs can repeat across sessions.
 func (l *Linker) threadID(x *table.Exchange, session, thread string) table.Digest {
 	return combine(l.scope(x), table.NewDigest("session", strconv.Itoa(len(session)), session+thread))
 }

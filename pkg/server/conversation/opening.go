@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// maxLinkedCalls is how many calls of one answer serve as evidence.
+	// maxLinkedCalls is how many tool calls of one answer are used to link turns.
 	maxLinkedCalls = 16
-	// maxEarlierQuestions bounds the parts of a question after which a quote is sought.
+	// maxEarlierQuestions limits how many prefixes of the user's first messages are looked up as earlier questions.
 	maxEarlierQuestions = 64
 )
 
@@ -28,9 +28,9 @@ type link struct {
 	kind linkKind
 	// digest identifies the conversation for linkComplete and linkHistory, and the predecessor for linkPrevious.
 	digest table.Digest
-	// references is the evidence to which the request refers, the strongest first.
+	// references are digests of the stored responses or items to which the request refers, most reliable first.
 	references []table.Digest
-	// history is set for linkHistory.
+	// history holds the digests of the resent messages. It is set only if kind is linkHistory.
 	history history
 	// question is the digest of the user's first messages.
 	question table.Digest
@@ -46,9 +46,9 @@ const (
 	linkNone linkKind = iota
 	// linkComplete identifies the conversation: by a first question with its response, or by a server-side ID.
 	linkComplete
-	// linkHistory resends an opening turn, which may be a few-shot example.
+	// linkHistory is a request that includes an earlier question and answer, which may be only a few-shot example.
 	linkHistory
-	// linkPrevious names a stored response or item, and has no opening turn.
+	// linkPrevious is a request that refers to a stored response or item by ID, instead of resending the history.
 	linkPrevious
 	// linkQuestion is a request that contains only the first question, which the response answers.
 	linkQuestion
@@ -87,7 +87,7 @@ func newLink(request payload.Payload, body payload.Body) link {
 		result.kind = linkPrefill
 	case opening.hasQuestion:
 		result.kind = linkQuestion
-		// ADK passes one AI agent's answer to the next as additional user messages.
+		// Look for an earlier turn within the question: Google's ADK passes an agent's answer on as user messages.
 		result.earlierQuestions = slices.DeleteFunc(opening.questions, func(question table.Digest) bool {
 			return question == opening.question
 		})
@@ -105,7 +105,7 @@ func isUsableID(id string) bool {
 
 // answer holds the digests by which later requests can refer to a response. They do not include the tenant yet.
 type answer struct {
-	// digest is the answer's part of an opening turn.
+	// digest is the hash of the answer's texts and tool calls.
 	digest table.Digest
 	exists bool
 	items  []table.Digest
@@ -125,7 +125,7 @@ func (a answer) interrupted() answer {
 	return answer{digest: a.digest, isLong: true, quotes: []quote{a.beginning}}
 }
 
-// newAnswer takes the first of several choices, because the response does not show which one the client will keep.
+// newAnswer computes the digests of a response's first choice. prefill is the start of the answer from the request.
 func newAnswer(prefill []llm.Part, response payload.Payload) answer {
 	var result answer
 	if len(response.Messages) == 0 || response.ErrorType != "" {
@@ -182,7 +182,7 @@ func (c call) evidence(question table.Digest) table.Digest {
 	return table.NewDigest("call", string(question[:]), string(c.digest[:]))
 }
 
-// hasRandomID tells "call_x7Kq2mPa" from the counted "call_0" and "functions.sha256sum:0".
+// hasRandomID reports whether a tool call's ID looks random, like "call_x7Kq2mPa", and not sequential, like "call_0".
 func hasRandomID(call llm.Part) bool {
 	const minRandomLength = 8
 	id := strings.Replace(call.ToolCallID, "."+call.ToolName+":", " ", 1)
@@ -205,7 +205,7 @@ type opening struct {
 	later []llm.Message
 }
 
-// findOpening ignores system prompts, which vary with the date or the client's state, and the assistant's greeting.
+// findOpening extracts a request's first question and answer. It ignores system prompts and the assistant's greeting.
 func findOpening(request payload.Payload) opening {
 	var result opening
 	for i, message := range request.Messages {
@@ -236,7 +236,7 @@ func findOpening(request payload.Payload) opening {
 	return result
 }
 
-// continuation returns the first words that follow one of the questions.
+// continuation returns the first words of the request after question, which must be one of o.questions.
 func (o opening) continuation(question table.Digest) []string {
 	laterParts := o.parts[slices.Index(o.questions, question)+1:]
 	return firstWords(maxContinuationWords, slices.Concat(laterParts, texts(o.answer))...)
@@ -260,9 +260,9 @@ func answerParts(protocol payload.Protocol, messages ...llm.Message) []llm.Part 
 	return parts
 }
 
-// digestAnswer includes the IDs of tool calls, because nothing else tells apart two runs that begin with the same call.
-// A client that replaces them only splits off its first turn, which hides nothing, whereas joining two runs hides the
-// answer of one.
+// digestAnswer hashes an answer, including its tool call IDs, which alone tell apart two runs that begin with the same
+// call. If a client rewrites the IDs, its first turn becomes a separate conversation. That is less harmful than merging
+// two unrelated runs.
 func digestAnswer(parts []llm.Part) table.Digest {
 	digest := llm.Message{Role: llm.RoleAssistant, Parts: parts}.Digest()
 	return table.Digest(digest[:])

@@ -17,7 +17,7 @@ import (
 
 const (
 	maxQuoteWords = 32
-	// interruptedQuoteWords is how much of an interrupted answer a client has to resend.
+	// interruptedQuoteWords is how many leading words of an interrupted answer a request must repeat to link to it.
 	interruptedQuoteWords = 10
 	// maxContinuationWords is how many words after the question are searched for a quote. ADK 2.17 inserts 80 words.
 	maxContinuationWords = 256

@@ -28,7 +28,7 @@ import (
 // damageLifetime is how long a file counts as damaged after a query has last skipped it. Nothing reports its repair.
 const damageLifetime = 24 * time.Hour
 
-// ownerCheckTimeout bounds how long a store that does not answer delays ingestion. Each flush repeats the check.
+// ownerCheckTimeout limits the check at startup that the bucket belongs to this table. Each flush repeats the check.
 const ownerCheckTimeout = 5 * time.Second
 
 // Options configures a Server. Only DB.Dir is required.
@@ -42,7 +42,7 @@ type Options struct {
 // Server is a table server together with its database.
 type Server struct {
 	*server.Server
-	// DB is for what only this database can do, such as a flush.
+	// DB is the concrete database, for operations that server.Database lacks, such as a flush.
 	DB *db.DB
 
 	logger *zap.Logger
@@ -68,8 +68,8 @@ func (o Options) serverOptions() server.Options {
 	options := o.Options
 	options.TeamBy = o.DB.TeamBy
 	options.Now = o.DB.Now
-	// Servers that share a catalog read each other's files, but not each other's heads. So one of them checks all
-	// models, up to the time that all have flushed.
+	// With several servers, only shard 0 checks for drift. It lags by one flush interval, because it cannot see the
+	// other servers' unflushed rows.
 	if o.DB.Servers > 1 {
 		options.DriftLag = cmp.Or(o.DB.FlushInterval, db.DefaultFlushInterval)
 	}
@@ -79,8 +79,8 @@ func (o Options) serverOptions() server.Options {
 	return options
 }
 
-// Serve is [server.Server.Serve], but fails first if the bucket belongs to another table or has misplaced files. A
-// bucket that is unavailable will come back, and until then the head takes the events.
+// Serve checks the bucket, and then calls [server.Server.Serve]. It fails if the bucket belongs to another table or
+// contains misplaced files. An unreachable bucket is only logged, because events are stored locally until it returns.
 func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 	checkCtx, cancel := context.WithTimeout(ctx, ownerCheckTimeout)
 	err := s.DB.AcquireOwnership(checkCtx)

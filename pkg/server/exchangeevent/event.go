@@ -25,7 +25,7 @@ import (
 const Type = cloudevent.TypeExchange
 
 const (
-	// maxDataBytes is the sidecar's default body limit. It fits Kafka's limit of 1 MiB, even in base64.
+	// maxDataBytes limits an event's data. It equals the sidecar's default, and fits Kafka's 1 MiB even in base64.
 	maxDataBytes = 700 << 10
 	omittedSize  = "size"
 )
@@ -37,7 +37,7 @@ type row struct {
 	hasOmissions bool
 }
 
-// newRow drops what cannot fit into an event, so that a queue does not hold it.
+// newRow copies an exchange, and drops its largest texts until it fits an event, so that they use no queue memory.
 func newRow(x *table.Exchange) *row {
 	r := &row{Exchange: *x}
 	r.SearchText = ""
@@ -112,7 +112,7 @@ func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
 	}
 
 	event := sink.NewEvent(attributes, data)
-	// A client of KServe's logger can give many exchanges the same correlation ID.
+	// Include the time in the event ID, because with KServe's logger many exchanges can share a correlation ID.
 	id := table.NewDigest(r.Namespace, r.Team(teamBy), r.CorrelationID, strconv.FormatInt(r.Time.Time().UnixMicro(), 10))
 	event.SetID(fmt.Sprintf("%x-exchange", id))
 	event.SetType(Type)

@@ -88,7 +88,7 @@ type Publisher struct {
 	isClosed     bool
 }
 
-// lane is one namespace's share of a Publisher.
+// lane tracks one namespace's pending bytes and concurrent sends, so that each namespace has its own limits.
 type lane struct {
 	pendingBytes int64
 	sends        chan struct{}

@@ -33,15 +33,15 @@ const (
 	issuerTimeout            = 10 * time.Second
 )
 
-// errKeysUnavailable means that a token may be valid, so its sender must retry.
+// errKeysUnavailable means that a token cannot be verified, because the issuer is unreachable. The sender must retry.
 var errKeysUnavailable = errors.New("failed to fetch the issuer's signing keys, retry later")
 
 // AuthenticatorOptions configures an Authenticator.
 type AuthenticatorOptions struct {
 	// Issuer is the https URL of the cluster's OIDC issuer.
 	Issuer string
-	// Subjects may send events. A service account, such as system:serviceaccount:team-a:my-sender, carries its own
-	// namespace. SUBJECT=NAMESPACE[,NAMESPACE...] carries those instead, and SUBJECT=* carries any.
+	// Subjects lists who may send events. A service account, such as system:serviceaccount:team-a:my-sender, may send
+	// for its own namespace. SUBJECT=NAMESPACE[,NAMESPACE...] allows those namespaces instead, and SUBJECT=* all.
 	Subjects []string
 	// ServiceAccountDir contains the optional files ca.crt and token, with which the issuer is contacted. It defaults to
 	// where Kubernetes mounts them.
@@ -76,7 +76,7 @@ func NewAuthenticator(options AuthenticatorOptions) (*Authenticator, error) {
 	client := &http.Client{
 		Transport: transport,
 		Timeout:   issuerTimeout,
-		// The transport would send the pod's token to the new location.
+		// Do not follow redirects, because the transport would send the pod's token to the new location.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	discovery := &issuerDiscovery{issuer: options.Issuer, client: client, now: options.Now, logger: options.Logger}
@@ -118,7 +118,7 @@ func splitSubject(value string) (subject, namespaces string) {
 	return value, namespaces
 }
 
-// authenticate returns the grant of a request's token, or a *refusalError, or errKeysUnavailable.
+// authenticate verifies a request's token, and returns its permissions, a *refusalError or errKeysUnavailable.
 func (a *Authenticator) authenticate(r *http.Request) (grant, error) {
 	verifier, err := a.discovery.verifier()
 	if err != nil {
@@ -167,7 +167,7 @@ func newIssuerTransport(serviceAccountDir string) (*issuerTransport, error) {
 	return &issuerTransport{next: transport, tokenPath: filepath.Join(serviceAccountDir, "token")}, nil
 }
 
-// RoundTrip reads the token each time, because the kubelet rotates it.
+// RoundTrip adds the pod's token to a request. It reads the file each time, because the kubelet rotates the token.
 func (t *issuerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if token, err := os.ReadFile(t.tokenPath); err == nil {
 		r = r.Clone(r.Context())
@@ -192,7 +192,7 @@ type issuerDiscovery struct {
 	mu         sync.Mutex
 	discovered *oidc.IDTokenVerifier
 	retryAt    time.Time
-	// isFailureLogged keeps an outage from filling the log.
+	// isFailureLogged is set after the first failure, so that an outage is logged only once.
 	isFailureLogged bool
 }
 
@@ -207,7 +207,7 @@ func (d *issuerDiscovery) verifier() (*oidc.IDTokenVerifier, error) {
 		return nil, errKeysUnavailable
 	}
 
-	// A sender that leaves must not cancel the attempt for the others. The client has a timeout.
+	// Use a background context, so that one disconnecting sender cannot cancel discovery. The client has a timeout.
 	provider, err := oidc.NewProvider(oidc.ClientContext(context.Background(), d.client), d.issuer)
 	if err != nil {
 		d.retryAt = d.now().Add(discoveryRetryDelay)

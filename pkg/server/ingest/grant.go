@@ -21,9 +21,9 @@ var namespacePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`
 
 // grant names the namespaces whose events a sender may deliver. The zero value allows none.
 type grant struct {
-	// holder is a route or a subject, as the configuration names it. It is no secret.
+	// holder names the route or the OIDC subject to which the grant applies. It is safe to log.
 	holder string
-	// flag is where the operator can change the grant.
+	// flag is the command-line flag that configures the grant. Error messages name it.
 	flag       string
 	namespaces []string
 	allowsAny  bool
@@ -49,8 +49,8 @@ func newGrant(holder, flag, list string) (grant, error) {
 	return g, nil
 }
 
-// team returns the memory account for an event, from its headers alone. A sender with a list of namespaces cannot gain
-// accounts by inventing teams. A sender's events in structured mode all share one account.
+// team returns the name to which the memory budget charges an event, based only on its headers. The team header counts
+// only for unrestricted senders, so that others cannot gain memory by inventing teams.
 func (g grant) team(header http.Header, teamBy string) string {
 	namespace, _ := g.admit(header.Get("Ce-Namespace"))
 	team := g.holder + "/" + namespace

@@ -20,14 +20,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// KServe's logger copies any header that the owner lists, so the table applies the agent's default rules for secrets.
-// It also denies the other names that gateways use for keys, because no setting can add them here.
+// These patterns match the secret headers to drop from the events of KServe's logger, which does not filter them. They
+// extend the sidecar's defaults by common names of gateway keys, because this list is not configurable.
 var (
 	deniedHeaders      = append(metadata.DefaultDenylist(), "*-key", "*auth", "*signature*")
 	deniedHeaderValues = metadata.DefaultDeniedValues()
 )
 
-// isFromKServeLogger is false for a sidecar with the profile kserve, which still sends its own attributes.
+// isFromKServeLogger reports whether KServe's own logger sent x. It is false for a sidecar that uses KServe's format.
 func isFromKServeLogger(x *table.Exchange) bool {
 	return x.Agent == "" && x.Path == ""
 }
@@ -46,7 +46,7 @@ func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipel
 			x.Model = cmp.Or(x.Model, decoder.RequestMetadata(x.RequestBody()).RequestModel)
 		}
 	case table.KindResponse:
-		// With logAllResponses, an error is a response event too: kserve/kserve#6036.
+		// Derive failure from the status. With logAllResponses, errors are response events: kserve/kserve#6036.
 		x.Failed = new(x.Status >= http.StatusMultipleChoices)
 		x.ResponseType = correctResponseType(x.ResponseType, x.Response)
 		setResponseMetadata(x)
@@ -79,9 +79,9 @@ func parseLoggedHeaders(attribute string) map[string]string {
 	return headers
 }
 
-// setHeaderColumns stores the headers that have no column of their own as metadata, such as header.x_tenant. A
-// client chooses them, so they must not decide the team. No attribute has a dot in its name, so that also holds for a
-// later --team-by.
+// setHeaderColumns stores known headers in their columns, and the others as metadata, such as header.x_tenant. Clients
+// control headers, so a header must never decide the team. The dot keeps these keys distinct from all attributes, even
+// if --team-by changes later.
 func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy string) {
 	for _, header := range metadata.SessionHeaders() {
 		value := headers[header.Name]
@@ -128,15 +128,15 @@ func correctResponseType(requestType, body string) string {
 	}
 }
 
-// endsInNumericCell reports whether a number follows the last comma or line break. CSV of only text looks like prose.
+// endsInNumericCell is a heuristic for CSV. It reports whether a number follows the last comma or line break.
 func endsInNumericCell(body string) bool {
 	separator := strings.LastIndexAny(body, ",\n")
 	_, err := strconv.ParseFloat(body[separator+1:], 64)
 	return separator >= 0 && err == nil
 }
 
-// hasUnrecognizedAnswer reports whether KServe's logger sent an LLM's response that has no protocol's shape, such as an
-// error. Only its request tells how to read it. A redacted value must not be taken for a model or an error.
+// hasUnrecognizedAnswer reports whether x holds an LLM response from KServe's logger that could not be decoded without
+// its request, such as an error. Redacted rows are excluded, so that no placeholder becomes a model or an error type.
 func hasUnrecognizedAnswer(x *table.Exchange) bool {
 	isRecognized := x.InputTokens != nil || x.FinishReason != "" || x.ErrorType != ""
 	return isFromKServeLogger(x) && !isRecognized && !x.Redacted && x.NamesLLM()
@@ -166,7 +166,7 @@ func setResponseMetadata(x *table.Exchange) {
 	setCount(&x.ReasoningTokens, response.Usage.ReasoningTokens)
 }
 
-// setCount leaves the column NULL for a count that was not reported.
+// setCount stores a positive token count in column. Zero means that it was not reported, and changes nothing.
 func setCount(column **int64, count int64) {
 	if count > 0 {
 		*column = &count

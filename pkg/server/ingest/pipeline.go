@@ -20,8 +20,8 @@ type PipelineOptions struct {
 	TeamBy string
 }
 
-// Pipeline is what a [Handler] shares with the steps that follow a join: the rules of redaction, and the recent
-// conversations. It does no I/O, and is safe for concurrent use.
+// Pipeline holds the redactor and the conversation linker. A [Handler] uses them for each event, and the database for
+// each joined row. It does no I/O, and is safe for concurrent use.
 type Pipeline struct {
 	// Redactor applies PipelineOptions.Redact.
 	Redactor *redact.Redactor
@@ -30,7 +30,7 @@ type Pipeline struct {
 	teamBy        string
 }
 
-// NewPipeline returns an error if Redact is invalid.
+// NewPipeline returns a Pipeline, or an error if options.Redact is invalid.
 func NewPipeline(options PipelineOptions) (*Pipeline, error) {
 	redactor, err := redact.New(options.Redact)
 	if err != nil {
@@ -43,9 +43,8 @@ func NewPipeline(options PipelineOptions) (*Pipeline, error) {
 	}, nil
 }
 
-// FinalizeRow completes a row whose events came from a Handler: it omits a failure that may repeat a redacted
-// value, and sets InferenceStatus and ConversationID. Call it after a join or an expiry.
-// Until then, an event has a ConversationID only if one can be derived from that event alone.
+// FinalizeRow completes a row once its request and response are joined, or the wait for one of them has expired. It
+// drops an error body that may repeat a redacted value, and sets InferenceStatus and ConversationID.
 func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	if hasUnrecognizedAnswer(x) {
 		setResponseMetadata(x)

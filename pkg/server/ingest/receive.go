@@ -78,7 +78,7 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		timeLeft += time.Duration(n)*time.Second/minBytesPerSecond - time.Since(start)
 
 		if errors.Is(err, io.EOF) {
-			// A deadline that passes while the event is being stored would cancel the request's context.
+			// Clear the read deadline, or it could cancel the request's context while the event is being stored.
 			_ = connection.SetReadDeadline(time.Time{})
 			return trimBuffer(body), nil
 		}
@@ -139,8 +139,8 @@ func checkAttributeNames(header http.Header) error {
 	return nil
 }
 
-// checkStructured holds the attributes of an event in structured mode to the limits of binary mode: plain values of
-// MaxHeaderBytes in total. Anything else takes a multiple of its size once it is parsed.
+// checkStructured rejects a structured-mode event whose attributes are not scalars, or exceed MaxHeaderBytes in total.
+// Parsing such attributes would take many times their size in memory.
 func checkStructured(event []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(event))
 	if start, err := decoder.Token(); err != nil || start != json.Delim('{') {

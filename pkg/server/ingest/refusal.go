@@ -26,10 +26,10 @@ const (
 
 // refusalError says that a sender may not deliver an event, however often it tries.
 type refusalError struct {
-	// status is 401 or 403. Knative would retry a 404.
+	// status is the HTTP status, 401 or 403. It is never 404, which Knative would retry.
 	status int
 	reason string
-	// holder names the holder of the sender's grant. It is empty if the sender has no grant.
+	// holder names the sender's route or OIDC subject. It is empty if the sender is unknown.
 	holder string
 	// message states the remedy. It is returned to the sender and logged, so it must contain no secret.
 	message string
@@ -39,8 +39,8 @@ func (e *refusalError) Error() string {
 	return e.message
 }
 
-// refusalLimiter limits the log for each reason and holder, so that one sender cannot hide the refusals of another. The
-// configuration bounds its size.
+// refusalLimiter rate-limits log lines about refused events, per reason and sender, so that one sender cannot hide
+// another's. Its map stays small, because only configured senders get their own entries.
 type refusalLimiter struct {
 	mu       sync.Mutex
 	loggedAt map[[2]string]time.Time

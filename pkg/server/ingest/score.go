@@ -67,8 +67,8 @@ func unescapeAttributes(escaped attributes) attributes {
 	return attributes{values: values, decoded: escaped.decoded}
 }
 
-// scoreScope returns a request, without scores, for the exchanges that a sender may score and that the attributes of
-// its event select. Unlike an exchange, a score need not name one of the sender's several namespaces.
+// scoreScope returns an empty ScoreRequest that is limited to the sender's namespaces, and to the namespace, service,
+// component and team that the event names. Unlike other events, a score may always omit its namespace.
 func scoreScope(sender grant, attributes attributes, teamBy string) (table.ScoreRequest, error) {
 	where := map[string]string{
 		"namespace": attributes.text(cloudevent.Namespace),

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// otherValue replaces a label value that is refused. It is OpenTelemetry's name for that.
+	// otherValue replaces a label value that is invalid or exceeds a cardinality limit. The name is OpenTelemetry's.
 	otherValue    = "_OTHER"
 	maxValueBytes = 128
-	// maxAliases limits the other names under which one model of a team gets series. Some servers accept any name, and
-	// made-up names must leave room for real models.
+	// maxAliases limits how many requested names for the same served model get their own series, per team. Some servers
+	// accept any name, so made-up names could otherwise use up the team's series.
 	maxAliases = 5
-	// idleTimeout is long because rate() misses what a new series has counted before its first scrape.
+	// idleTimeout is how long an unused series is kept. It is long, because rate() misses a new series' first counts.
 	idleTimeout = 24 * time.Hour
 )
 
@@ -33,7 +33,7 @@ type labelSet [5]string
 
 const modelIndex = 4
 
-// Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
+// labelNames are the labels of all model metrics. "namespace" is avoided, as Prometheus sets it to the table server's.
 var labelNames = labelSet{"model_namespace", "service", "component", "team", "model"}
 
 // maxLabelSets[n] limits the label sets that share their first n values: 2000 in all, 1000 in a namespace, and so on.
@@ -62,7 +62,7 @@ type Collector struct {
 	mu         sync.Mutex
 	totals     map[labelSet]*totals
 	scopeSizes map[scope]int
-	// aliasCounts counts the label sets by their totals.aliasOf.
+	// aliasCounts counts the alias names that have series, for each served model. See maxAliases.
 	aliasCounts map[table.Digest]int
 }
 
@@ -174,7 +174,7 @@ func (c *Collector) Collect(metrics chan<- prometheus.Metric) {
 	}
 }
 
-// expireAndCopy returns a copy, so that no row waits for a scrape.
+// expireAndCopy deletes idle series, and returns a copy of the rest, so that a scrape does not hold the lock.
 func (c *Collector) expireAndCopy() map[labelSet]totals {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -110,14 +110,14 @@ var bucketSeconds = [...]float64{
 	0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92, 163.84, 327.68,
 }
 
-// histogram takes a weight, which [prometheus.Histogram] does not. Its buckets are cumulative.
+// histogram is a cumulative latency histogram with weighted observations, which [prometheus.Histogram] lacks.
 type histogram struct {
 	count      uint64
 	sumSeconds float64
 	buckets    [len(bucketSeconds)]uint64
 }
 
-// observe ignores nil.
+// observe records a duration weight times. It ignores a nil duration.
 func (h *histogram) observe(milliseconds *int64, weight int64) {
 	if milliseconds == nil {
 		return
@@ -132,7 +132,7 @@ func (h *histogram) observe(milliseconds *int64, weight int64) {
 	}
 }
 
-// collect omits an empty histogram: most models have no first token.
+// collect sends the histogram to metrics, unless it is empty, as the time to first token is for most models.
 func (h *histogram) collect(desc *prometheus.Desc, labels labelSet, metrics chan<- prometheus.Metric) {
 	if h.count == 0 {
 		return

@@ -73,7 +73,7 @@ func newClient(endpoint string, transport http.RoundTripper) (*client, error) {
 		HTTPClient: &http.Client{
 			Transport: transport,
 			Timeout:   attemptTimeout,
-			// Spans and credentials are meant for this backend only.
+			// Do not follow redirects, which could send spans and credentials to another host.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 		RetryWaitMin: minBackoff,
@@ -106,8 +106,8 @@ func parseHeaders(list string) (http.Header, error) {
 	return header, nil
 }
 
-// send returns how many of the spans the backend accepted, and an error if that is not all. The error never quotes the
-// response, which may quote a span.
+// send exports spans, and returns how many the backend accepted, with an error if that is not all. The error never
+// includes the response body, which may repeat a span's content.
 func (c *client) send(ctx context.Context, spans []*tracepb.ResourceSpans) (accepted int, err error) {
 	total := len(spans)
 	body, err := proto.Marshal(&collectorpb.ExportTraceServiceRequest{ResourceSpans: spans})

@@ -33,7 +33,7 @@ const (
 	inputMessagesName   = "gen_ai.input.messages"
 	outputMessagesName  = "gen_ai.output.messages"
 	toolDefinitionsName = "gen_ai.tool.definitions"
-	// truncatedName lists the attributes that were cut. No metadata has this name, because of the underscore.
+	// truncatedName is the attribute that lists truncated attributes. Its underscore rules out a clash with metadata.
 	truncatedName = "sidenote.truncated_attributes"
 
 	// toolsRole is the role of the synthetic message in which package payload lists the tool definitions.
@@ -73,7 +73,7 @@ func contentAttributes(r *record) attributes {
 	return c.attributes
 }
 
-// addValues uses OpenInference's names. The lists and filters of Phoenix read these, and not the messages.
+// addValues adds the input and output under OpenInference's attribute names, which Phoenix's lists and filters read.
 func (c *content) addValues(x *table.Exchange, request, response payload.Payload) {
 	c.addText(inputValueName, x.Input)
 	c.addText(outputValueName, x.Output)
@@ -89,7 +89,7 @@ func (c *content) addValues(x *table.Exchange, request, response payload.Payload
 	}
 }
 
-// addToolCall describes an MCP request, whose only part is the call.
+// addToolCall adds the arguments and the result of an MCP tool call.
 func (c *content) addToolCall(x *table.Exchange, request payload.Payload) {
 	if len(request.Messages) > 0 {
 		c.addText("gen_ai.tool.call.arguments", request.Messages[0].Parts[0].Text)
@@ -99,7 +99,7 @@ func (c *content) addToolCall(x *table.Exchange, request payload.Payload) {
 	}
 }
 
-// addInputMessages keeps the first message of a long history, which has the instructions, and the latest ones.
+// addInputMessages adds the request's messages. If they are too large, it keeps the first and the latest ones.
 func (c *content) addInputMessages(request payload.Payload) {
 	const noteBytes = 128
 
@@ -199,7 +199,7 @@ func standardFinishReason(reason string) string {
 	return reason
 }
 
-// addToolDefinitions falls back to exporting only the tools' names if the definitions exceed maxListBytes.
+// addToolDefinitions adds the request's tools. If they exceed maxListBytes, it adds only their names and types.
 func (c *content) addToolDefinitions(tools []llm.Tool) {
 	whole := jsonList{freeBytes: maxListBytes}
 	names := jsonList{freeBytes: maxListBytes}
@@ -263,7 +263,7 @@ func (c *content) newMessage(attribute string, m llm.Message) message {
 		case p.Kind == llm.PartToolResult && m.Role != llm.RoleAssistant:
 			next = part{Type: "tool_call_response", ID: p.ToolCallID, Response: text}
 		default:
-			// As in the column reasoning, this includes what the tools of the server returned.
+			// Export reasoning and the results of server-side tools as reasoning, as the table's reasoning column does.
 			next = part{Type: "reasoning", Content: text}
 		}
 		converted.Parts = append(converted.Parts, next)

@@ -80,7 +80,7 @@ type Exporter struct {
 	includeContent bool
 	logger         *zap.Logger
 
-	// abort makes the goroutine drop the remaining spans. It closes done when it ends.
+	// abort makes run drop the remaining spans. done is closed when run returns.
 	abort context.CancelFunc
 	done  chan struct{}
 
@@ -179,7 +179,7 @@ type batch struct {
 	spans []*tracepb.ResourceSpans
 	// weight is the estimated memory of the batch's rows, which counts against maxPendingBytes.
 	weight int
-	// encodedBytes can exceed weight, because a span repeats its input and output.
+	// encodedBytes is the spans' Protobuf size. It can exceed weight, because a span repeats its input and output.
 	encodedBytes int
 }
 
@@ -202,7 +202,7 @@ func (e *Exporter) run(ctx context.Context) {
 		}
 
 		accepted, err := e.client.send(ctx, next.spans)
-		// One line per outage is enough.
+		// Log only the first failure of an outage.
 		if err != nil && !isFailing && ctx.Err() == nil {
 			e.logger.Error("failed to export spans; they are lost until the OTLP endpoint recovers", zap.Error(err))
 		}

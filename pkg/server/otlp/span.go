@@ -41,13 +41,13 @@ type record struct {
 	*table.Exchange
 	hasContent bool
 
-	// The other fields derive from the request, which only a record with content keeps.
+	// The fields below are extracted before queueing, because the request body is dropped unless hasContent is set.
 	decoder             payload.Decoder
 	settings            payload.Settings
 	mcpMethod, toolName string
 }
 
-// newRecord removes all text of the payloads unless includeContent is set, so that none can reach the span.
+// newRecord copies a row for the export queue. Unless includeContent is set, it removes all payload text.
 func newRecord(x *table.Exchange, includeContent bool) *record {
 	row := *x
 	r := &record{
@@ -76,7 +76,7 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 
 // weight estimates the memory of a record in bytes. It is at least minRowBytes.
 func (r *record) weight() int {
-	// SizeBytes assumes that these are short, but a client can choose them.
+	// Add the lengths of the client-controlled strings, which SizeBytes assumes to be short.
 	labelBytes := len(r.Path) + len(r.Model) + len(r.ResponseModel) + len(r.UserID) + len(r.SessionID) +
 		len(r.CorrelationID) + len(r.FinishReason) + len(r.ErrorType) + len(r.settings.PromptName) + len(r.ResponseID)
 	return max(int(r.SizeBytes())+labelBytes, minRowBytes)
@@ -150,15 +150,15 @@ func parseID(text string, length int) []byte {
 	return id
 }
 
-// spanAttributes uses the names of the semantic conventions. Other attributes have their event attribute's name, after
-// "sidenote.".
+// spanAttributes returns a span's attributes, without payload text. They use OpenTelemetry's names where those exist,
+// and otherwise "sidenote." followed by the event attribute's name.
 func spanAttributes(r *record) attributes {
 	x, decoder := r.Exchange, r.decoder
 
 	var a attributes
 	if operation := decoder.Operation(); operation != payload.OperationNone {
 		a.addString("gen_ai.operation.name", string(operation))
-		// Only an LLM server generates this ID. Other protocols echo text from the request.
+		// Export the response ID only for LLMs. In other protocols, it can repeat text from the request.
 		a.addString("gen_ai.response.id", x.ResponseID)
 		a.addSettings(r)
 	} else if r.mcpMethod != "" {
@@ -172,7 +172,7 @@ func spanAttributes(r *record) attributes {
 	a.addInt("gen_ai.usage.input_tokens", x.InputTokens)
 	a.addInt("gen_ai.usage.cache_read.input_tokens", x.CachedTokens)
 	a.addInt("gen_ai.usage.cache_write.input_tokens", x.CacheWriteTokens)
-	// Phoenix 20.26 knows only this earlier name.
+	// Repeat the count under its older attribute name, the only one that Phoenix 20.26 reads.
 	a.addInt("gen_ai.usage.cache_creation.input_tokens", x.CacheWriteTokens)
 	a.addInt("gen_ai.usage.output_tokens", x.OutputTokens)
 	a.addInt("gen_ai.usage.reasoning.output_tokens", x.ReasoningTokens)
@@ -213,7 +213,7 @@ func (a *attributes) addSettings(r *record) {
 	a.addInt("gen_ai.request.max_tokens", s.MaxTokens)
 	a.addInt("gen_ai.request.seed", s.Seed)
 	a.addInt("gen_ai.request.choice.count", s.Choices)
-	// Ollama streams unless it is told not to.
+	// A streamed response counts too, because Ollama streams without being asked to.
 	a.addFlag("gen_ai.request.stream", s.Stream || r.FirstChunkMS != nil)
 	a.addString("gen_ai.request.reasoning.level", s.ReasoningLevel)
 	a.addString("gen_ai.output.type", s.OutputType)
@@ -240,7 +240,7 @@ func (a *attributes) addMCP(r *record) {
 	}
 }
 
-// errorType is empty unless the exchange failed. A cancellation must not raise the error rate of a backend.
+// errorType returns a span's error.type, or "" if the exchange succeeded or the client cancelled it.
 func errorType(x *table.Exchange) string {
 	switch {
 	case !x.HasFailed(), x.IsCancelled():
@@ -297,6 +297,6 @@ func (a *attributes) addFlag(name string, isSet bool) {
 }
 
 func stringValue(text string) *commonpb.AnyValue {
-	// Protobuf refuses to encode a batch that has one invalid string.
+	// Repair invalid UTF-8, because one invalid string would make Protobuf reject the whole batch.
 	return &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: strutil.ValidUTF8(text)}}
 }

@@ -46,7 +46,7 @@ func (n sensitiveNames) findValues(text string) iter.Seq[payload.Span] {
 	}
 }
 
-// endIn reports whether a name ends in the last identifier of a text, as in "my card number" and "db.password_hash".
+// endIn reports whether the last identifier of text completes a sensitive name, as in "my card number".
 func (n sensitiveNames) endIn(text string) bool {
 	text = strings.TrimRight(text, aroundName)
 	before := strings.TrimRightFunc(text, func(r rune) bool { return r == '_' || r == '-' || !isSeparator(r) })
@@ -72,7 +72,7 @@ func findAssigned(text string) (start, end int) {
 	}
 	start = len(text) - len(rest)
 
-	// JSON in a string escapes its quotes, once more at each level.
+	// Treat leading backslashes as part of the opening quote, because JSON nested in a string escapes its quotes.
 	afterEscapes := strings.TrimLeft(rest, `\`)
 	switch {
 	case afterEscapes != "" && strings.Contains(quotes, afterEscapes[:1]):
@@ -93,7 +93,7 @@ func quotedLength(text, quote string) int {
 			return len(text)
 		}
 		end += distance
-		// An escaped backslash has twice as many characters as a quote of the same level.
+		// The quote is unescaped if the preceding backslashes form whole escaped backslashes, of 2*len(quote) each.
 		backslashes := end - len(strings.TrimRight(text[:end], `\`))
 		if backslashes%(2*len(quote)) == 0 {
 			return end
@@ -117,8 +117,8 @@ func bracketedLength(text string) int {
 	return len(text)
 }
 
-// bareLength returns the length of a value without quotes. It is one word, and the further words of its line that are
-// not plain words in lower case: "4111 1111 1111 1111", "Erika Beispiel" and "Bearer a1b2" are one value each.
+// bareLength returns the length of an unquoted value: its first word, and any following words that contain a digit or a
+// capital letter. So "4111 1111 1111 1111", "Erika Beispiel" and "Bearer a1b2" are one value each.
 func bareLength(text string) int {
 	const closing = ".,;)]}\"'`\\"
 

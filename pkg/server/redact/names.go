@@ -55,7 +55,7 @@ func (n sensitiveNames) occurIn(text string) bool {
 	return n.endAfter(text, 0)
 }
 
-// endAfter is occurIn for the mentions that end after an offset.
+// endAfter reports whether text mentions a sensitive name that ends after offset. See occurIn for the rules.
 func (n sensitiveNames) endAfter(text string, offset int) bool {
 	previous := ' '
 	for i, r := range text {

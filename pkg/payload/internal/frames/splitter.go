@@ -19,7 +19,7 @@ import (
 type State int
 
 const (
-	// Whole ended with its delimiter.
+	// Whole is a complete frame, which ended with its delimiter.
 	Whole State = iota
 	// Unterminated is the rest of a body after its last delimiter. It may be whole or truncated.
 	Unterminated
@@ -53,11 +53,11 @@ type Splitter struct {
 
 	framing framing
 	scanner jsonview.ValueScanner
-	// pending has the beginning of the current frame. Once that exceeds MaxFrameBytes, abridger has it instead.
+	// pending buffers the unfinished frame. Once the frame exceeds MaxFrameBytes, abridger takes over and shortens it.
 	pending  []byte
 	abridger *jsonview.Abridger
 
-	// These flags record the syntax that was seen around the frames.
+	// These flags record whether the body contained SSE data, an error event, a retry field or unrecognized text.
 	HasEvents, HasErrorEvent, HasRetry, HasOtherText bool
 	IsArray, IsArrayOpen                             bool
 }
@@ -234,7 +234,7 @@ type lineKind int
 const (
 	lineOther lineKind = iota
 	lineData
-	// lineError is how llama.cpp reported errors until late 2025.
+	// lineError is a line of the form "error: {...}", which llama.cpp sent until late 2025.
 	lineError
 	// lineErrorEvent names an event "error". Its data can have any form.
 	lineErrorEvent

@@ -74,7 +74,7 @@ func Label(value gjson.Result) string {
 	return strings.Clone(strutil.ValidUTF8(value.Str))
 }
 
-// SetLabel stores a label unless it is empty. It does not allocate if every frame repeats the value.
+// SetLabel stores a short, non-empty string value in target. It does not allocate if target already equals the value.
 func SetLabel(target *string, value gjson.Result) {
 	if value.Str == *target {
 		return
@@ -84,7 +84,7 @@ func SetLabel(target *string, value gjson.Result) {
 	}
 }
 
-// SetID is SetLabel for a field of an object that may be truncated. It ignores a part of an ID.
+// SetID stores the named string field of object in target, unless the field is empty, too long or truncated.
 func SetID(target *string, object gjson.Result, name string) {
 	id := object.Get(name)
 	// A complete ID is followed by at least a closing brace, so an ID at the very end is truncated.
@@ -108,7 +108,7 @@ func AppendCompact(target []byte, text string) []byte {
 	return target
 }
 
-// Compact removes the white space that one server writes and another does not. It leaves other text as it is.
+// Compact removes insignificant white space from JSON. It returns invalid JSON unchanged.
 func Compact(text string) string {
 	if !IsValid(text) {
 		return text

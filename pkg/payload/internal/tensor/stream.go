@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// MaxJoinedTensors limits the result of JoinOutputs.
+	// MaxJoinedTensors limits the number of tensors that JoinOutputs returns.
 	MaxJoinedTensors = 100
 	// maxJoinedTexts limits the elements of a joined BYTES tensor. Any excess is appended to the last element.
 	maxJoinedTexts = 128
@@ -49,7 +49,7 @@ func ParseStreamResponse(message []byte) StreamResponse {
 			return StreamResponse{Protobuf: ParseProtobuf(message, false)}
 		}
 	}
-	// The first two fields of a bare response are the model's name and version, and a version is not a message.
+	// If field 2 is not a valid message, it is the model version of an unwrapped ModelInferResponse. Parse it as such.
 	if response.IsMalformed && !fields.isMalformed {
 		return StreamResponse{Protobuf: ParseProtobuf(message, false)}
 	}
@@ -79,7 +79,7 @@ func StreamResponses(body []byte) iter.Seq[StreamResponse] {
 // JoinOutputs returns the outputs of StreamResponses. An output that is split across responses becomes one tensor:
 // BYTES are joined element by element, and numbers form one row.
 func JoinOutputs(body []byte) []Tensor {
-	// A body contains responses to several requests if the sidecar could not pair them with their requests.
+	// The key includes the model and the request ID, because one body can contain responses to several requests.
 	type outputKey struct{ model, id, name, datatype string }
 	var keys []outputKey
 	joiners := map[outputKey]*joiner{}

@@ -16,8 +16,8 @@ import (
 // RetryAfter is the value of the header Retry-After for a request that was refused with table.ErrBusy.
 const RetryAfter = "10"
 
-// Admit opens a lease for a team's request, and waits until it may begin. The handler must use the returned writer and
-// request, and close the lease also after an error. That is table.ErrBusy, or the error of the context. A nil budget
+// Admit waits until the memory budget allows a team's request to begin. The handler must use the returned writer and
+// request, and must close the lease even after an error. The error is table.ErrBusy or the context's. A nil budget
 // admits every request.
 func Admit(
 	budget *membudget.Budget, w http.ResponseWriter, r *http.Request, kind membudget.Kind, team string,

@@ -26,7 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// entryBytes is what a result or a replay costs in addition to its variable parts, with the spare capacity of its slice.
+// entryBytes is the estimated fixed memory of one result or replay, including spare slice capacity.
 const entryBytes = 512
 
 var (
@@ -52,7 +52,7 @@ type Cache struct {
 
 // Replay is a replay in a [Cache]. It does not keep its results alive: the cache can drop them at any time.
 type Replay struct {
-	// Name is random, so that a link from before a restart leads to no other replay.
+	// Name identifies the replay in URLs. It is random, so that an old link cannot open another replay after a restart.
 	Name string
 
 	cache *Cache
@@ -63,7 +63,7 @@ type Replay struct {
 	isErased   bool
 }
 
-// result is encoded, so that its size is exact and it shares no memory with a larger buffer.
+// result is one replayed exchange. It is stored as CBOR, so that its size is exact and it retains no larger buffer.
 type result struct {
 	key     table.Key
 	route   string
@@ -85,8 +85,8 @@ func New(maxBytes int, prepare func(*table.Exchange)) *Cache {
 	return &Cache{maxBytes: maxBytes, prepare: prepare}
 }
 
-// SaveReplay implements api.ReplaySaver. A result that does not fit is no error: the report then counts more requests
-// than the replay has results.
+// SaveReplay implements api.ReplaySaver. Results that do not fit in memory are dropped without an error, so the report
+// may count more requests than there are results.
 func (c *Cache) SaveReplay(
 	_ context.Context, results iter.Seq2[*table.Exchange, error], report func() []byte,
 ) (string, error) {

@@ -29,8 +29,8 @@ const (
 	maxQueuedBytes = 16 << 20
 )
 
-// Builder takes the exchanges of one conversation, oldest first. It retains the last requests of up to eight histories,
-// and the turns that wait for results. The zero value is ready. It is not safe for concurrent use.
+// Builder converts the exchanges of one conversation, oldest first, into turns. It tracks up to eight histories, and
+// holds turns back until their tool results arrive. The zero value is ready. It is not safe for concurrent use.
 type Builder struct {
 	// Skipped is the number of exchanges before the first one that is added. It only shifts the numbers of the turns.
 	Skipped int
@@ -101,15 +101,15 @@ func (b *Builder) release() []*Turn {
 	return released
 }
 
-// isChat includes the requests to the Responses API that KServe's logger sends without a path.
+// isChat reports whether an exchange is a chat. An unknown LLM operation counts, as KServe's logger sends no path.
 func isChat(decoder payload.Decoder) bool {
 	operation := decoder.Operation()
 	isAmbiguous := operation == payload.OperationNone && decoder.Family() == payload.FamilyLLM
 	return operation == payload.OperationChat || isAmbiguous
 }
 
-// addUnknown assumes that a request without a body continues the latest history. A later request may then still bring
-// the results of both turns.
+// addUnknown appends a turn without a stored request body to the latest thread, so that later tool results can still be
+// matched to its calls.
 func (b *Builder) addUnknown(turn *Turn) {
 	if len(b.threads) == 0 {
 		b.threads = []*thread{{}}
@@ -126,7 +126,7 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	if diff.relation == Edited && slices.EqualFunc(parent.question(), next.items, item.equal) {
 		turn.Relation, turn.Dropped = Restarts, 0
 	}
-	// A side request, such as for a title, can begin with the same messages, but has instructions of its own.
+	// Start a new thread if the instructions differ, as in a request for a title that repeats the first messages.
 	hasAnswers := diff.lastInput > 0
 	isAlike := turn.Relation == Edited || turn.Relation == Repeats && !slices.Equal(parent.tools, next.tools)
 	if isAlike && !hasAnswers && !parent.hasInstructions(next.instructions) {
@@ -177,7 +177,7 @@ func (b *Builder) findParent(next *thread) (*thread, difference) {
 func (b *Builder) findStoredParent(next *thread) (*thread, difference) {
 	for _, candidate := range b.threads {
 		isSameState := candidate.isStateful && candidate.previousResponseID == next.previousResponseID
-		// Without a previous response, the server appends even a repeated message to its conversation.
+		// Equal messages are a retry only after a failure, or with a previous response ID. Otherwise they are appended.
 		mayRepeat := next.previousResponseID != "" || candidate.hasFailed
 		switch {
 		case isSameState && mayRepeat && slices.EqualFunc(candidate.items, next.items, item.equal):
@@ -227,7 +227,7 @@ func (t *Turn) setOutput(x *table.Exchange, decoder payload.Decoder) {
 		t.Output = textMessages(llm.RoleAssistant, response.Text)
 	}
 
-	// The results of tools that run on the server are in the response itself.
+	// Attach the results of server-side tools, which are in the response itself, to their calls.
 	for i := range t.Output {
 		var calls pendingCalls
 		message := &t.Output[i]
@@ -240,7 +240,7 @@ func (t *Turn) setOutput(x *table.Exchange, decoder payload.Decoder) {
 	}
 }
 
-// setStandaloneInput shows the call of an MCP tool like any other: with the response as its result.
+// setStandaloneInput sets the input of a turn that is not a chat. For an MCP tool call, the output becomes its result.
 func (t *Turn) setStandaloneInput(request payload.Payload) {
 	t.Relation = Standalone
 	t.IsTruncated = t.IsTruncated || request.Truncated

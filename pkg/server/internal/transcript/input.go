@@ -100,7 +100,7 @@ func separateInserted(input []Message) []Message {
 	return separated
 }
 
-// splitInserted returns nothing unless the message consists of texts of the user or the client.
+// splitInserted applies [llm.SplitInserted] to a text-only user or client message. Otherwise it returns empty strings.
 func (m Message) splitInserted() (own, results, context string) {
 	var texts []string
 	for _, part := range m.Parts {
@@ -135,7 +135,7 @@ func (b *inputBuilder) append(role string, message int, part *Part) {
 	b.lastMessage = message
 }
 
-// nameResults looks up the tools of the results that remain in the input.
+// nameResults fills in the tool names of results that were not attached to a call, by finding their IDs in items.
 func (b *inputBuilder) nameResults(items []item) {
 	var names map[string]string
 	for _, part := range b.turn.Parts() {
@@ -165,7 +165,7 @@ type pendingCall struct {
 	appended int
 }
 
-// maxAppendedParts bounds how often the text of a result is copied. Further parts remain in the input.
+// maxAppendedParts limits the parts that are joined into one tool result, because each append copies the text.
 const maxAppendedParts = 100
 
 func (c *pendingCalls) add(turn *Turn, part *Part) {

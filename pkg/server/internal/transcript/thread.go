@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
-// maxAnswerParts bounds what a thread remembers of responses while its requests have no bodies.
+// maxAnswerParts limits a thread's stored response parts and pending calls, which grow if request bodies are missing.
 const maxAnswerParts = 2000
 
 // thread is one history: its last known request, and what the model has answered since.
@@ -26,7 +26,7 @@ type thread struct {
 	// isStateful is true if the server stores the earlier messages.
 	isStateful         bool
 	previousResponseID string
-	// inheritsTools is set for a continued thread of Anthropic's, whose tools the server keeps.
+	// inheritsTools is set if the request continues an Anthropic thread without listing tools, so the parent's apply.
 	inheritsTools bool
 	// isWarmUp is true if the request only prepares the next request, which need not repeat any of its items.
 	isWarmUp bool
@@ -45,7 +45,7 @@ type thread struct {
 // messages, and drop old reasoning.
 type item struct {
 	itemKey
-	// reasoning precedes the item.
+	// reasoning holds the reasoning parts that came directly before this item. Comparisons ignore them.
 	reasoning []llm.Part
 	// message is the index of the item's message in its request.
 	message int
@@ -73,7 +73,7 @@ func withoutMedia(part llm.Part) llm.Part {
 // answerPart is a part of a response in its [llm.NormalForm].
 type answerPart struct {
 	text string
-	// call is nil for a text.
+	// call is the tool call that this part represents, or nil for a text.
 	call *Part
 }
 
@@ -122,7 +122,7 @@ func (t *thread) hasInstructions(instructions []llm.Message) bool {
 	})
 }
 
-// addAnswer makes a turn the end of the thread.
+// addAnswer makes turn the thread's latest turn, and records its output and its unanswered tool calls.
 func (t *thread) addAnswer(turn *Turn) {
 	t.lastTurn, t.responseID, t.hasFailed = turn.Number, turn.Exchange.ResponseID, turn.Exchange.HasFailed()
 	for _, message := range turn.Output {
@@ -189,7 +189,7 @@ type difference struct {
 	// tool call that the item resends, or to nil for other items.
 	prefix   int
 	repeated map[int]*Part
-	// remainders holds, by index, the new text of items that begin with the resent answer or with a textResult.
+	// remainders maps an item's index to the text that is left after removing a resent answer or a tool result.
 	remainders  map[int]string
 	textResults []textResult
 	// lastInput is the index just after the assistant's last item.
@@ -259,7 +259,7 @@ func (d *difference) findKept(old, items []item) {
 // findAnswer finds the items that repeat the last response. A client may split a text, drop a piece of it, or
 // append to it.
 func (d *difference) findAnswer(answer []answerPart, items []item) {
-	// Each miss costs a search of the whole answer.
+	// maxMisses limits the items that may fail to match, because each of them costs a search of the whole answer.
 	const maxMisses = 100
 
 	var text strings.Builder
@@ -272,7 +272,7 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 		}
 	}
 	unmatched := text.String()
-	// An answer without a text is extended too if the client writes its calls as text.
+	// The client may have appended to the last assistant item, or rewritten the answer's tool calls as text there.
 	mayBeExtended := func(i int) bool { return i == d.lastInput-1 && (unmatched != "" || len(calls) > 0) }
 
 	for i, misses := d.prefix, 0; i < d.lastInput && misses < maxMisses; i++ {

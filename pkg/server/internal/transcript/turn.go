@@ -14,9 +14,9 @@ import (
 
 // Turn is what one exchange adds to its conversation.
 type Turn struct {
-	// Number counts the exchanges.
+	// Number is the turn's position in the conversation, starting at 1.
 	Number int `json:"number"`
-	// Exchange has no texts and no bodies.
+	// Exchange is the turn's row, with its texts and bodies removed.
 	Exchange *table.Exchange `json:"exchange"`
 	// Relation says how the request relates to the turn with the number Parent, which is 0 if there is none.
 	Relation Relation `json:"relation"`
@@ -71,7 +71,7 @@ const (
 	Restarts Relation = "restarts"
 	// Edited is a request that lacks a part of its parent's history: a branch, or a history that was compacted.
 	Edited Relation = "edited"
-	// Resumes is a request that continues a history on the server, of which no recent turn is the end.
+	// Resumes is a request that continues a server-side history whose last response is not among the recent turns.
 	Resumes Relation = "resumes"
 	// Standalone is a request of an API without a history, such as MCP or embeddings.
 	Standalone Relation = "standalone"
@@ -82,7 +82,7 @@ const (
 // RoleClient is the role of the text that a client has appended to the model's answer.
 const RoleClient = "client"
 
-// Message has at least one part. Its role is a role of package llm, RoleClient, or any other that a request names.
+// Message is a chat message with at least one part. Role is a role of package llm, RoleClient, or any custom role.
 type Message struct {
 	Role  string  `json:"role"`
 	Parts []*Part `json:"parts"`
@@ -132,7 +132,7 @@ type Result struct {
 	Turn int `json:"turn"`
 }
 
-// Tool is a [llm.Tool].
+// Tool describes a tool that the model may call. It is the subset of [llm.Tool] that a transcript shows.
 type Tool struct {
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty"`

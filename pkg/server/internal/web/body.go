@@ -75,7 +75,7 @@ func (b body) IsBinary() bool {
 	return len(b.binary) > 0
 }
 
-// body reads the body that the path names.
+// body loads the request or response body that the URL path selects.
 func (r *request) body() (body, error) {
 	x, err := r.exchange()
 	if err != nil {
@@ -127,7 +127,7 @@ type bodyView struct {
 	// Marked is Text with the words of a search marked, or empty.
 	Marked template.HTML
 	Images []link
-	// OmittedImages is the number of further images.
+	// OmittedImages counts the images beyond maxImages, which are not shown.
 	OmittedImages int
 }
 
@@ -163,7 +163,7 @@ func (v *bodyView) mark(marker *markup.Marker) {
 	}
 }
 
-// embeddedImage sets data if the whole body is an image, or encoded for a base64 string within JSON.
+// embeddedImage is an image in a body. data is set if the whole body is the image, and encoded if it is base64 in JSON.
 type embeddedImage struct {
 	contentType string
 	data        []byte
@@ -210,7 +210,7 @@ func decodeBase64(encoded string) []byte {
 	return data
 }
 
-// detectImageType returns "" unless data begins an image that every browser shows and that cannot contain scripts.
+// detectImageType returns the media type of PNG, JPEG, GIF or WebP data, or "". Other formats may contain scripts.
 func detectImageType(data []byte) string {
 	switch contentType := http.DetectContentType(data); contentType {
 	case "image/png", "image/jpeg", "image/gif", "image/webp":

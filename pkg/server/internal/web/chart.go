@@ -46,7 +46,7 @@ type chart struct {
 	Marks  []revisionMark `json:"marks,omitempty"`
 }
 
-// JSON is the argument of the element time-chart.
+// JSON encodes the chart for the custom HTML element <time-chart>, which draws it.
 func (c chart) JSON() (string, error) {
 	encoded, err := json.Marshal(c)
 	return string(encoded), err
@@ -76,7 +76,7 @@ func (s chartSeries) measured(measure usage.Measure, steps []usage.Totals) chart
 	return s
 }
 
-// newGroupSeries names and colors the group that has these values. Its rank is from 0 to 7.
+// newGroupSeries returns an empty series that is labeled with a group's values. rank, from 0 to 7, selects its color.
 func newGroupSeries(rank int, values []string) chartSeries {
 	// Hash the values, because the browser stores the ID and must not retain user names.
 	id := sha256.Sum256(fmt.Appendf(nil, "%q", values))
@@ -103,7 +103,7 @@ func (c *chart) addOthers(count int, measure usage.Measure, all []usage.Totals) 
 		for _, series := range c.Series {
 			*rest -= *cmp.Or(series.Values[i], new(0.0))
 		}
-		// Subtracting costs leaves a floating-point residue.
+		// Round to zero, because subtracting costs leaves a floating-point residue.
 		if *rest < 1e-9 {
 			*rest = 0
 		}
@@ -118,15 +118,15 @@ type timeAxis struct {
 	Bounds []time.Time `json:"bounds"`
 	Since  time.Time   `json:"since"`
 	Until  time.Time   `json:"until"`
-	// ZoomURL is the page without a range.
+	// ZoomURL is the page's URL without its time range. Zooming into the chart adds the new range.
 	ZoomURL string `json:"zoomURL"`
-	// StepName is such as "5 minutes".
+	// StepName describes the length of one step, such as "5 minutes".
 	StepName string `json:"-"`
 
 	step table.Step
 }
 
-// shortSteps are the lengths below an hour. A range gets the first that divides it into at most maxShortSteps.
+// shortSteps are the chart intervals below an hour. A chart uses the shortest that needs at most maxShortSteps steps.
 var shortSteps = []struct {
 	length time.Duration
 	name   string
@@ -138,11 +138,11 @@ var shortSteps = []struct {
 
 const (
 	maxShortSteps, maxDaySteps = 72, 100
-	// maxHourSteps covers a week and the current day, whose peaks would vanish in steps of a day.
+	// maxHourSteps is the longest range, in hours, that is charted by the hour: a week plus the current day.
 	maxHourSteps = 8 * 24
 )
 
-// newTimeAxis takes a filter with an end. Without a start, the axis begins at the first request.
+// newTimeAxis divides the filter's time range into steps. Until must be set. Since defaults to the first request.
 func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxis, error) {
 	axis := &timeAxis{Since: filter.Since.UTC(), Until: filter.Until.UTC()}
 	axis.ZoomURL = r.filter.url(r.filter.page, table.SinceParameter, "", table.UntilParameter, "")
@@ -153,7 +153,7 @@ func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxi
 		}
 		axis.Since = cmp.Or(first, axis.Until).UTC()
 	}
-	// A distant end would make too many steps.
+	// Limit the end to a year from now, to bound the number of steps.
 	if axis.Until.After(r.now.AddDate(1, 0, 0)) {
 		axis.Until = r.now.AddDate(1, 0, 0).UTC()
 	}
@@ -179,15 +179,15 @@ func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxi
 	return axis, err
 }
 
-// divide returns a query with the steps of the axis.
+// divide returns query with the time range and the step length of the axis.
 func (a *timeAxis) divide(query usage.Query) usage.Query {
 	query.Filter.Since, query.Filter.Until, query.Step = a.Since, a.Until, a.step
 	return query
 }
 
-// report queries the steps of the axis.
+// report runs a usage query over the axis's time range, with results for each step.
 func (a *timeAxis) report(ctx context.Context, querier table.Querier, query usage.Query) (*usage.Report, error) {
-	// The wrapper hides Completeness, which no chart shows.
+	// Hide the querier's Completeness method, so that the report skips that query. No chart shows its result.
 	return usage.NewReport(ctx, struct{ table.Querier }{querier}, a.divide(query))
 }
 

@@ -29,14 +29,14 @@ const (
 	maxTokenGroups = 3
 )
 
-// chartsView is the cards of the list page. They have the same numbers as the Usage page.
+// chartsView holds the summary charts on the request list. They show the same numbers as the Usage page.
 type chartsView struct {
 	// Charts is empty if no request matches.
 	Charts                []chart
 	Table                 chartTable
 	IsEstimate, MixesHops bool
 
-	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is zero unless Trino has also answered.
+	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is how far Trino's data is complete, or zero.
 	UsesTrino     bool
 	CompleteUntil time.Time
 
@@ -108,7 +108,7 @@ func chooseTokensBy(attributes []string) string {
 	return defaultTokensBy
 }
 
-// newCard returns a chart without series.
+// newCard returns a summary chart with the measure's name and total. The caller adds the series.
 func newCard(axis *timeAxis, kind string, measure usage.Measure, total usage.Totals) chart {
 	return chart{Name: measure.Label, Total: measure.Describe(total), Kind: kind, Unit: measure.Unit, Axis: axis}
 }

@@ -44,7 +44,7 @@ type compareFormView struct {
 	SkipReason string
 	// Models are links that each select one recorded model. The list is empty unless several models occur.
 	Models []link
-	// Command is followed by the Arguments that name the target.
+	// Command is the equivalent "sidenote replay" command, and Arguments are its flags for the target model.
 	Command, Arguments string
 }
 
@@ -99,14 +99,14 @@ func (s *operatorServer) handleCompareForm(w http.ResponseWriter, r *request) er
 	return nil
 }
 
-// selectListed leaves out the turns that only resend the words of a search, as the list and the command do.
+// selectListed yields the exchanges that the request list shows. Turns that match only in resent history are skipped.
 func selectListed(ctx context.Context, querier table.Querier, query table.Query) iter.Seq2[*table.Exchange, error] {
 	return table.Exchanges(querier.Search(ctx, table.SearchQuery{Query: query}))
 }
 
 // latestExchanges are the last maxComparedRequests exchanges of a filter.
 type latestExchanges struct {
-	// filter is narrowed to their period, which can have other exchanges too.
+	// filter is narrowed to the time range of these exchanges. It can match others too, so check keys.
 	filter  table.Filter
 	keys    map[table.Key]bool
 	count   int

@@ -47,7 +47,7 @@ type inputStep struct {
 
 type comparedOutput struct {
 	Title string
-	// Exchange is nil if the table no longer has the recorded one.
+	// Exchange holds the status, model, latency and tokens. It is nil if the recorded exchange was deleted.
 	Exchange *table.Exchange
 	Text     []markup.DiffSpan
 	Calls    []comparedCall
@@ -65,7 +65,7 @@ type comparedArgument struct {
 	Value []markup.DiffSpan
 }
 
-// newComparisonView accepts nil for the recorded exchange.
+// newComparisonView diffs the inputs and outputs of a recorded and a replayed exchange. recorded may be nil.
 func newComparisonView(recorded, replayed *table.Exchange, d *markup.Differ) comparisonView {
 	view := comparisonView{
 		Recorded: comparedOutput{Title: "Recorded", Exchange: withoutTexts(recorded)},
@@ -153,7 +153,7 @@ func newToolCall(part llm.Part, parser *payload.ValueParser) *toolCall {
 	return call
 }
 
-// formatArgument quotes a string, so that "1" differs from 1. It keeps the line breaks of code and prose.
+// formatArgument formats a tool argument for display. Strings are quoted but not escaped, to keep their line breaks.
 func formatArgument(value any) string {
 	if text, isString := value.(string); isString {
 		return `"` + text + `"`

@@ -48,7 +48,7 @@ func turnPage(number int) int {
 	return (number-1)/turnsPerPage + 1
 }
 
-// conversationReader reads the exchanges that a conversation had when it was opened, whatever the list's filter is.
+// conversationReader reads one conversation's exchanges, ignoring the page's filter and turns added after opening.
 type conversationReader struct {
 	querier table.Querier
 	id      string
@@ -94,7 +94,7 @@ func (r *request) conversation() (*conversationReader, error) {
 	return openConversationAround(r.Context(), r.querier, r.PathValue("id"), day)
 }
 
-// openConversation searches the period of a filter that has no other conditions.
+// openConversation looks up a conversation within the filter's time range. The filter must set only that range.
 func openConversation(
 	ctx context.Context, querier table.Querier, id string, filter table.Filter,
 ) (*conversationReader, error) {
@@ -112,7 +112,7 @@ func openConversation(
 	return &conversationReader{querier: querier, id: id, totals: totals, unreadable: summary.Unreadable}, nil
 }
 
-// pageURL includes the page number if there are several pages, or a search would jump to its first match instead.
+// pageURL links to one page of the conversation. Even page 1 of several is named, or a search would jump to its match.
 func (c *conversationReader) pageURL(filter urlFilter, page int) string {
 	if c.totals.Turns <= turnsPerPage {
 		return filter.url(conversationPath(c.id), dayParameter, c.day)
@@ -202,7 +202,7 @@ type outline struct {
 	WithoutTokens int
 	costSum
 
-	// context is where to begin reading for the wanted turn.
+	// context is where to start reading, about contextTurns before the page's first turn.
 	context position
 }
 
@@ -254,7 +254,7 @@ func (c *conversationReader) findMatch(ctx context.Context, words table.Filter) 
 
 type conversationView struct {
 	Heading string
-	// Caller is nil unless this is a sub-agent whose caller is in the table.
+	// Caller links to the conversation that started this sub-agent. It is nil if there is none in the table.
 	Caller *link
 	// Totals, Outline and Tokens cover all pages.
 	Totals  table.Conversation

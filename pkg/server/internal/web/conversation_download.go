@@ -33,8 +33,8 @@ func (s *Server) handleConversationHTML(w http.ResponseWriter, r *request) error
 	return nil
 }
 
-// handleConversationJSON writes one turn at a time, so nothing limits their number or their size. Whether they are
-// complete is known only at the end.
+// handleConversationJSON streams a whole conversation as a JSON download, one turn at a time. The fields "complete" and
+// "errors" come last, because they are known only at the end.
 func (s *Server) handleConversationJSON(w http.ResponseWriter, r *request) error {
 	c, err := r.conversation()
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// maxArgumentBytes stays below the 128 KiB that Linux allows for one argument.
+	// maxArgumentBytes is the largest body that is passed to curl as an argument. Linux allows 128 KiB.
 	maxArgumentBytes = 100_000
 	// maxBytesWithoutExpect is the size of a body above which some versions of curl add the header Expect.
 	maxBytesWithoutExpect = 1024
@@ -93,12 +93,12 @@ func curlHeaders(request replay.Request) []string {
 	return arguments
 }
 
-// withoutLineBreaks keeps a forged value from adding headers. A replay would refuse to send it.
+// withoutLineBreaks removes CR and LF, so that a forged value cannot inject headers into the curl request.
 func withoutLineBreaks(text string) string {
 	return strings.NewReplacer("\r", "", "\n", "").Replace(text)
 }
 
-// base64Lines wraps its result, because a terminal limits the length of a line.
+// base64Lines encodes data as base64 in lines of 76 characters, because terminals limit the length of a line.
 func base64Lines(data []byte) string {
 	const bytesPerLine = 57
 

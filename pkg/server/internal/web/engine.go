@@ -15,8 +15,8 @@ import (
 // trinoTimeout replaces the timeout of a page if Trino answers, which takes seconds for each aggregation.
 const trinoTimeout = 5 * time.Minute
 
-// chooseEngine sets the engine of a filter, and returns the context for all queries of a page. Call cancel also after an
-// error.
+// chooseEngine decides whether Trino or the table server runs a page's queries, and sets filter.Engine. It returns a
+// context with that engine's timeout. Call cancel even after an error.
 func (r *request) chooseEngine(
 	filter *table.Filter, timeout time.Duration,
 ) (ctx context.Context, cancel context.CancelFunc, err error) {
@@ -29,7 +29,7 @@ func (r *request) chooseEngine(
 	return ctx, cancel, err
 }
 
-// completeUntil returns the zero time unless Trino has answered.
+// completeUntil returns the time up to which a result from Trino is complete, or zero if Trino did not run the query.
 func completeUntil(result table.Aggregation) time.Time {
 	if result.Engine != table.EngineTrino {
 		return time.Time{}

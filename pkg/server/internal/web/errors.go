@@ -35,7 +35,7 @@ type errorView struct {
 	Hidden url.Values
 }
 
-// renderError can show any message, because a team's Querier has already removed the details.
+// renderError logs err and renders the error page. A team's Querier has already removed sensitive details from err.
 func (s *Server) renderError(w http.ResponseWriter, r *request, err error) {
 	s.logError(err)
 	status := statusCode(err)
@@ -76,7 +76,7 @@ func describeError(err error) string {
 	return err.Error()
 }
 
-// logError logs the failures of the table server itself. Other errors can quote a filter or a model's response.
+// logError logs err only if the table server itself failed. Other errors may contain a filter or a model's response.
 func (s *Server) logError(err error) {
 	status := statusCode(err)
 	isServerError := status == http.StatusInternalServerError || status == http.StatusServiceUnavailable
@@ -92,10 +92,10 @@ func (s *Server) logError(err error) {
 	s.logger.Error("failed to serve a web UI page", zap.Error(err), zap.NamedError("cause", cause))
 }
 
-// unreadableView says that a result is incomplete.
+// unreadableView lists the files that a query could not read, to warn that its result is incomplete.
 type unreadableView struct {
 	Files []*table.UnreadableError
-	// Omitted is the number of further files.
+	// Omitted counts the unreadable files that are not listed in Files.
 	Omitted int
 }
 

@@ -53,10 +53,10 @@ type exchangeView struct {
 	ListURL string
 	Context contextView
 	Scores  scoresView
-	// ResendURL is empty for teams, and if there is a SkipReason.
+	// ResendURL links to the "Send again" form. It is empty for teams, or if SkipReason rules out a replay.
 	ResendURL, SkipReason string
 
-	// Chat and Rows are nil in the formats that show the bodies.
+	// Chat and Rows show the exchange as messages or as a table. Each is nil unless its format is selected.
 	Chat *chatView
 	Rows *rowsView
 	// RowsProblem is why the request of a predictive model is not a table.
@@ -73,8 +73,8 @@ type exchangeView struct {
 // chatView is an exchange with a language model, as messages.
 type chatView struct {
 	Input, Output, Reasoning message
-	// History precedes the input. Steps and then LastStep follow it, such as an agent's calls of tools, and Results are
-	// the results with which the request ends.
+	// History holds the messages before the user's input. Steps and LastStep are the messages after it, such as tool
+	// calls. Results are the tool results at the end of the request.
 	History, Steps, Results messages
 	LastStep                *message
 	// InputTitle and OutputTitle name the roles. Warning says what is wrong with the output despite its status.
@@ -82,8 +82,8 @@ type chatView struct {
 	IsTruncated                      bool
 }
 
-// HasOtherTurns reports whether the request has messages besides the input and the instructions. The pictures are found
-// in the body as a whole, so they may then belong to another message.
+// HasOtherTurns reports whether the request contains messages besides the input and the instructions. If so, an image
+// in the body does not necessarily belong to the input.
 func (v *chatView) HasOtherTurns() bool {
 	isTurn := func(m message) bool { return m.Role == llm.RoleUser || m.Role == llm.RoleAssistant }
 	return slices.ContainsFunc(v.History, isTurn) || v.LastStep != nil || len(v.Results) > 0
@@ -130,7 +130,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 
 const maxTitleRunes = 100
 
-// exchangeTitle names the service, or else the path. A text after a name such as "assistant" would read as a quote.
+// exchangeTitle returns "Request to" and the service or path. A bare name such as "assistant" could look like a role.
 func exchangeTitle(x *table.Exchange) string {
 	if target := cmp.Or(serviceLabel(x), x.Path); target != "" {
 		return "Request to " + target
@@ -162,7 +162,7 @@ func (r *request) exchange() (*table.Exchange, error) {
 	return r.selectExchange(table.Query{})
 }
 
-// selectExchange is exchange with the projection and the other options of a query.
+// selectExchange reads the exchange whose key is in the URL path, using the projection and other options of query.
 func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
 	key, err := table.ParseKey(r.PathValue("key"))
 	if err != nil {
@@ -182,7 +182,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 	case len(batch.Features.Names) > 0:
 		formats = []exchangeFormat{rowsFormat, jsonFormat, rawFormat}
 		if formatName == "" && filter.HasWords() {
-			// The table format shows only part of the bodies, and could hide the search match.
+			// Default to JSON for a search, because the table shows only part of the bodies and could hide the match.
 			formatName = jsonFormat.name
 		}
 	}
@@ -240,7 +240,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	if request.Operation == payload.OperationChat {
 		view.InputTitle, view.OutputTitle = "User", "Assistant"
 	}
-	// Format texts by importance, as they share a budget, but anchor the page at the match that the list showed.
+	// Format the output first, because the texts share a size limit. Scroll to the match that the list showed.
 	marker := formatter.marker
 	place := marker.FirstPlace(x)
 	outputRole := llm.RoleAssistant
@@ -276,7 +276,7 @@ func truncateParameters(parameters []llm.Parameter) []llm.Parameter {
 	return truncated
 }
 
-// errorMessage returns "" if the exchange succeeded, or if the message is the whole body.
+// errorMessage extracts the message from a failed response. It returns "" on success, or if that is the whole body.
 func errorMessage(x *table.Exchange) string {
 	if !x.HasFailed() {
 		return ""

@@ -23,13 +23,13 @@ import (
 const (
 	// usualParameter selects one of the baselines below. The default is the first that contains a request.
 	usualParameter = "_usual"
-	// usualDays is the same hours of the days before the range.
+	// usualDays uses the same hours on the preceding days as the baseline.
 	usualDays = "days"
-	// usualEarlier is the 24 hours before the range.
+	// usualEarlier uses the 24 hours before the selected time range as the baseline.
 	usualEarlier = "earlier"
 	// usualSplit divides the selected time range in two, and uses the first part as the baseline for the second.
 	usualSplit = "split"
-	// usualSinceParameter and usualUntilParameter are a window, which overrides usualParameter.
+	// usualSinceParameter and usualUntilParameter set an explicit baseline period, and override usualParameter.
 	usualSinceParameter = "_usual_since"
 	usualUntilParameter = "_usual_until"
 )
@@ -52,7 +52,7 @@ func parsePeriodChoice(r *request) (periodChoice, error) {
 		usual:   query.Get(usualParameter),
 	}
 	if choice.current.Until.IsZero() {
-		// A whole second is easier to read in links and commands.
+		// Round to whole seconds, which are easier to read in links and commands.
 		choice.current.Since = choice.current.Since.Truncate(time.Second)
 		choice.current.Until = r.now.UTC().Truncate(time.Second).Add(time.Second)
 	}
@@ -63,7 +63,7 @@ func parsePeriodChoice(r *request) (periodChoice, error) {
 	return choice, nil
 }
 
-// writtenUsualPeriod returns the parameters of the usual period as pairs for [urlFilter.url].
+// writtenUsualPeriod returns the request's URL parameters for the drift baseline, as pairs for [urlFilter.url].
 func writtenUsualPeriod(r *request) []string {
 	const maxTimeBytes = 100
 
@@ -77,14 +77,14 @@ func writtenUsualPeriod(r *request) []string {
 // driftPeriods holds the current period and the baseline of a drift comparison.
 type driftPeriods struct {
 	Current drift.Period
-	// Window is the usual period if HasWindow is true. Otherwise the days before Current are.
+	// Window is the baseline if HasWindow is true. Otherwise the baseline is the same hours on the days before Current.
 	Window    drift.Period
 	HasWindow bool
 	// IsSplit is true if one period was divided into Window and Current: at a pause, or else in the middle.
 	IsSplit, IsAtPause bool
 }
 
-// resolve fills in what the user has left open, from the times of the exchanges that match the filter.
+// resolve returns the current and the baseline period. It derives unset bounds from the matching exchanges' times.
 func (c periodChoice) resolve(ctx context.Context, querier table.Querier, filter table.Filter) (driftPeriods, error) {
 	if c.current.Since.IsZero() {
 		first, err := usage.FindFirstRequest(ctx, querier, c.current.Restrict(filter))
@@ -210,10 +210,10 @@ func formatInstant(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }
 
-// usualMenu is the form that chooses the usual period.
+// usualMenu is the form that selects the drift baseline, which the UI calls the usual period.
 type usualMenu struct {
 	Presets []link
-	// Since and Until fill the calendars with the window, if the user has chosen one.
+	// Since and Until prefill the date inputs if the user has chosen an explicit baseline period.
 	Since, Until string
 	// Hidden holds the parameters that the form resubmits as hidden inputs.
 	Hidden url.Values

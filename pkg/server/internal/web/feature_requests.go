@@ -46,12 +46,12 @@ type featureView struct {
 	Periods          driftPeriods
 	Notes            []string
 	Bins             []binRow
-	// Values describes the values whose requests are listed. IsBin is true if the user has chosen them.
+	// Values describes the feature values of the listed requests. IsBin is true if the user selected a histogram bin.
 	Values string
 	IsBin  bool
 
 	Requests []featureRequest
-	// Total counts the matches among the Sampled of all Exchanges.
+	// Of the period's Exchanges, Sampled were examined, and Total of those matched.
 	Total, Sampled, Exchanges int
 	Unreadable                unreadableView
 }
@@ -159,7 +159,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	return view, nil
 }
 
-// describeCondition rounds the bounds of a range.
+// describeCondition describes a condition in words, such as "below 3 or above 7". Numbers are rounded to seven digits.
 func describeCondition(condition drift.Condition) string {
 	format := func(number *float64) string { return strconv.FormatFloat(*number, 'g', 7, 64) }
 	low, high := condition.Min, condition.Max

@@ -28,7 +28,7 @@ const (
 	// serviceParameter is the URL parameter that selects a service. Its value comes from serviceID.
 	serviceParameter = "_service"
 
-	// driftTimeout includes the wait for memory.
+	// driftTimeout limits a page's drift comparison, including the wait for the memory budget.
 	driftTimeout = time.Minute
 )
 
@@ -43,7 +43,7 @@ type driftPage struct {
 	result     *drift.Result
 }
 
-// withDrift compares the periods of the request, and calls use within the same timeout.
+// withDrift runs the drift comparison that the request selects, and passes the result to use. Both share driftTimeout.
 func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) error) error {
 	ctx, cancel := context.WithTimeout(r.Context(), driftTimeout)
 	defer cancel()
@@ -112,7 +112,7 @@ func chooseService(services []drift.Service, id string) (_ drift.Service, exists
 	return drift.Service{}, false
 }
 
-// url returns a link that compares the same rows as this page, whenever it is followed.
+// url returns a link with this page's periods as absolute times, so that it always shows the same comparison.
 func (p *driftPage) url(filter urlFilter, path string, pairs ...string) string {
 	return filter.url(path, slices.Concat(p.periods.parameters(), pairs)...)
 }
@@ -134,7 +134,7 @@ type featuresView struct {
 	// HasMoreServices is true if Services is truncated.
 	HasMoreServices bool
 	Unreadable      unreadableView
-	// Command is empty in the UI for teams, who cannot reach the API.
+	// Command is the equivalent "sidenote drift" command. It is empty for teams, who cannot reach the API.
 	Command string
 }
 
@@ -218,7 +218,7 @@ func newFeaturesView(r *request, page *driftPage) featuresView {
 	return view
 }
 
-// describeVerdict says "No drift" only if the comparison was not partial.
+// describeVerdict summarizes a drift result, such as "2 features drifted". A partial result never says "No drift".
 func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 	var features, outputs int
 	for _, finding := range result.Findings {

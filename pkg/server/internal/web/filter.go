@@ -28,7 +28,7 @@ const (
 // for the range, which they repeat in a form that needs no time zone.
 type urlFilter struct {
 	table.Filter
-	// parameters include sortParameter, but not the range.
+	// parameters holds the URL parameters for the conditions and the sort order, but not for the time range.
 	parameters url.Values
 	period     timeRange
 	sort       table.Sort
@@ -37,7 +37,7 @@ type urlFilter struct {
 	options url.Values
 }
 
-// parseURLFilter ignores the UI's own parameters, whose names begin with an underscore, except for the sort.
+// parseURLFilter parses a page's conditions, time range and _sort. It ignores other parameters that start with "_".
 func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 	parameters := filterParameters(query)
 	if len(parameters.Encode()) > maxFilterBytes {
@@ -76,7 +76,7 @@ func filterParameters(query url.Values) url.Values {
 	parameters := make(url.Values)
 	for name, values := range table.ExpandSearch(query) {
 		for _, value := range values {
-			// The spaces around a field's value are part of the value.
+			// Trim only blank values and times. In other values, surrounding spaces are significant.
 			if trimmed := strings.TrimSpace(value); trimmed == "" || isRangeParameter(name) {
 				value = trimmed
 			}
@@ -159,7 +159,7 @@ type link struct {
 	IsCurrent  bool
 }
 
-// newFilterLink returns a link without a URL if its filter would be too long.
+// newFilterLink returns a link to a filtered page. Its URL is empty if it would exceed maxFilterBytes.
 func newFilterLink(label, pageURL string, isCurrent bool) link {
 	if len(pageURL) > len("/?")+maxFilterBytes {
 		pageURL = ""
@@ -214,24 +214,24 @@ type filterForm struct {
 	Fields []fieldMenu
 	// Sort is the order of the list, which a new filter keeps.
 	Sort string
-	// Options are the range and the parameters of the page.
+	// Options holds the time range and the page's own URL parameters, which the form preserves.
 	Options url.Values
-	// ClearURL is empty unless the filter has a condition.
+	// ClearURL links to the page without any conditions. It is empty if the filter has none.
 	ClearURL string
-	// AllTimeURL is for an empty result.
+	// AllTimeURL repeats the search without a time range. It is offered when nothing matches.
 	AllTimeURL string
-	// Searched names the conditions and words, for an empty result.
+	// Searched describes the filter's conditions and search words. It is shown when nothing matches.
 	Searched string
 }
 
 type fieldMenu struct {
 	Name   string
 	Values []string
-	// ValuesURL loads the values that exist. The browser replaces its search with what the box holds by then.
+	// ValuesURL loads the menu's values. The browser first updates it with the current text of the search box.
 	ValuesURL string
 }
 
-// commonFields always have a menu.
+// commonFields are the fields for which the filter form always shows a menu.
 var commonFields = []string{"service", "status", "failed", "model", table.ToolField, "user_id"}
 
 // newFilterForm builds menus for the common fields, for the fields in the filter, and for the given metadata attributes

@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// formatClock includes the date unless it is today. In a browser, app.js converts the time to the user's time zone.
+// formatClock formats a time in UTC, with the date unless it is today. app.js converts it to the user's time zone.
 func formatClock(timestamp table.Timestamp, now time.Time) string {
 	t := timestamp.Time()
 	if t.Format(time.DateOnly) == now.UTC().Format(time.DateOnly) {
@@ -23,7 +23,7 @@ func formatClock(timestamp table.Timestamp, now time.Time) string {
 	return t.Format("2 Jan 15:04:05 UTC")
 }
 
-// formatDuration returns "" for an unknown duration.
+// formatDuration formats milliseconds for display, or returns "" for nil.
 func formatDuration(milliseconds *int64) string {
 	if milliseconds == nil {
 		return ""

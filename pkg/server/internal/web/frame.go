@@ -14,7 +14,7 @@ import (
 // tab is an entry of the top bar.
 type tab struct {
 	label, path string
-	// sections are the first path segments of its other pages.
+	// sections lists the first path segments of the other pages that belong to this tab, such as "exchange".
 	sections       []string
 	isOperatorOnly bool
 	// sharesFilter marks the tabs with a search box. Switching between such tabs keeps the filter.
@@ -76,7 +76,7 @@ func (s *Server) newFrame(r *request, title string) frameView {
 	return frame
 }
 
-// renderPage writes a view inside the frame.
+// renderPage renders a full page: the shared header, the named template with view, and the footer.
 func (s *Server) renderPage(w http.ResponseWriter, r *request, status int, title, templateName string, view any) {
 	s.render(w, status, "header", s.newFrame(r, title))
 	s.write(w, templateName, view)

@@ -31,8 +31,8 @@ func (c *conversationReader) readHeading(ctx context.Context) (string, error) {
 	return strutil.Abridge(cmp.Or(question, firstInput(c.totals), "Conversation"), maxRunes), err
 }
 
-// readMainQuestion skips the side requests with which a session can begin, such as for a title or a quota. They offer
-// no tools, and no turn continues them. It returns "" if that is true of all of the first turns.
+// readMainQuestion returns the input of the first turn that offers tools or is part of a longer chat, or "". This skips
+// the side requests with which a session can begin, such as for a title or a quota.
 func (c *conversationReader) readMainQuestion(ctx context.Context) (string, error) {
 	const maxTurns = 6
 

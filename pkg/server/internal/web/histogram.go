@@ -22,7 +22,7 @@ const (
 	plotRight  = 316.0
 	plotTop    = 6.0
 	plotBottom = 54.0
-	// missingWidth is the part of the plot for missing values. It is always there, so that all lines look alike.
+	// missingWidth is the space for the bar of missing values. It is always reserved, so that all histograms align.
 	missingWidth = 50.0
 	valuesRight  = plotRight - missingWidth
 	maxBarWidth  = 36.0
@@ -32,17 +32,17 @@ const (
 	characterWidth = 6.0
 )
 
-// histogramView draws the usual shares as wide outlines, and the current ones as narrow solid bars over them.
+// histogramView is a feature's SVG histogram. The baseline is drawn as outlines, and the current period as solid bars.
 type histogramView struct {
 	// UsualPath, CurrentPath and AxisPath are SVG path data.
 	UsualPath, CurrentPath, AxisPath string
-	// Top is the share at the top of the plot.
+	// Top is the percentage that labels the top of the y-axis.
 	Top    string
 	Labels []axisLabel
 }
 
 type axisLabel struct {
-	// X is the center.
+	// X is the horizontal center of the label, in SVG units.
 	X    int
 	Text string
 }

@@ -62,7 +62,7 @@ type listView struct {
 	// EmptyMessage explains why no row matches. It is "" if the whole table is empty.
 	EmptyMessage string
 	Unreadable   unreadableView
-	// SummedSince is zero unless the rows leave out the turns before it.
+	// SummedSince is the time from which the rows' totals count turns. It is zero if no earlier turns were left out.
 	SummedSince time.Time
 
 	URL, ChartsURL, TotalURL, CompareURL string
@@ -77,7 +77,7 @@ type listView struct {
 	NewExchanges int
 	// Losses links to the missing events of the time range. It is hidden if its label is empty.
 	Losses link
-	// LostBodies replaces Losses in the team UI.
+	// LostBodies links to the requests whose bodies were lost. The team UI shows it instead of Losses.
 	LostBodies []link
 }
 
@@ -87,21 +87,20 @@ type listRow struct {
 	Latest *table.Exchange
 	// Opening is the first question of a conversation, unless it is also the latest.
 	Opening string
-	// Summary counts the requests of a conversation. For a single exchange it is the value that it is sorted by.
+	// Summary is a conversation's request count, or a single exchange's value in the sort column.
 	Summary string
-	// Warning says how the latest answer ended, if that was early.
+	// Warning is "cut off" or "refused" if the model did not finish the latest answer.
 	Warning string
 	// Duration is the latency of Latest, as in the sort and the filter.
 	Duration string
-	// Tokens is the sum of the input and output tokens, which TokenParts names.
+	// Tokens is the total token count, and TokenParts its breakdown, such as "12 in, 34 out".
 	Tokens, TokenParts string
 	Cost               string
 	// Service, Models and Tags are links that narrow the filter. Latest's model comes first.
 	Service      link
 	Models, Tags []link
-	// Scores are the scores of Latest.
-	Scores rowScores
-	Match  rowMatch
+	Scores       rowScores
+	Match        rowMatch
 }
 
 func (s *Server) handleList(w http.ResponseWriter, r *request) error {
@@ -159,13 +158,13 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// pollIntervalMS returns when to repeat the queries that began at start.
+// pollIntervalMS returns the delay until the next poll. It grows with the time that the queries took since start.
 func (s *Server) pollIntervalMS(start time.Time) int64 {
 	return max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
 }
 
-// describeCosts returns the cost of each row, or "" if it is unknown. The table sums up a conversation across models
-// and prices, so its turns are read again.
+// describeCosts returns the formatted cost of each row, or "" if it is unknown. It reads a conversation's turns again,
+// because its token totals may mix models with different prices.
 func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string, error) {
 	totals := make([]costSum, len(rows))
 	filter := r.filter.With(table.ConversationIDColumn.Name, "")
@@ -222,7 +221,7 @@ func parseListQuery(r *request) (table.ConversationQuery, error) {
 	return query, errors.Join(beforeErr, asOfErr)
 }
 
-// listsExchanges reports whether a filter has words or selects one conversation. Each exchange then gets a row.
+// listsExchanges reports whether the list shows a row per exchange, as it does for a text search or one conversation.
 func listsExchanges(filter table.Filter) bool {
 	return filter.HasWords() || filter.Only("session_id") != "" || filter.Only(table.ConversationIDColumn.Name) != ""
 }
@@ -234,7 +233,7 @@ func queryList(r *request, query table.ConversationQuery, hits listHits) (table.
 
 	cursor := query.Before
 	if cursor == nil && query.AsOf != nil {
-		// The smallest key that is greater than AsOf.
+		// The cursor is exclusive, so use the smallest key after AsOf to include AsOf itself.
 		cursor = &table.Key{Time: query.AsOf.Time, CorrelationID: query.AsOf.CorrelationID + "\x00"}
 	}
 	selection := table.Query{Filter: query.Filter, Projection: table.WithoutBodies, WithScores: true}
@@ -265,7 +264,7 @@ func countAfter(r *request, key table.Key) (int, error) {
 	return count.Exchanges, err
 }
 
-// explainEmptyList returns "" for an empty table.
+// explainEmptyList returns a message that says why no request matches, or "" if the whole table is empty.
 func explainEmptyList(r *request) string {
 	if !r.filter.isEmpty() {
 		return strings.TrimSpace(r.filter.ExplainEmpty())
@@ -368,7 +367,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	}
 
 	row.URL = conversationURL(filter, latest.ConversationID, latest.Time.Time())
-	// A client that leaves the history on the server sends the results of tools without the question.
+	// Fall back to the first input, because a request with server-side history may contain only tool results.
 	latest.Input = cmp.Or(latest.Input, conversation.FirstInput)
 	if conversation.FirstInput != latest.Input {
 		row.Opening = conversation.FirstInput
@@ -387,7 +386,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	return row
 }
 
-// serviceLabel names the component only if it is not the model itself.
+// serviceLabel returns the service and its component for display. The component "predictor" is omitted.
 func serviceLabel(x *table.Exchange) string {
 	return strings.TrimSuffix(hop.NewOrigin(x).Name(), "/predictor")
 }

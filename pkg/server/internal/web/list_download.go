@@ -27,9 +27,9 @@ import (
 // The limits of a download of the list.
 const (
 	maxDownloadRows = 10_000
-	// maxExportBytes bounds the rows that are read plus the file that is written, and so the temporary files.
+	// maxExportBytes limits the total of the bytes that a download reads and writes, and thus its temporary files.
 	maxExportBytes = 1 << 30
-	// downloadMemory is what an export holds besides its current rows: a row group, or histories and their digests.
+	// downloadMemory is the memory that is reserved for an export's buffers, such as a Parquet row group.
 	downloadMemory  = 64 << 20
 	downloadTimeout = 5 * time.Minute
 )
@@ -46,8 +46,8 @@ var downloadFormats = []downloadFormat{
 	{"rows", "rows", ".parquet", "Rows", "The features and outputs of one predictive model"},
 }
 
-// handleListDownload writes the whole file before it responds. So a failure is an error page, and a browser notices by
-// the length if the connection breaks.
+// handleListDownload exports the listed requests as a file. It writes a temporary file first, so that a failure yields
+// an error page, and Content-Length lets the browser detect a broken download.
 func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	i := slices.IndexFunc(downloadFormats, func(f downloadFormat) bool { return f.Name == r.PathValue("format") })
 	if i < 0 {
@@ -141,7 +141,7 @@ func limitBytes(rows iter.Seq2[*table.Exchange, error], file *os.File) iter.Seq2
 	}
 }
 
-// checkDownload refuses a file that is empty, or that lacks unreadable rows.
+// checkDownload returns an error if the export is empty, or is incomplete because some files were unreadable.
 func checkDownload(summary *export.Summary, chosen downloadFormat, filter table.Filter) error {
 	switch {
 	case len(summary.Unreadable) > 0:
@@ -170,7 +170,7 @@ type downloadMenu struct {
 	// Default is the format that the button downloads without opening the menu.
 	Default downloadOption
 	MaxRows int
-	// Command writes all requests that match in the default format.
+	// Command is the CLI command that exports all matching requests as CSV, without the limit MaxRows.
 	Command string
 }
 

@@ -14,14 +14,14 @@ import (
 
 // totalView counts the requests of the list. It loads after the rows, because it looks at every match.
 type totalView struct {
-	// Stored counts rows. Auxiliary is the part of them that the cards omit, and Weighted what the cards count.
+	// Stored counts rows. Auxiliary counts those that only tokenize. Weighted is the rest, scaled up for sampling.
 	Stored, Auxiliary, Weighted int
 	IsSampled, ExceedsDownload  bool
 	IsIncomplete                bool
 	Error                       string
-	// CompleteUntil is zero unless Trino has answered.
+	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
-	// PollURL is empty unless the total is live.
+	// PollURL is where the browser refreshes the total. It is empty unless the list updates live.
 	PollURL        string
 	PollIntervalMS int64
 }

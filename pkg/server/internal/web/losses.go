@@ -22,12 +22,12 @@ const lossesPath = modelsPath + "/losses"
 
 type lossesView struct {
 	Now time.Time
-	// CountedUntil is zero if no missing events are counted.
+	// CountedUntil is the time up to which missing events were counted, or zero if they were not counted.
 	CountedUntil time.Time
-	// Service is empty for all services.
+	// Service is the service that the page is filtered to, or empty for all services.
 	Service  string
 	Verdicts []completeness.Summary
-	// VolumeDays lists the days that a lost volume affects. Services without a summary may lack events then too.
+	// VolumeDays lists the days whose events may have been lost with a storage volume, even for unlisted services.
 	VolumeDays            []string
 	ModelsURL, AllTimeURL string
 }
@@ -54,7 +54,7 @@ func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// lossesLink returns the list's link to the losses of the days that its range touches. The label may be empty.
+// lossesLink returns a link to the "Missing events" page. Its label summarizes the range's losses, and may be empty.
 func (s *operatorServer) lossesLink(r *request) link {
 	const layout = "2 Jan"
 
@@ -85,8 +85,8 @@ func (s *operatorServer) lossesLink(r *request) link {
 	return result
 }
 
-// lostBodies returns links to the user's exchanges in the range that have lost a body. It counts rows, because the
-// verdicts are not divided by team.
+// lostBodies returns links to the user's exchanges in the time range that have lost a body. It counts rows, because the
+// completeness summaries are not divided by team.
 func (s *Server) lostBodies(r *request) []link {
 	const maxReasons = 5
 
@@ -115,8 +115,8 @@ func (s *Server) lostBodies(r *request) []link {
 	return links
 }
 
-// summarizeLosses returns the most serious finding in some verdicts, or else the time up to which all of them are
-// proven. It returns "" if there is no finding and no proof.
+// summarizeLosses describes the most serious loss in the completeness summaries, or else the time up to which no events
+// are missing. It returns "" if neither is known.
 func summarizeLosses(verdicts []completeness.Summary, zone *time.Location) string {
 	const timeFormat = "2 Jan 15:04:05"
 

@@ -25,11 +25,11 @@ type message struct {
 	Marked template.HTML
 	// Tools names the tools whose results the message has, as far as they are known.
 	Tools []string
-	// Reasoning is nil unless a client has resent the thoughts of the model with this message.
+	// Reasoning is the model's reasoning, if the client resent it with this message, and otherwise nil.
 	Reasoning *message
 }
 
-// newMessage marks the words of a search in the text of a role. If the budget is not nil, it may render Markdown.
+// newMessage prepares a text for display, with search words highlighted. A nil markdown budget disables Markdown.
 func newMessage(role, text string, markdown *markup.MarkdownBudget, marker *markup.Marker) message {
 	formatted := message{Role: role, Text: text}
 	if markdown != nil && text != "" {
@@ -114,7 +114,7 @@ func findInput(all []llm.Message, input string) int {
 	return -1
 }
 
-// formatResults names the tools above their results. names maps the ID of a call to its tool.
+// formatResults formats tool results, and labels each with its tools. names maps call IDs to tool names.
 func (f *messageFormatter) formatResults(originals []llm.Message, names map[string]string) messages {
 	results := f.formatMessages(originals)
 	for i, original := range originals {

@@ -36,7 +36,7 @@ type modelsView struct {
 	Warnings              []string
 	EngineNote            string
 	LossesURL, AllTimeURL string
-	// CountedUntil is zero if no missing events are counted.
+	// CountedUntil is the time up to which missing events were counted, or zero if they were not counted.
 	CountedUntil time.Time
 }
 
@@ -45,7 +45,7 @@ type modelRow struct {
 	// FeaturesURL and RevisionsURL are empty if their page would have nothing to show.
 	RequestsURL, FeaturesURL, RevisionsURL string
 	Drift                                  []driftLabel
-	// Annotations lead to the requests of all services with the same value.
+	// Annotations shows the service's annotations. Each links to all requests with that value, in any service.
 	Annotations []link
 	// Lines lists the service's components. It is empty for a service without requests.
 	Lines []modelLine
@@ -60,7 +60,7 @@ type modelLine struct {
 	FailureRate, Cancelled, Latency, Cost string
 	// RequestBars and FailureBars are SVG paths.
 	RequestBars, FailureBars string
-	// Failing and Abandoned have no label unless the component has that problem.
+	// Failing and Abandoned link to failed and cancelled requests. Their labels are empty unless there are too many.
 	Failing, Abandoned link
 }
 
@@ -195,8 +195,8 @@ func (f urlFilter) withGroup(field, value string) urlFilter {
 	return f
 }
 
-// newOutageLink has a label such as "5 % of requests" or "3 of the last 4 requests", and leads to the affected ones.
-// The label names no time, which a reader would take for the beginning of the problem.
+// newOutageLink returns a link to the requests that an outage affected, labeled like "3 of the last 4 requests". The
+// label includes no time, because readers would mistake it for the start of the outage.
 func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
 	if !outage.Start.After(affected.period.Since) {
 		return link{Label: fmt.Sprintf("%s of %ss", format.Percent(outage.Share()), noun), URL: affected.url("/")}
@@ -211,7 +211,7 @@ func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
 	return link{Label: label, URL: affected.url("/", table.SinceParameter, formatInstant(outage.Start))}
 }
 
-// describeMissing returns the sum of the metric sidenote_table_missing_events. It shows 0 only if gaps are detectable.
+// describeMissing formats the number of missing events. It says "unknown" instead of 0 if a loss could go undetected.
 func describeMissing(verdicts []completeness.Summary) string {
 	var total completeness.Summary
 	mayHideGap := usage.CountedUntil(verdicts).IsZero()

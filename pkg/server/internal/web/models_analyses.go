@@ -24,8 +24,8 @@ type serviceAnalyses struct {
 	drifted                   map[serviceKey][]monitor.Check
 }
 
-// findAnalyses reads no body. It takes a verdict only if the querier has requests of the verdict's team to that
-// component, so that a user learns nothing about another team's traffic to a shared service.
+// findAnalyses finds the services that have input features, several Revisions or drift, without reading bodies. It
+// includes a drift check only if the querier can see that team's requests, so that nothing leaks between teams.
 func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period table.Filter) (serviceAnalyses, error) {
 	type componentKey struct {
 		serviceKey
@@ -90,16 +90,16 @@ func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period
 
 // driftLabel describes a model that has drifted.
 type driftLabel struct {
-	// Model is empty if the service's name identifies the model.
+	// Model is the drifted model's name, or empty if it equals the service's name. URL links to the comparison.
 	Model, URL string
 	Columns    int
 	CheckedAt  time.Time
 }
 
-// newDriftLabel links to the comparison that gave the verdict.
+// newDriftLabel returns the label for a drift check, with a link to the same comparison on the Features page.
 func newDriftLabel(verdict monitor.Check) driftLabel {
 	service, period := verdict.Service, verdict.Period
-	// A whole second is easier to read in links and commands.
+	// Round up to a whole second, which is easier to read in links and commands.
 	period.Until = period.Until.Truncate(time.Second).Add(time.Second)
 	parameters := append(driftPeriods{Current: period}.parameters(), serviceParameter, serviceID(service))
 	label := driftLabel{

@@ -47,7 +47,7 @@ func (s *annotationSample) add(x *table.Exchange) {
 	}
 	s.requests++
 	maps.DeleteFunc(s.attributes, func(name, value string) bool {
-		// Attributes such as userid and header.x_tenant always describe a request.
+		// Drop attributes that vary, and those that always describe one request, such as userid and header.x_tenant.
 		_, isDefined := cloudevent.Lookup(name)
 		return isDefined || metadata.ValidateName(name) != nil || x.Metadata[name] != value
 	})
@@ -69,7 +69,7 @@ func sampleAnnotations(
 	}
 	start, cursor := table.NewTimestamp(period.Since), table.NewTimestamp(period.Until)
 	if period.Engine == table.EngineTrino {
-		// The table server has read no file yet, and must not read a long period.
+		// Trino handles long periods, but this query reads the files directly, so limit it to the last day.
 		start = max(start, table.NewTimestamp(period.Until.Add(-day)))
 	}
 	for {
@@ -96,7 +96,7 @@ func sampleAnnotations(
 	}
 }
 
-// pendingServices selects the services that need requests from before the cursor, and returns when those requests end.
+// pendingServices returns the conditions and the end time of the next query, for services with incomplete samples.
 func pendingServices(samples map[serviceKey]*annotationSample, cursor table.Timestamp) (url.Values, table.Timestamp) {
 	where := make(url.Values)
 	var end table.Timestamp

@@ -37,7 +37,7 @@ func formatKey(key *table.Key) string {
 // next page starts after that key. Only forged events exceed the bound.
 const maxPageOverflow = 50
 
-// readPage returns a page with a row for each of the first hits of a search, and keeps the hits.
+// readPage builds a list page from about limit search hits, one row each. It records each row's hit in h.
 func (h listHits) readPage(hits iter.Seq2[table.Hit, error], limit int) (table.ConversationPage, error) {
 	var (
 		page       table.ConversationPage

@@ -24,7 +24,7 @@ const (
 	traceField = "trace_id"
 	// relatedMargin is how far before and after a request to look for its sub-agents and the rest of its trace.
 	relatedMargin = time.Hour
-	// contextTimeout keeps a large table from delaying the page of a request for the sake of its links.
+	// contextTimeout limits the search for related requests, so that it does not hold up a request's page.
 	contextTimeout = 3 * time.Second
 )
 
@@ -62,7 +62,7 @@ func filterAround(field, value string, first, last table.Timestamp) table.Filter
 	}
 }
 
-// relatedFilter is filterAround for the turns of one page, excluding other pages' time. view.Turns must not be empty.
+// relatedFilter selects exchanges with field=value around the time of this page's turns. view.Turns must not be empty.
 func (c *conversationReader) relatedFilter(view *conversationView, field, value string) table.Filter {
 	first, last := view.Turns[0], view.Turns[len(view.Turns)-1]
 	filter := filterAround(field, value, first.Exchange.Time, last.Exchange.Time)
@@ -133,7 +133,7 @@ func (c *conversationReader) addRelated(ctx context.Context, view *conversationV
 	return nil
 }
 
-// turnDuration includes the time of the tools.
+// turnDuration returns the model's response time plus the time that the turn's tool calls took.
 func turnDuration(turn *turnView) time.Duration {
 	var milliseconds int64
 	for _, part := range []*int64{turn.Exchange.DurationMS, turn.ToolsMS} {
@@ -144,7 +144,7 @@ func turnDuration(turn *turnView) time.Duration {
 	return time.Duration(milliseconds) * time.Millisecond
 }
 
-// contextView places an exchange in its conversation and its trace, and among its hops.
+// contextView links an exchange to its conversation, its trace, and the other components that logged the same request.
 type contextView struct {
 	// ConversationURL is empty for an exchange without a conversation.
 	ConversationURL string
@@ -152,7 +152,7 @@ type contextView struct {
 	Turn, Period         string
 	PreviousURL, NextURL string
 
-	// Hops lists the request's hops, outermost first, including this exchange. It is empty without other hops.
+	// Hops lists each component that logged this request, outermost first. It is empty if only one did.
 	Hops, HopCandidates []relatedView
 
 	TraceURL string
@@ -165,8 +165,8 @@ type contextView struct {
 	Unreadable unreadableView
 }
 
-// readContext never fails, because the exchange is worth showing without its context. matchesResult says that
-// a word of the search is in the tool results with which the request ends.
+// readContext loads the requests that are related to x. It reports errors in the view, so that the page still renders.
+// matchesResult says that a search word occurs in the tool results at the end of the request.
 func (s *Server) readContext(r *request, x *table.Exchange, matchesResult bool) contextView {
 	ctx, cancel := context.WithTimeout(r.Context(), contextTimeout)
 	defer cancel()
@@ -227,7 +227,7 @@ func (v *contextView) readNeighbours(
 	v.Turn = fmt.Sprintf("Turn %d of %d", number, c.totals.Turns)
 	v.Period = c.period
 	if matchesResult && previous != nil {
-		// A conversation shows a result beside its call, which is in the previous turn.
+		// Link to the previous turn, because the conversation page shows a tool result beside its call.
 		number--
 	}
 	v.ConversationURL = fmt.Sprintf("%s#turn-%d", c.pageURL(filter, turnPage(number)), number)

@@ -46,13 +46,13 @@ type replaysView struct {
 	// Errors are about the replays that cannot be read.
 	Errors               []string
 	OlderURL, CompareURL string
-	// Command replays the requests of the range.
+	// Command is the CLI command that replays the requests in the selected time range.
 	Command string
 }
 
 type replaysEntry struct {
 	*savedReplay
-	// PageURL carries the range.
+	// PageURL links to the replay's page, and preserves the selected time range.
 	PageURL string
 }
 
@@ -207,7 +207,7 @@ type replayResultView struct {
 	// Position counts from 1 among the Total results, the worst first.
 	Position, Total      int
 	PreviousURL, NextURL string
-	// These are empty if the table no longer has the recorded exchange.
+	// ExchangeURL and ResendURL link to the recorded exchange. They are empty if it is no longer in the table.
 	ExchangeURL, ResendURL string
 
 	Summary    resultSummary

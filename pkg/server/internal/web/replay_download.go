@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// An HTML file is for reading, and must fit into an email. The JSON has all results that are in memory.
+// These limits keep a replay's HTML download small enough for an email. They do not apply to the JSON download.
 const (
 	maxDownloadResults     = 200
 	maxDownloadBytes       = 8 << 20
@@ -134,7 +134,7 @@ func (s *operatorServer) handleReplayJSON(w http.ResponseWriter, r *request) err
 }
 
 func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error {
-	// A bufio.Writer keeps its first error for Flush.
+	// Write errors can be ignored below, because a bufio.Writer returns its first error from Flush.
 	output := bufio.NewWriter(w)
 	write := func(prefix string, value any) error {
 		encoded, err := json.Marshal(value)
@@ -177,8 +177,8 @@ func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error
 	return output.Flush()
 }
 
-// readInOrder yields results whose entries are in the order of their requests. It reads the recorded exchanges
-// alongside, without their bodies, which takes one query instead of one for each.
+// readInOrder yields each replay result with its recorded exchange, without the recorded bodies. entries must be sorted
+// by request time, so that a single query can read all recorded exchanges.
 func (s *savedReplay) readInOrder(ctx context.Context, entries []replaycache.Entry) iter.Seq2[resultPair, error] {
 	return func(yield func(resultPair, error) bool) {
 		if len(entries) == 0 {

@@ -24,7 +24,7 @@ type resendFormView struct {
 	ExchangeURL, DownloadURL string
 	// ConversationURL leads to the form for all requests of the conversation. It is empty if there is none.
 	ConversationURL string
-	// There is no form with a SkipReason.
+	// SkipReason says why the request cannot be replayed. If it is set, the page shows no form.
 	SkipReason string
 	Target     targetForm
 	// Request is the text to edit. It is empty if the body can only be sent as it is.
@@ -33,7 +33,7 @@ type resendFormView struct {
 	IsTooLong bool
 }
 
-// handleResendForm has a page of its own, because the exchange's page would otherwise contain the request twice.
+// handleResendForm renders the "Send again" page, on which the user can edit a request and choose its target.
 func (s *operatorServer) handleResendForm(w http.ResponseWriter, r *request) error {
 	recorded, err := r.exchange()
 	if err != nil {
@@ -73,7 +73,7 @@ func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
 	return history.NewResolver(r.Context(), r.querier).Resolve(r.Context(), x)
 }
 
-// editableRequest returns "" if a <textarea> would corrupt the body, which happens with mixed line endings or NUL.
+// editableRequest returns the request body for a <textarea>, or "" if it is too long or the browser would corrupt it.
 func editableRequest(x *table.Exchange) string {
 	text := markup.IndentJSON(x.Request)
 	crlfs := strings.Count(text, "\r\n")
@@ -88,7 +88,7 @@ func editableRequest(x *table.Exchange) string {
 // the recorded bytes instead of the indented form.
 func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 	shown := editableRequest(recorded)
-	// Browsers submit every line break as CRLF.
+	// Restore the original line endings, because browsers submit every line break as CRLF.
 	if !strings.Contains(shown, "\r\n") {
 		submitted = strings.ReplaceAll(submitted, "\r\n", "\n")
 	}

@@ -35,7 +35,7 @@ type rowsView struct {
 	Summary string
 	Header  rowView
 	Rows    []rowView
-	// OutputsProblem and NamesProblem are empty if there is none.
+	// OutputsProblem says why the outputs cannot be shown, and NamesProblem why the feature names were not applied.
 	OutputsProblem, NamesProblem rows.Problem
 	// Omitted lists the first columns that cannot be read.
 	Omitted []rows.Omission
@@ -43,7 +43,7 @@ type rowsView struct {
 	LacksNames bool
 }
 
-// rowView lists the outputs first, so that they are visible however many features there are.
+// rowView is one row of the prediction table. Outputs come first, so that many features cannot push them out of view.
 type rowView struct {
 	Outputs, Features []cellView
 }
@@ -104,7 +104,7 @@ func cellViews(cells []rows.Cell, limit int) []cellView {
 	return views
 }
 
-// predictionViews rounds numbers as the list does. The raw body has all digits.
+// predictionViews formats output cells, with numbers rounded as in the request list.
 func predictionViews(cells []rows.Cell) []cellView {
 	views := cellViews(cells, maxTableOutputs)
 	for i := range views {
@@ -115,10 +115,10 @@ func predictionViews(cells []rows.Cell) []cellView {
 	return views
 }
 
-// inputsAsOutputs renames the fields of a predictive request, whose values have the same form as a response's.
+// inputsAsOutputs gives a request's fields the names of response fields, so that payload.Prediction can summarize them.
 var inputsAsOutputs = strings.NewReplacer(`"instances":`, `"predictions":`, `"inputs":`, `"outputs":`)
 
-// listInput returns the first values of a predictive request, because the JSON around them is alike in every row.
+// listInput returns the input that the request list shows. For a predictive model, it extracts the first values.
 func listInput(x *table.Exchange) string {
 	if !isLLMExchange(x) {
 		if values := payload.Prediction(inputsAsOutputs.Replace(x.Input)); values != "" {

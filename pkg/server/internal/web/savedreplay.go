@@ -51,7 +51,7 @@ func newSavedReplay(r *request, cached *replaycache.Replay) (*savedReplay, error
 	return saved, saved.nameModels(r.Context())
 }
 
-// nameModels names both sides by their models if those differ, and otherwise by their servers.
+// nameModels sets From and To to the recorded and the new model's names, or to their services if those do not differ.
 func (s *savedReplay) nameModels(ctx context.Context) error {
 	const sampledResults = 200
 
@@ -106,7 +106,7 @@ func serviceName(host string) string {
 	return host
 }
 
-// Title is such as "shop-a → shop-b: 7 of 13 changed".
+// Title summarizes the replay, such as "shop-a → shop-b: 7 of 13 changed".
 func (s *savedReplay) Title() string {
 	report := s.Report
 	var counts []string
@@ -122,7 +122,7 @@ func (s *savedReplay) Title() string {
 	return fmt.Sprintf("%s → %s: %s", s.From, s.To, strings.Join(counts, ", "))
 }
 
-// Started returns 0 for a report that does not say.
+// Started returns when the replay began, or 0 if its report does not record that.
 func (s *savedReplay) Started() table.Timestamp {
 	if s.Report.Setup == nil {
 		return 0

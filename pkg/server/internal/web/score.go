@@ -37,9 +37,9 @@ var (
 
 type scoresView struct {
 	Scores []table.Score
-	// Omitted is the number of further scores.
+	// Omitted counts the scores that exceed the page's limit and are not shown.
 	Omitted int
-	// Thumbs is nil unless the user may rate the exchange. If it is set, Scores omits that rating.
+	// Thumbs is the thumbs-up/down form, or nil if the user may not rate. Its rating is not repeated in Scores.
 	Thumbs *thumbsView
 }
 
@@ -48,9 +48,9 @@ type thumbsView struct {
 	URL string
 	// Value is 1 for up, 0 for down, and empty if there is no thumb yet.
 	Value, Note string
-	// Status is the outcome of a click.
+	// Status is the message that is shown after the user submits a rating, such as "Saved".
 	Status string
-	// Row is set after a click. It updates the list beside the panel.
+	// Row holds the new scores after a rating is saved, to update the exchange's row in the request list.
 	Row *rowScores
 }
 
@@ -60,7 +60,7 @@ type rowScores struct {
 	Tags []scoreTag
 }
 
-// scoreTag narrows the filter to the value of a score.
+// scoreTag is a score in a row of the list. Its URL filters the list to that score's value.
 type scoreTag struct {
 	Name, Value, URL string
 }
@@ -104,7 +104,7 @@ func isThumb(score table.Score) bool {
 	return score.Name == thumbName && score.ID == thumbID && isBinary
 }
 
-// handleThumb responds with the form, or with an error as plain text, which app.js shows in the form.
+// handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which app.js shows.
 func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
 	view, err := s.saveThumb(r)
 	if err != nil {

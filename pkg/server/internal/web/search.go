@@ -16,7 +16,7 @@ import (
 // listHits maps each listed exchange to its search hit.
 type listHits map[*table.Exchange]table.Hit
 
-// countHitsAfter is countAfter for a filter with words.
+// countHitsAfter counts the results of a text search that are newer than key.
 func countHitsAfter(r *request, key table.Key) (int, error) {
 	query := table.Query{
 		Filter:      r.filter.Filter,

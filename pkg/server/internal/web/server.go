@@ -59,9 +59,9 @@ type Options struct {
 	Replays *replaycache.Cache
 	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
 	TeamBy string
-	// Prices can be nil. Without them no page shows a cost.
+	// Prices is the optional price list. If it is nil, no page shows a cost.
 	Prices *usage.Prices
-	// Drift optionally returns the latest verdicts on the models of all teams.
+	// Drift optionally returns the latest drift check of each model, for all teams.
 	Drift func() []monitor.Check
 	// Notice is shown at the top of each page.
 	Notice string
@@ -70,7 +70,7 @@ type Options struct {
 	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
 	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
-	// Budget admits the pages. If it is nil, all run at once.
+	// Budget limits the memory of concurrent page requests. If it is nil, there is no limit.
 	Budget *membudget.Budget
 	// Now defaults to time.Now, and Logger to no logging.
 	Now    func() time.Time
@@ -85,7 +85,7 @@ type Server struct {
 
 	// templates parses the templates at the first call, because many servers never show a page.
 	templates func() *template.Template
-	// downloadTemplates are the same templates, for files that leave the server.
+	// downloadTemplates returns the templates for standalone HTML downloads.
 	downloadTemplates func() *template.Template
 
 	// authorize returns a Querier limited to what the request's user may read, and the team to charge memory to. The team
@@ -94,12 +94,12 @@ type Server struct {
 	teamBy    string
 	prices    *usage.Prices
 	budget    *membudget.Budget
-	// drift can be nil. Its result covers all teams.
+	// drift returns the latest drift checks of all teams, so filter its result before showing it. It can be nil.
 	drift func() []monitor.Check
 
 	// isOperator makes the pages link to the routes of [operatorServer]. It grants no access.
 	isOperator bool
-	// addLosses tells the list what the user may know about lost events.
+	// addLosses adds links about lost data to the request list. The operator and teams see different ones.
 	addLosses func(*listView, *request)
 	notice    string
 	refusal   func() string
@@ -196,7 +196,7 @@ func userTimeZone(r *http.Request) *time.Location {
 type route struct {
 	// handler must return an error only if it has written nothing.
 	handler func(http.ResponseWriter, *request) error
-	// hasOwnFields means that the filter applies to something other than the table, and may name fields that it lacks.
+	// hasOwnFields skips the check that the filter's fields exist in the table, for pages that filter other data.
 	hasOwnFields bool
 	// renderInvalid optionally replaces the error page for table.ErrInvalid.
 	renderInvalid func(http.ResponseWriter, *request, error)

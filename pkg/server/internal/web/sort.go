@@ -19,10 +19,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
-// sortParameter is a [table.Sort]. A sorted list has a row for each exchange, and is not live.
+// sortParameter is the URL parameter for the list's order. A sorted list shows single exchanges, and does not refresh.
 const sortParameter = "_sort"
 
-// costSort is applied by the UI, because the table stores no cost. The list then shows one page of mostExpensiveRows.
+// costSort orders by cost, which the UI computes because the table stores none. It lists only mostExpensiveRows rows.
 var costSort = table.Sort{By: "cost", IsDescending: true}
 
 const mostExpensiveRows = 100
@@ -38,7 +38,7 @@ type sortHeaders struct {
 	Time, Latency, Tokens, Cost sortHeader
 }
 
-// newSortHeaders returns links that put the largest value first, or that reverse this order.
+// newSortHeaders returns the list's sortable column headers. A click sorts descending, or reverses that order.
 func newSortHeaders(filter urlFilter) sortHeaders {
 	newestFirst := table.Sort{By: table.TimeColumn.Name, IsDescending: true}
 	current := cmp.Or(filter.sort, newestFirst)
@@ -65,7 +65,7 @@ func newSortHeaders(filter urlFilter) sortHeaders {
 	}
 }
 
-// parseListSort returns the zero value for the default order, newest first.
+// parseListSort parses the value of sortParameter. It returns the zero value for the default order, newest first.
 func parseListSort(text string) (table.Sort, error) {
 	if text == costSort.String() {
 		return costSort, nil
@@ -103,7 +103,7 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 	return page, nextURL, err
 }
 
-// searchMostExpensive ranks the requests of the filter, and then reads each with the columns of a query.
+// searchMostExpensive yields the most expensive matching requests, with the columns that query selects.
 func (s *Server) searchMostExpensive(ctx context.Context, r *request, query table.Query) iter.Seq2[table.Hit, error] {
 	return func(yield func(table.Hit, error) bool) {
 		if s.prices == nil {
@@ -141,7 +141,7 @@ func describeSortValue(sort table.Sort, x *table.Exchange) string {
 	return sort.Describe(x)
 }
 
-// newUsageHeader links to the order firstOrder, or to the reverse of the current order if that is by this column.
+// newUsageHeader returns a sortable header of the Usage table. A click sorts by firstOrder, and a second reverses it.
 func newUsageHeader(filter urlFilter, label, firstOrder string) sortHeader {
 	header, next := sortHeader{Label: label}, firstOrder
 	switch filter.options.Get(orderParameter) {

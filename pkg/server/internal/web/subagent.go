@@ -22,7 +22,7 @@ func subAgentAnchor(conversationID string) string {
 	return "sub-agent-" + conversationID
 }
 
-// addSubAgents puts a line for each conversation that names this one as its caller below the turn that called it.
+// addSubAgents finds the conversations of this conversation's sub-agents, and adds each to the turn that started it.
 func (c *conversationReader) addSubAgents(ctx context.Context, view *conversationView, filter urlFilter) error {
 	const maxSubAgents = 200
 
@@ -54,10 +54,10 @@ func (c *conversationReader) addSubAgents(ctx context.Context, view *conversatio
 	return nil
 }
 
-// findCaller returns the first of the turns that got the ID of a sub-agent from a tool, or else the last one. Time
-// alone misleads, because a caller that does not wait can begin its next turn before the sub-agent begins.
+// findCaller returns the turn that started a sub-agent: the first whose tool result contains the sub-agent's ID, or
+// else the last turn. Timing alone is unreliable, because the caller may continue before the sub-agent starts.
 func findCaller(turns []*turnView, subAgent *table.Exchange) *turnView {
-	// A shorter ID could be in a result by chance.
+	// minIDBytes is the shortest ID to search for. A shorter one could occur in a tool result by chance.
 	const minIDBytes = 7
 
 	id := cmp.Or(subAgent.Metadata[cloudevent.ThreadID], subAgent.SessionID)

@@ -25,13 +25,13 @@ import (
 const (
 	// placeholderModel stands for the name of another model.
 	placeholderModel = "OTHER-MODEL"
-	// allowedPathField is the form's equivalent of the flag --path.
+	// allowedPathField is the form field that allows replaying a path not known to be inference, like the flag --path.
 	allowedPathField = "allowed_path"
 	// replayBytes is the memory for the requests and answers that a replay has in flight.
 	replayBytes = 96 << 20
 	// suggestionTimeout bounds the query for the names of models.
 	suggestionTimeout = time.Second
-	// maxConcurrency is lower than the command's limit, because the responses share the memory of the table server.
+	// maxConcurrency limits a replay's parallel requests. It is low, because responses use the table server's memory.
 	maxConcurrency = 4
 )
 
@@ -41,16 +41,16 @@ type targetForm struct {
 	// NamesModel is true if the request has the name of a model that can be replaced.
 	NamesModel    bool
 	RecordedModel string
-	// Models are the suggestions.
+	// Models lists recently used model names, which the form suggests.
 	Models []string
-	// UnknownPaths are those whose requests are sent only if the user allows them.
+	// UnknownPaths are paths not known to be inference. Their requests are replayed only if the user allows them.
 	UnknownPaths []string
 
 	// base is URL, parsed.
 	base *url.URL
 }
 
-// newTargetForm suggests the server that answered an exchange.
+// newTargetForm returns the form for a replay's target, prefilled with the server that answered x.
 func (s *operatorServer) newTargetForm(r *request, x *table.Exchange) (targetForm, error) {
 	models, err := s.store.Models(r.Context())
 	if err != nil {
@@ -70,7 +70,7 @@ func (s *operatorServer) newTargetForm(r *request, x *table.Exchange) (targetFor
 	return form, nil
 }
 
-// modelURL prefers the model server's own URL, because a sidecar would log the replayed requests as further turns.
+// modelURL returns the URL at which to replay x. It bypasses the sidecar if possible, so that replays are not logged.
 func modelURL(models []table.Model, x *table.Exchange) string {
 	for _, model := range models {
 		isRunning := model.Namespace == x.Namespace && model.Source == x.Source && model.AgentURL != ""
@@ -83,7 +83,7 @@ func modelURL(models []table.Model, x *table.Exchange) string {
 	return replay.ModelURL(models, x)
 }
 
-// recentModels returns nothing after an error, because the form works without suggestions.
+// recentModels returns up to 20 model names from the last day. It ignores errors, as the names are only suggestions.
 func (s *operatorServer) recentModels(r *request) []string {
 	const maxModels = 20
 
@@ -135,12 +135,12 @@ type replayJob struct {
 	// exchanges yields the requests to send. It may count skipped exchanges in report.
 	exchanges iter.Seq2[*table.Exchange, error]
 	report    replay.ReportBuilder
-	// onResult may be nil.
+	// onResult is called after each result is added to report. It may be nil.
 	onResult func()
 }
 
-// runReplay returns the name of the replay. It saves nothing if the first request gets no response, which is usually
-// due to a wrong URL.
+// runReplay runs a job, saves its results, and returns the replay's name. It fails without saving if the first request
+// gets no response, which is usually due to a wrong URL.
 func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
 	if err := membudget.Reserve(ctx, replayBytes); err != nil {
 		return "", err

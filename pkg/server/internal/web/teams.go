@@ -23,18 +23,18 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// groupsHeader lists the user's groups, separated by commas. OAuth2 Proxy does not escape them, so the group "a,b"
-// looks like the groups "a" and "b", and " b" like "b". It can encode a value only as a basic authentication header:
-// the group team-a becomes "Basic " + base64("team-a:x").
+// groupsHeader lists the user's groups, separated by commas. Each group must be encoded, or the group "a,b" would look
+// like "a" and "b". The only encoding that OAuth2 Proxy offers is basic authentication, so the group team-a arrives as
+// "Basic " + base64("team-a:x").
 const groupsHeader = "X-Forwarded-Groups"
 
 // TeamOptions configures the UI for teams.
 type TeamOptions struct {
 	// TeamBy is the metadata attribute whose values are teams. If it is empty, each namespace is a team.
 	TeamBy string
-	// Prices can be nil. Without them no page shows a cost.
+	// Prices is the optional price list. If it is nil, no page shows a cost.
 	Prices *usage.Prices
-	// Drift optionally returns the latest verdicts on the models of all teams.
+	// Drift optionally returns the latest drift check of each model, for all teams.
 	Drift func() []monitor.Check
 	// Proxy contains the addresses of the authenticating proxy. Requests from all other addresses are rejected.
 	Proxy netip.Prefix
@@ -70,7 +70,7 @@ func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 	return access.Guard{Hosts: options.Hosts}.Wrap(s)
 }
 
-// userTeams returns at least one team, or an error that matches [table.ErrForbidden].
+// userTeams returns the user's teams from the proxy's groupsHeader. If there are none, it returns [table.ErrForbidden].
 func userTeams(r *http.Request, options TeamOptions) ([]string, error) {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil || !options.Proxy.Contains(peer.Addr().Unmap()) {

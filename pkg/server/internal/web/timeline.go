@@ -19,8 +19,8 @@ type timelineSpan struct {
 	X, Width float64
 }
 
-// newTimeline returns nil if there is nothing to compare. It shortens the periods in which nothing ran, because a user
-// may take hours to reply.
+// newTimeline returns bars for each turn's model time and tool time, or nil without two turns and a known duration. It
+// shortens idle periods, because a user may take hours to reply.
 func newTimeline(turns []*turnView) []timelineSpan {
 	const maxIdleShare, minWidth = 0.2, 0.1
 

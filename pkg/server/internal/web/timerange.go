@@ -16,11 +16,11 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// defaultSince begins the range of every page whose URL has none.
+	// defaultSince is the start of the time range if the URL specifies none.
 	defaultSince = "24h"
 	// allTime is the value of since for a range without a start.
 	allTime = "all"
-	// calendarLayout is the value of an input of the type datetime-local.
+	// calendarLayout is the time format of an HTML input of the type datetime-local.
 	calendarLayout = "2006-01-02T15:04"
 )
 
@@ -85,7 +85,7 @@ func formatBound(bound time.Time, written []string, now time.Time) string {
 	for _, text := range written {
 		_, offsetErr := time.Parse(time.RFC3339, text)
 		parsed, _ := table.ParseFilter(url.Values{table.SinceParameter: {text}}, now)
-		// time>24h begins one microsecond later, which does not matter for a bound that moves with the clock.
+		// Allow a difference of one microsecond, because the exclusive bound time>24h starts that much later.
 		isSame := bound.Sub(parsed.Since).Abs() <= time.Microsecond
 		if relativeTime.MatchString(text) && isSame || offsetErr == nil && bound.Equal(parsed.Since) {
 			return text
@@ -132,9 +132,9 @@ func (t timeRange) describe(now time.Time) string {
 type rangePicker struct {
 	Label, Zone string
 	Presets     []link
-	// Since and Until fill the calendars, in Zone.
+	// Since and Until prefill the date inputs, in the time zone Zone.
 	Since, Until string
-	// Action and Hidden are the page and its other parameters.
+	// Action is the path to which the form is submitted. Hidden holds the other URL parameters, which it preserves.
 	Action string
 	Hidden url.Values
 }

@@ -38,12 +38,12 @@ const (
 
 type turnView struct {
 	Number int
-	// Exchange has no texts and no bodies.
+	// Exchange is the turn's row, with its texts and bodies removed.
 	Exchange      *table.Exchange
 	URL, TraceURL string
-	// Notes say how the request differs from the one that a reader would expect.
+	// Notes explain anything unusual about the request, such as a retry or an edited history.
 	Notes []string
-	// Instructions and Tools are set if they are new.
+	// Instructions is the system prompt. It and Tools are set only if they differ from the parent turn's.
 	Instructions *foldedText
 	Tools        []transcript.Tool
 	ToolsTitle   string
@@ -108,7 +108,7 @@ type turnFormatter struct {
 	// instructions is the system prompt that was shown last. hasInstructions marks the turns that use it.
 	instructions    string
 	hasInstructions map[int]bool
-	// warmUp is the number of the last warm-up, or 0.
+	// warmUp is the number of the last turn that requested no output, or 0.
 	warmUp int
 }
 
@@ -171,7 +171,7 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 	return view
 }
 
-// shareBytes returns the largest size, up to limit, to which the texts of a turn must be cut to fit into a budget.
+// shareBytes returns the maximum length per text, at most limit, at which all texts of a turn fit into budget.
 func shareBytes(turn *transcript.Turn, budget, limit int) int {
 	lengths := []int{len(turn.Error)}
 	for _, part := range turn.Parts() {
@@ -318,8 +318,8 @@ func (p partView) hasMatch() bool {
 	return p.Text.HasMatch() || isOpen(p.Folded)
 }
 
-// formatInstructions shows only the changed lines if it can, because a system prompt with the time in it changes in
-// every turn.
+// formatInstructions returns a turn's system prompt if it is new, or nil. If the previous prompt is on the page, it
+// shows only the changed lines, because a prompt that contains the time changes in every turn.
 func (f *turnFormatter) formatInstructions(turn *transcript.Turn) *foldedText {
 	isParentShown := f.hasInstructions[turn.Parent]
 	if len(turn.Instructions) == 0 {
@@ -376,7 +376,7 @@ func (f *turnFormatter) formatTools(turn *transcript.Turn, view *turnView, maxTo
 	f.isTruncated = f.isTruncated || len(turn.Tools) > maxTools
 	for _, tool := range turn.Tools[:min(len(turn.Tools), maxTools)] {
 		f.bytes += partBytes
-		// Without the copy, the description would retain the request.
+		// Clone the description, so that it does not keep the whole request body in memory.
 		description := strings.Clone(f.clip(tool.Description))
 		name := strutil.Truncate(tool.Name, partBytes)
 		view.Tools = append(view.Tools, transcript.Tool{Name: name, Description: description})

@@ -43,7 +43,7 @@ const (
 	stepParameter = "_step"
 )
 
-// withUsageFilter gives the handler a filter that has an end, and whose menus lead to the Usage page.
+// withUsageFilter wraps a handler of the Usage page. It sets the filter's page options, end time and query engine.
 func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(http.ResponseWriter, *request) error {
 	return func(w http.ResponseWriter, r *request) error {
 		r.filter.page, r.filter.options = usagePath, url.Values{}
@@ -111,14 +111,14 @@ type usageView struct {
 	Groupings []link
 	// Parameters are preserved when the user submits another grouping or comparison.
 	Parameters url.Values
-	// Error replaces all that follows. The filter and the groupings stay, because they are the remedy.
+	// Error is shown instead of the results. The filter and groupings stay visible, so that the user can correct them.
 	Error string
 
 	Measures   []measureTab
 	Chart      usageChart
 	Warnings   []string
 	EngineNote string
-	// WithoutOuterHopsURL follows the advice of the warning about hops. It is empty without that warning.
+	// WithoutOuterHopsURL filters out double counts if several components logged the same requests. It may be empty.
 	WithoutOuterHopsURL string
 	// Headers labels the group column, and then the cells of Rows and Total. OmittedRows counts the rows not shown.
 	Headers     []sortHeader
@@ -195,7 +195,7 @@ func listRecentAttributes(r *request) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Results are cached for whole files, and no file spans midnight.
+		// Start at midnight, so that the query covers whole files and can use their cached results.
 		if since := x.Time.Time().Truncate(day).Add(-day); since.After(period.Since) {
 			filter.Since, period.Since = since, since
 		}

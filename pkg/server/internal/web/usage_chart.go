@@ -26,7 +26,7 @@ const (
 	newRevisionDays = 30
 )
 
-// usageChart has no series if the measure is unknown.
+// usageChart is the Usage page's chart with its data table. It has no series if the selected measure is unknown.
 type usageChart struct {
 	chart
 	Table chartTable
@@ -38,12 +38,12 @@ type usageChart struct {
 type revisionMark struct {
 	link `json:"-"`
 	Time time.Time `json:"-"`
-	// At is where the chart shows the Number.
+	// At is the position of the marker on the time axis, and Number its label. Nearby marks share both.
 	At     time.Time `json:"at"`
 	Number int       `json:"number"`
 }
 
-// queryUsageChart charts the first rows of a report, which has no steps.
+// queryUsageChart charts a measure over time for the first groups of report, whose rows cover the whole period.
 func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
 	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
 	view.Name, view.GroupBy = measure.Label+" by "+strings.Join(report.By, " and "), strings.Join(report.By, ",")
@@ -108,7 +108,7 @@ func (c *usageChart) listNewRevisions(r *request, report *usage.Report) (revisio
 	}
 	revisions = slices.DeleteFunc(revisions, func(group table.Group) bool { return group.Values[2] == "" })
 
-	// One day usually shows that all Revisions are old, which saves reading a month.
+	// Check the previous day first. That usually shows that no Revision is new, which saves reading a month.
 	midnight := c.Axis.Since.Truncate(day)
 	for _, period := range []table.Filter{
 		{Since: midnight.Add(-day), Until: midnight, Engine: report.Filter.Engine},
@@ -140,7 +140,7 @@ func (c *usageChart) markRevisions(r *request, report *usage.Report) error {
 		return nil
 	}
 
-	// Conditions on RevisionFields select whole Revisions. Any other can hide the first step of a Revision.
+	// The report shows when each Revision began only if the filter selects nothing but times and whole Revisions.
 	conditions := report.Filter.Values()
 	for _, name := range append([]string{table.SinceParameter, table.UntilParameter}, usage.RevisionFields...) {
 		conditions.Del(name)

@@ -21,12 +21,12 @@ const maxMenuValues = 50
 // valuesView is the content of a field's menu.
 type valuesView struct {
 	Options []valueOption
-	// Omitted is the number of further values. If IsTruncated is true, there are even more.
+	// Omitted counts the values that the menu does not list. It is a lower bound if IsTruncated is true.
 	Omitted     int
 	IsTruncated bool
 	Unreadable  unreadableView
 	Error       string
-	// CompleteUntil is zero unless Trino has answered.
+	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 }
 

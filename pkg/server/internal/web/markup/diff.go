@@ -16,12 +16,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// DiffSpan is a part of two texts. Only one of its fields is set.
+// DiffSpan is a run of unchanged, deleted or inserted text in a diff. Only one of its fields is set.
 type DiffSpan struct {
 	Equal, Deleted, Inserted string
 }
 
-// Differ compares the texts of one result. The first ones use up its budgets, so begin with the most important.
+// Differ diffs several texts within one size limit and one time limit, so compare the most important text first.
 type Differ struct {
 	RemainingBytes int
 	// IsTruncated is set when a text does not fit.

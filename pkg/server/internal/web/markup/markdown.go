@@ -27,8 +27,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// markdown renders untrusted text. It lacks the syntax that logged text has by accident, or that hides text: HTML,
-// links, images, quotations (> 5 mg), underlined headings, underscores, escapes and entities all stay as written.
+// markdown renders untrusted text. Syntax that occurs by accident or can hide text is disabled, and stays as written:
+// HTML, links, images, block quotes ("> 5 mg"), underlined headings, underscores, escapes and entities.
 var markdown = goldmark.New(
 	goldmark.WithParser(parser.NewParser(
 		parser.WithBlockParsers(
@@ -66,8 +66,8 @@ type MarkdownBudget struct {
 	spent int64
 }
 
-// Render returns a model's Markdown, or anybody's JSON, as HTML. It returns "" for any other text, if the budget does
-// not cover the text, or if more than markup would vanish.
+// Render converts an assistant's Markdown, or JSON of any role, to HTML. It returns "" for any other text, if the
+// budget is exhausted, or if rendering would hide some of the content.
 func (b *MarkdownBudget) Render(role, source string) template.HTML {
 	const (
 		maxSourceBytes = 32 << 10
@@ -92,7 +92,7 @@ func (b *MarkdownBudget) Render(role, source string) template.HTML {
 	return template.HTML(rendered.String()) //nolint:gosec // No HTML passes through: see markdown.
 }
 
-// markupLine matches a line of Markdown in which NUL has replaced each byte that is shown.
+// markupLine matches a line that contains only Markdown syntax, once its visible text has been replaced by NUL bytes.
 var markupLine = regexp.MustCompile(`^\s*(?:` + strings.Join([]string{
 	`\s*`,
 	`(?:[-*]\s+|\x00+\s+)?(?:#+\s+)?[*~\x60]*[\x00|][\x00\s*~|\x60]*`, // a bullet, a heading, and text or cells
@@ -109,7 +109,7 @@ func hidesOnlyMarkup(document ast.Node, source []byte) bool {
 			return ast.WalkContinue, nil
 		}
 		for _, shown := range shownSegments(node, source) {
-			// The last byte may be the end of the line.
+			// Replace the visible text by NUL bytes, but keep a trailing line break.
 			clear(bytes.TrimSuffix(hidden[shown.Start:shown.Stop], []byte("\n")))
 		}
 		return ast.WalkContinue, nil

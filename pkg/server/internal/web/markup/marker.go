@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// MatchAnchor is the ID of the first mark of a page. A link to it makes the browser unfold it and scroll there.
+	// MatchAnchor is the HTML ID of a page's first search match. A link to it makes the browser reveal that match.
 	MatchAnchor = "match"
-	// maxMarks bounds the marks of a page.
+	// maxMarks limits the search matches that are highlighted on one page.
 	maxMarks = 2000
 )
 
@@ -27,12 +27,12 @@ const (
 type Marker struct {
 	search *rowfilter.Search
 	marks  int
-	// holdsAnchor keeps the MatchAnchor for a later text.
+	// holdsAnchor prevents matches from receiving the ID MatchAnchor, so that a later text gets it.
 	holdsAnchor bool
 	hasAnchor   bool
 }
 
-// NewMarker returns nil for a filter that is invalid or has no words.
+// NewMarker returns a Marker for the filter's search words, or nil if the filter is invalid or has none.
 func NewMarker(filter table.Filter) *Marker {
 	search, err := rowfilter.NewSearch(filter)
 	if err != nil || search == nil {
@@ -56,7 +56,7 @@ func (m *Marker) HasMarked() bool {
 	return m != nil && m.marks > 0
 }
 
-// FirstPlace returns the place of the snippet that the list shows for an exchange, or "".
+// FirstPlace returns which part of an exchange contains the first search match, such as "input", or "" if none does.
 func (m *Marker) FirstPlace(x *table.Exchange) string {
 	if m == nil {
 		return ""
@@ -67,7 +67,7 @@ func (m *Marker) FirstPlace(x *table.Exchange) string {
 	return ""
 }
 
-// HoldAnchor says whether the following texts must leave the MatchAnchor to a later one.
+// HoldAnchor(true) keeps matches from becoming the page's scroll target, MatchAnchor, until HoldAnchor(false).
 func (m *Marker) HoldAnchor(isHeld bool) {
 	if m != nil {
 		m.holdsAnchor = isHeld

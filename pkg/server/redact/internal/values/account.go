@@ -52,7 +52,7 @@ func findCard(text string, i int) (start, end int) {
 	return 0, 0
 }
 
-// isCard requires a known issuer or a nearby label, because one in ten random numbers passes the Luhn check.
+// isCard reports whether text[start:end] passes the Luhn check, and has a known issuer or follows a word like "card".
 func isCard(text string, start, end int) bool {
 	length, sum := 0, 0
 	for i := end - 1; i >= start; i-- {
@@ -81,7 +81,7 @@ func isCard(text string, start, end int) bool {
 	return false
 }
 
-// inVector reports whether i lies in a list of numbers that is too long for two cards, or a card with dates and codes.
+// inVector reports whether i lies in a long space-separated list of numbers, which is data rather than a card number.
 func inVector(text string, i int) bool {
 	const reach, maxDigits = 80, 36
 	inList := func(b byte) bool { return isDigit(b) || b == ' ' }
@@ -147,7 +147,7 @@ func mod97(remainder int, text string) int {
 
 var ssnLabels = strings.Fields("ssn ssns social itin")
 
-// findSSN needs a label unless the number has its hyphens. It includes taxpayer numbers, which start with 9.
+// findSSN finds a US social security or taxpayer number at i. Without hyphens, it must follow a word such as "SSN".
 func findSSN(text string, i int) (start, end int) {
 	end = matchShape(text, i, "999-99-9999")
 	if end == 0 || continuesLeft(text, i) {

@@ -41,7 +41,7 @@ func findEmail(text string, i int) (start, end int) {
 	return start, end
 }
 
-// localPartStart returns the start of the local part that ends at i, which is a letter, a digit or an underscore.
+// localPartStart returns where the email address whose @ is at i begins: at a letter, a digit or an underscore.
 func localPartStart(text string, i int) int {
 	start := i
 	for previous := rune(0); i > 0; {
@@ -81,8 +81,8 @@ func domainEnd(text string, i int) int {
 	return end
 }
 
-// continuesWord reports whether r belongs to the same word as its neighbour, which is 0 if there is none. Scripts that
-// put no space around an address end a word in another script.
+// continuesWord reports whether r belongs to the same word as its neighbour, which is 0 if there is none. A change to
+// or from a script without spaces, such as Chinese, counts as a word boundary.
 func continuesWord(neighbour, r rune) bool {
 	inWord := unicode.IsLetter(r) || unicode.IsDigit(r) || unicode.IsMark(r)
 	return inWord && (neighbour == 0 || isUnspaced(neighbour) == isUnspaced(r))
@@ -98,7 +98,7 @@ var (
 	versionLabels = strings.Fields("version ver release")
 )
 
-// findIPv4 skips loopback addresses, netmasks and 0.0.0.0, which identify nobody, and what looks like a version.
+// findIPv4 finds an IPv4 address at i. It skips loopback addresses, netmasks, 0.0.0.0 and likely version numbers.
 func findIPv4(text string, i int) (start, end int) {
 	var octets [4]int
 	end = i - 1
@@ -154,7 +154,7 @@ func findIPv6(text string, i int) (start, end int) {
 			break
 		}
 	}
-	// Short addresses differ from abc::def and x[100::2] by a prefix that is in use: 2000::/3, fc00::/7 or fe80::/10.
+	// A short address needs an assigned prefix (2000::/3, fc00::/7, fe80::/10), to rule out abc::def and x[100::2].
 	hasPrefix := first == 4 && isOneOf(text[i], "23fF") && groups > 1 && strings.ContainsAny(text[i:end], digits)
 	if groups == 8 || compressed && (groups >= 4 || hasPrefix) {
 		return i, end

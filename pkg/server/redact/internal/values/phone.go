@@ -20,7 +20,7 @@ var (
 	northAmericanShapes = []string{
 		"999-999-9999", "999 999-9999", "9-999-999-9999", "999-999-999-9999", "999.999.9999", "9.999.999.9999",
 	}
-	// notPhoneShapes begin dates and social security numbers.
+	// notPhoneShapes are the digit patterns of dates and social security numbers, which are never phone numbers.
 	notPhoneShapes = []string{"9999-99-99", "99-99-9999", "9999.99.99", "99.99.9999", "999-99-9999"}
 )
 
@@ -28,7 +28,7 @@ var (
 type phoneNumber struct {
 	start, end           int
 	digits, groups, dots int
-	// firstGroup and longestGroup count digits.
+	// firstGroup and longestGroup are the lengths of the first and the longest group of digits.
 	firstGroup, longestGroup int
 	// separator precedes the last group.
 	separator byte
@@ -118,7 +118,7 @@ func (n *phoneNumber) isPhone(text string) bool {
 	if isLabelled(text, n.start, 5, phoneLabels) || isLabelled(text, n.start, 4, phoneHints) && !isRange {
 		return true
 	}
-	// Signatures put the label last: "555 0100 (office)".
+	// Also accept a label after the number, as in an email signature: "555 0100 (office)".
 	next := skip(text, n.end, func(b byte) bool { return isOneOf(b, " -(") })
 	word := text[next:skip(text, next, isLetter)]
 	return !continuesLeft(text, n.start) && (isLabel(word, phoneLabels) || strings.EqualFold(word, "office"))
@@ -133,7 +133,7 @@ func (n *phoneNumber) hasPhoneForm(text string) bool {
 	case number[0] == '+':
 		return number[1] != '0' && n.dots != 1 && (n.digits >= 10 || n.groups > 2 && n.firstGroup <= 3)
 	case text[n.start] == '(':
-		// An area code, but not the year in a citation.
+		// Accept an area code in parentheses, but not a citation's year such as "(2019)".
 		isAreaCode := n.firstGroup == 2 || n.firstGroup == 3 || n.firstGroup > 3 && number[0] == '0'
 		return isAreaCode && n.digits >= 9 && n.digits <= 11
 	}

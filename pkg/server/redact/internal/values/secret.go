@@ -64,12 +64,12 @@ func findBearerToken(text string, i int) (start, end int) {
 	return start, tokenEnd(text, start, func(b byte) bool { return isAlnum(b) || isOneOf(b, "-._~+/=") }, 8)
 }
 
-// tokenEnd returns the end of the run of a class at i, without a full stop. It returns 0 if the run is too short, or if
-// it starts with words, as in sk-toggleable__label-arrow and "Bearer YOUR_ACCESS_TOKEN".
+// tokenEnd returns the end of the secret that starts at i and consists of bytes in class, without trailing dots. It
+// returns 0 if the text is too short or looks like words, as in "Bearer YOUR_ACCESS_TOKEN".
 func tokenEnd(text string, i int, class func(byte) bool, minLength int) int {
 	const sampleSize, longestWord = 64, 15
 	sample := text[i:skip(text[:min(len(text), i+sampleSize)], i, class)]
-	// Words have few digits, and few capitals after a small letter.
+	// Count digits and capitals after a small letter, which are frequent in random keys and rare in words.
 	var oddBytes, wordLength int
 	hasLongWord := false
 	for n, b := range []byte(sample) {
@@ -125,7 +125,7 @@ func findURLPassword(text string, i int) (start, end int) {
 	return i + start, i + end
 }
 
-// findPrivateKey finds a key in the form of RFC 7468, OpenSSH or OpenPGP. One that was cut off ends with its base64.
+// findPrivateKey finds a PEM, OpenSSH or OpenPGP private key at i. Without an END line, the match ends with the base64.
 func findPrivateKey(text string, i int) (start, end int) {
 	const begin, dashes = "-----BEGIN ", "-----"
 	if !strings.HasPrefix(text[i:], begin) {

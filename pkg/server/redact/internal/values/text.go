@@ -79,7 +79,7 @@ func separator(text string, i int) (b byte, size int) {
 	return 0, size
 }
 
-// matchShape returns the end of the text at i that has a shape, or 0. In a shape, 9 is any digit.
+// matchShape matches a pattern such as "999-99-9999", where 9 is any digit, at i. It returns the match's end, or 0.
 func matchShape(text string, i int, shape string) int {
 	for _, want := range []byte(shape) {
 		b, size := separator(text, i)
@@ -122,7 +122,7 @@ func isUnixTime(digits string) bool {
 }
 
 // isLabelled reports whether one of the labels is among the last n words before start, with no number in between.
-// The words of phoneNumber and phone_number count singly. A label outside ASCII need not be a whole word.
+// phoneNumber and phone_number count as two words each. A non-ASCII label may match within a word.
 func isLabelled(text string, start, n int, labels []string) bool {
 	const reach = 48
 	text = text[max(0, start-reach):start]

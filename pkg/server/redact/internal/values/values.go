@@ -60,7 +60,7 @@ var rules = [...]rule{
 // maxRounds bounds how often Find searches the text between the values that it has found.
 const maxRounds = 4
 
-// maxMatches bounds the memory of Find, because a match can be many times larger than its value.
+// maxMatches limits the matches of one Find, to bound its memory. At the limit, the whole text becomes one match.
 const maxMatches = 1 << 17
 
 var patternName = regexp.MustCompile(`^\w+$`)
@@ -171,7 +171,7 @@ func (f *Finder) findPatterns(text string) []Match {
 	return found
 }
 
-// appendKinds searches a part of a text, which begins at an offset, as a text of its own.
+// appendKinds appends the matches of the built-in rules in text to found, adding offset to their positions.
 func (f *Finder) appendKinds(found []Match, text string, offset int) []Match {
 	var resume [len(rules)]int
 	for i := 0; i < len(text) && len(found) < maxMatches; i = nextToken(text, i) {
