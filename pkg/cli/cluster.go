@@ -110,7 +110,7 @@ func noTableError(ctx context.Context, client *kube.Client, gap error) error {
 		client.Namespace(), remedy)
 }
 
-// forwardTransport translates the refusals of the API server.
+// forwardTransport converts the API server's 401 and 403 errors on a port forward to [table.ErrForbidden].
 type forwardTransport struct {
 	inner http.RoundTripper
 }

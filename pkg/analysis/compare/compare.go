@@ -42,13 +42,13 @@ type Comparison struct {
 	now time.Time
 	// isNamed is true if the caller has named the baseline and the candidate.
 	isNamed bool
-	// unpaired counts the scopes that have requests, but no pair.
+	// unpaired counts the groups of requests, such as services, that lack two values to compare.
 	unpaired int
 }
 
-// Pair compares two values within one scope.
+// Pair compares a candidate with its baseline, such as two Revisions of one service.
 type Pair struct {
-	// Scope joins the values of the other fields, such as "default/shop". It is empty without any.
+	// Scope names what both sides share, such as the service "default/shop". It is empty if those fields are all NULL.
 	Scope     string `json:"scope"`
 	Baseline  Side   `json:"baseline"`
 	Candidate Side   `json:"candidate"`
@@ -56,7 +56,7 @@ type Pair struct {
 	Verdict Verdict `json:"verdict"`
 	// Summary is the verdict as a sentence.
 	Summary string `json:"summary"`
-	// RuledOut is a sentence on the changes that a pass has ruled out. It is empty unless the candidate passes.
+	// RuledOut is a sentence that lists the regressions that the data excludes. It is set only if the candidate passes.
 	RuledOut string `json:"ruled_out,omitempty"`
 	// Period is the time range that Measures covers.
 	Period   Period    `json:"period"`
@@ -64,7 +64,7 @@ type Pair struct {
 
 	// service holds the conditions that select the pair's service, such as "namespace=prod service=shop".
 	service string
-	// silence is nil unless one side has fallen silent.
+	// silence describes the side that has stopped logging requests. It is nil if neither has.
 	silence *silence
 }
 
@@ -76,7 +76,7 @@ type Side struct {
 
 	// whole is the usage in the whole period of the query.
 	whole usage.Totals
-	// firstRequest and lastRequest are zero unless [Comparison.findSpans] has found them in the whole period.
+	// firstRequest and lastRequest are the times of the side's oldest and newest request, once findSpans has set them.
 	firstRequest, lastRequest time.Time
 }
 
@@ -215,7 +215,7 @@ func (c *Comparison) findNamed(s *scope, baseline, candidate string) (*Side, []*
 	return before, []*Side{after}
 }
 
-// newPair evaluates a match. pairs is the number of matches in the comparison.
+// newPair compares the baseline and the candidate of m. pairs is the total number of pairs in the comparison.
 func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match, pairs int) (Pair, error) {
 	if err := c.findSpans(ctx, querier, m.baseline, m.candidate); err != nil {
 		return Pair{}, err
@@ -251,7 +251,7 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 	return pair, nil
 }
 
-// evaluate returns the measures of two samples, and the verdict that takes precedence among them.
+// evaluate compares two samples on each measure. It returns the most serious verdict, and all measures.
 func evaluate(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
 	// Bonferroni's correction keeps the false alarm rate from growing with the number of pairs.
 	strictness := float64(pairs)
@@ -274,7 +274,7 @@ func evaluate(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
 	return verdict, append(results, scoreMeasures(baseline.totals, candidate.totals)...)
 }
 
-// serviceConditions returns the words of a filter for the service of a scope.
+// serviceConditions returns the conditions that select a scope's service, such as "namespace=prod service=shop".
 func (c *Comparison) serviceConditions(scope []string) string {
 	var conditions []string
 	for i, value := range scope {
@@ -410,7 +410,7 @@ func (c *Comparison) hasLatestRevision(pair Pair) bool {
 	return c.Field == revisionField && precedes(pair.Baseline) && !slices.ContainsFunc(c.Pairs, mayBeLater)
 }
 
-// revisionNumber returns 0 for a name that does not end with a number.
+// revisionNumber returns the number at the end of a Revision's name, such as 2 for shop-00002, or else 0.
 func revisionNumber(name string) int {
 	number, _ := strconv.Atoi(name[strings.LastIndexByte(name, '-')+1:])
 	return number

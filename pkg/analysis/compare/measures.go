@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The significance levels add up to 4.5 %, which leaves room below the promise of at most 5 % false alarms.
+// These are the significance levels of the tests. Their sum, 4.5 %, is below the documented false alarm rate of 5 %.
 const (
 	failureAlpha, latencyAlpha, tailAlpha, firstTokenAlpha, cutOffAlpha = 0.02, 0.01, 0.003, 0.004, 0.004
 	cancelledAlpha                                                      = 0.004
@@ -48,7 +48,7 @@ func comparePrecedence(a, b Verdict) int {
 // Unit is the unit of a [Measure].
 type Unit string
 
-// Values of Unit. A Ratio is from 0 to 1, and Currency is the one of the prices.
+// Values of Unit. A Ratio is from 0 to 1. Currency is an amount in the currency of the price list.
 const (
 	Number       Unit = "number"
 	Ratio        Unit = "ratio"
@@ -89,7 +89,7 @@ type Measure struct {
 	// Verdict is empty for a measure that is only shown, or that does not apply to these requests.
 	Verdict Verdict `json:"verdict,omitempty"`
 
-	// noun names a judged measure within a sentence.
+	// noun is the measure's name for use in a sentence, such as "failure rate".
 	noun string
 	// tolerance is the smallest regression that a pass rules out: absolute for ratios, otherwise relative to the baseline.
 	// It is 0 for the p95, whose test bounds the share of slow requests instead.
@@ -107,7 +107,7 @@ func (m Measure) describeTolerance() string {
 // sample holds the statistics of one side of a pair, such as one Revision.
 type sample struct {
 	totals usage.Totals
-	// A request that is in flight, that hangs, or whose response was lost is unanswered.
+	// These count the requests by outcome. An unanswered request is in flight, hangs, or lost its response event.
 	failed, succeeded, cancelled, unanswered count
 	durations, firstTokens                   durations
 	// answers divides the successful generations into those that are cut off or empty, and the others.
@@ -280,7 +280,7 @@ func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
 	return verdict
 }
 
-// meanCost is unknown unless the cost of every request is known.
+// meanCost returns the cost per successful request, or nil if the cost of any request is unknown.
 func meanCost(s *sample) *float64 {
 	if !s.totals.Cost.Valid || s.totals.WithoutPrice > 0 || s.totals.WithoutTokens > 0 {
 		return nil

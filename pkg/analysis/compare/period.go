@@ -18,7 +18,7 @@ import (
 
 // Period is when the evaluated requests of a [Pair] began.
 type Period struct {
-	// Since is the first request of the later side, so that an outage or a busy hour affects both sides or neither.
+	// Since is when the newer side got its first request, so that an outage or a busy hour affects both sides or neither.
 	Since time.Time `json:"since"`
 	// Until is exclusive. It is at least one p99 latency of the baseline before now, so that a request without a
 	// response is overdue. It equals Since if no request is that old.
@@ -49,7 +49,7 @@ func (s Side) during(period Period) Side {
 	return s
 }
 
-// choosePeriod needs the first and the last request of both sides.
+// choosePeriod returns the time range in which to compare the two sides. findSpans must have run for both.
 func (c *Comparison) choosePeriod(m match) Period {
 	earlier, later := m.baseline, m.candidate
 	if earlier.firstRequest.After(later.firstRequest) {
@@ -106,7 +106,7 @@ func (c *Comparison) readSamples(
 	field := usage.GroupField(c.Field)
 	filter := pair.Baseline.Filter.With(field, "")
 	for _, side := range []Side{pair.Baseline, pair.Candidate} {
-		// A named side may lack requests because the filter of the query excludes its value.
+		// Skip a side without requests. The user's filter may exclude its value, which must not be added back.
 		if side.whole.Logged > 0 {
 			filter.Where[field] = append(filter.Where[field], side.Value)
 		}

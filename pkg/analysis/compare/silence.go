@@ -19,7 +19,7 @@ import (
 const (
 	// minMissedRequests is how many expected requests a side must miss to count as silent. The odds by chance are e^-20.
 	minMissedRequests = 20
-	// minSilence allows for events on their way. A busy model gets 20 requests in the time that one delivery takes.
+	// minSilence is the shortest gap in a side's requests that counts as silence. A shorter gap may be a delivery delay.
 	minSilence = 10 * time.Second
 	// silenceLookback is how long before the period a side's last request is searched for.
 	silenceLookback = 24 * time.Hour
@@ -40,11 +40,10 @@ func (s *silence) String() string {
 		s.quiet, s.lastRequest.UTC().Format(time.RFC3339), s.busy, format.Count(s.laterRequests))
 }
 
-// findSilence returns nil unless the earlier share of one side predicts at least [minMissedRequests] after its last
-// request. With a share of 10 %, the other side must have logged 200 since then.
+// findSilence detects that one side has stopped logging, or returns nil. The side must have missed [minMissedRequests],
+// judging by its earlier share of the traffic: at 10 %, the other side must have logged 200 requests since.
 //
-// It reads the whole period of the query, and counts logged requests without their weights, so that the gaps of
-// sampling are no silence.
+// It reads the whole period of the query, and ignores sampling weights, so that sampling gaps do not look like silence.
 func findSilence(ctx context.Context, querier table.Querier, m match) (*silence, error) {
 	quiet, busy := m.candidate, m.baseline
 	if quiet.lastRequest.After(busy.lastRequest) {

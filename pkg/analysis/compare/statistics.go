@@ -103,7 +103,7 @@ func exactTest(a, b share) float64 {
 	return tail
 }
 
-// toleratedIncrease is the tolerance, or half of the baseline's share if that is more.
+// toleratedIncrease returns by how much a rate may rise: tolerance, or half of the baseline's rate if that is more.
 func toleratedIncrease(baseline, tolerance float64) float64 {
 	return max(tolerance, baseline/2)
 }
@@ -208,7 +208,7 @@ func evaluateTail(baseline, candidate durations, alpha float64) Verdict {
 	before, after := baseline.histogram.Quantile(0.95), candidate.histogram.Quantile(0.95)
 	low, high := min(before, after), max(before, after)
 	verdict := evaluateShares(baseline.slowerThan(low), candidate.slowerThan(low), alpha, slowTolerance)
-	// Rounding alone can make a difference of one millisecond.
+	// Require one extra millisecond of difference, because rounding alone can cause that much.
 	isNotable := float64(high) > float64(low)*(1+minRelativeChange)+1
 	if !isNotable && verdict != TooFewRequests {
 		return NoDifference

@@ -38,8 +38,8 @@ type vocabulary struct {
 	spread float64
 }
 
-// newVocabulary returns nil if either side lacks allCategories, or if the strings are IDs: so many strings are new in
-// every period that an increase by grossChange would be impossible.
+// newVocabulary counts the strings in the reference. It returns nil if either side lacks allCategories, or if so many
+// strings are new in every period that they must be IDs.
 func newVocabulary(current *distribution, reference pool) *vocabulary {
 	v := &vocabulary{counts: map[uint32]int{}}
 	for _, day := range reference {

@@ -18,7 +18,7 @@ const (
 
 	// minDayRows is the number of rows that a day needs to count towards the ordinary variation.
 	minDayRows = 30
-	// maxFindings leaves room for every column to be renamed once.
+	// maxFindings bounds the columns in a report. It is twice a sample's limit, because a renamed column appears twice.
 	maxFindings = 2 * (MaxColumns + maxOutputs)
 )
 

@@ -13,7 +13,7 @@ import (
 // variable is undefined, such as "below the median" for a row without a number.
 type rowProperty func(row int) (has, applies bool)
 
-// isMissing is a rowProperty that applies to all rows.
+// isMissing is the rowProperty "the row contains no value in this column". It is defined for all rows.
 func (c *sampleColumn) isMissing(row int) (has, applies bool) {
 	return math.IsNaN(c.numberAt(row)) && c.codeAt(row) == 0, true
 }

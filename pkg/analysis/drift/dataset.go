@@ -50,7 +50,7 @@ func (d *Dataset) match(
 		return !slices.Contains(featureNames, name) && !slices.Contains(outputNames, name)
 	}
 	if len(featureNames) > 0 && slices.ContainsFunc(d.Names, isUnknown) {
-		// Only earlier traffic distinguishes a vanished feature from a column that was never sent, such as the label.
+		// Read earlier traffic too, to tell a vanished feature from a column that was never sent, such as the label.
 		var earlier reservoir
 		history := Period{Since: result.Period.History()[0].Since, Until: result.Period.Since}
 		if _, _, err := s.visit(ctx, history, earlier.addExchange); err != nil {

@@ -46,7 +46,7 @@ type Query struct {
 type Result struct {
 	Service Service `json:"service"`
 	Period  Period  `json:"period"`
-	// Report.Notes also describes the Problems, and the columns that do not match a reference.
+	// Report holds the findings. Its Notes also describe the Problems, and the columns that do not match a reference.
 	Report
 	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges that were read.
 	Exchanges        int `json:"exchanges"`
@@ -193,7 +193,7 @@ func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	}
 	other := Compare(outputs.current, outputs.reference)
 	isCompared := other.ReferenceRows > 0 && (len(other.Findings) > 0 || other.IsPartial)
-	// Some rows without an output may be usual. A period in which no row got an output never is.
+	// Report missing outputs if outputs could not be compared, or if all are missing and that was not reported as drift.
 	isUnexplained := !isCompared || rowsWithoutOutput == other.Rows && other.Verdict != Drifted
 	if isUnexplained && float64(rowsWithoutOutput) > minChange*float64(r.Rows) {
 		r.skip(fmt.Sprintf("No output could be read for %s rows.", format.Part(rowsWithoutOutput, r.Rows)))

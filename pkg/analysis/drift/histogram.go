@@ -117,7 +117,7 @@ func roundEdges(low, high float64) (edges []float64, digits int) {
 	}
 	first := math.Ceil(low / (step * math.Pow10(exponent)))
 	for i := range maxSteps + 1 {
-		// Division gives 0.3, where multiplication gives 0.30000000000000004.
+		// Divide for a negative exponent: 3/10 gives 0.3, whereas 3*0.1 gives 0.30000000000000004.
 		edge := (first + float64(i)) * step * math.Pow10(max(0, exponent)) / math.Pow10(max(0, -exponent))
 		if i == 0 || edge <= high {
 			edges = append(edges, *finite(edge))

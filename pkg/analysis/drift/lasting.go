@@ -30,8 +30,8 @@ func (c *comparison) findLastingFault() (Finding, bool) {
 			level := measure{reason: fault.reason, conditions: []Condition{fault.condition}, classes: fault.classes}
 			variation = max(variation, fault.variation(faulty[1:]), level.variation(faulty[1:]))
 		}
-		// The healthy days from divide vary by less than half of the change, so every change would pass variationFactor.
-		// Use the stricter incidentFactor.
+		// Require the change to exceed the daily variation by incidentFactor. The usual variationFactor would always be
+		// met, because divide picks healthy days that vary by less than half of the change.
 		found := change{fault.difference(c.current, before.reference, fault.condition), fault.condition}
 		if found.size <= max(before.threshold(fault.measure), incidentFactor*variation) {
 			continue
@@ -89,8 +89,8 @@ func (c *comparison) possibleFaults() []fault {
 	for _, value := range commonValues(c.current) {
 		faults = append(faults, fault{stuckMeasure, value})
 		if c.current.count(value) == c.current.present() {
-			// The value fills the column. The vanished values may have been rare, so also evaluate the value as a class, to
-			// which minChange does not apply.
+			// Every row contains this value. Also test it without the minChange threshold, because the values that vanished
+			// may have been rare.
 			only := []Condition{value}
 			faults = append(faults, fault{measure{reason: ReasonStuck, conditions: only, classes: only}, value})
 		}
@@ -147,8 +147,8 @@ func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	days = days[start:]
 	onset := slices.IndexFunc(days, hasFault)
 	faulty = slices.DeleteFunc(slices.Clone(days), lacksFault)
-	// If the oldest days resemble the current period, fewer than MinDays different days after them were an incident, not
-	// a repair. For a change of type, any number of days were an incident, because the right type is unknown.
+	// Report no fault if the column is back to how it was on the oldest days, after fewer than MinDays different days.
+	// For a change of type, any number of different days counts, because the right type is unknown.
 	isIncident := start > 0 && (onset < MinDays || f.reason == ReasonType)
 	if onset < 0 || isIncident {
 		return nil, nil

@@ -49,7 +49,7 @@ type sampledRow struct {
 	// request identifies the exchange. It is empty if the exchange contains only one row.
 	request string
 	time    table.Timestamp
-	// isOutputKnown is the result of the function isOutputKnown. If it is true, an absent output counts as missing.
+	// isOutputKnown is true if the table shows what the model returned. Only then does an absent output count as missing.
 	isOutputKnown     bool
 	features, outputs namedCells
 }

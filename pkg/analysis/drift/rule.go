@@ -56,7 +56,7 @@ func newComparison(current *distribution, reference pool, columns int) *comparis
 // rows that satisfy any one of its conditions.
 type measure struct {
 	reason Reason
-	// conditions apply to every period.
+	// conditions select the rows whose shares are compared. The same conditions are used for every period.
 	conditions []Condition
 	// ownConditions, if set, replaces conditions with those that it derives from a period's own values. The test is then
 	// one-sided: only an increase of a share counts.
@@ -344,7 +344,7 @@ func (c *comparison) dropIncidents() {
 func (c *comparison) noise(m measure) float64 {
 	exponent := math.Log(2*float64(c.columns)/falseAlarmRate) / 2
 	if m.classes != nil {
-		// The Bonferroni correction also counts each class. Near a count of 0, Chernoff's bound needs twice the exponent.
+		// Correct for testing each class too (Bonferroni), and double the exponent, as Chernoff's bound needs near 0.
 		exponent = math.Log(2 * float64(c.columns*len(m.classes)) / falseAlarmRate)
 	}
 	return math.Sqrt(exponent) * c.standardError(m, c.current)
@@ -392,6 +392,6 @@ func (c *comparison) isSequence() bool {
 		}
 	}
 	isSerial := c.current.serial && !slices.ContainsFunc(c.reference, func(d *distribution) bool { return !d.serial })
-	// A change of unit can also move all values above the reference's, but unlike counting, it widens their range.
+	// A counter exceeds all earlier values, but keeps a similar range. A change of unit would also widen the range.
 	return isSerial && low > usualHigh && high-low < 10*(usualHigh-usualLow)
 }

@@ -104,7 +104,7 @@ type Sample struct {
 // value of its type.
 type sampleColumn struct {
 	Column
-	// numbers holds NaN for a row without a number.
+	// numbers holds each row's numeric value, or NaN for a row without a number.
 	numbers []float64
 	// codes holds 1 + the index of the row's string in categories, 0 for a row without a string, or otherCode.
 	codes      []uint16
@@ -128,7 +128,7 @@ func (c *sampleColumn) codeAt(row int) uint16 {
 	return c.codes[row]
 }
 
-// otherCode stands for the strings beyond ownCategories and sharedCategories.
+// otherCode marks a string that was not stored, because the limits on distinct strings were reached.
 const otherCode = math.MaxUint16
 
 // Rows returns the number of rows in the sample.

@@ -38,7 +38,7 @@ type Service struct {
 
 	// Exchanges counts the service's exchanges that matched the filter passed to [Detector.Services].
 	Exchanges int `json:"-"`
-	// Filter is that filter, narrowed to this service, and without its period.
+	// Filter is the filter passed to [Detector.Services], narrowed to this service, and without its time range.
 	Filter table.Filter `json:"-"`
 
 	teamBy string
@@ -121,7 +121,7 @@ func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceL
 	f := &serviceFinder{querier: d.Querier}
 	err = f.find(ctx, all)
 	if err == nil && f.isTruncated {
-		// Equal quotas can leave part of the limit unused, so apply them only after a search without them was truncated.
+		// Search again with an equal quota per tenant. The first search used none, as quotas can leave capacity unused.
 		f = &serviceFinder{querier: d.Querier, sharesRoom: true}
 		err = f.find(ctx, all)
 	}
@@ -197,7 +197,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		return nil
 	}
 	f.groups++
-	// Check the whole table, which can save all other queries, and both before and after the split by model.
+	// Skip a group with only LLM calls. Test the whole table first, and then each service and each of its models.
 	if isWholeTable := f.groups == 1; isWholeTable || len(fields) <= 1 {
 		if isLLM, err := f.hasOnlyLLMCalls(ctx, group); err != nil || isLLM {
 			return err
@@ -286,8 +286,8 @@ func (f *serviceFinder) values(ctx context.Context, filter table.Filter, field s
 	return counts, err
 }
 
-// hasOnlyLLMCalls recognizes a call by its path, or else by its finish reason, because KServe's logger sends no path. A
-// call without a finish reason, such as a failure, counts if another call to that endpoint and model finished.
+// hasOnlyLLMCalls reports whether all of a group's exchanges go to LLMs or AI agents, judging by their path or finish
+// reason. A call without either, such as a failure, counts if another call to that endpoint and model finished.
 func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (bool, error) {
 	fields := []string{"path", "namespace", "service", "component", "model", "finish_reason"}
 	result, err := f.querier.Aggregate(ctx, table.AggregateQuery{Filter: group.Filter, GroupBy: fields})
@@ -296,7 +296,7 @@ func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (boo
 		return false, err
 	}
 	generates := make(map[[5]string]bool)
-	// In descending order, an endpoint's groups without a finish reason come last.
+	// Iterate backwards, so that an endpoint's calls with a finish reason are seen before its calls without one.
 	for _, calls := range slices.Backward(result.Groups) {
 		endpoint, namesModel, hasFinished := [5]string(calls.Values), calls.Values[4] != "", calls.Values[5] != ""
 		generates[endpoint] = generates[endpoint] || hasFinished

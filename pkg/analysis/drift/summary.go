@@ -24,7 +24,7 @@ type Summary struct {
 	// batched is true if the sample spans several requests, and at least one request contributes several rows.
 	batched bool
 	columns []Column
-	// byName maps a redacted column to nil.
+	// byName holds each column's distribution, or nil for a redacted column.
 	byName map[Column]*distribution
 }
 

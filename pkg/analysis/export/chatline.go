@@ -21,13 +21,13 @@ import (
 // chatLine is a conversation in the form of TRL. Hugging Face's datasets infers a schema from the first 10 MB of a
 // file, and fails on a later line that does not fit. So each field has a type that it infers from any single line.
 type chatLine struct {
-	// Messages has an encoded lineMessage in each element. It must be the first field.
+	// Messages holds lineMessage values as JSON. It must be the first field, because encode computes offsets from it.
 	Messages []json.RawMessage `json:"messages"`
-	// Tools is JSON in a string, as TRL accepts it. A list would get the type of the first tools, or none. Without
-	// tools it is "null", because Llama's templates announce tools for an empty list. Axolotl and LlamaFactory
-	// refuse that string, so chatWriter replaces it with JSON's null in a file without any tools.
+	// Tools is the list of tool definitions as a JSON string, which keeps its type the same in all lines. Without tools
+	// it is "null", because Llama's templates announce tools for an empty list. Axolotl and LlamaFactory refuse that
+	// string, so chatWriter replaces it with JSON's null in a file without any tools.
 	Tools string `json:"tools"`
-	// ResponseFormat and ToolChoice are a word, or JSON in a string, or empty.
+	// ResponseFormat and ToolChoice are the request's settings: a word such as "auto", a JSON object, or "" if unset.
 	ResponseFormat string `json:"response_format"`
 	ToolChoice     string `json:"tool_choice"`
 	// Settings is a JSON object in a string, with the rest of [payload.TaskSettings].
@@ -37,7 +37,7 @@ type chatLine struct {
 	chatSource
 }
 
-// chatSource identifies the last exchange of a line. An unknown value is empty, since null has no type.
+// chatSource identifies the exchange behind a line. Unknown values are "", as loaders cannot infer a type from null.
 type chatSource struct {
 	Time           string `json:"time"`
 	Model          string `json:"model"`
@@ -55,9 +55,9 @@ type lineMessage struct {
 	ToolCalls  []lineCall `json:"tool_calls,omitempty"`
 	Name       string     `json:"name,omitempty"`
 	ToolCallID string     `json:"tool_call_id,omitempty"`
-	// Weight says whether to train on a message of the assistant, as in OpenAI's format for fine-tuning. It must be the
-	// last field. If two messages have different fields, datasets keeps all messages as free-form JSON. Otherwise it
-	// fixes their fields, and the fields of the arguments.
+	// Weight is 1 to train on an assistant message, and 0 to skip it, as in OpenAI's format. It must be the last field,
+	// because encode computes its offset. Other roles omit it, which makes Hugging Face's datasets load messages as
+	// free-form JSON instead of inferring a fixed schema.
 	Weight *int `json:"weight,omitempty"`
 }
 
@@ -143,7 +143,8 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 		case message.Reasoning == "" || isWhollyRedacted(message.Reasoning):
 			message.Reasoning = ""
 		case len(message.ToolCalls) > 0 && message.Content != "":
-			// gpt-oss's template fails if a call has both thinking and a text, and Transformers fills a missing field.
+			// Set an explicit empty value: gpt-oss's template rejects a tool call with both thinking and text, and
+			// Transformers would fill in a missing field.
 			message.Thinking = new("")
 		default:
 			message.Thinking = new(message.Reasoning)

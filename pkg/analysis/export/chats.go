@@ -39,7 +39,7 @@ const (
 const (
 	// maxRememberedAnswers bounds chatWriter.weightOffsets and chatWriter.nullOffsets.
 	maxRememberedAnswers = 200_000
-	// alreadyWeighted replaces the offset of an answer that has the weight 1 in some line.
+	// alreadyWeighted is the value in chatWriter.weightOffsets for an answer whose training weight is already 1.
 	alreadyWeighted = -1
 
 	// A line without tools contains one of these strings. They are equally long, so they can be swapped in place.
@@ -70,10 +70,10 @@ func (e *Exporter) WriteChats(ctx context.Context, out io.WriterAt) (*Summary, e
 	return w.summary, nil
 }
 
-// chatWriter takes exchanges newest first. In that order, the first exchange of a conversation has all of it, and only
-// digests are needed to recognise the earlier turns. Their answers are written with the weight 0, which is overwritten
-// when their exchanges follow. A transcript.Builder is not used, because it shows the parts of several requests
-// together, and needs the bodies of every conversation that may still go on.
+// chatWriter writes exchanges, which must arrive newest first, as JSON lines. A conversation's newest exchange contains
+// all earlier turns, so only their digests are kept. Their answers get the training weight 0, which is overwritten with
+// 1 when their own exchanges arrive. A transcript.Builder would not do: it mixes several requests, and keeps the bodies
+// of every open conversation.
 type chatWriter struct {
 	out io.WriterAt
 	// size is the number of bytes in out.
@@ -84,7 +84,7 @@ type chatWriter struct {
 	// hasTools is true once a line with tools was written. nullOffsets locates plainNullTools in earlier lines.
 	hasTools    bool
 	nullOffsets []int64
-	// omittedChoices counts the skipped choices of the exchanges that have another choice in the output.
+	// omittedChoices counts the alternative answers that were skipped in exchanges that were otherwise exported.
 	omittedChoices int
 }
 
@@ -185,7 +185,7 @@ func (m lineMessage) isRedacted() bool {
 		slices.ContainsFunc(m.ToolCalls, func(call lineCall) bool { return isWhollyRedacted(call.Function.Name) })
 }
 
-// isWhollyRedacted also recognises a text that was joined from several redacted parts.
+// isWhollyRedacted reports whether a text consists only of one or more redaction placeholders.
 func isWhollyRedacted(text string) bool {
 	return strings.HasPrefix(text, table.RedactedValue) && strings.Trim(text, "*\n") == ""
 }
@@ -258,7 +258,7 @@ func (w *chatWriter) finish() error {
 	if !w.hasTools {
 		return nil
 	}
-	// Hugging Face's datasets infers a field's type from the first lines, and rejects a string after only nulls.
+	// Quote the earlier "tools": null values, because Hugging Face's datasets rejects a string after only nulls.
 	for _, offset := range w.nullOffsets {
 		if _, err := w.out.WriteAt([]byte(quotedNullTools), offset); err != nil {
 			return err

@@ -71,7 +71,7 @@ func newChat(request payload.Payload) (c chat, skipReason string) {
 	case len(c.messages) == 0:
 		return chat{}, reasonsByInexactness[llm.Unreadable]
 	case c.messages[len(c.messages)-1].Role == llm.RoleAssistant:
-		// Whether the answer continues this message or follows it depends on the server.
+		// Skip a request that ends with an assistant message: servers differ in whether the answer continues that message.
 		return chat{}, reasonChatPrefill
 	}
 	return c, ""
@@ -157,7 +157,7 @@ func (b *turnBuilder) add(message llm.Message) {
 	}
 }
 
-// finish ends the current turn, and returns all.
+// finish ends the current turn, and returns all turns so far.
 func (b *turnBuilder) finish() []lineMessage {
 	if b.current.Role != "" {
 		b.current.Content, b.current.Reasoning = b.content.String(), b.reasoning.String()

@@ -67,7 +67,7 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 	return summary, nil
 }
 
-// csvColumns ends with two columns for each score, and one for each attribute that a matching exchange has.
+// csvColumns returns the file's columns: the fixed ones, two per score, and one per metadata attribute in use.
 func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
 	scores, err := table.ScoreNames(ctx, e.Querier, e.Filter)
 	if err != nil {

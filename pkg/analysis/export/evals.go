@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Python's parsers fail on deep nesting and on very long numbers, which a client can put into a schema.
+// A test case beyond these limits is skipped, because Python's parsers fail on deep nesting and very long numbers.
 const (
 	maxEvalDepth       = 64
 	maxEvalNumberBytes = 400
@@ -57,7 +57,7 @@ type inspectCall struct {
 	Arguments json.RawMessage `json:"arguments"`
 }
 
-// promptfooVars nests the recorded text, because promptfoo would render a top-level string as a template.
+// promptfooVars holds a test's variables. The answer is nested, as promptfoo renders top-level strings as templates.
 type promptfooVars struct {
 	// Prompt is JSON in a string: the messages in OpenAI's form, without template syntax.
 	Prompt   string `json:"prompt"`
@@ -181,7 +181,7 @@ func (d *dialogue) evalMessages() []lineMessage {
 	messages = append(messages, turns...)
 	pairResults(messages)
 
-	// pairResults leaves a single call without an ID as it is.
+	// Invent an ID for each tool call that still lacks one, and give the same ID to its result.
 	var defaultID string
 	for i := range messages {
 		message := &messages[i]
@@ -236,9 +236,9 @@ func encodePrompt(messages []lineMessage) (string, error) {
 	return templateEscaper.Replace(text), err
 }
 
-// disarmReferences puts a space before the strings that promptfoo follows wherever they are in a test case, and has no
-// way to quote: a value such as "file://a", and a key "$ref" whose value names another document. isLoadable is false
-// for a line that would keep an evaluator from loading the file.
+// disarmReferences keeps promptfoo from loading files that a test case names. It puts a space before each value such as
+// "file://a", and before each key "$ref" that names another document, because promptfoo offers no way to quote them.
+// isLoadable is false if the line exceeds maxEvalDepth or maxEvalNumberBytes.
 func disarmReferences(line string) (disarmed string, isLoadable bool) {
 	var out strings.Builder
 	copied := 0

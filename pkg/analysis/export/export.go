@@ -24,7 +24,7 @@ type Exporter struct {
 	Select func(table.Query) iter.Seq2[*table.Exchange, error]
 	// Progress is called once for each exchange that has been read. It may be nil.
 	Progress func()
-	// Prices gives a CSV file its costs. It may be nil.
+	// Prices is the price list for the cost column of a CSV file. If it is nil, that column is omitted.
 	Prices *usage.Prices
 }
 
@@ -46,13 +46,13 @@ func (e *Exporter) Write(ctx context.Context, format string, out *os.File, optio
 type Summary struct {
 	// Records is the number of rows, conversations or test cases in the output.
 	Records int
-	// Exchanges is the number of exchanges that they come from.
+	// Exchanges is the number of exchanges from which the records were made.
 	Exchanges int
 	// Skipped counts the matching exchanges that are not in the output, by reason. A reason contains no payload.
 	Skipped map[string]int
 	// Notes are sentences about the output that the user should read. They can contain the names of features.
 	Notes []string
-	// Labels is nil unless labels were joined.
+	// Labels says how many ground truth labels matched a row. It is nil for an export without labels.
 	Labels *LabelSummary
 	// Unreadable lists the files of the table that could not be read, each once.
 	Unreadable table.UnreadableFiles

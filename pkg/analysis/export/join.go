@@ -47,11 +47,11 @@ func compareEntries(a, b labelEntry) int {
 // keySeparator joins the parts of a key. It is invalid UTF-8, so it cannot occur within a part.
 const keySeparator = "\xff"
 
-// keyColumn is one part of the key.
+// keyColumn is one of the columns by which labels are matched with rows.
 type keyColumn struct {
-	// source is the position in the header.
+	// source is the column's index in the labels file.
 	source int
-	// feature is nil for an ID.
+	// feature is the feature with the column's name. It is nil if the column holds an ID, such as request_id.
 	feature *column
 }
 
@@ -60,15 +60,15 @@ type labelJoin struct {
 	labels               *Labels
 	key                  []keyColumn
 	hasID, hasKeyFeature bool
-	// columns are the labels, and sources their positions in the header.
+	// columns are the label columns to export, and sources their indexes in the labels file.
 	columns []*column
 	sources []int
-	// entries is sorted, and unique by key and row.
+	// entries holds the lines of the labels file, sorted and unique by key and row.
 	entries []labelEntry
 	summary LabelSummary
 }
 
-// newLabelJoin must be called after schema.place has positioned the features.
+// newLabelJoin indexes the labels by their key. schema.place must have positioned the features before.
 func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	j := &labelJoin{labels: labels}
 	if err := j.assignColumns(features); err != nil {
@@ -91,7 +91,7 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	slices.SortFunc(j.entries, func(a, b labelEntry) int {
 		return cmp.Or(compareEntries(a, b), cmp.Compare(b.record, a.record))
 	})
-	// With an ID as the key, a later duplicate is a correction. With only features, a duplicate may be another row.
+	// Reject conflicting labels if the key consists only of features. With an ID, the later label is a correction.
 	for i := 1; i < len(j.entries) && !j.hasID; i++ {
 		earlier, later := j.entries[i], j.entries[i-1]
 		if compareEntries(earlier, later) == 0 && !j.haveSameLabels(int(earlier.record), int(later.record)) {
@@ -213,7 +213,7 @@ func (j *labelJoin) fillRow(values []flatparquet.Value, b *batch, row int) {
 		return
 	}
 	entry := &j.entries[index]
-	// One label for all rows of a batch would most likely be wrong for some, and spoil the accuracy unnoticed.
+	// Do not apply a label that names a batch but no row. It would probably be wrong for some of the rows.
 	if isAmbiguous := !j.hasKeyFeature && j.labels.rows == nil && b.rows > 1; isAmbiguous {
 		entry.namesBatch = true
 		j.summary.UnlabeledRows++

@@ -24,9 +24,9 @@ import (
 type RowOptions struct {
 	// FeatureNames is a comma-separated list that overrides the metadata attribute featurenames.
 	FeatureNames string
-	// Labels may be nil.
+	// Labels is the ground truth to add to the rows, or nil.
 	Labels *Labels
-	// TempDir gets a file of about 9 bytes per number until the export ends. Empty means the system's default.
+	// TempDir is the directory for a temporary file of about 9 bytes per number. Empty means the system's default.
 	TempDir string
 }
 
@@ -73,16 +73,16 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 	return &r.summary, nil
 }
 
-// rowExport has two phases: add learns the columns and spills the rows, and write converts them.
+// rowExport is the state of WriteRows. add collects columns and buffers rows on disk, and write then emits Parquet.
 type rowExport struct {
 	reader  rows.Reader
 	spill   *spillFile
 	schema  *schema
 	batch   batch
 	summary Summary
-	// join is nil without labels.
+	// join matches labels with rows. It is nil for an export without labels.
 	join *labelJoin
-	// featureProblems, outputProblems, namesProblems and omissions count rows.
+	// These maps count the rows that could not be decoded in full, by cause.
 	featureProblems, outputProblems, namesProblems map[rows.Problem]int
 	omissions                                      map[rows.Omission]int
 }
@@ -231,7 +231,7 @@ func (r *rowExport) write(ctx context.Context, out io.Writer) error {
 func (r *rowExport) fillRow(values []flatparquet.Value, row int) {
 	b := &r.batch
 	clear(values)
-	// In the order of fixedFields.
+	// Fill in the fixed columns, in the order of fixedFields.
 	copy(values, []flatparquet.Value{
 		{Kind: flatparquet.Time, Number: float64(b.time.Time().UnixMicro())},
 		optionalText(b.correlationID),

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxColumns fits the widest possible exchange. A limit is needed, because clients can invent column names.
+	// maxColumns bounds the columns of an export, because clients can invent names. The widest single exchange fits.
 	maxColumns = 2 * rows.MaxColumns
 	maxOrigins = 1000
 	// maxListed bounds the lists in notes and errors.
@@ -61,16 +61,16 @@ type columnKey struct {
 // column is a feature, an output, a score or a label.
 type column struct {
 	columnKey
-	// rows counts the rows that have the column, even with a missing value.
+	// rows counts the rows that include the column, even if empty. numbers and texts count its values by type.
 	rows, numbers, texts int
-	// redacted counts the placeholders, which are not among the texts.
+	// redacted counts the redacted values. They are not included in texts.
 	redacted int
 	// fieldName and position say where the column is in the file. They are set by schema.place.
 	fieldName string
 	position  int
 }
 
-// kind is Text if any value is text, so that none is lost. Redacted values make it Text only without numbers.
+// kind returns the column's type: Text if any value is text or all values are redacted, and otherwise Number.
 func (c *column) kind() flatparquet.Kind {
 	if c.texts > 0 || c.redacted > 0 && c.numbers == 0 {
 		return flatparquet.Text
@@ -176,7 +176,7 @@ func (s *schema) addOrigin(x *table.Exchange, featureIDs []int) error {
 func (s *schema) checkOrigins() (notes []string, err error) {
 	origins := maps.Clone(s.features)
 	for key := range s.features {
-		// A request that failed, or has no response yet, may not name the model of its service.
+		// Drop the service's entry without a model name. It comes from failed or pending requests, not another model.
 		if key.model != "" {
 			key.model = ""
 			delete(origins, key)

@@ -43,7 +43,7 @@ func describe(field *parquet.Column, schema []format.SchemaElement) Column {
 	if logicalType := field.Type().LogicalType(); logicalType != nil {
 		annotation = logicalType.Value
 	}
-	// The types of parquet-go lack FLOAT16.
+	// Look for FLOAT16 in the raw schema, because parquet-go's column types do not expose it.
 	isFloat16 := func(element format.SchemaElement) bool {
 		_, hasType := element.LogicalType.Value.(*format.Float16Type)
 		return hasType && element.Name == field.Name()
@@ -132,7 +132,7 @@ func convertDecimal(v parquet.Value, scale int32) rows.Cell {
 	case parquet.Int64:
 		digits = strconv.FormatInt(v.Int64(), 10)
 	default:
-		// Big-endian two's complement.
+		// The bytes hold the unscaled integer in big-endian two's complement.
 		encoded := v.ByteArray()
 		unscaled := new(big.Int).SetBytes(encoded)
 		if len(encoded) > 0 && encoded[0] >= 0x80 {

@@ -21,7 +21,7 @@ import (
 
 var errCorrupt = errors.New("the file is corrupt")
 
-// part is one open file.
+// part is one open Parquet file of a data frame, which may span several files.
 type part struct {
 	source  *os.File
 	file    *parquet.File
@@ -115,8 +115,8 @@ type valueReader struct {
 	current parquet.ColumnChunkValueReader
 }
 
-// read returns values that are valid until the next call. It returns none at the end of a chunk, and fails after the
-// last one.
+// read fills values, which stay valid until the next call, and returns their number. The count may be 0 at the end of a
+// chunk. Reading beyond the last chunk is an error.
 func (r *valueReader) read(values []parquet.Value) (count int, err error) {
 	if len(r.chunks) == 0 {
 		return 0, errCorrupt

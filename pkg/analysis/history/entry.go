@@ -44,7 +44,7 @@ type origin struct {
 	metadata map[string]string
 }
 
-// conversation needs no field for the team, because the team is hashed into the ID.
+// conversation identifies a conversation. It needs no field for the team, because the team is hashed into id.
 type conversation struct {
 	namespace, userID, id string
 	// soleKey is the key of an exchange that has no conversation ID.
@@ -59,7 +59,8 @@ func newOrigin(x *table.Exchange) *origin {
 	return &origin{conversation: c, key: x.Key(), service: x.Service, metadata: x.Metadata}
 }
 
-// hasSameOwner requires all attributes to match across conversations, as a command does not know the team attribute.
+// hasSameOwner reports whether two exchanges share a conversation, or else their namespace, user and all attributes.
+// All attributes must match, because the CLI does not know which one names the team.
 func (o *origin) hasSameOwner(other *origin) bool {
 	hasSameUser := o.namespace == other.namespace && o.userID == other.userID
 	return o.conversation == other.conversation || hasSameUser && maps.Equal(o.metadata, other.metadata)
@@ -70,7 +71,7 @@ func (o *origin) follows(other *origin) bool {
 	return other.key.Time <= o.key.Time && other.key != o.key
 }
 
-// newInputEntry returns the entry of a response without its output.
+// newInputEntry returns an entry with the input items of an exchange's request, under the ID of its response.
 func newInputEntry(x *table.Exchange) *entry {
 	input, previousID, isWhole := payload.InputItems(x.RequestBody())
 	return &entry{
@@ -84,7 +85,7 @@ func newInputEntry(x *table.Exchange) *entry {
 
 // newEntries returns one entry per output item if ofItems is set, and otherwise one for the whole response.
 func newEntries(x *table.Exchange, ofItems bool) []*entry {
-	// A GET only repeats a response, and lacks its input.
+	// Skip other APIs, and GET requests, which only fetch a stored response without its input.
 	if x.Method == http.MethodGet || x.Decoder().Protocol() != payload.ProtocolOpenAIResponses {
 		return nil
 	}
@@ -114,7 +115,7 @@ func newItems(stored []payload.Item, isRedacted bool) []item {
 	return items
 }
 
-// equal is true for a response that was logged twice, as by a transformer and its predictor.
+// equal reports whether two entries hold the same content, as when a transformer and its predictor both log it.
 func (e *entry) equal(other *entry) bool {
 	return e.previousID == other.previousID && e.isWhole == other.isWhole && slices.Equal(e.items, other.items)
 }

@@ -46,7 +46,7 @@ type indexKey struct {
 	reference    reference
 }
 
-// loadKey stands for the items or the responses of a conversation, up to the end of a day.
+// loadKey identifies a query of index.load: for a conversation's items or responses, up to the end of a day.
 type loadKey struct {
 	conversation conversation
 	day          time.Time
@@ -81,7 +81,7 @@ func (ix *index) find(ctx context.Context, from *origin, wanted reference, maySe
 		return nil, nil
 	}
 	key := indexKey{conversation: from.conversation, reference: wanted}
-	// The exchanges that were read ahead may be only a part of the conversation. They suffice unless IDs repeat.
+	// Skip the query if exactly one cached entry matches. That is safe unless the server reuses IDs.
 	if known := ix.entries[key]; len(known) == 1 && from.follows(known[0].origin) {
 		return known[0], nil
 	}

@@ -30,11 +30,11 @@ const (
 // Resolver resolves the references of requests for one page or command. It is not safe for concurrent use.
 type Resolver struct {
 	index index
-	// bodyMemory covers the largest request so far, and the work on it.
+	// bodyMemory reserves the memory to build and process the largest resolved request so far.
 	bodyMemory *membudget.Scope
 }
 
-// NewResolver returns a Resolver that reserves its memory in the lease of ctx, if that has one.
+// NewResolver returns a Resolver. If ctx carries a memory budget, the Resolver's memory counts against it.
 func NewResolver(ctx context.Context, querier table.Querier) *Resolver {
 	return &Resolver{index: index{querier: querier, memory: membudget.NewScope(ctx)}, bodyMemory: membudget.NewScope(ctx)}
 }
@@ -143,7 +143,6 @@ func (r *Resolver) ResolveNewestFirst(
 	}
 }
 
-// queue holds the exchanges that were read ahead.
 type queue struct {
 	exchanges []*table.Exchange
 	bytes     int64

@@ -70,7 +70,7 @@ func (c *client) send(parent context.Context, result *Result) {
 			return
 		}
 
-		// A lease keeps its peak reservation until the request ends, so this memory also covers the later comparison.
+		// Reserve memory for the response. The budget keeps the peak reservation, so this also covers the comparison.
 		result.budgetErr = memory.ReserveAtLeast(parent, ResponseCopies*int64(len(response.body)))
 		if result.budgetErr != nil {
 			result.Failure = &Failure{Kind: "out of memory"}
@@ -199,7 +199,7 @@ func reportedCount(count int64) *int64 {
 	return &count
 }
 
-// Shorter values are not hidden, because they are ordinary words, such as the key "ollama" or "deployments".
+// These are the minimum lengths of a secret to hide. Shorter values are ordinary words, such as the key "ollama".
 const (
 	minHeaderSecretBytes = 8
 	minPathSecretBytes   = 16

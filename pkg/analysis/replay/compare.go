@@ -45,7 +45,7 @@ const movedLabelShare = 0.5
 type Comparer struct {
 	// Tolerance is the relative difference up to which floating-point numbers are equal, from 0 to 1.
 	Tolerance float64
-	// AbsoluteTolerance is the difference up to which they are equal too. Near 0, relative differences mean little.
+	// AbsoluteTolerance is the absolute difference up to which floating-point numbers are equal. It matters near 0.
 	AbsoluteTolerance float64
 	// IgnoredFields are the dotted paths of JSON fields that are not compared, such as request.id.
 	IgnoredFields []string
@@ -62,7 +62,7 @@ type Difference struct {
 	Share float64
 	// Severity is the kind of the most severe change.
 	Severity Severity
-	// Before and Now show the first such change, each in one line. They are empty for equivalent responses.
+	// Before and Now are one-line excerpts of the most severe change. They are empty for equivalent responses.
 	Before, Now string
 	// MaxRelativeError is the largest relative difference between two floating-point numbers, from 0 to 1. It includes
 	// those within the relative tolerance, but not those within the absolute one.
@@ -72,10 +72,10 @@ type Difference struct {
 	MaxCosineDistance float64
 	// Fields are the sorted, dotted paths of the JSON fields that changed.
 	Fields []string
-	// IsRedacted is true if a compared value was redacted. A Share of 0 is then no claim of equivalence.
+	// IsRedacted is true if a compared value was redacted. The responses may then differ even if Share is 0.
 	IsRedacted bool
 
-	// remainder is zero unless the recorded response has an ignored field.
+	// remainder describes the recorded response without its ignored fields. It is zero if none were present.
 	remainder remainder
 }
 
@@ -137,7 +137,7 @@ func (b binaryBody) String() string {
 func responseValue(x *table.Exchange) any {
 	value := x.Decoder().ResponseValue(x.ResponseBody())
 	data, isString := value.(string)
-	// Silence in raw audio is valid UTF-8, but has NUL bytes.
+	// Treat a body with NUL bytes as binary too, because silence in raw audio is valid UTF-8.
 	if isString && (!utf8.ValidString(data) || strings.ContainsRune(data, 0)) {
 		return binaryBody{contentType: x.ResponseType, data: data}
 	}
@@ -155,7 +155,7 @@ func (c *comparison) compareBinaryBodies(a, b binaryBody) {
 // comparison walks two trees, and sums up how much their leaves changed.
 type comparison struct {
 	Comparer
-	// isRedactedRow is true if the recorded response can have placeholders.
+	// isRedactedRow is true if the recorded response may contain redaction placeholders.
 	isRedactedRow bool
 	// path lists the field names and list indexes from the root to the current value.
 	path []pathElement
@@ -210,7 +210,6 @@ func (c *comparison) location() string {
 	return strings.TrimPrefix(location.String(), ".")
 }
 
-// recordSame counts one leaf that has not changed.
 func (c *comparison) recordSame() {
 	c.compared++
 }

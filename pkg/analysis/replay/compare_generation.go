@@ -20,7 +20,7 @@ const otherArgumentsShare = 0.5
 // generation is the output of an LLM.
 type generation struct {
 	text string
-	// fields is nil unless the text is a JSON object.
+	// fields is the text parsed as a JSON object, or nil if it is not one.
 	fields map[string]any
 	calls  []toolCall
 }
@@ -29,7 +29,7 @@ type generation struct {
 type toolCall struct {
 	name      string
 	arguments any
-	// line is the call as it is in the output.
+	// line is the call formatted as text, for excerpts.
 	line string
 }
 
@@ -101,8 +101,8 @@ func (c *comparison) compareToolCalls(a, b []toolCall) {
 	}
 }
 
-// isSameArgument ignores only the order of fields and the notation of numbers. White space counts, because a program
-// reads an argument, which may be source code.
+// isSameArgument reports whether two tool arguments are equal, apart from the order of fields and the notation of
+// numbers. White space counts, because an argument may be source code.
 func (c *comparison) isSameArgument(recorded, replayed any) bool {
 	if c.skipRedacted(recorded, replayed) {
 		return true

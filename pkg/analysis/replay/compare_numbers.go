@@ -28,10 +28,9 @@ const (
 	minCosineTolerance = 1e-3
 )
 
-// number is a number of a response.
 type number struct {
 	value float64
-	// integer is the literal if it is an integer, which value may have rounded. It is empty otherwise.
+	// integer holds the exact digits of an integer, which a float64 may round. It is empty for other numbers.
 	integer string
 }
 
@@ -74,7 +73,7 @@ func asNumber(value any) (number, bool) {
 		if err != nil && !errors.Is(err, strconv.ErrRange) {
 			return number{}, false
 		}
-		// N and I stand for NaN and Infinity.
+		// Anything with a fraction or an exponent is a float, and so are NaN and Infinity.
 		if strings.ContainsAny(string(value), ".eENI") {
 			return number{value: parsed}, true
 		}
@@ -114,7 +113,7 @@ func (c *comparison) compareRows(a, b []number, rowLength int) {
 		return
 	}
 
-	// The greatest probability is the predicted label, however close the next one is.
+	// Report a label change if another class now gets the highest probability, even within the tolerance.
 	isCounted := c.changed != changedBefore
 	for start := 0; start < len(a); start += rowLength {
 		rowA, rowB := a[start:start+rowLength], b[start:start+rowLength]
@@ -188,7 +187,7 @@ func describeGreatest(probabilities []number, index int) string {
 	return fmt.Sprintf("class %d with %s", index, probabilities[index])
 }
 
-// relativeError is from 0 to 1. NaN equals itself.
+// relativeError returns |a-b| divided by the larger magnitude, capped at 1. Two NaNs count as equal.
 func relativeError(a, b float64) float64 {
 	difference := math.Abs(a - b)
 	areNaN := math.IsNaN(a) && math.IsNaN(b)

@@ -33,7 +33,7 @@ func (c *comparison) compareTexts(a, b string) {
 		return
 	}
 
-	// This bounds the memory. Further words count as changed.
+	// maxDistinctWords bounds the memory for counting words. Further words count as changed.
 	const maxDistinctWords = 100_000
 	unmatched := make(map[string]int)
 	var words, common int
@@ -97,10 +97,9 @@ func findReplacedNumber(a, b string) (offsetA, offsetB int, isReplaced bool) {
 	return offsetA, offsetB, isInA && isInB
 }
 
-// textNumber is a number within a text.
 type textNumber struct {
 	offset int
-	// digits is the same for 1,000.50 and 1000.5.
+	// digits is the number in normalized form: both 1,000.50 and 1000.5 become 1000.5.
 	digits string
 }
 

@@ -15,7 +15,7 @@ import (
 
 var hashSeed = maphash.MakeSeed()
 
-// RouteID identifies the path of an exchange within its service. It is a hash, because a summary quotes no request.
+// RouteID returns a hash of an exchange's namespace, service and path, so that stored reports need not quote the path.
 func RouteID(x *table.Exchange) string {
 	hash := fnv.New64a()
 	fmt.Fprintf(hash, "%q %q %q", x.Namespace, x.Service, x.Path)
@@ -46,7 +46,7 @@ type routeOutputs struct {
 	requestsDiffer bool
 }
 
-// add takes a result whose responses were compared.
+// add records whether a compared result's request and output differ from the first ones on this route.
 func (r *routeOutputs) add(result Result) {
 	remainder := result.Difference.remainder
 	request := maphash.Bytes(hashSeed, result.Recorded.RequestBody().Data)

@@ -23,8 +23,8 @@ const (
 	maxWholeOutputBytes = 100
 )
 
-// ExcerptDifference returns one line of each text, as [table.Excerpt] does, but from shortly before the first
-// difference. If one number replaces another, that is the difference. White space is none. An ellipsis marks each cut.
+// ExcerptDifference returns a one-line excerpt of each text that starts shortly before the first replaced number, or
+// else before the first difference other than white space. An ellipsis marks each cut.
 //
 // For two responses, prefer the excerpts of [Comparer.Compare], which skip differences that do not count.
 func ExcerptDifference(before, now string) (beforeExcerpt, nowExcerpt string) {
@@ -71,7 +71,7 @@ type absent struct{}
 // visibleSpace shows a change that is only in the white space of a tool's argument.
 var visibleSpace = strings.NewReplacer(" ", "·", "\t", `\t`, "\r", `\r`, "\n", `\n`)
 
-// excerpts shows a change between two outputs.
+// excerpts returns one line each for the old and the new value. Short outputs are shown whole.
 func (c change) excerpts(beforeOutput, nowOutput string) (before, now string) {
 	_, wasBinary := c.before.(binaryBody)
 	_, isBinary := c.now.(binaryBody)
@@ -117,6 +117,6 @@ func formatValue(value any) string {
 	if encoded, err := json.Marshal(value); err == nil {
 		return string(encoded)
 	}
-	// JSON has no NaN.
+	// Fall back to fmt for values that JSON cannot encode, such as NaN.
 	return fmt.Sprint(value)
 }

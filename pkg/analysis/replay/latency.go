@@ -87,7 +87,7 @@ func durationQuantiles(intervals []interval) *Quantiles {
 	return newQuantiles(durations)
 }
 
-// meanConcurrency sorts intervals in place. The result is rounded to two decimals.
+// meanConcurrency returns the mean number of requests in flight while any was, to two decimals. It sorts intervals.
 func meanConcurrency(intervals []interval) float64 {
 	slices.SortFunc(intervals, func(a, b interval) int { return cmp.Compare(a.start, b.start) })
 

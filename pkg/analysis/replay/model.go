@@ -32,10 +32,10 @@ func ModelURL(models []table.Model, x *table.Exchange) string {
 
 	name := x.Source
 	if strings.Contains(name, "/") {
-		// The source of KServe's logger is a URL within the pod.
+		// Use the service's name, because KServe's logger sets the source to a URL that works only within the pod.
 		name = x.Service
 	}
-	// The sender of the events chooses both names. With two labels and ".svc" it cannot name a host outside the cluster.
+	// Accept only plain DNS labels, so that the sender of an event cannot point the URL outside the cluster.
 	if !dnsLabel.MatchString(name) || !dnsLabel.MatchString(x.Namespace) {
 		return PlaceholderURL
 	}
@@ -70,7 +70,7 @@ func RenamesModel(x *table.Exchange, name string) bool {
 	return renamedPath != x.Path || !bytes.Equal(renamedBody, body)
 }
 
-// findModel returns the zero Model if the exchange's model is unknown.
+// findModel returns the model that served an exchange, or the zero Model if it is not in models.
 func findModel(models []table.Model, x *table.Exchange) table.Model {
 	for _, model := range models {
 		if model.Namespace == x.Namespace && model.Source == x.Source {

@@ -61,7 +61,7 @@ type Options struct {
 type Replayer struct {
 	options Options
 	target  *client
-	// baseline is nil without Options.Baseline.
+	// baseline calls the originally recorded model. It is nil without Options.Baseline.
 	baseline *client
 	// largeMu is held while large responses are compared, which takes a multiple of their size in memory.
 	largeMu sync.Mutex

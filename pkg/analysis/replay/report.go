@@ -18,19 +18,19 @@ import (
 
 // Report summarizes a replay. Its JSON is the output of "sidenote replay -o json".
 type Report struct {
-	// Setup is nil if the report was built without one.
+	// Setup says when and with which options the replay ran. It may be nil.
 	Setup *Setup `json:"setup,omitempty"`
 	// Requests is the number of results, and Outcomes counts them by outcome.
 	Requests int            `json:"requests"`
 	Outcomes map[string]int `json:"outcomes"`
-	// Constant is how many responses count as [OutcomeNew] because, without the ignored fields, all responses of their
-	// route are the same. ConstantRoutes has the [RouteID] of each such route, in ascending order. That is known only at
-	// the end, so their results still have [OutcomeSame].
+	// Constant counts the responses that prove nothing, because all responses on their path are equal once the ignored
+	// fields are removed. ConstantRoutes lists the sorted [RouteID] of each such path. The report counts these responses
+	// as [OutcomeNew], although their individual results say [OutcomeSame].
 	Constant       int      `json:"constant,omitempty"`
 	ConstantRoutes []string `json:"constantRoutes,omitempty"`
 	// BaselineNoise is how many of the changed responses the original model's own variation explains.
 	BaselineNoise int `json:"byChance,omitempty"`
-	// SignTests has a test for each API in which the baseline's responses vary, in ascending order.
+	// SignTests tell real changes from chance, for each API in which the baseline's responses vary. They are sorted.
 	SignTests []SignTest `json:"signTests,omitempty"`
 	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
 	Failures map[string]int `json:"failures,omitempty"`
@@ -48,9 +48,9 @@ type Report struct {
 	ChangeKinds map[string]int `json:"kinds,omitempty"`
 	// RelativeErrors describes Difference.MaxRelativeError over the responses where it is not 0.
 	RelativeErrors *Quantiles `json:"numbers,omitempty"`
-	// CosineDistances describes Difference.MaxCosineDistance in the same way.
+	// CosineDistances describes Difference.MaxCosineDistance over the responses where it is not 0.
 	CosineDistances *Quantiles `json:"cosineDistances,omitempty"`
-	// LatencyMS covers the requests that succeeded both times and have a recorded duration.
+	// LatencyMS compares the recorded and the new durations of the requests that succeeded both times.
 	LatencyMS LatencyChange `json:"latencyMs"`
 	Tokens    TokenChange   `json:"tokens"`
 	// WebURL is where the web UI shows the results. It is empty if they were not uploaded.
@@ -273,7 +273,7 @@ func formatFields(counts map[string]int) string {
 	return strings.Join(formatted, ", ")
 }
 
-// keysByCount returns the key with the highest count first.
+// keysByCount returns all keys, sorted by descending count.
 func keysByCount(counts map[string]int) []string {
 	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))

@@ -45,7 +45,7 @@ type ReportBuilder struct {
 	// signTests keeps a separate test for each API of each service, so that 5 outliers of the baseline among a service's
 	// chats do not offset 3 changed embeddings.
 	signTests map[string]*SignTest
-	// routes has an entry for each RouteID with a compared response, if fields are ignored.
+	// routes tracks, by RouteID, whether the outputs of a path vary at all. It is used only if fields are ignored.
 	routes map[string]*routeOutputs
 
 	relativeErrors  []float64
@@ -261,7 +261,7 @@ func (b *ReportBuilder) summary() *Report {
 // counter counts occurrences of a bounded number of keys.
 type counter map[string]int
 
-// add returns the key that it counted, which is overflowKey if the counter is full.
+// add counts key, or overflowKey if key is new and the counter is full. It returns the key that it counted.
 func (c *counter) add(key string) string {
 	if *c == nil {
 		*c = make(counter)
@@ -282,7 +282,7 @@ func (t *Tokens) add(x *table.Exchange) {
 	}
 }
 
-// newQuantiles sorts values in place. It returns nil if there are none.
+// newQuantiles returns the median, p99 and maximum of values, or nil if there are none. It sorts values in place.
 func newQuantiles(values []float64) *Quantiles {
 	if len(values) == 0 {
 		return nil

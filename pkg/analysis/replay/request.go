@@ -28,7 +28,7 @@ const jsonLengthHeader = "Inference-Header-Content-Length"
 // Request is a recorded request as a [Replayer] sends it.
 type Request struct {
 	Method string
-	// URL is not in its usual form. Its RequestURI is the request target, byte for byte.
+	// URL is where to send the request. Use its RequestURI method, because the exact path may be in Opaque, not Path.
 	URL *url.URL
 	// Header holds all headers except Host, Connection and Content-Length. A header with an empty value is not sent.
 	Header http.Header
@@ -65,7 +65,7 @@ func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 	return Request{Method: requestMethod(recorded), URL: requestURL(endpoint.URL, path), Header: header, Body: body}
 }
 
-// requestMethod infers the method of an event that names none from its body.
+// requestMethod returns the recorded HTTP method. If none was recorded, it assumes POST with a body, and GET without.
 func requestMethod(recorded *table.Exchange) string {
 	if len(recorded.RequestBody().Data) > 0 {
 		return cmp.Or(recorded.Method, http.MethodPost)
@@ -73,10 +73,10 @@ func requestMethod(recorded *table.Exchange) string {
 	return cmp.Or(recorded.Method, http.MethodGet)
 }
 
-// newHTTPRequest does without [http.NewRequestWithContext], which would parse the URL again.
+// newHTTPRequest builds the request to replay. It avoids [http.NewRequestWithContext], which would reparse the URL.
 func newHTTPRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
 	r := NewRequest(endpoint, recorded)
-	// KServe's transformer drops DerivedFromHeader, so an erasure needs a request ID to find the predictor's row.
+	// Add a request ID, so that an erasure finds the predictor's row. KServe's transformer drops DerivedFromHeader.
 	if r.Header.Get(metadata.DerivedFromHeader) != "" && r.Header.Get("X-Request-Id") == "" {
 		r.Header.Set("X-Request-Id", "replay-"+rand.Text())
 	}

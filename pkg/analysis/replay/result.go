@@ -20,8 +20,8 @@ const (
 	OutcomeFailed = "failed"
 	// OutcomeFailedBefore is a request that failed both times.
 	OutcomeFailedBefore = "failed before"
-	// OutcomeNew is a successful request without a recorded response to compare with, or with one that can differ only
-	// where it was redacted. A job acknowledgement with status 202 is no response to compare with.
+	// OutcomeNew is a successful request that could not be compared: no usable response was recorded, the response only
+	// acknowledged a job with status 202, or the responses match except for redacted values.
 	OutcomeNew = "new"
 )
 
@@ -50,7 +50,7 @@ type Result struct {
 	// each other. The number of such results estimates how many changes are due to chance.
 	IsBaselineOutlier bool
 
-	// budgetErr is why the table server had no memory for the response, which is no fault of the model.
+	// budgetErr is set if memory for the response could not be reserved. It ends the run, without blaming the model.
 	budgetErr error
 }
 

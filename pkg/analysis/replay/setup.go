@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Setup says when and how a replay was made. It has no credentials, and nothing from any request or response.
+// Setup says when and how a replay was made. It contains no credentials, and nothing from any request or response.
 type Setup struct {
 	Started time.Time `json:"started"`
 	// Host is the host and port of the target's URL. The path is left out, because it can contain a key.
@@ -54,7 +54,7 @@ func StoredRank(replayed *table.Exchange) Rank {
 	return rank
 }
 
-// storeRank is the inverse of StoredRank.
+// storeRank writes the severity and the size of a change to the exchange's columns, where StoredRank reads them.
 func storeRank(replayed *table.Exchange, difference Difference) {
 	if difference.Share > 0 {
 		replayed.ChangeKind = difference.Severity.String()

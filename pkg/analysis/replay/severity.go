@@ -17,15 +17,15 @@ type Severity int
 // The severities in ascending order.
 const (
 	SeverityNone Severity = iota
-	// SeverityBinary is other bytes in a format that is not decoded, such as audio.
+	// SeverityBinary means that the bytes changed in a format that is not decoded, such as audio.
 	SeverityBinary
-	// SeverityWording is a text with other words, in which no number replaces another.
+	// SeverityWording means that the words of a text changed, but no number in it was replaced.
 	SeverityWording
-	// SeverityNumber is another number, in a field or within a text.
+	// SeverityNumber means that a number changed, in a field or within a text.
 	SeverityNumber
-	// SeverityLabel is another label, rank, boolean or type, or a value that only one response has.
+	// SeverityLabel means that a label, rank, boolean or type changed, or that a value was added or removed.
 	SeverityLabel
-	// SeverityToolCall is another tool, another argument, or a call that only one response has.
+	// SeverityToolCall means that a tool call was added or removed, or that its tool or arguments changed.
 	SeverityToolCall
 )
 

@@ -24,7 +24,7 @@ const (
 // SignTest decides whether the changes in one API of one service exceed chance. If the target is the recorded model,
 // its response is as likely as the baseline's to be the outlier among the three.
 type SignTest struct {
-	// API is such as "default/shop chat".
+	// API names the service and the operation that were tested, such as "default/shop chat".
 	API string `json:"api"`
 	// Outputs counts the compared responses.
 	Outputs          int `json:"outputs"`
@@ -54,8 +54,8 @@ func (t *SignTest) add(result Result) {
 	}
 }
 
-// setMargin allows for the number of tests in the replay. The normal tail falls faster than exp(-z²/2), so the
-// logarithm divides the false alarms of each test by at least that number.
+// setMargin computes Margin, and widens it with the number of tests in the replay. The normal tail falls faster than
+// exp(-z²/2), so adding 2*ln(tests) to z² divides each test's false alarm rate by at least tests.
 func (t *SignTest) setMargin(tests int) {
 	squaredDeviations := marginDeviations*marginDeviations + 2*math.Log(float64(tests))
 	t.Margin = int(math.Sqrt(squaredDeviations * float64(t.untied)))

@@ -55,7 +55,7 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 	case requestMethod(x) != http.MethodPost:
 		return "not a POST request"
 	case x.Metadata[cloudevent.MCPMethod] != "":
-		// The agent also recognizes MCP by its headers, which are not recorded.
+		// Skip calls that the sidecar marked as MCP. It may have recognized them by headers, which are not recorded.
 		return string(payload.ReplayAgentCall)
 	}
 	if blocker := x.Decoder().ReplayBlocker(x.RequestBody()); blocker != payload.ReplaySafe {
@@ -70,8 +70,8 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 	return ""
 }
 
-// isInference accepts an inference path with an unknown prefix only if the recorded status was 2xx. The absence of an
-// error is not enough, because a client can hang up before the response.
+// isInference reports whether the request went to a known inference path. A path with an unknown prefix counts only if
+// the recorded status was 2xx. The absence of an error is not enough, because a client can hang up early.
 func isInference(x *table.Exchange) bool {
 	isListed, hasPrefix := payload.MatchInferencePath(x.Path)
 	return isListed && (!hasPrefix || x.Status/100 == 2)
@@ -84,7 +84,7 @@ var dotSegment = regexp.MustCompile(`(?i)([/\\]|%(25)*(2f|5c))(\.|%(25)*2e){1,2}
 // grpcMethodPattern matches /PACKAGE.SERVICE/METHOD.
 var grpcMethodPattern = regexp.MustCompile(`^/[\w.]+\.\w+/\w+$`)
 
-// isGRPC also recognises a call without a response. A single message is stored as application/protobuf.
+// isGRPC reports whether an exchange is a gRPC call, judging by its gRPC status, or by its content type and path.
 func isGRPC(x *table.Exchange) bool {
 	isMessage := x.RequestType == "application/protobuf" && grpcMethodPattern.MatchString(x.Path)
 	return isMessage || x.GRPCStatus != nil || strings.HasPrefix(x.RequestType, "application/grpc")

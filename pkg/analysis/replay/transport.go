@@ -21,7 +21,6 @@ const maxHeaderBytes = 256 << 10
 
 var errResponseTooLarge = errors.New("response too large")
 
-// response is a complete HTTP response.
 type response struct {
 	status int
 	header http.Header
@@ -35,10 +34,10 @@ func newTransport(timeout time.Duration) *http.Transport {
 	return &http.Transport{
 		DialContext:     egress.Dial,
 		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12},
-		// A handshake outlives the context of its request.
+		// The handshake needs its own timeout, because net/http continues it after the request is canceled.
 		TLSHandshakeTimeout: timeout,
-		// On a reused connection, net/http repeats some requests that the server may have processed. Others would fail,
-		// because llama.cpp and uvicorn close a connection after a stream or an error, without announcing it.
+		// Use a new connection per request. On a reused one, net/http may repeat a request that the server has processed,
+		// and llama.cpp and uvicorn close connections without notice after a stream or an error.
 		DisableKeepAlives:      true,
 		DisableCompression:     true,
 		MaxResponseHeaderBytes: maxHeaderBytes,
@@ -55,7 +54,7 @@ func roundTrip(transport *http.Transport, request *http.Request) (*response, err
 
 	result := &response{status: received.StatusCode, header: received.Header}
 	if received.StatusCode == http.StatusSwitchingProtocols {
-		// The body is the raw connection, which the deadline no longer covers.
+		// Do not read the body. It is the raw connection, which the deadline no longer covers.
 		return result, nil
 	}
 

@@ -32,7 +32,7 @@ func ModelAttributes(x *table.Exchange) map[string]string {
 		"component":        x.Component,
 		"revision":         x.Revision,
 	}
-	// A plain Knative Service has no InferenceService, and the table names it by its source.
+	// Name an InferenceService only if there is one. For a plain Knative Service, x.Service just repeats the source.
 	if x.Service != x.Source || x.Component != "" {
 		identity[cloudevent.InferenceServiceName] = x.Service
 	}

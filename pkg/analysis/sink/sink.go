@@ -33,7 +33,7 @@ const (
 	idleTimeout = time.Second
 )
 
-// namespacePattern is Kubernetes' rule. A sender chooses the namespace, which must not steer the URL in other ways.
+// namespacePattern matches a valid Kubernetes namespace. It keeps a sender from injecting other text into the URL.
 var namespacePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // Sink receives the events of the table server.

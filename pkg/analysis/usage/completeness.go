@@ -19,9 +19,9 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// LostEvents returns the number of events that are known to be lost by [Report.CountedUntil], and that the totals
-// therefore lack. Shed events for which logged requests stand do not count. isKnown is false instead of a count of 0 if
-// a loss could not have been seen, or if the table lacks the counts of a day or of a server.
+// LostEvents returns the number of events that the totals are known to lack, up to [Report.CountedUntil]. Events shed
+// under overload do not count, because sampling weights make up for them. isKnown is false if the count is 0 but a loss
+// could have gone unnoticed, for example because the table lacks the counts of a day or of a server.
 func (r *Report) LostEvents() (count uint64, isKnown bool) {
 	c := r.unweightedLosses()
 	if c == nil {
@@ -42,8 +42,8 @@ func (r *Report) CountedUntil() time.Time {
 	return CountedUntil([]completeness.Summary{*r.Completeness}).In(r.zone)
 }
 
-// CountedUntil returns the time up to which some verdicts have counted missing events, in whole seconds. It is zero if
-// the table has no watermark, because a server has never published its flush watermark.
+// CountedUntil returns the time up to which the summaries have counted missing events, in whole seconds. It is zero if
+// a table server has never published how far it has flushed.
 func CountedUntil(verdicts []completeness.Summary) time.Time {
 	var total completeness.Summary
 	for _, verdict := range verdicts {
@@ -136,8 +136,8 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	}
 }
 
-// ListCompleteness returns the verdicts of the UTC days that a filter touches, the latest day first. Of its conditions,
-// only those for namespace and service apply. It returns nil for a team, or if the querier is not a [store.Store].
+// ListCompleteness returns the lost-event summaries of the UTC days in a filter's period, newest first. Only conditions
+// on namespace and service apply. It returns nil for a team's query, or if the querier is not a [store.Store].
 func ListCompleteness(ctx context.Context, querier table.Querier, filter table.Filter) ([]completeness.Summary, error) {
 	store, isStore := querier.(interface {
 		Completeness(context.Context, time.Time) ([]completeness.Summary, error)
@@ -156,7 +156,8 @@ func ListCompleteness(ctx context.Context, querier table.Querier, filter table.F
 	}), nil
 }
 
-// sumCompleteness checks each summary's ProofLimit, because a merge keeps only the earliest, which may be harmless.
+// sumCompleteness merges the summaries into r.Completeness, and records why more events may be missing. It checks each
+// summary's Limit, because a merge keeps only the earliest, which may be harmless.
 func (r *Report) sumCompleteness(verdicts []completeness.Summary) {
 	r.Completeness = new(completeness.Summary)
 	for _, verdict := range verdicts {
@@ -179,8 +180,8 @@ func (r *Report) sumCompleteness(verdicts []completeness.Summary) {
 	}
 }
 
-// hasRowsWithoutVerdict searches the parts of the period before, between and after the days of the verdicts. It returns
-// true unless it can rule such a row out.
+// hasRowsWithoutVerdict reports whether the filter matches a row on a day that no completeness summary covers. It also
+// returns true if the search fails.
 func hasRowsWithoutVerdict(
 	ctx context.Context, querier table.Querier, filter table.Filter, verdicts []completeness.Summary,
 ) bool {

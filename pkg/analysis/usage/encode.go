@@ -35,7 +35,7 @@ func ValueLabel(value string) string {
 // measure is a column of the CSV, and a field of the JSON. Its value is a JSON number or boolean, or empty if unknown.
 type measure struct{ name, value string }
 
-// measures ends with the mean and the count of the scores with the given names.
+// measures returns the totals as output columns, followed by the mean and the count of each named score.
 func (t Totals) measures(scores []string) []measure {
 	number := func(n int64, isKnown bool) string {
 		if !isKnown {
@@ -196,7 +196,7 @@ func (t Totals) jsonFields(scores []string) map[string]any {
 	return fields
 }
 
-// maxCellBytes is below Excel's limit of 32,767 characters, beyond which a text spills into the next row.
+// maxCellBytes bounds a CSV cell. Beyond Excel's limit of 32,767 characters, a text spills into the next row.
 const maxCellBytes = 32_000
 
 var (

@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// maxHops is how many rows of one request [Prices.MostExpensive] allows for. With more, its result can be shorter.
+// maxHops is how many services [Prices.MostExpensive] expects to log one request. With more, it may return fewer rows.
 const maxHops = 4
 
 // MostExpensive returns up to limit requests that match a filter and have a known [Prices.Cost], the most expensive
@@ -56,7 +56,7 @@ func (p *Prices) MostExpensive(
 	return requests, nil
 }
 
-// rank is MostExpensive without regard to hops.
+// rank returns the limit most expensive rows. Unlike MostExpensive, it may return several rows of one request.
 func (p *Prices) rank(
 	ctx context.Context, querier table.Querier, filter table.Filter, limit int, unreadable *table.UnreadableFiles,
 ) ([]*table.Exchange, error) {

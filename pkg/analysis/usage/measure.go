@@ -12,7 +12,7 @@ import (
 
 // Measure is a number that the web UI and the CLI show for some requests.
 type Measure struct {
-	// Name is for URLs. It is empty unless users can choose the measure for a chart.
+	// Name identifies the measure in URLs, and is empty if it cannot be charted. Label is the text that users see.
 	Name, Label string
 	Value       func(Totals) (value float64, isKnown bool)
 	Format      func(float64) string
@@ -123,7 +123,7 @@ func Score(name string) (mean, count Measure) {
 	return Measure{Label: "Mean " + name, Value: value, Format: format.Mean, isExpected: isOptional}, count
 }
 
-// newCount returns a measure that is unknown for a sum without any value. A count of 0 is no estimate.
+// newCount returns a measure that shows a sum, such as of tokens. It is unknown if no request reported a value.
 func newCount(name, label string, count func(Totals) table.Sum) Measure {
 	return Measure{
 		Name:       name,
@@ -137,7 +137,7 @@ func newCount(name, label string, count func(Totals) table.Sum) Measure {
 	}
 }
 
-// newGap counts the requests that another measure omits. As in the warnings, it is never marked as an estimate.
+// newGap returns a measure that counts the requests without tokens or a price. It is never marked as an estimate.
 func newGap(label string, count func(Totals) int64) Measure {
 	value := func(t Totals) (float64, bool) { return float64(count(t)), true }
 	return Measure{Label: label, Value: value, Format: format.Count[float64]}

@@ -26,16 +26,16 @@ import (
 type Prices struct {
 	// Currency labels the amounts, and can be empty.
 	Currency string `json:"currency,omitempty"`
-	// Models is in ascending order of From.
+	// Models lists the prices, sorted by their start date.
 	Models []Price `json:"models"`
 }
 
 // Price is what a model or a service costs from one day on, until its next price starts.
 type Price struct {
-	// A price has a Model, a Service or both.
+	// Model and Service select the requests to which the price applies. At least one of them is set.
 	Model   string `json:"model,omitempty"`
 	Service string `json:"service,omitempty"`
-	// From is a date in UTC, such as 2026-12-01. If it is empty, the price has no start.
+	// From is the first UTC day on which the price applies, such as 2026-12-01. Empty means that it always has.
 	From string `json:"from,omitempty"`
 	// Token prices are per million tokens. Either all or none of them are valid.
 	Input      decimal.NullDecimal `json:"input,omitzero"`
@@ -120,7 +120,7 @@ func decodeFields(node *yaml.Node, target any, names ...string) error {
 	return node.Decode(target)
 }
 
-// amountPattern bounds the exponent, because exact arithmetic writes out all digits.
+// amountPattern matches a price. It allows only two exponent digits, because exact arithmetic writes out all digits.
 var amountPattern = regexp.MustCompile(`^\d*\.?\d+([eE][-+]?\d\d?)?$`)
 
 func parsePrice(node *yaml.Node) (Price, error) {
@@ -129,7 +129,7 @@ func parsePrice(node *yaml.Node) (Price, error) {
 	if err != nil {
 		return Price{}, err
 	}
-	// The value of an alias such as *llama is the name of its anchor.
+	// Resolve YAML aliases such as *llama, whose Value would otherwise be the name of the anchor.
 	for name, field := range fields {
 		if field.Alias != nil {
 			fields[name] = *field.Alias
@@ -251,8 +251,8 @@ func (p Price) cost(t Totals) decimal.NullDecimal {
 	addTokens := func(perMillion decimal.NullDecimal, tokens int64) {
 		cost = decimal.NewNullDecimal(cost.Decimal.Add(perMillion.Decimal.Mul(decimal.New(tokens, -6))))
 	}
-	// A token can be both written to a cache and read from it. That makes the rest negative, so that the write costs only
-	// its surcharge, and the cost of a sum is the sum of the costs. A discount must not make a cost negative.
+	// rest is the input that did not use the cache. It is negative if tokens were both written to the cache and read, so
+	// that the write costs only its surcharge. If writes are cheaper than input, clamp it to avoid a negative cost.
 	rest := max(t.InputTokens.Total-t.CachedTokens.Total, 0) - t.CacheWriteTokens.Total
 	if p.CacheWrite.Decimal.LessThan(p.Input.Decimal) {
 		rest = max(rest, 0)

@@ -24,22 +24,22 @@ import (
 // outcome.
 var detailFields = []string{"service", "component", "model", "response_model", "failed", "cancelled"}
 
-// maxScores is an aggregation's limit on sums, minus the sums that every report needs.
+// maxScores is the most scores in a report: an aggregation's limit on sums, minus the sums that every report needs.
 const maxScores = 11
 
 // Query is the argument of [NewReport].
 type Query struct {
 	Filter table.Filter
-	// By has the names of columns or attributes: up to 3, besides service, component, model, response_model, failed
-	// and cancelled.
+	// By lists the columns or attributes to group by. At most 3 are allowed, not counting service, component, model,
+	// response_model, failed and cancelled.
 	By []string
 	// Step also groups by time, unless it is empty. The filter must then have Since and Until.
 	Step table.Step
 	// TimeZone is the IANA name of the zone in which days and months begin. Empty means UTC.
 	TimeZone string
-	// Prices can be nil.
+	// Prices is the price list for computing costs. If it is nil, costs are unknown.
 	Prices *Prices
-	// IgnoresHops saves the queries for the warning that a selection mixes hops.
+	// IgnoresHops skips the check for requests that count twice because several services logged them.
 	IgnoresHops bool
 }
 
@@ -49,25 +49,25 @@ type Report struct {
 	// Rows is in ascending order of time, and then of the values. It has at most [table.MaxGroups] elements.
 	Rows  []Row
 	Total Totals
-	// Timeline has the same requests in steps, as unsorted Rows without scores: see [NewReportWithTimeline].
-	// With it, Revisions groups the requests by [RevisionFields]. A group's Start is its first step.
+	// Timeline splits the same requests into time steps, as unsorted Rows without scores. Revisions groups them by
+	// [RevisionFields], with each group's first step as its Start. Only [NewReportWithTimeline] sets these fields.
 	Timeline  *Report
 	Revisions []table.Group
-	// Completeness sums up the UTC days that the period touches. Of the other conditions of the filter, only those for
-	// one namespace or service apply. It is nil if it is unknown.
+	// Completeness counts the lost events on the UTC days that the period touches, or is nil if that is unknown. Of the
+	// filter's conditions, only those on namespace and service apply to it.
 	Completeness *completeness.Summary
 	// Removals lists the UTC days of the period from which the table has removed rows, of any team.
 	Removals table.Removals
 	// Unreadable lists the files whose rows the report lacks.
 	Unreadable table.UnreadableFiles
-	// CompleteUntil is zero unless Trino has answered: see [table.Aggregation]. Filter.Engine names the engine used.
+	// CompleteUntil is the time up to which Trino saw all rows. It is zero if another engine answered the query.
 	CompleteUntil time.Time
 
-	// uncounted says why Completeness may lack a day or a server. It is empty if it lacks none.
+	// uncounted says why lost events may not have been counted for some day or server. It is normally empty.
 	uncounted string
-	// signOfLoss is the limit of a verdict that may hide a loss, or completeness.LimitNone.
+	// signOfLoss is a reason to suspect losses that were not counted, or completeness.LimitNone.
 	signOfLoss completeness.ProofLimit
-	// unsettled says why events of the period may be absent above the watermark, or is completeness.LimitNone.
+	// unsettled says why the latest events of the period cannot be checked for losses yet, or is completeness.LimitNone.
 	unsettled completeness.ProofLimit
 
 	// scores names the scores that are summed. omittedScores names the scores beyond maxScores.
@@ -90,11 +90,11 @@ type Report struct {
 
 // Row is the usage of the requests that have the same values and step.
 type Row struct {
-	// Values has an element for each field of [Query.By]. NULL is the empty string.
+	// Values holds the row's value for each field of [Query.By]. NULL is the empty string.
 	Values []string
 	// Start is the beginning of the step in the query's time zone, or zero without steps.
 	Start time.Time
-	// Last is the second of the latest request, or zero without steps and a timeline.
+	// Last is the time of the row's latest request, in whole seconds. It is set only with time steps or a timeline.
 	Last table.Timestamp
 	Totals
 }
@@ -112,8 +112,8 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 }
 
 // NewReportWithTimeline is like [NewReport], and computes [Report.Timeline] in the same pass over the table. timeline
-// is the query with a step, and may begin as late as the first request. The report has no timeline if that ends
-// earlier, or if one aggregation cannot hold its fields or groups.
+// is query with a Step added, and may begin as late as the first request. Report.Timeline stays nil if the two queries
+// end at different times, or if the timeline exceeds an aggregation's limits on fields or groups.
 func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, timeline Query) (*Report, error) {
 	r, err := newEmptyReport(query)
 	if err == nil && timeline.Filter.Until.Equal(query.Filter.Until) {
@@ -152,7 +152,7 @@ func newEmptyReport(query Query) (*Report, error) {
 		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
 			table.MaxGroupFields-len(detailFields), strings.Join(detailFields, ", "))
 	}
-	// This also checks the time zone of a query whose steps do not use it.
+	// Validate the time zone here, because query.Steps ignores it unless the step is a day or a month.
 	if _, err := (table.AggregateQuery{TimeZone: query.TimeZone}).Steps(); err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (r *Report) compute(ctx context.Context, querier table.Querier) (*Report, e
 
 	periods := r.Prices.splitPeriod(r.Filter)
 	if r.Timeline != nil && r.Timeline.Filter.Since.After(r.Filter.Since) {
-		// The time before the first request can have unreadable files.
+		// Also query the time before the timeline starts, so that its unreadable files are reported.
 		before, after := r.Filter, r.Filter
 		before.Until, after.Since = r.Timeline.Filter.Since, r.Timeline.Filter.Since
 		periods = slices.Concat(r.Prices.splitPeriod(before), r.Prices.splitPeriod(after))
@@ -211,7 +211,8 @@ func (r *Report) compute(ctx context.Context, querier table.Querier) (*Report, e
 	return r, nil
 }
 
-// sampleFilter returns where to look for hops. If Trino has answered, the table server reads only the last day.
+// sampleFilter returns the filter for finding requests that several services logged. For a report from Trino, it covers
+// only the last day, because the table server runs this search itself.
 func (r *Report) sampleFilter() table.Filter {
 	filter := r.Filter
 	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-24 * time.Hour)

@@ -31,10 +31,10 @@ const (
 // Service is the state of a service in a period.
 type Service struct {
 	Namespace, Name string
-	// LastRequest is zero if the service had none in the period, nor in the [SilentDays] before.
+	// LastRequest is the time of the latest request. It is zero without one in the period or the [SilentDays] before.
 	LastRequest table.Timestamp
-	// Components is sorted by name, and empty if the period has no request. They are not summed, because a request that
-	// passes a transformer and a predictor would count twice.
+	// Components holds the usage of each component with requests in the period, sorted by name. They are not summed,
+	// because a request that passes a transformer and a predictor would count twice.
 	Components []Component
 	// Verdicts holds the completeness of each UTC day in the period. It is empty if the querier cannot tell.
 	Verdicts []completeness.Summary
@@ -50,10 +50,10 @@ type Component struct {
 
 // Outage counts the requests that a component's problem affects.
 type Outage struct {
-	// Start is the first of the latest steps in which most requests were affected, or zero for the whole period. The
-	// problem can be older.
+	// Start is when the current run of time steps with mostly affected requests began. It is zero if the counts cover the
+	// whole period instead. The problem itself can be older.
 	Start time.Time
-	// Affected is the part of Judged that has the problem. Both are weighted if IsEstimate is true.
+	// Affected counts the bad requests, and Judged all examined ones. Both include sampling weights if IsEstimate is set.
 	Affected, Judged int64
 	IsEstimate       bool
 }
@@ -70,7 +70,7 @@ func (c Component) Failing() (outage Outage, isFailing bool) {
 	return c.findOutage(func(t Totals) (int64, int64) { return t.Failures, t.Answered() })
 }
 
-// Abandoned is Failing for the requests that were cancelled before any output, as they are if a model hangs.
+// Abandoned is like [Component.Failing], but counts the requests cancelled before any output, as when a model hangs.
 func (c Component) Abandoned() (outage Outage, isAbandoned bool) {
 	return c.findOutage(func(t Totals) (int64, int64) { return t.CancelledBeforeOutput, t.Ended() })
 }
@@ -115,7 +115,7 @@ func (s *Service) HasLosses() bool {
 	return slices.ContainsFunc(s.Verdicts, completeness.Summary.NeedsAttention)
 }
 
-// rank is lower for a worse problem.
+// rank returns the service's sort key: failing services come first, then those with losses, then silent ones.
 func (s *Service) rank() int {
 	return slices.Index([]bool{s.IsFailing(), s.HasLosses(), s.IsSilent(), true}, true)
 }
@@ -195,7 +195,7 @@ func (set serviceSet) addHistory(
 	if !period.Since.IsZero() {
 		history.Since = firstDay.AddDate(0, 0, -SilentDays)
 	}
-	// After an error, the report warns that losses are unknown.
+	// Ignore the error, because the report already warns if losses are unknown.
 	verdicts, _ := ListCompleteness(ctx, querier, history)
 	for _, verdict := range verdicts {
 		service := set.add(verdict.Namespace, verdict.Service, 0)

@@ -24,7 +24,7 @@ type Totals struct {
 	// Cancelled counts the requests that their clients abandoned, which are neither Failures nor successes. It includes
 	// CancelledBeforeOutput.
 	Cancelled, CancelledBeforeOutput int64
-	// A sum is unknown if its Count is 0. InputTokens includes CachedTokens and CacheWriteTokens.
+	// These are the token totals, each unknown if its Count is 0. InputTokens includes CachedTokens and CacheWriteTokens.
 	InputTokens, CachedTokens, CacheWriteTokens, OutputTokens table.Sum
 	// WithoutResponse counts the requests whose response is pending, lost or not logged. Whether they failed is unknown,
 	// and so are their tokens.
@@ -53,7 +53,7 @@ var (
 // The group's last sums are for the scores with the given names.
 func newTotals(group table.Group, failed, cancelled string, scores []string) Totals {
 	t := Totals{Logged: group.Exchanges, Requests: group.Weight, WithoutTokens: group.Sums[4].Total}
-	// Some servers report 0 for tokens that they have not counted.
+	// Leave the token counts unknown if input and output are both 0, which some servers report instead of counting.
 	if group.Sums[0].Total > 0 || group.Sums[3].Total > 0 {
 		t.InputTokens, t.CachedTokens = group.Sums[0], group.Sums[1]
 		t.CacheWriteTokens, t.OutputTokens = group.Sums[2], group.Sums[3]

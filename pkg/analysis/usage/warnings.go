@@ -29,7 +29,7 @@ func (r *Report) Warnings() []string {
 		warn("Requests since %s may be missing, because Trino has answered, which sees only flushed rows.",
 			r.CompleteUntil.In(r.zone).Format(time.RFC3339))
 	}
-	// The rows do not show whether sampling.by was used. If so, the weights are valid only across many keys.
+	// Always add this caveat to an estimate, because the rows do not show whether sampling.by was used.
 	const keyCaveat = " With sampling.by, the figure of one user or session is no estimate: it is multiplied or missing."
 	switch c := r.Completeness; {
 	case c != nil && c.Shed > 0:
@@ -63,7 +63,7 @@ func (r *Report) Warnings() []string {
 	return append(warnings, r.completenessWarnings()...)
 }
 
-// MixesHops reports whether the report counts some requests once for each of their hops.
+// MixesHops reports whether some requests count several times, as when a gateway and its model both log them.
 func (r *Report) MixesHops() bool {
 	return len(r.mix) > 0
 }
@@ -78,7 +78,7 @@ func (r *Report) MayLackUnflushed() bool {
 	return r.Filter.Engine == table.EngineTrino && (r.Filter.Until.IsZero() || r.Filter.Until.After(r.CompleteUntil))
 }
 
-// EngineNote returns a sentence if Trino has answered, unless a warning says so.
+// EngineNote returns a sentence saying that Trino computed the report, or "" if it did not or a warning says so.
 func (r *Report) EngineNote() string {
 	if r.Filter.Engine != table.EngineTrino || r.MayLackUnflushed() {
 		return ""

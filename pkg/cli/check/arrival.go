@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// arrivalSlack is how long before a Broker's answer an event may seem to arrive. The clocks of nodes differ, and
-	// some Brokers answer only after their slowest subscriber.
+	// arrivalSlack is how much earlier a table may record an event than the sidecar records the Broker's answer. The
+	// clocks of nodes differ, and some Brokers answer only after their slowest subscriber.
 	arrivalSlack = 30 * time.Second
 	// transitTime is how long Collect gives a Broker to deliver an event.
 	transitTime = 10 * time.Second
@@ -81,7 +81,7 @@ func checkArrivals(s *Snapshot, m *Model) []Result {
 	return results
 }
 
-// explainAbsence blames the way from the Broker to the table, unless a server has refused the last event that it got.
+// explainAbsence returns the failure for events that a table lacks: it refused them, or they never reached it.
 func (t receivingTable) explainAbsence(broker, name string) Result {
 	for _, server := range t.servers {
 		metrics := server.metrics()

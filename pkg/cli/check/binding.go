@@ -123,14 +123,13 @@ func (s *Snapshot) hasOptedOut() bool {
 	return s.NamespaceObject.Value != nil && !selection.IsOptedIn(s.NamespaceObject.Value)
 }
 
-// boundModel is a Knative Service with the binding that takes precedence for it.
+// boundModel is a Knative Service together with the LoggerBinding or ClusterLoggerBinding that applies to it.
 type boundModel struct {
 	*managedModel
-	// binding is nil if no readable binding selects the service.
+	// binding is the matching binding with the highest precedence, or nil if no readable binding selects the service.
 	binding *Binding
 }
 
-// resolve sets the model's settings and rules.
 func (m *boundModel) resolve(s *Snapshot) {
 	var checkLogger rule
 	switch err := m.hiddenBinding(s); {
@@ -162,7 +161,7 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	injector := m.service.Spec.Template.Annotations[bindings.BindingAnnotationKey]
 	hasClusterBinding := strings.HasPrefix(injector, "ClusterLoggerBinding ")
 	if m.binding != nil && m.binding.Namespace != "" {
-		// A LoggerBinding reports whether another takes precedence, and is more recent than the template.
+		// Ask the LoggerBinding's status whether a ClusterLoggerBinding overrides it. The annotation may be outdated.
 		subject := m.subject(s)
 		hasClusterBinding = subject != nil &&
 			slices.ContainsFunc(subject.Problems, func(p Problem) bool { return p.Reason == "ClusterBindingApplies" })
@@ -235,7 +234,7 @@ func (m *boundModel) checkOptIn(s *Snapshot, _ *Model) []Result {
 
 	result := failuref("the namespace lacks the label %s=true", bindings.IncludeLabelKey)
 	if m.binding == nil || m.binding.Namespace == "" {
-		// A ClusterLoggerBinding without selectors matches every namespace, also those that are not meant to be logged.
+		// Do not fail: a ClusterLoggerBinding without selectors also matches namespaces that are not meant to be logged.
 		result = notLoggedf("%s", result.Message)
 	}
 	return []Result{result.withRemedy("kubectl label namespace %s %s=true --overwrite",

@@ -153,7 +153,7 @@ func diagnoseDispatcher(s *Snapshot, broker *Broker) (remedy string, isDown bool
 		return "See why:\n" + kubectl + " describe deploy " + dispatcherName, deployment.Status.ReadyReplicas == 0
 	}
 
-	// The Deployment is gone, or the user may read only the Broker's namespace. The channel reports on it there.
+	// The dispatcher's Deployment is gone or unreadable, so use the conditions of the Broker's channel instead.
 	channels := s.objectsIn(broker.Namespace).Channels.Items
 	channel := findNamed(channels, broker.Status.Annotations["knative.dev/channelName"])
 	if channel == nil {

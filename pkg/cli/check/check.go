@@ -104,7 +104,7 @@ func firstFinding(s *Snapshot, checks ...func(*Snapshot) []Result) []Result {
 	return nil
 }
 
-// routeRules follow the rules of a model's kind. They are the same for every kind.
+// routeRules check the path from the sink to the table. They run for every model, after the model's own rules.
 var routeRules = []rule{
 	{step: StepSink, run: checkSink},
 	{step: StepDelivery, run: checkDelivery},
@@ -114,7 +114,7 @@ var routeRules = []rule{
 	{step: StepTable, run: needsSink(checkTables)},
 }
 
-// Run decides every step. It reads nothing but the snapshot.
+// Run evaluates all checks, and returns their report. It reads nothing but the snapshot.
 func Run(s *Snapshot) *Report {
 	results := checkInstallation(s)
 	// logged collects the results of each model that is meant to be logged.

@@ -94,7 +94,7 @@ type collector struct {
 	ctx     context.Context
 	cluster Cluster
 	reads   sync.WaitGroup
-	// groups returns Snapshot.Groups.
+	// groups returns the cluster's API groups, which it reads only once.
 	groups func() []string
 	// forwards is a semaphore for the port forwards.
 	forwards chan struct{}
@@ -174,7 +174,6 @@ func withLabels(selector string) url.Values {
 	return url.Values{"labelSelector": {selector}}
 }
 
-// resource is a kind of object in the API.
 type resource struct {
 	group, version, plural string
 }

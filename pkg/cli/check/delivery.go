@@ -86,7 +86,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	waiting := seconds(status.Sink.WaitingSeconds)
 	readLog := agent.logCommand()
 
-	// failure is the zero value if the agent does not say why.
+	// failure is the latest delivery error. It stays zero if the sidecar reports none.
 	var failure egress.Failure
 	var result Result
 	switch {

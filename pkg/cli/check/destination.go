@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
-// The kinds of destination that the steps look into.
+// These are the kinds of sinks and subscribers whose health can be checked.
 const (
 	kindBroker         = "Broker"
 	kindService        = "Service"
@@ -96,7 +96,7 @@ func parseDestination(rawURL, namespace string) destination {
 	}
 	d.isAmbiguous = len(labels) == 2 && d.namespace != namespace
 
-	// Most Brokers share an ingress, and have the path /NAMESPACE/NAME. A RabbitMQ Broker has its own.
+	// Recognize a Broker's URL: a shared ingress with the path /NAMESPACE/NAME, or RabbitMQ's host NAME-broker-ingress.
 	segments := strings.Split(strings.Trim(parsed.Path, "/"), "/")
 	owner, isIngress := strings.CutSuffix(d.name, brokerIngressSuffix)
 	switch {
@@ -109,7 +109,6 @@ func parseDestination(rawURL, namespace string) destination {
 	}
 }
 
-// sinkDestination returns the model's sink.
 func (s *Snapshot) sinkDestination(m *Model) destination {
 	return s.refine(newDestination(m.SinkRef, m.Settings.Sink.URL, s.Namespace))
 }
@@ -151,17 +150,17 @@ type NamespaceObjects struct {
 	Brokers  List[Broker]
 	Channels List[Channel]
 	Triggers List[Trigger]
-	// Services and EndpointSlices omit those that Knative Serving creates.
+	// Services and EndpointSlices list the namespace's objects, except those that Knative Serving creates.
 	Services        List[corev1.Service]
 	EndpointSlices  List[discoveryv1.EndpointSlice]
 	KnativeServices List[KnativeService]
 
-	// Deployments and Pods include the table servers.
+	// Deployments and Pods are read to find the table servers.
 	Deployments     List[appsv1.Deployment]
 	Pods            List[corev1.Pod]
 	Claims          List[corev1.PersistentVolumeClaim]
 	NetworkPolicies List[networkingv1.NetworkPolicy]
-	// TableMetrics has the samples of each ready table server, by the name of its Deployment.
+	// TableMetrics holds the scraped metrics of each ready table server, by the name of its Deployment.
 	TableMetrics map[string]*Item[tableMetrics]
 }
 

@@ -29,7 +29,7 @@ type FilterLog struct {
 	// failures maps a subscriber's URL, without a final slash, to a description such as "answered 400". The URLs may
 	// contain secrets.
 	failures map[string]string
-	// Err is for [unread].
+	// Err is why the log could not be read. [unread] turns it into a result.
 	Err error
 }
 
@@ -83,7 +83,7 @@ func findSubscriberFailure(s *Snapshot, m *Model, trigger *Trigger, name string)
 	if !hasFailed {
 		return nil
 	}
-	// The log omits successes, so only an agent that still fails shows that the subscriber has not recovered.
+	// Fail only if a sidecar's deliveries still fail. The log omits successes, so the subscriber may have recovered.
 	status := Warning
 	if suspectsSubscriber(s, m) {
 		status = Failure

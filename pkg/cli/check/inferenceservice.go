@@ -22,7 +22,7 @@ const sidenoteGroup = "serving.kubeflow.org"
 // InferenceService is Sidenote's own InferenceService.
 type InferenceService struct {
 	metav1.ObjectMeta `json:"metadata"`
-	// Spec has the components by name.
+	// Spec maps the name of each component, such as predictor, to its settings.
 	Spec map[string]struct {
 		Logger *loggerspec.Spec `json:"logger"`
 	} `json:"spec"`

@@ -47,7 +47,7 @@ type project struct {
 	group string
 	// label is the value of nameLabelKey on its Deployments.
 	label string
-	// tested is the version in docs/install/README.md.
+	// tested is the version that Sidenote is tested with, as docs/install/README.md states it.
 	tested string
 }
 
@@ -169,7 +169,7 @@ func checkControllers(s *Snapshot) []Result {
 	}
 
 	results := []Result{checkComponent(s, bindingController)}
-	// KFServing uses the same API group, so the group's presence does not mean that this controller is expected.
+	// Check this controller only if it is deployed or needed. Its API group proves nothing, as KFServing uses it too.
 	if s.component(inferenceServiceController) != nil || s.isNeeded(inferenceServiceController) {
 		results = append(results, checkComponent(s, inferenceServiceController))
 	}

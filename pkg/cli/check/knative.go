@@ -76,7 +76,7 @@ func findAgent(template *corev1.PodTemplateSpec) (container string, args []strin
 // managedModel is a Knative Service that the control plane logs or could log, with what its controller reports.
 type managedModel struct {
 	*Model
-	// service is nil if the controller has not created it.
+	// service is the model's Knative Service, or nil if the controller has not created it.
 	service *KnativeService
 	// routes are the Revisions that get traffic, the largest share first.
 	routes []route
@@ -85,7 +85,7 @@ type managedModel struct {
 
 	// agentDelay is the controller's reason why the agent does not run yet.
 	agentDelay string
-	// isReported is true if the controller would have reported a problem with the template.
+	// isReported is true if the controller's status covers this model, so that an empty list of problems can be trusted.
 	isReported bool
 	// readyCondition is the InferenceService's condition for the component, such as PredictorReady, or nil.
 	readyCondition *Condition
@@ -94,9 +94,9 @@ type managedModel struct {
 // route is a Revision that gets traffic.
 type route struct {
 	TrafficTarget
-	// revision is nil if it was not found.
+	// revision is the Revision that the traffic target names, or nil if it was not found.
 	revision *Revision
-	// container and args are what findAgent returns for the Revision.
+	// container names the Revision's container that runs the agent, or is empty. args are the agent's arguments.
 	container string
 	args      []string
 }
@@ -185,7 +185,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		m.SinkRef = new(*ref)
 		m.SinkRef.Namespace = cmp.Or(ref.Namespace, s.Namespace)
 	}
-	// The controller reports the problems, and applies the cluster's own deny lists.
+	// Ignore the problems found here. The controller reports them, based on the cluster's actual deny lists.
 	dynamic, _ := loggerspec.Resolve(*logger, m.Metadata, loggerspec.DefaultPolicy())
 	if dynamic != nil {
 		if m.service != nil && revision != "" {
@@ -202,7 +202,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 	m.Settings = config.SettingsFor(revision, dynamic)
 }
 
-// checkObserved decides whether the status of a logger's object can be trusted. It returns nothing if it can.
+// checkObserved reports that the controller is down, or has not processed an object's latest change, or returns nil.
 func (m *managedModel) checkObserved(s *Snapshot, object *metav1.ObjectMeta, status *ObjectStatus) []Result {
 	if s.isDown(m.controller) {
 		return []Result{blockedBy(StepController)}
@@ -329,7 +329,7 @@ func (m *managedModel) checkTraffic(s *Snapshot) []Result {
 		"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)}
 }
 
-// checkQueueProxy covers the cases in which the controller has not said whether Knative runs our queue-proxy.
+// checkQueueProxy marks the step as skipped if the model needs Sidenote's queue-proxy, but no status confirms it.
 func (m *managedModel) checkQueueProxy(*Snapshot) []Result {
 	needsQueueProxy := slices.ContainsFunc(m.routes, func(r route) bool { return r.container == queueProxyContainer })
 	templateContainer, _ := findAgent(&m.service.Spec.Template)
@@ -375,9 +375,9 @@ func (m *Model) explainTruncated() Result {
 		withRemedy("Fix those that it lists, and run the check again.")
 }
 
-// checkFollowed asks the agents, and falls back on the logger.
+// checkFollowed reports the settings that the running sidecars use, or the expected settings if none has answered.
 func (m *Model) checkFollowed(s *Snapshot) Result {
-	// Check all pods for this failure first, so that another pod's warning cannot hide it.
+	// First look for any sidecar that sends forbidden bodies, so that another pod's warning cannot hide that failure.
 	for _, agent := range m.Agents {
 		isFailing := agent.Status != nil && agent.Status.Settings.Polls.IsFailing()
 		if isFailing && m.findIgnoredBan(s, agent.Status.Settings) != "" {
@@ -401,7 +401,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 			return warningf("the sidecar rejects its latest settings, and keeps its last ones").
 				withRemedy("Its log says why:\n%s", readLog)
 		case settings.Off && findProblem(m.problems, "SinkResolved") != nil:
-			// The next step names the cause.
+			// Only inform here, because the step "sink" reports the failure with its cause.
 			return infof("logging is off, because the controller refuses the sink")
 		case settings.Off:
 			return failuref("logging is off in the sidecar").

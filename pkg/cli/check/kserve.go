@@ -116,7 +116,7 @@ type kserveModel struct {
 	deployment *appsv1.Deployment
 	// template is what the next pod is created from.
 	template *corev1.PodTemplateSpec
-	// running is the pod that config is from, or the template if no pod has the agent.
+	// running is the pod whose arguments were parsed into config, or the template if no pod runs the agent.
 	running *corev1.PodTemplateSpec
 	argErrs []error
 }
@@ -144,7 +144,7 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 
 	for i := range s.Deployments.Items {
 		deployment := &s.Deployments.Items[i]
-		// The workers of a multi-node model get no requests.
+		// Skip the workers of a multi-node model, which get no requests.
 		isWorker := hasContainer(&deployment.Spec.Template.Spec, "worker-container")
 		if deployment.Labels[kserveLabelKey] != "" && !isWorker {
 			models = append(models, newStandardModeModel(s, config, deployment))
@@ -214,7 +214,6 @@ func hasKServeLogger(template *corev1.PodTemplateSpec) bool {
 	return template != nil && template.Annotations[kserveLoggerKey] != ""
 }
 
-// resolve sets the model's settings, agents and rules.
 func (m *kserveModel) resolve(s *Snapshot) {
 	m.running = m.template
 	args := m.predictArguments(s)

@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
-// The names in config/llminferenceservice.
+// These names must match the manifests in config/llminferenceservice.
 const (
 	// llmConfigName is the name of both the LLMInferenceServiceConfig and the ConfigMap.
 	llmConfigName  = "sidenote"
@@ -31,7 +31,7 @@ const (
 	llmSettingsURL = "file:///etc/sidenote/settings"
 )
 
-// The names in KServe's presets.
+// KServe's built-in LLMInferenceServiceConfigs use these container names and this port.
 const (
 	vllmContainer    = "main"
 	routingContainer = "llm-d-routing-sidecar"
@@ -92,11 +92,11 @@ func findLLMServices(s *Snapshot, models []*Model) []*Model {
 // llmModel is an LLMInferenceService with the pods that receive its requests.
 type llmModel struct {
 	podModel
-	// service is nil if it could not be read.
+	// service is the LLMInferenceService, or nil if it could not be read.
 	service *LLMService
-	// deployment is nil for a multi-node model, and if KServe has created none.
+	// deployment runs the model's pods. It is nil for a multi-node model, and if KServe has created none.
 	deployment *appsv1.Deployment
-	// spec is what new pods get. It is nil if there is neither a Deployment nor a pod.
+	// spec is the spec that new pods are created with. It is nil if there is neither a Deployment nor a pod.
 	spec *corev1.PodSpec
 	// settingsErr says why the agent rejects the namespace's ConfigMap.
 	settingsErr error
@@ -151,7 +151,7 @@ func (m *llmModel) setSettings(s *Snapshot) {
 	}
 	container := findContainer(m.spec, sidecarContainer)
 	m.config, _ = agentconfig.Parse(container.Args)
-	// An argument such as --sink=$(SINK) is valid only once it is expanded.
+	// Expand variables before looking for errors, because an argument such as --sink=$(SINK) is invalid as written.
 	_, m.argErrs = agentconfig.Parse(expandArguments(s.Namespace, new(metav1.ObjectMeta), container).values)
 	store, _ := agentconfig.NewSettingsStore(m.config, "", m.Name) // Only the control plane's URLs can be wrong.
 
@@ -166,7 +166,7 @@ func (m *llmModel) setSettings(s *Snapshot) {
 		}
 	}
 	m.Settings = store.Current()
-	// The config passes an empty value for an annotation that the model lacks, and events omit it.
+	// Drop empty attributes, as the sidecar does. They come from annotations that the model lacks.
 	maps.DeleteFunc(m.Settings.Metadata, func(_, value string) bool { return value == "" })
 }
 
@@ -178,7 +178,6 @@ func (m *llmModel) configMap(s *Snapshot) Item[corev1.ConfigMap] {
 	return s.LLMSettings
 }
 
-// condition returns a condition of the LLMInferenceService, or nil.
 func (m *llmModel) condition(conditionType string) *Condition {
 	if m.service == nil {
 		return nil
@@ -186,7 +185,7 @@ func (m *llmModel) condition(conditionType string) *Condition {
 	return m.service.Status.Condition(conditionType)
 }
 
-// checkConfig decides whether the model names the config, and whether KServe has merged it.
+// checkConfig checks that the model refers to Sidenote's LLMInferenceServiceConfig, and that KServe has merged it.
 func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 	applyConfig := "kubectl -n " + readKServeConfig(s).namespace + " apply -f llminferenceservice.yaml"
 	isConfig := func(ref loggerspec.ObjectReference) bool { return ref.Name == llmConfigName }
@@ -259,8 +258,8 @@ func (m *llmModel) isDisaggregated() bool {
 	return m.spec != nil && hasContainer(m.spec, routingContainer)
 }
 
-// checkPort finds a model that gets its prefill from another config. KServe evaluates the template actions of
-// Sidenote's config against the model's own spec, so the agent is then given the routing sidecar's port.
+// checkPort reports a port conflict between Sidenote's sidecar and llm-d's routing sidecar. It occurs if the model
+// inherits spec.prefill from another config, because Sidenote's config sees only the model's own spec.
 func (m *llmModel) checkPort(s *Snapshot) []Result {
 	if !m.isDisaggregated() || m.config.Port != llmServingPort {
 		return nil

@@ -18,7 +18,7 @@ var tableService = regexp.MustCompile(`^sidenote-table(-\d+)?$`)
 
 // TableLocations says where the exchanges of a namespace are stored.
 type TableLocations struct {
-	// Namespaces are the namespaces that have such a table, in alphabetical order.
+	// Namespaces lists the namespaces in which the tables run, in alphabetical order.
 	Namespaces []string
 	// Gap is why there may be further tables, such as a missing right. It is nil if every event was followed.
 	Gap error
@@ -43,7 +43,7 @@ func LocateTables(ctx context.Context, cluster Cluster, namespace string) (Table
 }
 
 func locateTables(s *Snapshot) TableLocations {
-	// Every kind of model has one of these workloads.
+	// If any of these lists is unreadable, a model or a Trigger, and thus its table, may be overlooked.
 	gap := cmp.Or(s.Deployments.Err, s.StatefulSets.Err, s.KnativeServices.Err, s.objectsIn(s.Namespace).Triggers.Err)
 	receivers := s.ownSubscribers()
 	for _, m := range s.Models {
@@ -85,7 +85,7 @@ func (s *Snapshot) ownSubscribers() []destination {
 	return subscribers
 }
 
-// isTable also recognizes a table by its Service's name, because the user may be unable to read its namespace.
+// isTable reports whether d is a table server. The usual Service name suffices, as its namespace may be unreadable.
 func (s *Snapshot) isTable(d destination) bool {
 	hasTableName := d.kind == kindService && tableService.MatchString(d.name) && isNamespaceName(d.namespace)
 	return hasTableName || s.findTable(d) != nil

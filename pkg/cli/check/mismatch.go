@@ -54,7 +54,7 @@ func failIgnoredFilters(t *Trigger, name string) Result {
 	}
 
 	exact, isExact := triggerfilter.ToAttributes(t.Spec.Filters)
-	// The chart sidenote-table divides the events by prefixes of this attribute.
+	// Recognize a Trigger of the chart sidenote-table, which shards events by prefixes of agentinstance.
 	isShard := strings.Contains(t.formatFilter(), `"prefix":{"agentinstance":`)
 	switch {
 	case isExact:
@@ -100,7 +100,7 @@ func (t *triggerMatch) describeDifference() string {
 	return "the filter " + t.formatFilter() + ", but " + strings.Join(differences, ", and ")
 }
 
-// describeAttribute says which values an attribute has in some of the Trigger's sets, as in `team is "risk"`.
+// describeAttribute describes an attribute's values in the given sets of events, as in `team is "risk"`.
 func (t *triggerMatch) describeAttribute(name string, sets []filteredSet) string {
 	var values, kinds []string
 	for _, set := range sets {
@@ -127,7 +127,7 @@ func (t *triggerMatch) describeAttribute(name string, sets []filteredSet) string
 func (t *Trigger) formatFilter() string {
 	var filter any = t.Spec.Filter
 	if len(t.Spec.Filters) > 0 {
-		// The API server writes the operator > as \u003e, which decoding undoes.
+		// Decode and re-encode the filters, because the API server escapes the operator > as \u003e.
 		encoded, _ := json.Marshal(t.Spec.Filters) // They were decoded from JSON.
 		var decoded any
 		_ = json.Unmarshal(encoded, &decoded)

@@ -36,12 +36,12 @@ type Model struct {
 	Settings agentconfig.Settings
 	// SinkRef is the object that the logger names as its sink, with its namespace. It is nil for a URL, and if unknown.
 	SinkRef *loggerspec.ObjectReference
-	// Metadata has the annotations and labels that a logger could list. Only the control plane's models have it.
+	// Metadata holds the annotations and labels that can become attributes, if the control plane manages the model.
 	Metadata metadata.Object
-	// Logger names the object that lists the attributes, for remedies: "LoggerBinding payloads".
+	// Logger names the object that configures the model's logging, for use in messages: "LoggerBinding payloads".
 	Logger string
 
-	// Agents has an entry for each running pod that has the agent. It is empty if the model is scaled to zero, and if
+	// Agents lists the sidecars in the model's running pods. It is empty if the model is scaled to zero, and if
 	// Snapshot.Pods could not be read.
 	Agents []*Agent
 
@@ -51,7 +51,7 @@ type Model struct {
 	deploysAgent bool
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
 	rules []rule
-	// formatRemedy says how to switch to Sidenote's format, if the logger has no field profile.
+	// formatRemedy tells the user how to switch to Sidenote's event format. If it is empty, a default text is used.
 	formatRemedy string
 	// controller is the Deployment of the control plane that serves the model, if there is one.
 	controller string

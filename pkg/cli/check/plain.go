@@ -25,7 +25,7 @@ type plainModel struct {
 	owner *workload
 	// template is the owner's pod template, or the pod itself.
 	template *corev1.PodTemplateSpec
-	// running is the pod that args are from, or the template if no pod has the agent.
+	// running is the pod from which args were read, or the template if no pod runs the agent.
 	running *corev1.PodTemplateSpec
 
 	args    arguments
@@ -118,7 +118,7 @@ func newPlainModel(
 	m.addAgents()
 
 	model.Settings = m.config.SettingsFor("", nil)
-	// An attribute without a value is not sent.
+	// Drop the attributes without a value, because the sidecar does not send them.
 	maps.DeleteFunc(model.Settings.Metadata, func(_, value string) bool { return value == "" })
 	model.Logger = "the sidecar's arguments"
 	model.rules = []rule{

@@ -68,7 +68,6 @@ func (m *podModel) currentPod() *corev1.Pod {
 	return cmp.Or(newestReady, newest)
 }
 
-// addAgents sets Agents from the pods and the configuration.
 func (m *podModel) addAgents() {
 	for _, pod := range m.pods {
 		if isRunning(pod) && hasContainer(&pod.Spec, m.container) {
@@ -130,7 +129,7 @@ func (m *podModel) checkStarted() []Result {
 		return results
 	}
 
-	// During a rollout, the model server of a new pod may still be loading.
+	// One ready sidecar is enough, because during a rollout the model server of a new pod may still be loading.
 	isServing := slices.ContainsFunc(m.Agents, func(agent *Agent) bool {
 		return agent.isReady() && (agent.Status == nil || agent.Status.Ready)
 	})
@@ -173,7 +172,7 @@ func (m *podModel) targetRemedy() string {
 	return "set the sidecar's --target to its port"
 }
 
-// isModelReady reports whether the containers other than the agent are ready. queue-proxy waits for the agent.
+// isModelReady reports whether all containers are ready, except the agent and queue-proxy, which waits for the agent.
 func (m *podModel) isModelReady(pod *corev1.Pod) bool {
 	return !slices.ContainsFunc(pod.Status.ContainerStatuses, func(status corev1.ContainerStatus) bool {
 		return !status.Ready && status.Name != m.container && status.Name != queueProxyContainer
@@ -258,7 +257,7 @@ func explainNoPods(s *Snapshot, owner *workload, resource, scaledToZero string) 
 	}
 	message := "no pod exists"
 	if owner.createError != "" {
-		// The message starts with the random name of the pod.
+		// Keep only the reason, because the message starts with the random name of the pod.
 		_, reason, _ := strings.Cut(owner.createError, " is forbidden: ")
 		message += ": " + cmp.Or(reason, owner.createError)
 	}
@@ -266,7 +265,7 @@ func explainNoPods(s *Snapshot, owner *workload, resource, scaledToZero string) 
 		withRemedy("See why:\nkubectl -n %s describe %s %s", s.Namespace, resource, workloadName)
 }
 
-// checkUnknownFields reports the unknown fields that the visible arguments do not explain, as in a mounted file.
+// checkUnknownFields warns of unknown settings that come from outside the sidecar's arguments, such as from a file.
 func (m *podModel) checkUnknownFields() []Result {
 	fields := slices.Clone(m.Settings.UnknownFields)
 	for _, reported := range m.reportedSettings() {

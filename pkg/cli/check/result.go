@@ -52,7 +52,7 @@ const (
 type Result struct {
 	Step   Step   `json:"step"`
 	Status Status `json:"status"`
-	// Models names the models that have this result. It is empty for the installation.
+	// Models names the models to which this result applies. It is empty for a result about the installation.
 	Models []string `json:"models,omitempty"`
 	// Subject names the object that the result is about, if a step has several, such as a Trigger.
 	Subject string `json:"subject,omitempty"`
@@ -134,13 +134,11 @@ func compareSeverity(a, b Result) int {
 	return cmp.Compare(slices.Index(order, a.Status), slices.Index(order, b.Status))
 }
 
-// withRemedy sets the remedy.
 func (r Result) withRemedy(format string, args ...any) Result {
 	r.Remedy = fmt.Sprintf(format, args...)
 	return r
 }
 
-// about sets the subject.
 func (r Result) about(subject string) Result {
 	r.Subject = subject
 	return r

@@ -85,7 +85,7 @@ func checkReceiver(s *Snapshot, d destination, name string) Result {
 func checkService(s *Snapshot, objects *NamespaceObjects, d destination, name string) Result {
 	service := findNamed(objects.Services.Items, d.name)
 	if service == nil {
-		// A Knative Service could have this name.
+		// Do not report the Service as missing if either list is unreadable. It could be a Knative Service.
 		if err := cmp.Or(objects.Services.Err, objects.KnativeServices.Err); err != nil {
 			return unread(err)
 		}
@@ -156,7 +156,7 @@ func countReady(endpointSlices []discoveryv1.EndpointSlice, service string) int 
 	return count
 }
 
-// checkKnativeService does not count pods, because an event wakes a Knative Service that is scaled to zero.
+// checkKnativeService checks that a Knative Service exists and is routable. It needs no pods, as an event wakes it.
 func checkKnativeService(objects *NamespaceObjects, d destination, name string) Result {
 	if objects.KnativeServices.Err != nil {
 		return unread(objects.KnativeServices.Err)

@@ -39,9 +39,9 @@ type Snapshot struct {
 	Version Item[version.Info]
 	// Groups are the API groups of the cluster. It is nil if they could not be read.
 	Groups []string
-	// System has the Deployments of Sidenote, Knative and KServe.
+	// System lists the Deployments of Sidenote, Knative and KServe.
 	System List[appsv1.Deployment]
-	// LoggerConfigs has Sidenote's ConfigMap config-logger.
+	// LoggerConfigs holds Sidenote's ConfigMap config-logger, from whichever namespace it is in.
 	LoggerConfigs   List[corev1.ConfigMap]
 	ClusterBindings List[Binding]
 	NamespaceObject Item[corev1.Namespace]
@@ -49,7 +49,7 @@ type Snapshot struct {
 	InferenceServices List[InferenceService]
 	Bindings          List[Binding]
 	KnativeServices   List[KnativeService]
-	// Revisions has only those that a Route names.
+	// Revisions lists the namespace's Revisions, except those that no Route refers to any longer.
 	Revisions List[Revision]
 
 	// KServe's LLMInferenceServices of Options.Namespace, and the ConfigMap that their agents follow.
@@ -61,12 +61,12 @@ type Snapshot struct {
 	Deployments    List[appsv1.Deployment]
 	StatefulSets   List[appsv1.StatefulSet]
 	KServeServices List[KServeService]
-	// KServeConfigs has the ConfigMaps inferenceservice-config of all namespaces.
+	// KServeConfigs lists the ConfigMaps named inferenceservice-config in all namespaces.
 	KServeConfigs List[corev1.ConfigMap]
 
-	// Destinations has the objects of Options.Namespace, and of the namespaces of sinks and subscribers, by namespace.
+	// Destinations holds the objects that events pass through, for the namespaces of the models, sinks and subscribers.
 	Destinations map[string]*NamespaceObjects
-	// FilterLog is empty unless a model's sink is an in-memory Broker.
+	// FilterLog holds the subscriber failures that an in-memory Broker has logged. It is empty for other sinks.
 	FilterLog FilterLog
 }
 
@@ -75,13 +75,13 @@ type List[T any] struct {
 	Items []T
 	// IsAbsent is true if the cluster does not have the resource, because its CRD is not installed. Err is then nil.
 	IsAbsent bool
-	// Err is for [unread].
+	// Err is why the read failed. [unread] turns it into a result.
 	Err error
 }
 
 // Item is the outcome of getting one object. Both fields are nil if it does not exist.
 type Item[T any] struct {
 	Value *T
-	// Err is for [unread].
+	// Err is why the read failed. [unread] turns it into a result.
 	Err error
 }

@@ -89,7 +89,7 @@ func (t *tableServer) hasAuthorizedAll() bool {
 	return t.metrics() != nil && t.metrics().total("events_unauthorized_total") == 0
 }
 
-// receiverStatus is the status of a step that leaves the diagnosis to the table's step.
+// receiverStatus returns OK if the server is ready, and otherwise Info, because the step "table" reports the failure.
 func (t *tableServer) receiverStatus() Status {
 	if t.isReady() {
 		return OK
@@ -137,7 +137,7 @@ func (m tableMetrics) total(name string) uint64 {
 	return uint64(total)
 }
 
-// lastEvent returns the time of the last event with a result. It is the Unix epoch if there was none.
+// lastEvent returns when the server last got an event with a result such as "accepted", or the Unix epoch if never.
 func (m tableMetrics) lastEvent(result string) time.Time {
 	return time.Unix(0, 0).Add(seconds(m[`last_event_timestamp_seconds{result="`+result+`"}`]))
 }
@@ -215,7 +215,7 @@ func describeUnusedTable(s *Snapshot, m *Model) Result {
 
 	sink := s.sinkDestination(m)
 	name := servers[0].Name
-	// A Trigger can also name the Service of a table server after that was deleted.
+	// Match by name too, because a Trigger may point to a table server's Service that has been deleted.
 	hasTrigger := slices.ContainsFunc(s.visibleTriggers(sink), func(t *Trigger) bool {
 		return s.findTable(t.subscriber()) != nil || t.subscriber().name == name
 	})
@@ -340,7 +340,8 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 	name := s.qualify(server.Namespace, server.Name)
 	readLog := fmt.Sprintf("kubectl -n %s logs deploy/%s", server.Namespace, server.Name)
 
-	// A table server that others share keeps accepting their events while it refuses this model's.
+	// isRefusing reports a recent refusal that still applies: the server has accepted nothing since, or this model's
+	// sidecar still fails. A shared server may accept other models' events meanwhile.
 	isRefusing := func(result string, directStatuses ...int) bool {
 		last := metrics.lastEvent(result)
 		isAgentRefused := hasAgent(m, func(h egress.History) bool {

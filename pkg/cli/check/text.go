@@ -128,7 +128,7 @@ func formatResult(result Result) string {
 	if result.Remedy != "" {
 		lines = nil
 		for line := range strings.SplitSeq(result.Remedy, "\n") {
-			// Commands and YAML are meant to be copied.
+			// Do not wrap commands and YAML, so that they can be copied.
 			if word, _, _ := strings.Cut(line, " "); word == "kubectl" || word == "sidenote" || word == "filter:" {
 				lines = append(lines, line)
 			} else {

@@ -79,7 +79,7 @@ func (t *Trigger) effectiveFilters(class string) []json.RawMessage {
 	case len(t.Spec.Filters) > 0:
 		return t.Spec.Filters
 	case class == classKafka, class == classKafkaNamespaced:
-		// An empty value does not even require the attribute (AttributesFilter.java in eventing-kafka-broker).
+		// Kafka ignores a filter attribute with an empty value (AttributesFilter.java in eventing-kafka-broker).
 		maps.DeleteFunc(attributes, func(_, value string) bool { return value == "" })
 	}
 	return triggerfilter.FromAttributes(attributes)
@@ -128,7 +128,7 @@ func (s *Snapshot) triggersFor(sink destination) []*Trigger {
 	return slices.DeleteFunc(s.visibleTriggers(sink), func(t *Trigger) bool { return !t.subscribesTo(sink) })
 }
 
-// eventSet is the events of one type.
+// eventSet describes the attributes of a model's events of one type.
 type eventSet struct {
 	// kind is the last part of the type, such as "request".
 	kind string
@@ -164,13 +164,13 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	if hasReports {
 		others = append(others, eventSet{report.Kind, triggerfilter.Events{Fixed: report.Fixed, Varying: report.Varying}})
 	}
-	// A drift event identifies the model as a report does, and also has its metadata.
+	// Predict drift events: they carry the fixed attributes of a report event, plus the model's metadata.
 	drift := triggerfilter.Events{Fixed: maps.Clone(report.Fixed), Varying: []string{"id", "time", "revision"}}
 	maps.Copy(drift.Fixed, settings.Metadata)
 	drift.Fixed["type"] = monitor.EventType
 	others = append(others, eventSet{"drift", drift})
 
-	// An exchange event has most attributes of a response event, and a judge's reply keeps them.
+	// Predict exchange events and the score events that answer them. Both carry most attributes of a response event.
 	for _, other := range []struct{ kind, eventType string }{
 		{"exchange", exchangeevent.Type},
 		{"score", table.ScoreEventType},
@@ -202,14 +202,13 @@ type filteredSet struct {
 // triggerMatch is what one Trigger receives from one model.
 type triggerMatch struct {
 	*Trigger
-	// class is the Broker's class.
 	class string
 	// err is why the filter cannot be evaluated.
 	err error
-	// verdict is the best match among the event types of exchanges. kinds lists the types that reach it.
+	// verdict is the filter's best match among request, response and failure events. kinds lists the types with it.
 	verdict triggerfilter.Match
 	kinds   []string
-	// sets are the events of exchanges.
+	// sets holds the filter's result for each type of event in an exchange, such as request and response.
 	sets []filteredSet
 	// otherKinds lists other event kinds that the Trigger receives, such as "report", if it excludes exchanges by type.
 	otherKinds []string
@@ -236,7 +235,7 @@ func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) 
 		return match
 	}
 
-	// A negated filter also passes reports, which lack the attribute. Do not mistake it for a filter for reports.
+	// Try other event types only if the filter rejects exchanges by type. A negated filter passes reports by accident.
 	if len(match.setsOfWantedTypes()) > 0 {
 		return match
 	}
@@ -328,7 +327,7 @@ func checkRequiredTriggers(s *Snapshot, logged [][]Result) []Result {
 	return results
 }
 
-// checkTrigger describes one match. isRequired is true if the user expects it to match.
+// checkTrigger reports whether one Trigger receives the model's events. If isRequired is true, a mismatch fails.
 func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) Result {
 	subject := s.qualify(match.Namespace, match.Name)
 	if match.class == classRabbitMQ && len(match.Spec.Filters) > 0 {
@@ -493,7 +492,7 @@ func checkSubscribers(s *Snapshot, m *Model) []Result {
 		results = append(results, unread(s.FilterLog.Err))
 	}
 
-	// A subscriber that is ready can still answer with errors.
+	// If the Broker fails without a known cause, do not call a ready subscriber OK. It may answer with errors.
 	if suspectsSubscriber(s, m) && !hasFailure(results) && !hasFailure(checkTables(s, m)) {
 		for i := range results {
 			if result := &results[i]; result.Status == OK {

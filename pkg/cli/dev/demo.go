@@ -53,8 +53,8 @@ func checkDemoFlags(cmd *cobra.Command) error {
 	return nil
 }
 
-// checkSaveDir keeps made-up and real traffic in separate tables. The demo does not continue its own table either,
-// because its stories are set in the last hours before the start. Opening the table reports an unreadable directory.
+// checkSaveDir rejects a --save directory that would mix demo traffic with other data. That includes an earlier demo's
+// directory, because the demo's incidents are timed relative to its start. Read errors surface when the table opens.
 func checkSaveDir(options Options) error {
 	entries, _ := os.ReadDir(options.SaveDir)
 	isMarker := func(entry os.DirEntry) bool { return entry.Name() == demoMarker }
@@ -85,8 +85,8 @@ func newDemoTopology() *topology {
 	return t
 }
 
-// storeDemoHistory bypasses the Broker, so that the past week is not printed. With --save, the week is in the
-// Parquet files when storeDemoHistory returns.
+// storeDemoHistory writes a week of made-up traffic directly to the table, so that it is not printed. With --save, it
+// also flushes that traffic to Parquet files.
 func (p *pipeline) storeDemoHistory(ctx context.Context) error {
 	if err := os.WriteFile(filepath.Join(p.table.dir, demoMarker), nil, 0o600); err != nil {
 		return fmt.Errorf("mark the table as made up: %w", err)

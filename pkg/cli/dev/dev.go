@@ -41,7 +41,7 @@ type Options struct {
 	ExchangeEvents bool
 	// Redact says what is redacted in the inference table.
 	Redact redact.Options
-	// Prices can be nil.
+	// Prices is the price list for computing costs, or nil.
 	Prices *usage.Prices
 	// Once sends one prediction to each sample model, prints what the Triggers receive, and exits.
 	Once bool

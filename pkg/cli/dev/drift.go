@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// driftInterval is shorter than a table server's, because dev is used interactively.
+// driftInterval is the time between drift checks. It is shorter than on a cluster, because dev is used interactively.
 const driftInterval = time.Minute
 
 // printDrift prints a summary such as:

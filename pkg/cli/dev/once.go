@@ -77,7 +77,7 @@ type deliveryLog struct {
 }
 
 func (l *deliveryLog) record(triggerName string, event *cloudevents.Event) {
-	// The agent's final report arrives during the shutdown, and is not part of the prediction.
+	// Skip the agent's final report, which arrives during the shutdown and is not part of the prediction.
 	if eventKind(event) == cloudevent.KindReport {
 		return
 	}

@@ -54,7 +54,7 @@ type pipeline struct {
 	broker  *broker.Broker
 	printer *eventPrinter
 	table   *localTable
-	// deliveries are recorded only if Options.Once is set.
+	// deliveries records the events that each Trigger received, if Options.Once is set.
 	deliveries deliveryLog
 
 	// shuttingDown is closed when the shutdown begins.
@@ -218,7 +218,7 @@ func (p *pipeline) shutdown() error {
 
 	// Deliver the Broker's backlog, including the replies that this causes.
 	p.broker.Drain()
-	// Exchanges that have only one event become rows now, and each row can cause another event.
+	// Store the exchanges that still await their second event, and deliver the exchange events that this causes.
 	expireErr := p.table.DB.ExpirePending()
 	waitWhileProgressing(p.abortCtx, func() uint64 { return p.table.ExchangeEventStats().Pending })
 	p.broker.Drain()

@@ -187,7 +187,7 @@ func (p *eventPrinter) printExchange(x exchange) {
 		addRow("output", p.formatBody(x.response, decoder.DecodeResponse, payload.Payload.Output))
 		addRow("model", formatTokenUsage(x.response))
 	}
-	// A response event repeats the reason of its request.
+	// Warn if a connection's messages were not logged one by one. Both events carry the reason, so the last one will do.
 	unsplitReason := extension(x.lastEvent(), cloudevent.Unsplit)
 	addRow("warning", table.ExplainUnsplit(unsplitReason))
 	addRow("metadata", formatMetadata(x.lastEvent()))
@@ -305,7 +305,7 @@ func formatTokenUsage(response *cloudevents.Event) string {
 
 // formatMetadata returns the user-defined attributes of an event as NAME=VALUE pairs, sorted by name.
 func formatMetadata(event *cloudevents.Event) string {
-	// The kserve profile percent-encodes the attributes themselves.
+	// Prefer the decoded values, because with the profile kserve the event's own attributes are percent-encoded.
 	decoded := metadata.DecodeAttributes(extension(event, cloudevent.EncodedAttributes))
 
 	var pairs []string

@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	// subscriberTimeout is long enough for a developer to pause a subscriber in a debugger.
+	// subscriberTimeout bounds one delivery. It is long enough for a developer to pause a subscriber in a debugger.
 	subscriberTimeout = 10 * time.Minute
 	// maxReplyBytes limits the response body of a subscriber.
 	maxReplyBytes = 64 << 20
@@ -86,7 +86,7 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 		triggers = append(triggers, broker.Trigger{
 			Name:       name,
 			BrokerPath: m.brokerPath,
-			// On a cluster, only the agent sends to this sink.
+			// Pass on only the agent's events, because on a cluster nothing else sends to this sink.
 			Filter: func(event *cloudevents.Event) bool {
 				otherKinds := []string{cloudevent.KindDrift, cloudevent.KindExchange, cloudevent.KindScore}
 				return !slices.Contains(otherKinds, eventKind(event))
@@ -124,7 +124,7 @@ type httpSubscriber struct {
 	isSink bool
 }
 
-// newHTTPSubscriber returns nil if the destination is only reachable inside a cluster.
+// newHTTPSubscriber returns a subscriber for a destination's URL, or nil if that is reachable only inside a cluster.
 func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destination) *httpSubscriber {
 	subscriberURL := reachableURL(destination)
 	if subscriberURL == "" {

@@ -69,7 +69,7 @@ func openTable(options Options, eventSink sink.Sink) (*localTable, error) {
 	}
 
 	t.Server, err = embedded.Open(embedded.Options{
-		// The Broker delivers one event at a time, so an fsync for each would limit the throughput.
+		// Disable fsync. The Broker delivers one event at a time, so an fsync for each would limit the throughput.
 		DB: db.Options{Dir: t.dir, Syncer: fsync.None{}},
 		Options: server.Options{
 			Redact:         options.Redact,

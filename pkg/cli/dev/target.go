@@ -15,9 +15,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
-// target is a model server, a gateway or a hosted API. Its agent's URL stands in for its base URL.
+// target is the model server, gateway or hosted API to which an agent forwards requests.
 type target struct {
-	// baseURL has the scheme, the host and the base path. It may be printed and stored.
+	// baseURL is the target's scheme, host and base path, without credentials. It may be printed and stored.
 	baseURL *url.URL
 	// hasV1Suffix is true if the URL ends in /v1, as the base URL of an OpenAI-compatible API does.
 	hasV1Suffix bool

@@ -112,7 +112,7 @@ func parseTargets(flagValues []string) (map[string]*target, error) {
 	targets := make(map[string]*target)
 	for _, flagValue := range flagValues {
 		name, rawURL, hasName := strings.Cut(flagValue, "=")
-		// After one of these characters, the equals sign is part of the URL.
+		// Treat the whole value as a URL if its first "=" belongs to the URL, as in http://host?key=1.
 		if !hasName || strings.ContainsAny(name, "/:?") {
 			name, rawURL = unnamedTarget, flagValue
 		}

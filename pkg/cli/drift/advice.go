@@ -54,7 +54,7 @@ func (r *driftRun) explainUndecided(ctx context.Context, result *drift.Result) e
 			service, formatPeriod(r.query.Baseline[0]))
 	}
 
-	// The traffic may have begun shortly before midnight, or at a later hour of yesterday.
+	// Look one day further back, because the traffic may have begun yesterday, after the hours that were compared.
 	recent := drift.Period{Since: result.Period.Since.AddDate(0, 0, -1), Until: result.Period.Until}
 	first, err := r.edgeTime(ctx, service, recent, true)
 	if err != nil {

@@ -28,7 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// driftGCPercent lowers the peak memory. Most of the heap is pages and numbers, which are cheap to collect.
+// driftGCPercent is the command's GOGC. A low value cuts peak memory, and is cheap as the heap holds few pointers.
 const driftGCPercent = 40
 
 type driftOptions struct {
@@ -101,7 +101,6 @@ rows or no history, or because a column or a file could not be read.`,
 	return command
 }
 
-// driftRun is one run of the command.
 type driftRun struct {
 	options  *driftOptions
 	args     []string
@@ -144,7 +143,7 @@ func (o *driftOptions) run(command *cobra.Command, args []string, backends table
 	return r.compareAll(ctx)
 }
 
-// parsePeriods returns a query without a service and a data set.
+// parsePeriods returns a query with the current period and the baseline window that the flags select.
 func (o *driftOptions) parsePeriods(filter table.Filter, now time.Time) (drift.Query, error) {
 	window, err := table.ParseBounds(o.referenceSince, o.referenceUntil, now)
 	hasWindow := !window.Since.IsZero()

@@ -30,7 +30,7 @@ func formatDrift(result *drift.Result, reference string) string {
 	}
 	text.WriteString("\n\n")
 
-	// Without a reference, each line would repeat the note.
+	// Omit the table if there are no reference rows, because each line would only say so.
 	if len(result.Findings) > 0 && result.ReferenceRows > 0 {
 		lines := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(lines, "  NAME\tNOW\tUSUAL\tFINDING")

@@ -19,13 +19,13 @@ type atomicFile struct {
 }
 
 func createAtomicFile(path string) (*atomicFile, error) {
-	// A rename would replace a link or a device, such as /dev/stdout, instead of writing to it.
+	// Accept only regular files. The final rename would replace a link or a device, such as /dev/stdout.
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s exists and is not a regular file: choose another --output", path)
 	}
 	file, err := os.CreateTemp(filepath.Dir(path), ".sidenote-*.tmp")
 	if err != nil {
-		// The temporary name means nothing to the user.
+		// Remove the temporary file's name from the error, because it means nothing to the user.
 		if pathErr, isPathErr := errors.AsType[*os.PathError](err); isPathErr {
 			err = pathErr.Err
 		}

@@ -96,9 +96,8 @@ The exit status is 1 if files of the table were unreadable, or if nothing in the
 	return command
 }
 
-// write writes the file in the format of --format.
 func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out *os.File) (*export.Summary, error) {
-	// The system's temporary directory is often small, or in memory.
+	// Put temporary files beside the output, because the system's temporary directory is often small, or in memory.
 	options := export.RowOptions{FeatureNames: o.featureNames, TempDir: filepath.Dir(o.output)}
 	if o.labelsPath != "" {
 		file, err := os.Open(o.labelsPath)
@@ -178,7 +177,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return fmt.Errorf("invalid --output: %w", err)
 	}
 	defer file.discard()
-	// An interrupt is reported below.
+	// Ignore an error from Ctrl-C here. It is reported below, with a better message.
 	if err := tableclient.WarnOfMixedHops(ctx, stderr, source, filter); err != nil && ctx.Err() == nil {
 		return err
 	}

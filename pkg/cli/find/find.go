@@ -147,7 +147,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 		return tableclient.UnreadableFilesError(unreadableFiles)
 	}
 
-	// On stderr, so that a pipe gets only the exchanges.
+	// Print the summary to stderr, so that a pipe gets only the exchanges.
 	fmt.Fprintln(command.ErrOrStderr(), summarizeFind(ctx, source, query, printed, resent))
 	return nil
 }

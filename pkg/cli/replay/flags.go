@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	// recordedValue makes --rate or --concurrency follow the recording.
+	// recordedValue is the value of --rate or --concurrency that reproduces the timing of the original requests.
 	recordedValue = "recorded"
 	// maxRecordedConcurrency bounds the requests in flight unless --concurrency is a number.
 	maxRecordedConcurrency = 64
@@ -210,7 +210,7 @@ func (f *replayFlags) parseEndpoints(config *replayConfig) (err error) {
 	return err
 }
 
-// parseModelURL returns nil for an empty value. credentialsOption names where credentials belong instead.
+// parseModelURL parses a flag's base URL, or returns nil if it is empty. Errors point to the flag credentialsOption.
 func parseModelURL(flag, value, credentialsOption string) (*url.URL, error) {
 	if value == "" {
 		return nil, nil

@@ -29,7 +29,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A replay can run in the pod of a table server, and share its memory. Below the limit, it collects garbage rarely.
+// These are a replay's GOMEMLIMIT and GOGC. The limit is low, because a replay may run in a table server's pod.
 const (
 	replayMemoryLimit = 128 << 20
 	replayGCPercent   = 400
@@ -101,13 +101,13 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	}
 }
 
-// newRefusalPrinter prints the first refusals, and then one every few seconds. The report counts them all.
+// newRefusalPrinter returns a function that prints the first 20 throttled requests, and then one every 5 seconds.
 func newRefusalPrinter(stderr io.Writer) func(replay.Refusal) {
 	sometimes := &rate.Sometimes{First: 20, Interval: 5 * time.Second}
 	return func(refusal replay.Refusal) {
 		sometimes.Do(func() {
 			if terminal.IsTerminal(os.Stderr) {
-				// This erases the progress bar. stderr would escape the control characters.
+				// Erase the progress bar. Write to os.Stderr directly, because the stderr writer escapes control characters.
 				fmt.Fprint(os.Stderr, "\r\x1b[K")
 			}
 			fmt.Fprintln(stderr, refusal)

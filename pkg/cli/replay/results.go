@@ -80,7 +80,7 @@ func (f *resultFile) discard() {
 // results, so that the replay can go on.
 type resultUpload struct {
 	results chan *table.Exchange
-	// summary is set before results is closed.
+	// summary is the replay's report as JSON. It is set before results is closed.
 	summary []byte
 	cancel  context.CancelCauseFunc
 

@@ -34,12 +34,12 @@ type replayRun struct {
 	stderr   io.Writer
 
 	report replay.ReportBuilder
-	// file is nil without --save, and upload is nil unless the source is a server.
+	// file and upload receive the results. file is nil without --save, and upload is nil unless the source is a server.
 	file   *resultFile
 	upload *resultUpload
 }
 
-// execute always returns a report. After an error, the report covers the requests replayed so far.
+// execute runs the replay, and saves its results. Even after an error, it returns a report of the requests so far.
 func (r *replayRun) execute(ctx context.Context) (*replay.Report, error) {
 	r.report.Setup = replay.NewSetup(r.config.options, time.Now())
 	models, err := r.source.Models(ctx)
@@ -78,7 +78,7 @@ func (r *replayRun) replayAll(ctx context.Context, models []table.Model) error {
 	progress, stopProgress := progress.Start(ctx, r.source, r.config.filter, r.config.limit)
 	defer stopProgress()
 
-	// If the replay ends early, that also ends a read that is waiting for the table.
+	// Cancel on return, so that a replay that ends early also stops its pending read from the table.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for result, err := range r.replayer.Run(ctx, r.selectExchanges(ctx, models)) {

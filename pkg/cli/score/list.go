@@ -69,7 +69,7 @@ func (l *scoreList) addArguments(exchange string, assignments []string) error {
 	return nil
 }
 
-// addFile detects JSON lines or CSV by the first character, because standard input has no file extension.
+// addFile adds the scores in a file, or in stdin for "-". It reads JSON lines if the text starts with "{", else CSV.
 func (l *scoreList) addFile(path string, stdin io.Reader) error {
 	var data []byte
 	var err error

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package score implements "sidenote score", which says how good exchanges were.
+// Package score implements "sidenote score", which attaches feedback and evaluation scores to exchanges.
 package score
 
 import (

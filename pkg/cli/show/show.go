@@ -94,7 +94,7 @@ type exchangeLookup struct {
 	unreadable table.UnreadableFiles
 }
 
-// find fails unless exactly one exchange has the ID.
+// find returns the exchange with an ID. It fails if none or several match.
 func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, error) {
 	query := table.Query{Projection: table.AllColumns, WithScores: true}
 	matches, err := table.FindByShortID(ctx, l.source, query, id, &l.unreadable)
@@ -186,7 +186,7 @@ func formatScore(score table.Score) string {
 
 // formatBody formats a body. text is its text column, which is empty for binary data.
 func formatBody(body payload.Body, text string) string {
-	// Indenting takes memory in proportion to the size times the depth of a body.
+	// maxIndentedBytes is the largest body to pretty-print, because indenting deeply nested JSON multiplies its size.
 	const maxIndentedBytes = 8 << 10
 
 	size := strutil.Count(len(body.Data), "byte")

@@ -26,7 +26,7 @@ func newLogger(console io.Writer, isInteractive bool) (*zap.Logger, error) {
 	config.ConsoleSeparator = "  "
 	core := zapcore.NewCore(zapcore.NewConsoleEncoder(config), zapcore.AddSync(terminal.NewWriter(console)), zap.InfoLevel)
 
-	// As in zap.NewProduction, so that a sender cannot flood the log.
+	// Sample repeated messages as zap.NewProduction does, so that a sender cannot flood the log.
 	const first, thereafter = 100, 100
 	return zap.New(zapcore.NewSamplerWithOptions(core, time.Second, first, thereafter)), nil
 }

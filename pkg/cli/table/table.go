@@ -40,12 +40,12 @@ import (
 )
 
 const (
-	// minFlushInterval keeps a mistake such as 1ms from writing a file for each exchange.
+	// minFlushInterval is the lowest --flush-interval. A mistake such as 1ms would write a file for each exchange.
 	minFlushInterval = 100 * time.Millisecond
 	maxRetentionDays = 100 * 365
-	// minDriftInterval keeps a mistake from reading four weeks of files without a pause.
+	// minDriftInterval is the lowest --drift-interval, because each check reads four weeks of files.
 	minDriftInterval = time.Second
-	// sinkVariable is set by a SinkBinding of Knative.
+	// sinkVariable is the environment variable with the default of --sink. A Knative SinkBinding sets it.
 	sinkVariable = "K_SINK"
 	// ballastBytes makes the garbage collector run less often while the heap is small, as it is during ingest. A higher
 	// GOGC would also multiply the peaks. The ballast is never accessed, so it uses no physical memory itself.
@@ -64,7 +64,7 @@ type tableOptions struct {
 
 	eventAddress string
 	routesPath   string
-	// hasRoutes is true if the flag was given, even with an empty value, which must not disable the routes silently.
+	// hasRoutes is true if --routes was given. An empty value is then an error, instead of disabling authentication.
 	hasRoutes bool
 	senders   ingest.AuthenticatorOptions
 
@@ -340,7 +340,7 @@ func (o *tableOptions) setRetentions() (err error) {
 	return nil
 }
 
-// parseRetention returns 0 for an empty value, which retains everything.
+// parseRetention parses a number of days, such as 30d. It returns 0 for an empty value, which retains everything.
 func parseRetention(flag, value string) (days int, err error) {
 	if value == "" {
 		return 0, nil

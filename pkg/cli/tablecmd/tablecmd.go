@@ -55,7 +55,6 @@ func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer)
 	return root
 }
 
-// newCommands returns the commands that both binaries have.
 func newCommands(backends Backends) []*cobra.Command {
 	commands := []*cobra.Command{
 		InGroup(GroupRun, table.NewCommand(backends)),
@@ -108,7 +107,7 @@ func wrapHelp(root *cobra.Command, width int) {
 
 	printHelp := root.HelpFunc()
 	root.SetHelpFunc(func(command *cobra.Command, args []string) {
-		// A description has the form of a doc comment: paragraphs, and indented commands.
+		// Wrap the description with Go's doc comment printer, which reflows paragraphs and keeps indented commands.
 		printer := comment.Printer{TextWidth: width, TextCodePrefix: "  "}
 		command.Long = string(printer.Text(new(comment.Parser).Parse(command.Long)))
 		printHelp(command, args)

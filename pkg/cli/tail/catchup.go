@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// maxExchangeAge is how long before its completion an exchange is assumed to have begun. One that lacks an event
-	// completes at the end of the join window.
+	// maxExchangeAge is how far before a lost connection the catch-up searches, because rows carry their start time. An
+	// exchange that lacks an event completes only after the table has waited db.DefaultJoinWindow for it.
 	maxExchangeAge = 2 * db.DefaultJoinWindow
 	// maxMissedExchanges and catchUpTimeout bound the work after a reconnect, during which new exchanges wait.
 	maxMissedExchanges = 10_000
 	catchUpTimeout     = 30 * time.Second
-	// maxRemembered far exceeds the number of exchanges that a catch-up query and the live stream can both deliver.
+	// maxRemembered is how many printed exchanges are remembered, so that none is printed twice after a reconnect.
 	maxRemembered = 100_000
 )
 
@@ -36,7 +36,7 @@ type printHistory struct {
 	digests map[table.Digest]struct{}
 	// queue lists the printed exchanges, oldest first.
 	queue []printedExchange
-	// since is later than the time of every exchange that has been forgotten, and not before the command started.
+	// since is the time from which the history is complete: the command's start, or just after the evicted exchanges.
 	since time.Time
 }
 
@@ -56,7 +56,7 @@ func rowDigest(x *table.Exchange) table.Digest {
 	return table.NewDigest(x.Namespace, x.Service, x.Component, x.Key().String(), sequences)
 }
 
-// add reports whether the exchange is new.
+// add records an exchange as printed. It returns false if the exchange was recorded before.
 func (h *printHistory) add(x *table.Exchange) bool {
 	digest := rowDigest(x)
 	h.mu.Lock()
@@ -95,7 +95,7 @@ func latest(times ...time.Time) time.Time {
 	return slices.MaxFunc(times, time.Time.Compare)
 }
 
-// backlog is the result of findBacklog.
+// backlog describes the exchanges that were missed while the connection was lost.
 type backlog struct {
 	// exchanges is the number of exchanges that were not printed. Their times are from first to last, inclusive.
 	exchanges   int

@@ -31,9 +31,9 @@ import (
 
 const (
 	reconnectInterval = 250 * time.Millisecond
-	// clusterReconnectInterval is longer because each attempt calls the API server.
+	// clusterReconnectInterval is the pause between reconnects in a cluster, where each attempt calls the API server.
 	clusterReconnectInterval = time.Second
-	// maxRefusals allows retries, because a server can rotate its token after the command has read it.
+	// maxRefusals is how many denied reconnects end the command. A retry helps if the server has just changed its token.
 	maxRefusals = 4
 )
 
@@ -209,7 +209,7 @@ type clusterSource struct {
 	followed int
 }
 
-// connect notices a new shard, because adding one restarts the other servers.
+// connect returns the server's client, or errResharded if servers were added. Adding one forces a reconnect to all.
 func (s clusterSource) connect(ctx context.Context) (*api.Client, error) {
 	info, err := tableclient.Identify(ctx, s.server)
 	if err != nil {
@@ -237,11 +237,11 @@ type follower struct {
 
 	// lastHeard is when the last update arrived. It is zero until the first connection.
 	lastHeard time.Time
-	// gapStart is the lastHeard of the first lost connection that has not been caught up on, or zero.
+	// gapStart is the time from which exchanges may have been missed. It is zero once the follower has caught up.
 	gapStart time.Time
 }
 
-// run returns nil once ctx is done. It does not retry the first connection, whose failure is probably a wrong --from.
+// run prints exchanges and reconnects until ctx is done. A failed first connection, as from a wrong --from, is final.
 func (f *follower) run(ctx context.Context) error {
 	refusals := 0
 	hasExplained := false

@@ -101,7 +101,7 @@ func (o *uiOptions) run(command *cobra.Command, _ []string) error {
 	return nil
 }
 
-// findServer returns a server that has answered, and says what its web UI shows.
+// findServer picks the table server to open, checks that it responds, and prints which data its web UI covers.
 func (o *uiOptions) findServer(ctx context.Context, stderr io.Writer) (tableclient.ClusterServer, error) {
 	if _, err := o.IsSelected(); err != nil {
 		return tableclient.ClusterServer{}, err
@@ -135,8 +135,8 @@ func (o *uiOptions) findServer(ctx context.Context, stderr io.Writer) (tableclie
 	return server, nil
 }
 
-// uiProxy passes the requests of the user's browser to a table server, which relies on the port forward for its
-// authentication. So the proxy has a token of its own.
+// uiProxy forwards the browser's requests to a table server in a cluster. It requires its own access token, because the
+// server trusts anyone who reaches it through the port forward.
 type uiProxy struct {
 	token string
 	// launchToken is a single-use substitute for token, because other users can read the browser's command line.
@@ -157,7 +157,7 @@ func newUIProxy(server tableclient.ClusterServer) *uiProxy {
 			r.Out.Header.Del("Cookie")
 			r.Out.Header.Del("Authorization")
 		},
-		// The browser trusts localhost more than it should trust a pod: its cookies reach every port.
+		// Drop the pod's cookies, which the browser would send to every port of localhost, and enforce security headers.
 		ModifyResponse: func(response *http.Response) error {
 			response.Header.Del("Set-Cookie")
 			access.SetSecurityHeaders(response.Header)
@@ -168,7 +168,7 @@ func newUIProxy(server tableclient.ClusterServer) *uiProxy {
 			http.Error(w, fmt.Sprintf("Cannot reach %s. Reload this page to try again.\n\n%v", server.Name, err),
 				http.StatusBadGateway)
 		},
-		// The browser shows a response that breaks off.
+		// Discard the proxy's log. The user already sees an interrupted response in the browser.
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
 
@@ -178,7 +178,7 @@ func newUIProxy(server tableclient.ClusterServer) *uiProxy {
 			http.Error(w, "this address cannot erase: use sidenote erase with -n", http.StatusForbidden)
 			return
 		}
-		// The proxy sets the security headers again, and browsers ignore some that occur twice.
+		// Clear the guard's security headers. The proxy sets them again, and browsers ignore some that occur twice.
 		clear(w.Header())
 		upstream.ServeHTTP(w, r)
 	}))
@@ -194,7 +194,7 @@ func (p *uiProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.guarded.ServeHTTP(w, r)
 }
 
-// openBrowser ignores failures, because the user has the address.
+// openBrowser opens a URL in the default browser. It ignores failures, because the URL has been printed too.
 func openBrowser(address string) {
 	command := exec.Command("xdg-open", address)
 	switch runtime.GOOS {

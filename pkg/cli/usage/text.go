@@ -41,7 +41,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 		headings = append(headings, strings.ToUpper(name), "SCORED")
 	}
 	printLine(names, headings)
-	// The heading names the currency.
+	// Format costs without the currency, which the column's heading already names.
 	cost := usage.Cost("", report.Column()...)
 	costWidth := len(cost.Describe(report.Total))
 	for _, row := range report.Rows {

@@ -71,7 +71,7 @@ func (m *Monitor) latestExchange(
 		if err != nil {
 			return nil, err
 		}
-		// The filter of a service that lacks a namespace or a team also matches a tenant that has appeared since.
+		// Check the tenant again: a filter without a namespace or a team also matches tenants that appeared later.
 		isOfTeam := m.options.TeamBy == "" || x.Metadata[m.options.TeamBy] == service.Team
 		if isOfTeam && x.Namespace == service.Namespace && x.Service == service.Name {
 			return x, nil

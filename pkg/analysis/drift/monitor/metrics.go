@@ -71,7 +71,7 @@ type round struct {
 	checks     []Check
 }
 
-// serviceLabels omits the team and the model, because clients can choose them, and could create unlimited series.
+// serviceLabels identifies a service in metrics. It omits team and model, with which clients could add endless series.
 type serviceLabels struct{ namespace, service string }
 
 type serviceResults struct {

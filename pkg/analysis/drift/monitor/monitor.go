@@ -80,7 +80,7 @@ type Monitor struct {
 	// mu guards the fields below.
 	mu     sync.Mutex
 	outbox outbox
-	// erasures is the result of Options.Erasures under which the events in the outbox were made.
+	// erasures is the last seen result of Options.Erasures. When it changes, the events in the outbox are dropped.
 	erasures uint64
 }
 
@@ -261,7 +261,7 @@ func (m *Monitor) Deliver(ctx context.Context) {
 	}
 }
 
-// deliverNext reports whether it has delivered an event.
+// deliverNext sends the namespace's next due event, and reports whether the sink accepted one.
 func (m *Monitor) deliverNext(ctx context.Context, namespace string) bool {
 	var event *cloudevents.Event
 	m.updateOutbox(func() { event = m.outbox.next(namespace, m.options.Now()) })

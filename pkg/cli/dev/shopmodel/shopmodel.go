@@ -70,7 +70,7 @@ func gatherFacts(messages []Message) facts {
 			known.isFollowUp = known.question != ""
 			known.question = m.Content
 		case "tool":
-			// The sub-agent's result is prose, which the script does not need.
+			// Ignore tool results that are not JSON, such as the sub-agent's prose. The script does not need them.
 			_ = json.Unmarshal([]byte(m.Content), &known)
 		}
 	}

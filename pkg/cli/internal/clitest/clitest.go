@@ -39,7 +39,7 @@ func (r Result) String() string {
 	return fmt.Sprintf("status %d\nstdout:\n%sstderr:\n%s", r.Status(), r.Stdout, r.Stderr)
 }
 
-// CLI is a program with the commands that these functions return.
+// CLI is a program under test, given as the constructors of its commands.
 type CLI []func(tableclient.Backends) *cobra.Command
 
 func (c CLI) newRoot(backends tableclient.Backends) *cobra.Command {

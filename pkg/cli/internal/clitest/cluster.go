@@ -17,12 +17,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 )
 
-// FakeCluster has the context prod, and one table in the namespace audit, which all namespaces share.
+// FakeCluster is a [tableclient.Cluster] with the context prod, and one shared table in the namespace audit.
 type FakeCluster struct {
 	Namespace    string
 	ServerURLs   []string
 	HasNoContext bool
-	// Own is a table that the selected namespace has too, or nil.
+	// Own is an additional table that runs in the selected namespace, or nil.
 	Own *tableclient.ClusterTable
 	Gap error
 }

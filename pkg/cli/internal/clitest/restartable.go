@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 )
 
-// RestartableTable keeps its port across restarts, so that no other test can take it.
+// RestartableTable is a table server for tests that keeps its port across restarts, so that no other test can take it.
 type RestartableTable struct {
 	*httptest.Server
 	T       testing.TB

@@ -13,7 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 )
 
-// Running is a command whose writes to stdout and stderr, and then its result, arrive in order.
+// Running is a command in the background. Output receives its stdout and stderr in order, and then its result.
 type Running struct {
 	T         testing.TB
 	Output    chan string

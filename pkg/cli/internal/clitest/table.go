@@ -93,7 +93,7 @@ func (tt *Table) AddRequest(id, contentType, body string) {
 	}
 }
 
-// MustFlush writes the head to blocks.
+// MustFlush writes the table's buffered rows to Parquet files, or fails the test.
 func (tt *Table) MustFlush() {
 	tt.T.Helper()
 	if err := tt.Flush(tt.T.Context()); err != nil {
@@ -101,7 +101,7 @@ func (tt *Table) MustFlush() {
 	}
 }
 
-// SharedBucket is like a catalog: it has no owner.
+// SharedBucket is storage that several table servers may use at once, as with an Iceberg catalog.
 type SharedBucket struct {
 	objstore.Storage
 }
@@ -119,7 +119,7 @@ func (tt *Table) AddToolLoop() {
 		history += fmt.Sprintf(`,{"role":"assistant","content":"Wait."},{"role":"tool","content":%q}`, result)
 		tt.AddRequest(fmt.Sprint("turn-", n), "application/json", `{"model":"llama","messages":[`+history+"]}")
 
-		// A turn whose history was not logged joins its conversation only with its response.
+		// Send a response too. Without one, a turn whose history was not logged is not assigned to its conversation.
 		event := cloudevents.New()
 		event.SetID(fmt.Sprint("answer-", n))
 		event.SetSource("my-model")

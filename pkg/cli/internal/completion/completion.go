@@ -31,7 +31,7 @@ func Register(command *cobra.Command) {
 	})
 }
 
-// flagCompletion returns nil for a flag that keeps the default, which is file names.
+// flagCompletion returns the completion function for a flag's value, or nil to complete file names.
 func flagCompletion(flag *pflag.Flag) cobra.CompletionFunc {
 	valueName, _ := pflag.UnquoteUsage(flag)
 	switch {
@@ -46,7 +46,7 @@ func flagCompletion(flag *pflag.Flag) cobra.CompletionFunc {
 	case flag.Name == "rate", flag.Name == "concurrency":
 		return completeWords("recorded")
 	case slices.Contains([]string{"file", "directory", "location", "key", "string", ""}, valueName):
-		// The last two are flags that do not name their value, and switches.
+		// Keep the default completion. pflag reports "string" for an unnamed value, and "" for a boolean flag.
 		return nil
 	default:
 		return cobra.NoFileCompletions

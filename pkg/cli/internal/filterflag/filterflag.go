@@ -30,7 +30,7 @@ type Flags struct {
 	FlagSet      *pflag.FlagSet
 	// Zone is the time zone of dates and times. Nil means the local one.
 	Zone *time.Location
-	// ShowsTimes makes the parsing name the time zone on stderr, as it does for a filter with a period.
+	// ShowsTimes makes parsing print the time zone to stderr, even if the filter sets no time range.
 	ShowsTimes bool
 	command    *cobra.Command
 }
@@ -76,7 +76,7 @@ func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 		case hasLostQuotes && len(conditions) == 0:
 			terms[i] = `"` + arg + `"`
 		case hasLostQuotes && len(conditions) == 1 && (whole.Operator.SearchesText() || isPeriod(whole)):
-			// As in output:"not sure" and time>"2026-12-21 14:00".
+			// Restore the quotes around the condition's value, as in output:"not sure" and time>"2026-12-21 14:00".
 			terms[i] = table.JoinSearch([]table.Comparison{whole}, "")
 		}
 	}
@@ -90,14 +90,14 @@ func isPeriod(c table.Comparison) bool {
 	return c.Field == table.TimeColumn.Name && err == nil
 }
 
-// ParseErasure is ParseSearch with [erasure.ParseFilter].
+// ParseErasure returns the filter for an erasure. Unlike ParseSearch, it rejects blank and ambiguous arguments.
 func (f *Flags) ParseErasure(args []string) (table.Filter, error) {
 	for _, arg := range args {
-		// An empty variable in a script must not widen an erasure.
+		// Reject a blank argument, so that an empty variable in a script cannot widen an erasure.
 		if strings.TrimSpace(arg) == "" {
 			return table.Filter{}, fmt.Errorf("invalid argument %q: must not be blank", arg)
 		}
-		// After the shell, user_id="Jane Doe" looks like the user Jane and the word Doe.
+		// Reject a condition mixed with words: the shell strips the quotes of user_id="Jane Doe", leaving the user Jane.
 		if conditions, words := table.SplitSearch(arg); len(conditions) > 0 && words != "" {
 			return table.Filter{}, fmt.Errorf("refusing to erase by %q, which can be read in several ways: "+
 				"give each condition with --where, and put a text that contains one in double quotes, as in '\"a=b c\"'", arg)

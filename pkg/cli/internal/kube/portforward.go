@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// reasonTimeout bounds the wait for the reason why the node ended a connection.
+	// reasonTimeout bounds the wait for the node's error message after a port forward has closed.
 	reasonTimeout = 2 * time.Second
 	maxErrorBytes = 4 << 10
 )
@@ -98,8 +98,8 @@ func (c *Client) DialPod(ctx context.Context, namespace, pod string, port int) (
 	return conn, nil
 }
 
-// newDialer prefers a WebSocket, which more proxies pass, as kubectl does. A WebSocket requires the right to get
-// pods/portforward. The fallback, plain SPDY, requires only the right to create it.
+// newDialer returns a dialer for a port forward. Like kubectl, it tries a WebSocket first, which needs the right to get
+// pods/portforward. It falls back to plain SPDY, which needs only the right to create it.
 func (c *Client) newDialer(ctx context.Context, namespace, pod string) (httpstream.Dialer, error) {
 	path, err := podPath(namespace, pod, "portforward")
 	if err != nil {
@@ -179,7 +179,7 @@ func (c *podConn) forward(dialer httpstream.Dialer, port int, remote net.Conn) e
 	return nil
 }
 
-// openStream closes the tunnel if it fails.
+// openStream opens the data or error stream of a port forward. If that fails, it closes the tunnel.
 func openStream(tunnel httpstream.Connection, streamType string, port int) (httpstream.Stream, error) {
 	headers := http.Header{}
 	headers.Set(corev1.StreamType, streamType)
@@ -203,7 +203,7 @@ func (c *podConn) Write(p []byte) (int, error) {
 	return n, c.explain(err)
 }
 
-// explain replaces an error of the pipe by the node's reason.
+// explain replaces a read or write error with the error message from the pod's node, if there is one.
 func (c *podConn) explain(err error) error {
 	if reason := c.reason.Load(); err != nil && reason != nil {
 		return nodeError(*reason)

@@ -64,7 +64,7 @@ func (c *Client) TableTransport(namespace, server string) *http.Transport {
 		}
 		return c.DialPod(ctx, namespace, pod, port)
 	}
-	// A browser opens six connections, and each new one takes several round trips.
+	// Keep six idle connections, as many as a browser uses, because each new port forward takes several round trips.
 	return &http.Transport{DialContext: dial, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 6}
 }
 
@@ -87,7 +87,7 @@ func (c *Client) listTableServers(ctx context.Context, namespace string) (map[st
 	}
 	servers := make(map[string][]corev1.Pod)
 	for _, pod := range pods {
-		// An evicted pod can outlive its Deployment's shard.
+		// Skip pods that have ended. An evicted pod may belong to a server that no longer exists.
 		if pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded {
 			continue
 		}
@@ -154,7 +154,7 @@ func findTableContainer(pod corev1.Pod) corev1.Container {
 	return corev1.Container{}
 }
 
-// isTableReady ignores the pod's other containers, such as the proxy of the team UI.
+// isTableReady reports whether the table server's container is ready. It ignores other containers, such as proxies.
 func isTableReady(pod corev1.Pod) bool {
 	for _, status := range pod.Status.ContainerStatuses {
 		if status.Name == findTableContainer(pod).Name {

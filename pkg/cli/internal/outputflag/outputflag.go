@@ -23,7 +23,7 @@ const (
 
 // Format is the value of the flag. The zero value is text.
 type Format struct {
-	// AllowsCSV must be set before AddTo.
+	// AllowsCSV makes csv a valid format. It must be set before AddTo.
 	AllowsCSV bool
 
 	name string

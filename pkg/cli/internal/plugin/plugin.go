@@ -26,7 +26,7 @@ func NewRenamer(root *cobra.Command) func(string) string {
 	for _, command := range root.Commands() {
 		names = append(names, command.Name())
 	}
-	// The pattern includes the host, because cobra's own messages have it already.
+	// Match an existing "kubectl " or "kn " prefix too, so that cobra's own messages do not get it twice.
 	pattern := regexp.MustCompile(`(^|[\s"'(])(?:` + host + ` )?(sidenote (?:` + strings.Join(names, "|") + `))\b`)
 	return func(text string) string { return pattern.ReplaceAllString(text, "${1}"+host+" ${2}") }
 }

@@ -111,7 +111,7 @@ func roundPredictions(x *table.Exchange) string {
 	})
 }
 
-// formatScores returns the values by which a filter selects, such as: helpful=0.5  topic=billing.
+// formatScores returns one NAME=VALUE pair per score name, such as: helpful=0.5  topic=billing.
 func formatScores(scores []table.Score) string {
 	var pairs []string
 	for name, value := range scoring.Values(scores) {
@@ -125,7 +125,7 @@ func formatField(name, text string) string {
 	return fmt.Sprintf("  %-11s  %s\n", name, text)
 }
 
-// markSnippet uses guillemets instead of colors, which a pipe or a log would lose.
+// markSnippet returns a snippet's text with each match in «guillemets». Colors would be lost in a pipe or a log.
 func markSnippet(snippet table.Snippet) string {
 	var marked strings.Builder
 	position := 0

@@ -31,9 +31,9 @@ type Cluster interface {
 
 // ClusterTables are the tables that store the exchanges of a namespace.
 type ClusterTables struct {
-	// Tables has at least one element. The namespace's own table, if it has one, is the first.
+	// Tables lists at least one table. A table that runs in the namespace itself comes first.
 	Tables []*ClusterTable
-	// Gap is why there may be further tables, or nil.
+	// Gap is the error that may have hidden further tables, such as a missing permission, or nil.
 	Gap error
 }
 
@@ -41,9 +41,9 @@ type ClusterTables struct {
 type ClusterTable struct {
 	// Context is the name of the kubeconfig context.
 	Context string
-	// Namespace is the one that the flags select. ServerNamespace is another if that namespace uses a shared table.
+	// Namespace is the namespace that the flags select. ServerNamespace is where the table runs, which may differ.
 	Namespace, ServerNamespace string
-	// Servers has at least one element, unless Err says why they cannot be used.
+	// Servers lists the table's servers. It is empty only if Err says why they cannot be used.
 	Servers []ClusterServer
 	Err     error
 }
@@ -63,12 +63,12 @@ func (t *ClusterTable) Connect(server ClusterServer) *Server {
 	if t.IsShared() {
 		name = t.ServerNamespace + "/" + name
 	}
-	// The server accepts only local host names.
+	// Use localhost in the URL, because the server rejects other Host headers. The transport picks the pod.
 	client := api.NewClient(&url.URL{Scheme: "http", Host: "localhost"}).WithTransport(name, server.Transport)
 	return &Server{Client: client, Name: name}
 }
 
-// String names the table in messages, after "in".
+// String returns a phrase for messages, such as "namespace shop of context prod".
 func (t *ClusterTable) String() string {
 	return fmt.Sprintf("namespace %s of context %s", t.Namespace, t.Context)
 }
@@ -78,7 +78,7 @@ func (t *ClusterTable) IsShared() bool {
 	return t.ServerNamespace != t.Namespace
 }
 
-// CheckServers returns t.Err with its context.
+// CheckServers returns an error that names the table if its servers cannot be used, and otherwise nil.
 func (t *ClusterTable) CheckServers() error {
 	if t.Err == nil {
 		return nil

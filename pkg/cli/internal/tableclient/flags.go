@@ -22,7 +22,7 @@ import (
 
 // ClusterFlags are the flags that [Cluster.AddFlags] defines, and the rules for when they apply.
 type ClusterFlags struct {
-	// Cluster is nil in a binary that cannot reach one.
+	// Cluster finds tables in Kubernetes. It is nil in a binary without a Kubernetes client.
 	Cluster Cluster
 	FlagSet *pflag.FlagSet
 }
@@ -43,7 +43,7 @@ func (f *ClusterFlags) IsSelected() (bool, error) {
 		if !f.FlagSet.Changed(name) {
 			continue
 		}
-		// An empty variable in a script must not select another table.
+		// Reject a blank value, so that an empty variable in a script cannot select another table.
 		if strings.TrimSpace(f.FlagSet.Lookup(name).Value.String()) == "" {
 			return false, fmt.Errorf("invalid --%s: must not be blank", name)
 		}
@@ -56,7 +56,7 @@ func (f *ClusterFlags) IsSelected() (bool, error) {
 	return isSelected, nil
 }
 
-// IsAvailable reports whether a cluster could serve a command that has no flag for a table.
+// IsAvailable reports whether the command can fall back to a cluster: a kubeconfig exists, and --from is not set.
 func (f *ClusterFlags) IsAvailable() bool {
 	return f.Cluster != nil && !f.FlagSet.Changed("from") && f.Cluster.IsConfigured()
 }
@@ -101,7 +101,7 @@ a table in a cluster, use -n, --context or --kubeconfig.`
 	}
 }
 
-// FindInCluster returns nil if the command is to use f.location. It says which table it chose, if it had a choice.
+// FindInCluster returns the cluster's table, or nil if the command should use f.Location. It prints any choice it made.
 func (f *Flags) FindInCluster(ctx context.Context, stderr io.Writer) (*ClusterTable, error) {
 	isSelected, err := f.IsSelected()
 	switch {
@@ -140,7 +140,7 @@ func (f *Flags) Open(ctx context.Context, backends Backends, stderr io.Writer) (
 	}
 }
 
-// OpenFor is Open for a user's filter. It calls [Table.Resolve].
+// OpenFor opens the selected table, and then validates and updates filter with [Table.Resolve].
 func (f *Flags) OpenFor(
 	ctx context.Context, backends Backends, stderr io.Writer, filter *table.Filter,
 ) (*Table, error) {

@@ -13,8 +13,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// AddScores implements [table.Scorer] for a table that has servers. Only one server sees an exchange until it is
-// flushed, so a score that waits on one is offered to the next. Its copies are versions of one score.
+// AddScores implements [table.Scorer]. It offers each score to one server after another until one finds its exchange,
+// because only one server sees an unflushed exchange. Copies left on other servers count as the same score.
 func (t *Table) AddScores(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
 	if t.Cluster != nil {
 		filter, err := t.Cluster.Restrict(table.ScoreFilter(request.Where))

@@ -24,14 +24,14 @@ import (
 const (
 	// connectTimeout bounds the wait for a server to say who it is.
 	connectTimeout = 30 * time.Second
-	// maxServers bounds what a server may claim about the size of its group.
+	// maxServers is the highest number of servers per table that the CLI accepts in a server's response.
 	maxServers = 1024
 )
 
 // Server is a running table server.
 type Server struct {
 	*api.Client
-	// Name identifies the server in messages. It has no credentials.
+	// Name identifies the server in messages. It contains no credentials.
 	Name string
 	// URL is the URL of the web UI, with its token. It is nil for a server in a cluster.
 	URL *url.URL
@@ -40,7 +40,7 @@ type Server struct {
 	groupSize int
 }
 
-// ConnectAll is [identifyAll] for the values of --from.
+// ConnectAll connects to the servers at the --from URLs. It fails if one is unreachable, or if a shard is missing.
 func ConnectAll(ctx context.Context, locations []string) ([]*Server, error) {
 	var servers []*Server
 	for _, from := range locations {
@@ -124,7 +124,7 @@ func missingShards(infos []table.ServerInfo) []string {
 	return missing
 }
 
-// DeploymentName follows charts/sidenote-table.
+// DeploymentName returns the name that charts/sidenote-table gives the Deployment of a shard.
 func DeploymentName(shard int) string {
 	if shard == 0 {
 		return "sidenote-table"

@@ -35,7 +35,7 @@ type Backends struct {
 	Cluster Cluster
 }
 
-// WarnOfMixedHops prints a warning if a sample shows that a filter selects several hops of one request.
+// WarnOfMixedHops warns if a filter matches the same request in several services, such as a gateway and its model.
 func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querier, filter table.Filter) error {
 	counts, err := hop.CountOrigins(ctx, querier, filter)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
-// Prices returns the prices of the table's first server. They are nil if it has none, and without a server.
+// Prices returns the price list of the table's first server, or nil if there is no list or no server.
 func (t *Table) Prices(ctx context.Context) (*usage.Prices, error) {
 	if len(t.servers) == 0 {
 		return nil, nil
@@ -41,8 +41,8 @@ func (t *Table) Removals(ctx context.Context) (table.Removals, error) {
 	return all, nil
 }
 
-// Completeness returns one verdict for each service and day: see [store.Store]. A shared table gives only those for the
-// selected namespace.
+// Completeness returns a summary of lost events for each service and day: see [store.Store]. For a shared table, it
+// covers only the selected namespace.
 func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	if len(t.servers) == 0 {
 		return nil, errors.New("only a table server counts lost events")
@@ -61,8 +61,8 @@ func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completene
 	return chooseSummaries(all), nil
 }
 
-// chooseSummaries keeps, for each service and day, the verdict with the latest watermark. A server knows all events
-// below its watermark, so a sum would count a loss several times.
+// chooseSummaries keeps, for each service and day, the summary with the latest CountedUntil. Each server knows all
+// servers' events up to that time, so a sum would count a loss several times.
 func chooseSummaries(verdicts []completeness.Summary) []completeness.Summary {
 	slices.SortStableFunc(verdicts, func(a, b completeness.Summary) int {
 		return cmp.Or(
@@ -84,8 +84,8 @@ func chooseSummaries(verdicts []completeness.Summary) []completeness.Summary {
 	return chosen
 }
 
-// addUnflushedFindings adds the findings that do not wait for the watermark, such as lost bodies. Until a server
-// flushes, no other server knows of them. Afterwards all servers do, so the higher count wins.
+// addUnflushedFindings merges into chosen the problems that only the other server may know yet, such as lost bodies. It
+// takes the higher count instead of the sum, because after a flush all servers report the same problems.
 func addUnflushedFindings(chosen *completeness.Summary, other completeness.Summary) {
 	chosen.Conflicts = max(chosen.Conflicts, other.Conflicts)
 	chosen.RequestsWhileOff = max(chosen.RequestsWhileOff, other.RequestsWhileOff)

@@ -42,7 +42,7 @@ func (w *escapingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// appendEscaped must be called with the writer's lock held.
+// appendEscaped appends p to escaped, with control characters escaped. The caller must hold w.mu.
 func (w *escapingWriter) appendEscaped(escaped, p []byte) []byte {
 	input := append(w.partialRune, p...)
 	for utf8.FullRune(input) {

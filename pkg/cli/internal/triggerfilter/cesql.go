@@ -36,7 +36,7 @@ type outcomes struct {
 	canBeTrue, canBeFalse, canFail bool
 }
 
-// anyOutcome errs on the side of Depends: it assumes that every varying attribute can be missing.
+// anyOutcome describes an expression on a varying attribute: it may be true, be false, or fail on a missing value.
 var anyOutcome = outcomes{canBeTrue: true, canBeFalse: true, canFail: true}
 
 // analysis is the outcomes of an expression, and the attributes that decide them.
@@ -56,7 +56,7 @@ func (a analysis) explanation() Explanation {
 // analyzer analyzes one expression for a set of events.
 type analyzer func(Events) analysis
 
-// newAnalyzer parses a valid expression.
+// newAnalyzer returns the analyzer for a valid CESQL expression, which it splits recursively at AND, OR and NOT.
 func newAnalyzer(source string, depth int) analyzer {
 	source = strings.TrimSpace(source)
 	if depth == maxExplainedDepth {
@@ -136,7 +136,7 @@ func combine(operator string, left, right analysis) analysis {
 // newOperandAnalyzer treats an expression as a whole: it can have any outcome if one of its attributes varies.
 func newOperandAnalyzer(source string) analyzer {
 	names := attributeNames(source)
-	// AND casts the operand to a boolean, as its own logical operator would.
+	// Append AND TRUE to cast the operand to a boolean, as the operator around it would have done.
 	expression, err := parseCESQL("(" + source + ") AND TRUE")
 	return func(events Events) analysis {
 		if err != nil || slices.ContainsFunc(names, events.varies) {
@@ -146,7 +146,7 @@ func newOperandAnalyzer(source string) analyzer {
 	}
 }
 
-// parseCESQL is cesql.Parse, which panics on some invalid input.
+// parseCESQL parses an expression. It returns an error where cesql.Parse panics on invalid input.
 func parseCESQL(source string) (expression sql.Expression, err error) {
 	defer func() {
 		if recover() != nil {

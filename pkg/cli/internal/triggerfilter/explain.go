@@ -25,7 +25,7 @@ const (
 	Always
 )
 
-// Events describes a set of events. Beyond these attributes, they have only what a Broker adds.
+// Events describes a set of events by their attributes. Any other attribute is absent, unless a Broker adds it.
 type Events struct {
 	// Fixed holds the attributes that have the same value in every event. It must have type and source.
 	Fixed map[string]string
@@ -48,7 +48,7 @@ func (e Events) sample() cloudevents.Event {
 		case "type":
 			eventContext.Type = value
 		case "source":
-			// url.URL prints an opaque reference unchanged.
+			// Store the source as Opaque, so that url.URL prints it unchanged.
 			eventContext.Source = types.URIRef{URL: url.URL{Opaque: value}}
 		default:
 			eventContext.Extensions[name] = value

@@ -30,7 +30,7 @@ const (
 
 	// ArrivalTimeExtension is added to every event, as Eventing's Broker does.
 	ArrivalTimeExtension = "knativearrivaltime"
-	// The TTL ends reply loops, and is hidden from filters and subscribers.
+	// ttlExtension counts down with each reply, which ends reply loops. Filters and subscribers do not see it.
 	ttlExtension = "knativebrokerttl"
 	defaultTTL   = 255
 )
@@ -81,9 +81,9 @@ type triggerQueue struct {
 
 type queuedEvent struct {
 	event cloudevents.Event
-	// ttl is inherited by the subscriber's reply.
+	// ttl is the remaining length allowed for a chain of replies. The subscriber's reply inherits it.
 	ttl int32
-	// origin is nil unless the event is a reply.
+	// origin is the chain of replies that led to the event. It is nil unless the event is a reply.
 	origin *hop
 }
 

@@ -28,9 +28,8 @@ func (h *hop) includes(queue *triggerQueue) bool {
 	return false
 }
 
-// reportLoops takes a chain that only a limit of the Broker has ended, and reports the Triggers that have replied in it
-// more than once. A Trigger that starts the loop, or only answers its events, is in the chain at most once. It needs
-// Broker.mu.
+// reportLoops marks each Trigger that occurs more than once in a chain of replies as looping, and calls its OnLoop.
+// Call it with Broker.mu held, when the TTL or the queue limit has ended the chain.
 func (h *hop) reportLoops() {
 	for ; h != nil; h = h.previous {
 		if h.queue.isLooping || !h.previous.includes(h.queue) {

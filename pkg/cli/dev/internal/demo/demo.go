@@ -43,7 +43,7 @@ models:
 	// start, which stores a week of visits.
 	visitInterval = 110 * time.Second
 
-	// The copywriter fails this share of its requests, since outageAge before the start.
+	// The service copywriter fails this share of its requests. Its outage began outageAge before the demo started.
 	outageFailureRate = 0.6
 	outageAge         = 5 * time.Hour
 	overloadedBody    = `{"error":{"message":"the model is overloaded"}}`
@@ -62,10 +62,10 @@ var (
 	finder     = Service{Name: "finder", team: "search", model: shopmodel.Mini}
 	copywriter = Service{Name: "copywriter", team: "marketing", model: shopmodel.Careful}
 	fraud      = Service{Name: "fraud", team: "risk", model: "fraud"}
-	// gateway was tried once, in front of the copywriter. It has been silent since.
+	// gateway is a service that forwarded a single request to copywriter, and has logged nothing since.
 	gateway = Service{Name: "gateway", team: "platform", model: copywriter.model}
 
-	// Services are the ones that still run. The list begins with the model of the shop's AI agent.
+	// Services lists the services that get live traffic. The assistant must be first.
 	Services = []Service{assistant, finder, copywriter, fraud}
 )
 

@@ -36,16 +36,16 @@ const (
 	canaryFailureRate = 0.15
 	canarySlowdown    = 2
 
-	// gatewayAge is more than a day, so that the totals of the last 24 hours count no request twice.
+	// gatewayAge is the age of the request that is logged twice. It is over a day, to keep the 24-hour totals exact.
 	gatewayAge  = 2 * day
 	gatewayTime = 40 * time.Millisecond
 
 	toolTime  = 400 * time.Millisecond
 	pauseTime = 75 * time.Second
 
-	// chatAge puts the chat with pauses on the first page.
+	// chatAge is the age of the chat with follow-up questions. It is recent, so that the web UI's first page shows it.
 	chatAge = 9 * time.Minute
-	// stopAge is over a day, so that the stopped answer's missing token counts do not affect the last 24 hours.
+	// stopAge is the age of the cancelled answer. It is over a day, so that the last 24 hours lack no token counts.
 	stopAge = gatewayAge - time.Minute
 )
 
@@ -63,7 +63,7 @@ type recorder struct {
 	models     http.Handler
 	random     *rand.Rand
 	clock, end time.Time
-	// The latest exchange.
+	// These fields identify the exchange that was recorded last.
 	service       Service
 	revision      string
 	correlationID string
@@ -72,7 +72,7 @@ type recorder struct {
 // NewHistory returns the week before now. Its questions and answers are the same on each call.
 func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	const (
-		// The wrong refund is the latest visit, so that it is on the first page.
+		// refundAge is the age of the chat with the wrong refund. It is low, so that the web UI's first page shows it.
 		refundAge       = time.Minute
 		helpfulShare    = 0.9
 		nightlyBatches  = 4
@@ -110,7 +110,7 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	}
 	r.score(0, "I paid 49.90, and got a hundred times as much. Did you take cents for euros?")
 
-	// Drift compares today with the same hours of earlier days. A job at midnight gives it enough rows at any time.
+	// Add a batch job at each midnight, so that the drift check finds enough rows at any time of day.
 	for daysAgo := range int(week/day) + 1 {
 		r.clock = latestMidnight(now).AddDate(0, 0, -daysAgo)
 		clients.lacksDistance = now.Sub(r.clock) < driftAge
@@ -134,7 +134,7 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	return r.History, nil
 }
 
-// latestMidnight returns a time that is today both for the CLI, in local time, and for the table server, in UTC.
+// latestMidnight returns the later of local and UTC midnight, which is "today" for both the CLI and the table server.
 func latestMidnight(now time.Time) time.Time {
 	local := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
 	return slices.MaxFunc([]time.Time{local, now.UTC().Truncate(day)}, time.Time.Compare)

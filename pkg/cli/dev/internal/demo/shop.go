@@ -39,9 +39,9 @@ var (
 	colors = []string{"red", "green", "blue", "white", "black", "yellow", "gray"}
 )
 
-// shop plays the applications that call the models.
+// shop simulates the applications that call the models.
 type shop struct {
-	// post returns the body of a successful response.
+	// post sends a request to a service, and returns the body of its successful response.
 	post   func(ctx context.Context, service Service, path string, body []byte) ([]byte, error)
 	random *rand.Rand
 	// pause passes the time in which a visitor reads an answer, and types a follow-up question.
@@ -52,7 +52,7 @@ type shop struct {
 	lacksDistance bool
 }
 
-// visit plays the customer or employee with the given number.
+// visit sends the requests of one simulated customer or employee. number selects the scenario.
 func (s *shop) visit(ctx context.Context, number int) error {
 	const (
 		paymentsPerBatch = 25
@@ -83,7 +83,7 @@ func (s *shop) refund(ctx context.Context, item product, order int, followUps ..
 	return s.chat(ctx, assistant, question, newTools(item, "delivered"), followUps...)
 }
 
-// tool has a fixed result, because the scripted model's arguments are known.
+// tool is a tool that the model can call. Its result is fixed, because the scripted model's arguments are known.
 type tool struct{ name, description, result string }
 
 func newTools(item product, status string) []tool {

@@ -138,7 +138,7 @@ func readFile(filename string) ([]*object, error) {
 
 // parseObject returns the object in a YAML document, or nil if the document is empty.
 func parseObject(document []byte) (*object, error) {
-	// yaml.Unmarshal would accept a number or an unquoted "yes" as an annotation, which a cluster rejects.
+	// Convert to JSON first. yaml.Unmarshal would accept a number or a bare yes as an annotation, unlike a cluster.
 	objectJSON, err := yaml.YAMLToJSONStrict(document)
 	if err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ type triggerSpec struct {
 	BrokerRef struct {
 		Name string `json:"name"`
 	} `json:"brokerRef"`
-	// Filter is ignored by Eventing's Broker if Filters is set.
+	// Filter is the older, attribute-only form of Filters. Eventing's Broker ignores it if Filters is set.
 	Filter struct {
 		Attributes map[string]string `json:"attributes"`
 	} `json:"filter"`
