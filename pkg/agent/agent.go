@@ -42,11 +42,11 @@ const (
 	// If other hosts can connect to its port, a draining agent waits for one of the three longer periods below instead.
 	// directQuietPeriod applies if the agent runs outside a pod.
 	directQuietPeriod = 5 * time.Second
-	// podQuietPeriod applies in a pod, whose clients keep sending requests until they learn that it is terminating.
-	// It is shorter than the default grace period, or a model server that ignores SIGTERM would cost the final report.
+	// podQuietPeriod is the quiet period in a pod, whose clients keep sending requests until they learn that it is
+	// terminating. It is shorter than the default grace period, so that the final report is sent before SIGKILL.
 	podQuietPeriod = 25 * time.Second
-	// queueProxyQuietPeriod applies on Knative. queue-proxy forwards until it has had no request for 30s
-	// (drainSleepDuration in Knative 1.23).
+	// queueProxyQuietPeriod is the quiet period on Knative. A draining queue-proxy keeps forwarding until it has
+	// received no request for 30s (drainSleepDuration in Knative 1.23).
 	queueProxyQuietPeriod = 32 * time.Second
 	// modelCheckInterval is how often a draining agent checks whether the model server has exited.
 	modelCheckInterval = 250 * time.Millisecond
@@ -86,13 +86,13 @@ type Environment struct {
 	Service string
 	// PollInterval overrides the default interval between polls for dynamic settings.
 	PollInterval time.Duration
-	// DrainTimeout is capture.Environment.DrainTimeout.
+	// DrainTimeout overrides the time for delivering pending events at shutdown. See [capture.Environment].
 	DrainTimeout time.Duration
 	// Listener and AdminListener, if set, are used instead of opening Config.Port and Config.AdminPort.
 	Listener      net.Listener
 	AdminListener net.Listener
-	// ExternalTarget is set if Config.Target is not in the agent's pod. The agent then verifies its certificate, serves
-	// without waiting for it, and sends requests through the returned transport. Events do not show what that changes.
+	// ExternalTarget wraps the transport to a Config.Target outside the agent's pod. If it is set, the agent verifies
+	// the target's certificate and does not wait for it to start. The wrapper's changes to a request are not logged.
 	ExternalTarget func(next http.RoundTripper) http.RoundTripper
 }
 
@@ -110,7 +110,7 @@ type Agent struct {
 	ready atomic.Bool
 	// lacksKeyPair is true while the agent waits for its first valid certificate and key.
 	lacksKeyPair atomic.Bool
-	// preStopped holds a call of preStop until watchPreStop handles it.
+	// preStopped signals watchPreStop that preStop was called.
 	preStopped chan struct{}
 	// draining is closed by Drain.
 	draining  chan struct{}
@@ -241,7 +241,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	// Deliver the remaining events, unless ctx is canceled.
 	unregister := context.AfterFunc(ctx, stopCapture)
 	defer unregister()
-	// Waiting long for a last request must not add to the time for which a sink that does not exist holds the pod.
+	// Count a long idle wait toward the drain timeout, so that a missing sink does not delay the exit even further.
 	a.capture.DrainSince(time.Now().Add(-max(idleFor-directQuietPeriod, 0)))
 	return nil
 }
@@ -277,7 +277,7 @@ func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) (id
 // it stops, but they end at the agent, which as a native sidecar gets SIGTERM only after the model server has exited.
 // Until then, each of those connections would fail a request.
 func (a *Agent) preStop() {
-	// queue-proxy drains its own clients, and has no other pod to reconnect to.
+	// Behind queue-proxy, do nothing: it drains its own clients, and could not reconnect to another pod.
 	isBehindQueueProxy := a.env.Revision != "" || a.config.ListensOnLoopback()
 	if isBehindQueueProxy {
 		return
@@ -394,7 +394,6 @@ func (a *Agent) waitForModel(ctx context.Context) bool {
 	})
 }
 
-// dialModel returns an error unless the model server accepts a connection.
 func (a *Agent) dialModel(ctx context.Context) error {
 	dialer := net.Dialer{Timeout: modelDialTimeout}
 	conn, err := dialer.DialContext(ctx, "tcp", proxy.DialAddress(a.config.Target))
@@ -409,12 +408,12 @@ func (a *Agent) dialModel(ctx context.Context) error {
 // returns the start of the final period without requests.
 func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 	if a.config.ListensOnLoopback() {
-		// Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
+		// A short wait is enough, because Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
 		return a.waitForQuietPeriod(ctx, quietPeriod)
 	}
 
-	// Once the model server has exited, no request could succeed, and the events need what is left of the grace
-	// period. That may be only two seconds for a native sidecar, which gets SIGTERM after the model server's exit.
+	// Stop serving once the model server has exited, and leave the rest of the grace period for delivering events. That
+	// may be only two seconds for a native sidecar, which gets SIGTERM after the model server's exit.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -422,8 +421,8 @@ func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 		a.waitForModelExit(ctx)
 	}()
 
-	// An agent that KServe has added has no preStop hook, while the model server may have one. Serving on costs nothing,
-	// because the model server keeps the pod alive.
+	// Keep serving until requests stop arriving. An agent that KServe injects lacks a preStop hook, so it can get
+	// SIGTERM long before the model server does. The model server keeps the pod alive anyway.
 	switch {
 	case a.env.Revision != "":
 		return a.waitForQuietPeriod(ctx, queueProxyQuietPeriod)

@@ -15,8 +15,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// keyPairInterval is the interval between reloads without a handshake. Without them, the last valid pair of an agent
-// that has no new clients could be several rotations old.
+// keyPairInterval is how often the certificate is reloaded, in addition to each TLS handshake. Otherwise an agent
+// without new clients could fall back to a certificate that is several rotations old.
 const keyPairInterval = time.Minute
 
 // keyPair holds the last valid certificate and key of a directory. The two files cannot be replaced or read in one
@@ -27,9 +27,8 @@ type keyPair struct {
 
 	// loadMu keeps a slow load from replacing the result of a later one.
 	loadMu sync.Mutex
-	// lastValid is nil until the first successful load.
+	// lastValid is the most recent certificate and key that loaded successfully, or nil.
 	lastValid *tls.Certificate
-	// isFailing reports whether the latest load failed.
 	isFailing bool
 }
 
@@ -64,7 +63,6 @@ func (p *keyPair) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	return p.load(), nil
 }
 
-// run reloads periodically until ctx is done.
 func (p *keyPair) run(ctx context.Context) {
 	ticker := time.NewTicker(keyPairInterval)
 	defer ticker.Stop()

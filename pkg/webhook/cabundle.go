@@ -26,7 +26,7 @@ import (
 	certresources "knative.dev/pkg/webhook/certificates/resources"
 )
 
-// workQueueName also appears in metrics and in the name of the leader election Lease.
+// workQueueName names the controller's work queue. It also appears in metrics and in the leader election Lease.
 const workQueueName = "ServicesWebhook"
 
 // caBundleReconciler copies the webhook's CA certificate into a MutatingWebhookConfiguration, so that the API server

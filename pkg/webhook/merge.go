@@ -76,7 +76,7 @@ func hasDifferentName(before, after map[string]any) bool {
 	return name != nil && name != "" && name != after["name"]
 }
 
-// mergeObject merges by key. original may be nil.
+// mergeObject returns original, which may be nil, with the changes from before to after applied key by key.
 func mergeObject(original, before, after map[string]any) map[string]any {
 	result := make(map[string]any)
 

@@ -153,7 +153,7 @@ func (s *sidecarInjector) mutate(
 ) error {
 	rawSpec, ok := rawService["spec"].(map[string]any)
 	if !ok {
-		// Knative Serving's validation rejects the object.
+		// Leave an object without a spec unchanged. Knative Serving's validation rejects it later.
 		return nil
 	}
 

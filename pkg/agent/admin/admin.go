@@ -27,7 +27,7 @@ import (
 const (
 	maxConnections = 64
 	maxHeaderBytes = 16 << 10
-	// readTimeout is generous because a CPU-throttled agent can be slow to read a request.
+	// readTimeout limits the time to read a request. It is generous because the agent may be CPU-throttled.
 	readTimeout  = 10 * time.Second
 	writeTimeout = time.Minute
 	idleTimeout  = time.Minute
@@ -53,7 +53,7 @@ type Status struct {
 	Model string `json:"model"`
 	// Events are the delivery statistics.
 	Events EventStats `json:"events"`
-	// Reports counts the report events, which Events includes. Any others come from requests.
+	// Reports counts the agent's own report events. They are included in Events, whose other events come from requests.
 	Reports uint64 `json:"reports"`
 	// Sink holds the last delivery and the last delivery error.
 	Sink delivery.SinkStatus `json:"sink"`
@@ -66,7 +66,7 @@ type Status struct {
 	// Unsplit counts the connections and gRPC calls whose messages were not logged one by one, keyed by the value of
 	// the "unsplit" attribute.
 	Unsplit map[string]uint64 `json:"unsplit"`
-	// Shedding is true while the memory or the spool is so full of undelivered events that exchanges are shed.
+	// Shedding is true while the agent skips logging some exchanges, because its memory or spool is nearly full.
 	Shedding bool `json:"shedding,omitempty"`
 	// MemoryUsed is the memory reserved for events, in bytes.
 	MemoryUsed int64 `json:"memoryUsed"`
@@ -137,7 +137,7 @@ func Serve(ctx context.Context, listener net.Listener, getStatus func() Status, 
 	})
 }
 
-// ServeStatus is like Serve, but serves only /status. It is for an agent whose host has its own probes and metrics.
+// ServeStatus is like Serve, but serves only /status. queue-proxy uses it, and serves its own probes and metrics.
 func ServeStatus(ctx context.Context, listener net.Listener, getStatus func() Status, logger *zap.Logger) {
 	serve(ctx, listener, getStatus, logger, func(getStatus func() Status) http.Handler {
 		return newStatusMux(getStatus)

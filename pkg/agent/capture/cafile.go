@@ -14,13 +14,13 @@ import (
 
 // caFile holds the last valid content of a file of CA certificates. It is not safe for concurrent use.
 type caFile struct {
-	// path may be empty. The file is optional: KServe mounts it only if it exists.
+	// path is the file to read, or empty. The file may be missing, because KServe mounts it only if a CA bundle exists.
 	path   string
 	logger *zap.Logger
 
 	// certs is the last content that had a PEM-encoded certificate.
 	certs string
-	// isFailing reports whether the file has lost its certificates.
+	// isFailing is true while a file that was once valid is unreadable or contains no certificate.
 	isFailing bool
 }
 

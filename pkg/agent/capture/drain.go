@@ -15,9 +15,9 @@ import (
 const (
 	// defaultDrainTimeout is how long the agent tries to deliver whatever is pending.
 	defaultDrainTimeout = 30 * time.Second
-	// maxDrainDuration is how long it tries for the events of exchanges. It is Knative's default grace period.
+	// maxDrainDuration is the longest that a shutdown waits to deliver events. It is Knative's default grace period.
 	maxDrainDuration = 5 * time.Minute
-	// finalReportTimeout is the time for the final report once those events have been delivered.
+	// finalReportTimeout is how long a shutdown waits for the final report after all other events are delivered.
 	finalReportTimeout = 5 * time.Second
 
 	// The pending events are logged after firstDrainLogDelay, and then at drainLogInterval.
@@ -27,14 +27,13 @@ const (
 
 // pendingEvents is what a shutdown has left to deliver.
 type pendingEvents struct {
-	// exchangeEvents and reports count the pending events.
 	exchangeEvents, reports uint64
-	// sinkExists is delivery.SinkStatus.Exists.
+	// sinkExists is true once the sink has answered with any status but 404.
 	sinkExists bool
 }
 
-// drainPolicy decides when a shutdown stops waiting for the sink. A pod may hold a GPU, so the deadline moves only for
-// the events of exchanges, and only for a sink that exists. It does not read the clock.
+// drainPolicy decides when a shutdown stops waiting for the sink. Waiting may tie up a GPU, so the deadline is extended
+// only while the sink exists and events other than reports are pending. The policy does not read the clock.
 type drainPolicy struct {
 	deadline    time.Time
 	maxDeadline time.Time
@@ -56,8 +55,8 @@ func (p *drainPolicy) isDone(now time.Time, pending pendingEvents) bool {
 	return !now.Before(p.deadline)
 }
 
-// waitForDelivery blocks until drainPolicy or ctx ends the wait. The kubelet may kill the process at any time, so the
-// log says what that would lose.
+// waitForDelivery blocks until drainPolicy or ctx ends the wait. It periodically logs the number of pending events,
+// because the kubelet may kill the process at any time.
 func (c *Capture) waitForDelivery(ctx context.Context, deadline time.Time) {
 	start := time.Now()
 	policy := drainPolicy{

@@ -31,10 +31,9 @@ const (
 	maxHeaderBytes = 16 << 10
 )
 
-// errRejected marks a response that claims to hold the settings but cannot be trusted, unlike an outage.
+// errRejected marks a settings response that arrived, but was too large or not validly signed.
 var errRejected = errors.New("rejected the response from --settings-url")
 
-// statusError is an unexpected HTTP status code.
 type statusError int
 
 func (e statusError) Error() string {
@@ -47,7 +46,7 @@ func (e statusError) Error() string {
 type settingsPoller struct {
 	client *http.Client
 	url    string
-	// root is Config.SettingsRoot.
+	// root is the public key with which the signed settings are verified.
 	root string
 	// etag is the ETag of the last accepted response.
 	etag string

@@ -53,7 +53,6 @@ func (t *settingsTracker) setInvalid(isInvalid bool) {
 	t.status.Invalid = isInvalid
 }
 
-// recordPoll records the result of settingsPoller.poll.
 func (t *settingsTracker) recordPoll(now time.Time, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -47,18 +47,18 @@ type Body struct {
 	Data []byte
 	// ScannedMetadata is the metadata of a request that was not captured in full, or nil.
 	ScannedMetadata *payload.Metadata
-	// ScannedClaims is set along with ScannedMetadata.
+	// ScannedClaims holds the user and session IDs found in a request that was not captured in full, or is nil.
 	ScannedClaims *payload.Claims
 	// Size is the number of bytes that passed through the agent.
 	Size int64
 	// UnseenBytes is the known size of the body beyond Size, such as the rest of a request that the model refused.
 	UnseenBytes int64
-	// MediaBytes is by how much Data has shrunk because notes have replaced its media.
+	// MediaBytes is the number of bytes saved by replacing base64 media in Data with short placeholders.
 	MediaBytes int64
 	// Complete is true if the body ended normally, and false if it was interrupted.
 	Complete bool
-	// Omitted is one of the Omitted* reasons if the event must not carry the body, and empty otherwise. With
-	// OmittedMedia, the body had lost its media before it was captured, and the event can carry the rest.
+	// Omitted is one of the Omitted* reasons if the event must not carry the body, and empty otherwise. OmittedMedia is
+	// an exception: only the base64 media was removed, and the event can carry the rest.
 	Omitted string
 	// Unsplit is one of the Unsplit* reasons if messages of the connection were not logged one by one, and empty
 	// otherwise.
@@ -204,8 +204,8 @@ func newDecompressor(compressed compressedReader, encoding string) (io.ReadClose
 		if err != nil {
 			return nil, err
 		}
-		// HTTP and gRPC mean the zlib format, but some senders leave its header out (RFC 9110, section 8.4.1.2).
-		// The header begins with the method 8, which as raw data would be a stored block with stray padding bits.
+		// "deflate" means the zlib format, but some senders omit the zlib header (RFC 9110, section 8.4.1.2). Detect
+		// the header by its compression method, 8, in the low four bits of the first byte.
 		if firstByte&0x0f == 8 {
 			return zlib.NewReader(compressed)
 		}

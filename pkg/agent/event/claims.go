@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// KeepClaims returns withoutData, which is the result of OmitData for original, with the user and the session that the
-// body of a request names, or with the ID of an LLM's response. original may come from the spool.
+// KeepClaims returns withoutData, the result of OmitData for original, with the IDs from the removed body added as
+// attributes: the user and session of a request, or the ID of an LLM's response. original may come from the spool.
 func (b *Builder) KeepClaims(original, withoutData *Event) *Event {
 	body := payload.Body{ContentType: original.DataContentType(), Data: original.Data()}
 	if original.Type() != cloudevent.TypeRequest {
@@ -29,7 +29,8 @@ func (b *Builder) KeepClaims(original, withoutData *Event) *Event {
 	return b.withClaims(withoutData, decoder.RequestClaims(body))
 }
 
-// withClaims returns a copy of an event without data, with the claims as attributes. Without claims, it returns e.
+// withClaims returns a copy of e with the user and session IDs from the request body added as attributes. The copy
+// carries no data. If claims is empty, withClaims returns e itself.
 func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	if claims == (payload.Claims{}) {
 		return e
@@ -43,7 +44,7 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 		switch {
 		case claim.Value == "", isSet, isDenied:
 		case isConfigured(&b.settings, name):
-			// Subscribers may trust the attribute, so a body must not stand in for its header.
+			// Never fill a configured attribute from the client's body, because subscribers may trust it.
 		case metadata.ValidateValue(claim.Value) != nil:
 			omitted = append(omitted, name)
 		default:
@@ -55,14 +56,14 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	return New(b.limitAttributes(attributes, omitted, ""), "", nil)
 }
 
-// isConfigured reports whether the owner defines an attribute, by a value or by a header.
+// isConfigured reports whether the settings define the named attribute, with a fixed value or from a request header.
 func isConfigured(settings *agentconfig.Settings, name string) bool {
 	_, isMetadata := settings.Metadata[name]
 	_, isHeader := settings.Headers[name]
 	return isMetadata || isHeader
 }
 
-// splitAttributes returns the arguments of limitAttributes for an event that has been built.
+// splitAttributes returns the attributes of e and, separately, the names that its omittedattributes lists.
 func splitAttributes(e *Event) (attributes []Attribute, omitted []string) {
 	for name, value := range Attributes(e) {
 		if name == cloudevent.OmittedAttributes {

@@ -15,12 +15,10 @@ import (
 // content is a decoded body, and the decision whether the event carries it.
 type content struct {
 	// data is the event's data. It is nil if the body is omitted as a whole.
-	data        []byte
-	contentType string
-	// inferenceHeaderLength is Body.InferenceHeaderLength.
+	data                  []byte
+	contentType           string
 	inferenceHeaderLength string
-	// unsplitReason is Body.Unsplit.
-	unsplitReason string
+	unsplitReason         string
 
 	// bodyBytes is the size of the whole body: decompressed if all of it could be decoded, and otherwise as it was sent.
 	bodyBytes int64
@@ -30,29 +28,28 @@ type content struct {
 	partialData []byte
 	// isPartial is true if data is only a part of the body.
 	isPartial bool
-	// lacksMedia is true if notes have replaced the media in data or partialData.
+	// lacksMedia is true if placeholders have replaced the base64 media in data or partialData.
 	lacksMedia bool
 
 	// isComplete is true if the body was not interrupted, or is usable although it was.
 	isComplete bool
-	// decoded is what the body says about itself.
+	// decoded is the metadata parsed from the body, such as the model name and the token usage.
 	decoded payload.Metadata
-	// claims are set only for a request that is omitted as a whole, and not by policy.
+	// claims are the user and session IDs from a request body that is omitted. They are empty with payload: None.
 	claims payload.Claims
-	// stream has decoded the response, and may have its merged form. It is nil if that was done in one piece.
+	// stream is the incremental decoder that has read the response, or nil if the body was parsed in one piece.
 	stream *payload.Stream
 	// mergedReason is OmittedSize or OmittedMemory if data is the merged form because the frames did not fit.
 	mergedReason string
 }
 
-// decodeRequest decodes a request body.
 func (b *Builder) decodeRequest(exchange *Exchange, body *Body) content {
 	data, contentType, err := body.decode(b.settings.MaxPayloadBytes)
 	c := content{data: data, contentType: contentType}
 	c.classify(body, err)
 
 	decoder, request := exchange.decoder, payload.Body{ContentType: contentType, Data: data}
-	// Detection has seen neither a compressed body, nor all of a body that is not sampled.
+	// Detect the protocol again. The first try skips compressed bodies, and reads only the start of unsampled ones.
 	if (body.IsCompressed() || !exchange.Sampled) && decoder.IsTentative() {
 		decoder = decoder.ForRequest(nil, request)
 	}
@@ -72,7 +69,6 @@ func (b *Builder) decodeRequest(exchange *Exchange, body *Body) content {
 	return c
 }
 
-// decodeResponse decodes a response body.
 func (b *Builder) decodeResponse(exchange *Exchange, response *Response) content {
 	data, contentType, err := response.decode(b.settings.MaxPayloadBytes)
 	c := content{data: data, contentType: contentType}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxCompressionRatio is the highest ratio that gzip can reach. It bounds the time that is spent on a body in
-	// another format, once minDecompressedBytes have been decompressed.
+	// To stop decompression bombs, output beyond minDecompressedBytes may be at most maxCompressionRatio times the size
+	// of the input. That is the highest ratio that gzip can reach.
 	maxCompressionRatio  = 1032
 	minDecompressedBytes = 32 << 20
 
@@ -84,7 +84,6 @@ func (d *Decompressor) Close() {
 	}
 }
 
-// run is the coroutine.
 func (d *Decompressor) run(yield func([]byte) bool) {
 	reader, err := newDecompressor(bufio.NewReader(&inputReader{decompressor: d, yield: yield}), d.encoding)
 	if err != nil {

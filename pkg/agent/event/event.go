@@ -46,7 +46,7 @@ const (
 // Values are stored verbatim and are not validated. New avoids the SDK's setters because they alter values that
 // Triggers filter on: SetSource percent-encodes or rejects them, and SetSubject trims Unicode white space.
 func New(attributes []Attribute, dataContentType string, data []byte) *Event {
-	// Every event has an id, a source, a type and a time. One more entry is for the sequence number.
+	// Size the map: id, source, type and time are not extensions, and the sequence number is added later.
 	extensionCount := max(len(attributes)-4, 0) + 1
 	eventContext := &cloudevents.EventContextV1{Extensions: make(map[string]any, extensionCount)}
 

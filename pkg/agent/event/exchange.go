@@ -41,17 +41,17 @@ type Exchange struct {
 	// SampledRate is the number of exchanges that a sampled one represents, because of sampling and shedding. It is 0
 	// without either.
 	SampledRate int
-	// IsShed is true if the exchange has no events, because the agent is overloaded.
+	// IsShed is true if the exchange is not logged, because the agent is overloaded.
 	IsShed bool
-	// ShedExchanges is the number of shed exchanges that this one represents if it fails.
+	// ShedExchanges counts the exchanges dropped under overload just before this one. A failure adds it to sampledrate.
 	ShedExchanges int
-	// ShedEvents is the number of gaps that the shed exchanges which this one represents have left.
+	// ShedEvents counts the events dropped under overload since the previous exchange that was sampled and logged.
 	ShedEvents int
 	// HasNoRequest is true for responses on a connection that belong to no known request.
 	HasNoRequest bool
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
-	// Chain is the value of cloudevent.AgentChain. It is empty if Hops is 0.
+	// Chain lists a token for each agent whose events led to this exchange, to detect loops. It is empty if Hops is 0.
 	Chain string
 
 	decoder         payload.Decoder
@@ -76,7 +76,7 @@ type Exchange struct {
 // Response is the outcome of an exchange.
 type Response struct {
 	Body
-	// Stream has decoded the whole body as it arrived, or is nil. Its memory is reserved by the caller.
+	// Stream is the decoder that has read the whole body as it arrived, or nil. The caller reserves its memory.
 	Stream *payload.Stream
 	// Status is the HTTP status code, or 0 if the model did not respond.
 	Status int
@@ -123,7 +123,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	}
 
 	exchange.maxExtensions = baseExtensions + len(b.metadataAttributes) + len(exchange.headerAttributes)
-	// The name in omittedattributes takes less memory than the attribute would.
+	// Count omitted attributes too. That more than covers the memory for their names in omittedattributes.
 	exchange.maxExtensions += len(exchange.omittedHeaderAttributes)
 	if request.URL.RawQuery != "" {
 		exchange.maxExtensions++ // urlquerypartial
@@ -165,7 +165,8 @@ func (x *Exchange) DetectByBody(body []byte) {
 	}
 }
 
-// failureRate returns the sampledrate of a failure, or 0 if it has none. Failures bypass sampling, but not shedding.
+// failureRate returns how many exchanges a failure event represents: its own, plus those dropped under overload just
+// before it. It returns 0 if neither sampling nor overload applies.
 func (x *Exchange) failureRate() int {
 	if x.SampledRate == 0 && x.ShedExchanges == 0 {
 		return 0
@@ -190,7 +191,7 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, cloudevent.RequestID, requestID)
 	}
-	// Envoy replaces X-Request-Id at the edge, and passes this header on.
+	// Also log X-Client-Request-Id, which survives when Envoy replaces X-Request-Id at the edge.
 	if requestID := request.Header.Get("X-Client-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, cloudevent.ClientRequestID, requestID)
 	}
@@ -202,7 +203,7 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 		attributes = appendAttribute(attributes, cloudevent.ClientTraceParent, traceParent)
 	}
 
-	// The session comes last, so that it cannot displace the owner's attributes.
+	// Add the session headers last, so that the configured headers take priority within the size limit.
 	mappings := slices.Clip(b.headerMappings)
 	for _, header := range b.sessionHeaders {
 		hasAttribute := func(mapping headerMapping) bool { return mapping.attribute == header.Attribute }
@@ -291,7 +292,7 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 	return Overhead(extensions) + x.stringBytes()
 }
 
-// BuiltEventOverhead is EventOverhead once the event exists. It is less if the body was not an LLM's after all.
+// BuiltEventOverhead is like EventOverhead, but counts the actual extensions of e instead of an upper bound.
 func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 	const laterExtensions = 1 // agentsequence
 	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes()
@@ -309,15 +310,15 @@ func (x *Exchange) stringBytes() int64 {
 // HasSuccessStatus reports whether the response is known to be a success without parsing its body. It is false for
 // LLM and agent protocols, for event streams, and for JSON that may report an error despite a 2xx status.
 func (r *Response) HasSuccessStatus(exchange *Exchange) bool {
-	// An error is short. Decompressing every prediction would undo what sampling saves.
+	// Assume that a larger compressed body is not an error, to avoid decompressing every unsampled response.
 	const maxCompressedErrorBytes = 4 << 10
 	isDecoded := r.IsEventStream() || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
 	mayHideError := r.IsCompressed() && r.Size <= maxCompressedErrorBytes
 	return r.Complete && !r.hasErrorStatus() && !isDecoded && !mayHideError && !payload.MayReportError(r.Data)
 }
 
-// cancellation returns the attribute cancelled for a failure. It is empty if the server has ended the exchange, or had
-// reported an error by the time that the client left.
+// cancellation returns whether the client canceled a failed exchange before or during the output, as the value of the
+// "cancelled" attribute. It is empty if the server ended the exchange, or had already reported an error.
 func (r *Response) cancellation(decoded *payload.Metadata) string {
 	hasError := r.Status >= http.StatusMultipleChoices || r.GRPCStatus != "" || decoded.ErrorType != ""
 	switch {

@@ -62,7 +62,7 @@ func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[strin
 	return binding.EncodingStructured, unsafeValues
 }
 
-// CanSwitchToStructured reports whether e has data that is sent in binary mode, and a format that allows either mode.
+// CanSwitchToStructured reports whether e, which carries data in binary mode, may be resent in structured mode instead.
 func CanSwitchToStructured(e *Event) bool {
 	encoding, _ := chooseEncoding(e)
 	return encoding == binding.EncodingBinary && len(e.Data()) > 0 && !hasKServeProfile(e)
@@ -82,7 +82,7 @@ func isPrintableASCII(c byte) bool {
 // HTTPMessage is an event encoded as an HTTP/1.1 message. It references the event's data, which must not be modified
 // or reused while the message is in use.
 type HTTPMessage struct {
-	// header includes the empty line that ends it.
+	// header holds the request line and the headers, including the empty line that ends them.
 	header []byte
 	body   wireData
 }
@@ -132,7 +132,7 @@ func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
 	m.body = body
 	m.addHeader("Content-Type", structuredContentType)
 
-	// If the receiver is another model, its agent has to detect a loop without parsing the body.
+	// Repeat the loop detection attributes as headers, so that a receiving agent does not have to parse the body.
 	if hops, ok := extensions(e)[cloudevent.AgentHops].(string); ok {
 		m.addHeader(HopsHeader, hops)
 	}

@@ -27,7 +27,6 @@ func (b *Builder) usesKServeProfile() bool {
 	return b.settings.Profile == agentconfig.ProfileKServe
 }
 
-// hasKServeProfile reports whether e was built with the kserve profile.
 func hasKServeProfile(e *Event) bool {
 	return strings.HasPrefix(e.Type(), cloudevent.KServeTypePrefix)
 }

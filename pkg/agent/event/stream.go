@@ -33,8 +33,8 @@ func (b *Builder) mergesStreams() bool {
 	return b.settings.Streams != agentconfig.StreamFrames
 }
 
-// canMerge reports whether the response event may have a merged stream. An exchange that is not sampled has an event
-// only if it fails, and failures are not merged.
+// canMerge reports whether a streamed response may be logged as one merged JSON response. It is false for an unsampled
+// exchange, which is logged only if it fails, because failures are not merged.
 func (b *Builder) canMerge(exchange *Exchange) bool {
 	operation := exchange.decoder.Operation()
 	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
@@ -79,7 +79,7 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 		c.decoded = exchange.decoder.ResponseMetadata(payload.Body{ContentType: c.contentType, Data: c.data})
 	}
 
-	// A missing end is the server's failure only if the agent has seen all that the server meant to send.
+	// Blame the server for a stream without its final frame only if the agent has received and decoded the whole body.
 	hasEnded := body.Complete && isDecodedInFull && response.Status == http.StatusOK
 	switch {
 	case hasEnded:
@@ -92,7 +92,7 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 	}
 }
 
-// mayBeStream is false for a single JSON object, which would be copied into a merged form for nothing.
+// mayBeStream reports whether the body may consist of several frames. It is false for a single JSON object.
 func (c *content) mayBeStream() bool {
 	isObject := bytes.HasPrefix(c.data, []byte("{")) && parseMediaType(c.contentType) == contentTypeJSON
 	return !isObject || bytes.Contains(c.data, []byte("\n{"))
@@ -127,7 +127,8 @@ func copyToStream(stream *payload.Stream, data []byte, body *Body, heldBytes int
 	return true
 }
 
-// reserveForStream reserves the stream's memory in addition to heldBytes. It gives up the merged form before it fails.
+// reserveForStream reserves memory for stream plus heldBytes, and reports whether it succeeded. If memory is short, it
+// discards the stream's merged response and tries again.
 func reserveForStream(stream *payload.Stream, body *Body, heldBytes int64) bool {
 	if body.reserve(heldBytes + stream.MemoryBytes()) {
 		return true
@@ -142,7 +143,7 @@ func (b *Builder) applyStreamFormat(response *Response, c *content) {
 	isRequested := b.mergesStreams()
 	reason := c.omittedReason
 	if reason == OmittedMedia && response.Stream != nil {
-		// That decoder has read the frames with their media, so its merged form lacks nothing.
+		// response.Stream read the frames before their media was removed, so prefer its complete merged response.
 		reason = OmittedSize
 	}
 	framesDoNotFit := reason == OmittedSize || reason == OmittedMemory
@@ -175,7 +176,7 @@ func (c *content) merge(response *Response) (merged []byte, ok bool) {
 	if response.Stream == nil {
 		heldBytes += c.stream.MemoryBytes()
 	}
-	// The result is smaller than the stream, unless most characters need escapes.
+	// Reserve memory for the merged JSON, which is normally smaller than the decoder's state.
 	if !response.reserve(heldBytes + c.stream.MemoryBytes()) {
 		return nil, false
 	}

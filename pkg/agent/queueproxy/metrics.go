@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 )
 
-// sidecarMetrics are skipped in queue-proxy, where Knative limits concurrency and no other pod reaches /status.
+// sidecarMetrics names the metrics that apply only to the sidecar container, and are not exported from queue-proxy.
 var sidecarMetrics = []string{"sidenote_requests_limit", "sidenote_admin_connections_dropped_total"}
 
 // registerMetrics registers the agent's counters and gauges with an OpenTelemetry meter, so that queue-proxy exports

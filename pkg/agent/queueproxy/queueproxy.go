@@ -40,7 +40,7 @@ const (
 //	extension.Drain()
 type Extension struct {
 	capture *capture.Capture
-	// stopStatusServer is set if capture is.
+	// stopStatusServer stops the /status endpoint. It is nil if capture is nil.
 	stopStatusServer context.CancelFunc
 	// ballast makes the garbage collector run less often on queue-proxy's small heap. It is never accessed, so it uses
 	// no physical memory. Raising GOGC instead would also multiply the memory used by events.

@@ -140,7 +140,7 @@ func (s *Store) readSecret(ctx context.Context) (*corev1.Secret, error) {
 	secret.Data = map[string][]byte{seedKey: key.Seed()}
 	secret, err = s.secrets.Update(ctx, secret, metav1.UpdateOptions{})
 	if apierrors.IsConflict(err) {
-		// Another component was first.
+		// Another component stored a key first, so use that one.
 		return s.secrets.Get(ctx, SecretName, metav1.GetOptions{})
 	}
 	return secret, err

@@ -181,7 +181,6 @@ func TemplatesEqual(ctx context.Context, a, b *Template) bool {
 	return equality.Semantic.DeepEqual(withCreateDefaults(ctx, a), withCreateDefaults(ctx, b))
 }
 
-// withCreateDefaults returns a copy of template with the defaults that Knative Serving sets on creation.
 func withCreateDefaults(ctx context.Context, template *Template) *Template {
 	template = template.DeepCopy()
 	template.SetDefaults(apis.WithinCreate(ctx))

@@ -33,7 +33,6 @@ type NamespaceLimits struct {
 	HasRunningPods bool
 }
 
-// limitRangeItems returns the items of the given type from all LimitRanges.
 func (l NamespaceLimits) limitRangeItems(limitType corev1.LimitType) []corev1.LimitRangeItem {
 	var items []corev1.LimitRangeItem
 	for _, limitRange := range l.Ranges {
@@ -227,7 +226,6 @@ func (l NamespaceLimits) podUsage(template *Template) corev1.ResourceList {
 	return usage
 }
 
-// addUsage adds each quantity in list to usage, under its prefixed name.
 func addUsage(usage corev1.ResourceList, prefix corev1.ResourceName, list corev1.ResourceList) {
 	for name, quantity := range list {
 		total := usage[prefix+name]

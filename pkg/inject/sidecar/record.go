@@ -95,7 +95,6 @@ func parseRecord(template *Template) *InjectionRecord {
 	return record
 }
 
-// recordAnnotation returns the raw record annotation, or "" if there is none.
 func recordAnnotation(template *Template) string {
 	return template.Annotations[bindings.RecordAnnotationKey]
 }

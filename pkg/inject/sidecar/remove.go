@@ -142,7 +142,7 @@ func (m templateMerge) mergeContainer(index int, name string) *corev1.Container 
 	}
 	agent := findAgentContainer(m.base)
 	if agent != nil && imageRepository(result.Image) == imageRepository(agent.Image) {
-		// The kn CLI pins the first container to the image digest of the serving container, which is now the agent.
+		// Restore the image. The kn CLI pins the first container to the serving container's image, now the agent's.
 		result.Image = original.Image
 	}
 	return result

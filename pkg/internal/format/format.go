@@ -93,13 +93,13 @@ func neededDecimals(value float64) int32 {
 	return leadingZeros + 3
 }
 
-// fixed rounds 0.125 up, as an accountant does.
+// fixed formats value with the given decimals and thousands separators. Halves round away from zero: 0.125 to 0.13.
 func fixed(value float64, decimals int32) string {
 	return strutil.GroupThousands(decimal.NewFromFloat(value).StringFixed(decimals))
 }
 
-// Percent writes a share, where 1 is all, with two significant digits: 0.42 %, 4.2 %, 42 %. It keeps 0 % and 100 % for
-// none and all, because a few requests can matter.
+// Percent formats a fraction of 1 as a percentage with two significant digits: 0.42 %, 4.2 %, 42 %. It never rounds a
+// value between 0 and 1 to 0 % or 100 %, because a few requests can matter.
 func Percent(share float64) string {
 	switch percent := 100 * share; {
 	case percent > 0 && percent < 0.01:

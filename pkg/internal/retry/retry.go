@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package retry computes how long to wait before another attempt. Only [Sleep] has a clock.
+// Package retry computes how long to wait before another attempt. Only [Sleep] uses the real clock.
 package retry
 
 import (

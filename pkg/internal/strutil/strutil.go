@@ -45,7 +45,7 @@ func TruncateRunes(s string, maxRunes int) string {
 	return string([]rune(s)[:maxRunes]) + "…"
 }
 
-// PreviewEnds is like Preview, but keeps both ends of s. A prompt with retrieved text has its question at the end.
+// PreviewEnds is like Preview, but keeps both ends of s, because a long prompt often ends with the actual question.
 func PreviewEnds(s string) string {
 	return Abridge(strings.Join(strings.Fields(s), " "), maxPreviewRunes)
 }

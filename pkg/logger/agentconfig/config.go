@@ -144,7 +144,7 @@ func isValidTarget(target *url.URL) bool {
 	case "http":
 		return target.Host != ""
 	case "https":
-		// The agent does not verify the model server's certificate.
+		// Allow https only on loopback, because the agent does not verify the model server's certificate.
 		return net.ParseIP(target.Hostname()).IsLoopback()
 	default:
 		return false

@@ -130,7 +130,7 @@ func Parse(args []string) (Config, []error) {
 
 		definition := flags.Lookup(name)
 		if definition == nil && strings.Contains(name, "/") {
-			// It is the value of a misspelled flag, and the path of a URL can be a secret.
+			// Do not quote the argument: it may be a secret URL that follows a misspelled flag.
 			errs = append(errs, errors.New("a URL or a path without a flag: see --help"))
 			continue
 		}
@@ -157,7 +157,7 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 	if flags.settingsYAML != "" {
 		settings, err := ParseSettings([]byte(flags.settingsYAML))
 		if err != nil {
-			// The events still name their model, so that its team can find them.
+			// The settings are invalid. Turn off payloads, but keep the model's names so that its events can be found.
 			settings = Settings{
 				Service:          settings.Service,
 				InferenceService: settings.InferenceService,

@@ -23,7 +23,7 @@ import (
 
 const (
 	referenceURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/reference/settings.md"
-	// maxUnknownFields is how many unknown fields of one document are named.
+	// maxUnknownFields is the maximum number of unknown fields that ParseSettings reports.
 	maxUnknownFields = 8
 )
 
@@ -46,7 +46,7 @@ func ParseSettings(settingsYAML []byte) (Settings, error) {
 		return settings, err
 	}
 
-	// The first document ends at its closing brace, as in "{service: chat}, payload: None".
+	// Reject input after the first YAML document, or "{service: chat}, payload: None" would silently lose a field.
 	for {
 		var rest any
 		err := decoder.Decode(&rest)
@@ -75,7 +75,7 @@ func (s *Settings) decode(node *yaml.Node, target reflect.Value, path []string) 
 	case reflect.Struct:
 		isValid = node.Decode(&children) == nil
 	case reflect.Float64:
-		// The CRDs quote a percentage. An explicit 0 would be taken for the default, which is 100.
+		// Accept a quoted percentage too, as in the CRDs. Reject 0, which would be read as unset and so as 100 percent.
 		var text string
 		_ = node.Decode(&text) // On an error, text stays empty, which is not a number.
 		number, err := strconv.ParseFloat(text, 64)

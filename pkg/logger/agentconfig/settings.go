@@ -54,15 +54,15 @@ type Settings struct {
 	Sink Destination `yaml:"sink,omitempty"`
 	// Off disables logging. The agent still proxies requests.
 	Off bool `yaml:"off,omitempty"`
-	// SinkRefused means that Off is set because the sink is forbidden or would form a loop. The agent then does not
-	// report later requests to its previous sink, which may be the same one.
+	// SinkRefused means that Off is set because the sink is forbidden or would form a loop. After its final report, the
+	// agent then sends no more reports to its previous sink, which may be the refused one.
 	SinkRefused bool `yaml:"sinkRefused,omitempty"`
 	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
 	Mode Mode `yaml:"mode,omitempty"`
 	// Paths selects the requests to log. By default, all are logged except health checks, probes and the routes
 	// of payload.Routes.
 	Paths PathFilter `yaml:"paths,omitempty"`
-	// ProbePath is Config.ProbePath. It belongs to the pod, so dynamic settings cannot change it.
+	// ProbePath is the path of the readiness probe, copied from Config. Dynamic settings cannot change it.
 	ProbePath string `yaml:"-"`
 	// Payload selects whether events include bodies. Defaults to PayloadAll.
 	Payload Payload `yaml:"payload,omitempty"`
@@ -80,7 +80,7 @@ type Settings struct {
 	// Delivery configures retries and the dead letter sink.
 	Delivery Delivery `yaml:"delivery,omitempty"`
 
-	// UnknownFields describes the first fields that ParseSettings did not know, each with its name and the right form.
+	// UnknownFields holds a message with a suggested fix for each unknown field, up to maxUnknownFields.
 	UnknownFields []string `yaml:"-"`
 }
 

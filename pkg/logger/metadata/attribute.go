@@ -135,7 +135,6 @@ func (s Set) AddArgument(argument string) error {
 	return s.Add(name, value)
 }
 
-// size returns the combined size of the attributes in bytes.
 func (s Set) size() int {
 	total := 0
 	for name, value := range s {
@@ -144,7 +143,7 @@ func (s Set) size() int {
 	return total
 }
 
-// sizeHint explains why the set with one more value is larger than it looks, or returns an empty string if it is not.
+// sizeHint returns a note for the size error if encoding enlarges newValue or a value in s, and "" otherwise.
 func (s Set) sizeHint(newValue string) string {
 	isSafe := IsHeaderSafe(newValue)
 	for _, value := range s {

@@ -52,7 +52,7 @@ func DecodeAttributes(encoded string) map[string]string {
 	values := make(map[string]string, len(query))
 	for name := range query {
 		value := query.Get(name)
-		// No pair may change an event's identity, origin or position in a sequence.
+		// Allow only metadata and free-text attributes, so that no pair overrides an event's ID, source or sequence.
 		properties, _ := cloudevent.Lookup(name)
 		isAllowedName := properties.IsText || ValidateName(name) == nil
 		if isAllowedName && ValidateValue(value) == nil && !IsHeaderSafe(value) {

@@ -20,8 +20,8 @@ const (
 	maxClientIDBytes = 128
 )
 
-// DerivedFromHeader is where a replay or a judge sends the correlation ID of the original exchange. The agent logs a
-// value that passes [IsValidEventID] as the attribute derivedfrom.
+// DerivedFromHeader is the request header that links a replayed request, or a request to an LLM judge, to the original
+// exchange by its correlation ID. The agent logs a value that passes [IsValidEventID] as the attribute derivedfrom.
 const DerivedFromHeader = "X-Sidenote-Derived-From"
 
 var (

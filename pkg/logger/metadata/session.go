@@ -9,7 +9,7 @@ import "github.com/sidenote-dev/sidenote/pkg/cloudevent"
 
 // SessionHeader is a request header in which a coding agent sends the value of an attribute.
 type SessionHeader struct {
-	// Name is in canonical form.
+	// Name is the header's name, in the form of http.CanonicalHeaderKey.
 	Name      string
 	Attribute string
 }

@@ -37,7 +37,7 @@ var errTooManyHeaderLines = errors.New("the header of the request has too many l
 
 // Options configure a Listener.
 type Options struct {
-	// MaxConns is the number of open connections. It must be positive.
+	// MaxConns is the maximum number of open connections. It must be positive.
 	MaxConns int
 	// MaxTurns is the number of calls to [Do] that run at once for one source address. Only Do needs it.
 	MaxTurns int
@@ -72,9 +72,9 @@ type Listener struct {
 // source is the state that the connections from one address share.
 type source struct {
 	addr netip.Addr
-	// open is the number of its connections in Listener.conns.
+	// open is the number of open connections from this address.
 	open int
-	// turns is a semaphore for Do.
+	// turns is a semaphore that limits the concurrent calls of Do for this address.
 	turns chan struct{}
 }
 
@@ -159,7 +159,7 @@ func (l *Listener) admit(newcomer *conn, now time.Time) (victim *conn) {
 	return victim
 }
 
-// remove does nothing if the connection is already removed. The caller must hold mu.
+// remove stops tracking a connection. It is idempotent. The caller must hold mu.
 func (l *Listener) remove(c *conn) {
 	index := slices.Index(l.conns, c)
 	if index < 0 {
@@ -174,7 +174,6 @@ func (l *Listener) remove(c *conn) {
 	}
 }
 
-// conn is a connection of a Listener.
 type conn struct {
 	net.Conn
 	listener *Listener
@@ -183,7 +182,7 @@ type conn struct {
 	removed   chan struct{}
 	closeOnce sync.Once
 
-	// isBusy, and the time since when it has had its value, are guarded by Listener.mu.
+	// isBusy is true while the server works on a request, and since is when it was last set. Listener.mu guards both.
 	isBusy bool
 	since  time.Time
 
@@ -192,7 +191,8 @@ type conn struct {
 	headerLines atomic.Int64
 }
 
-// Read checks the lines of the earlier reads, because the last read of a header can have the beginning of the body.
+// Read fails once a request header exceeds maxHeaderLines. It checks the count before reading, because the last read of
+// a header can include lines of the body.
 func (c *conn) Read(data []byte) (int, error) {
 	if !c.isInHeader.Load() {
 		return c.Conn.Read(data)
@@ -213,7 +213,7 @@ func (c *conn) Close() error {
 		<-c.listener.slots
 	})
 
-	// The server did not close an evicted connection itself, and would log the error.
+	// Hide net.ErrClosed, which the server would log: the listener has already closed an evicted connection.
 	if err := c.Conn.Close(); !errors.Is(err, net.ErrClosed) {
 		return err
 	}
@@ -239,8 +239,8 @@ func ConnState(netConn net.Conn, state http.ConnState) {
 
 type connKey struct{}
 
-// ConnContext is the http.Server.ConnContext hook that [IdleDuringUpload] needs. The result ends with the connection,
-// which net/http does not notice while a body is unread.
+// ConnContext is the http.Server.ConnContext hook that [IdleDuringUpload] needs. The returned context is canceled when
+// the connection is evicted or closed, which net/http does not notice while a body is unread.
 func ConnContext(ctx context.Context, netConn net.Conn) context.Context {
 	c, ok := netConn.(*conn)
 	if !ok {

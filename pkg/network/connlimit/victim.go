@@ -36,7 +36,7 @@ func (c *conn) yieldsTo(newcomer *conn, stalledSince time.Time) bool {
 	case c.isAbandoned(stalledSince), c.source.open > newcomer.source.open:
 		return true
 	case c.source.open == newcomer.source.open:
-		// Under honest overload no request would ever finish if each new one aborted another.
+		// Between equal sources, evict only idle or stalled connections, or no request would finish under overload.
 		return !c.isBusy || !c.since.After(stalledSince)
 	default:
 		return false

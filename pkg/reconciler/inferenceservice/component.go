@@ -29,7 +29,6 @@ import (
 type componentReconciler struct {
 	*Reconciler
 	knativeservice.Component
-	// problems collects the problems of the component's logger.
 	problems v1beta1.Problems
 }
 
@@ -68,8 +67,8 @@ func (r *componentReconciler) reconcile(ctx context.Context) error {
 	return r.checkOlderRevisions(ctx, service, desiredAgent)
 }
 
-// checkOlderRevisions reports the agents that cannot apply the logger, and still serve beside a canary or until a new
-// Revision is ready.
+// checkOlderRevisions adds a problem for each older Revision that still receives traffic, as during a canary rollout,
+// and whose agent cannot apply the logger's settings.
 func (r *componentReconciler) checkOlderRevisions(
 	ctx context.Context, service *servingv1.Service, desiredAgent *sidecar.Agent,
 ) error {

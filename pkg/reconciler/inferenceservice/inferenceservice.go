@@ -54,7 +54,6 @@ func (r *Reconciler) ReconcileKind(ctx context.Context, isvc *v1beta1.InferenceS
 		}
 	}
 
-	// Reconcile the remaining ones.
 	problems := make(v1beta1.Problems)
 	for _, componentType := range isvc.Spec.Components() {
 		component := componentReconciler{

@@ -57,7 +57,7 @@ func NewSettingsFunc(
 
 		_, settings, err := resolveLogger(ctx, component, resolver, builder, problems)
 		if settings != nil && !isTemplateCurrent(ctx, service, component) {
-			// The metadata describes a model whose template has not been written yet, or was rejected.
+			// Do not apply the new metadata. It describes a model whose template is not written yet, or was rejected.
 			settings.Revision = settingsserver.NoRevision
 		}
 		return settings, err

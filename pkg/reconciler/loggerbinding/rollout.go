@@ -35,12 +35,11 @@ const (
 type rolloutPlan struct {
 	// rolloutNow is true if the binding has rollout: Now.
 	rolloutNow bool
-	// statuses has one entry per subject.
-	statuses []v1alpha1.SubjectStatus
+	statuses   []v1alpha1.SubjectStatus
 
-	// newSubjects are injected immediately. They wait neither for the user's next change nor for other updates.
+	// newSubjects are the Knative Services that were just created and are not serving yet. They are injected at once.
 	newSubjects []*subject
-	// pending are the other subjects that can be injected now.
+	// pending are the Knative Services, apart from newSubjects, into which a rollout could inject the agent now.
 	pending []pendingSubject
 	// injectedBeforeServing are the Knative Services that the controller injected and that have no ready Revision yet.
 	injectedBeforeServing []*servingv1.Service
@@ -78,7 +77,7 @@ func planRollout(
 	for i, s := range subjects {
 		status := &plan.statuses[i]
 		reason := results[i].reason
-		// An agent with a mismatch may send what the binding forbids, however far its replacement has come.
+		// Report NotBound while an agent cannot apply the binding, even during a rollout: it may send forbidden data.
 		if mismatch := results[i].mismatch; mismatch != nil {
 			status.State = v1alpha1.SubjectNotBound
 			status.Message = strings.TrimSuffix(mismatch.Message+"; "+status.Message, "; ")

@@ -48,7 +48,6 @@ func NewSettingsFunc(resolver binding.Resolver) settingsserver.SettingsFunc {
 	}
 }
 
-// targetsService reports whether a sink URL points at the Knative Service.
 func targetsService(sinkURL *apis.URL, service *servingv1.Service) bool {
 	return sidecar.URLTargetsService(sinkURL, service.Name, service.Namespace, service.Status.URL)
 }

@@ -35,13 +35,12 @@ type subject struct {
 	// match is the binding that takes precedence for the Knative Service. It might differ from the one being
 	// reconciled.
 	match *binding.Match
-	// olderRevisions serve beside the Revision of the current template, or in its place.
+	// olderRevisions are the Revisions of earlier templates that still receive traffic or are reachable by a tag.
 	olderRevisions []revisioncache.Revision
 	// desiredAgent is the agent to inject into the next template. It is set by evaluate.
 	desiredAgent *sidecar.Agent
-	// problems collects the problems of this Knative Service.
-	problems v1beta1.Problems
-	// sinkProblems are shared with the other subjects of the namespace, so the conditions report them only once.
+	problems     v1beta1.Problems
+	// sinkProblems are the errors from resolving this namespace's sinks. They are kept apart to be reported only once.
 	sinkProblems v1beta1.Problems
 }
 
@@ -58,8 +57,8 @@ type evaluation struct {
 	reason string
 	// canInject is true if the template needs the desired agent and the controller could inject it now.
 	canInject bool
-	// mismatch says why a deployed agent cannot apply the binding, if one cannot. state and message then describe the
-	// agent's replacement.
+	// mismatch says why a deployed agent cannot apply the binding, or is nil. If it is set, state and message describe
+	// the progress of replacing that agent.
 	mismatch *v1beta1.Problem
 }
 
@@ -105,7 +104,7 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 		result.mismatch = mismatch
 		switch {
 		case ptr.BoolValue(revision.LatestRevision):
-			// The traffic follows the template, so the template's message applies.
+			// Traffic moves to the latest Revision once it is ready, so keep the message about the current template.
 		case ptr.Int64Value(revision.Percent) == 0:
 			result.message = "only the tag " + revision.Tag + " reaches the old Revision, so removing the tag is enough"
 		default:
@@ -143,7 +142,7 @@ func (s *subject) evaluateMismatch(
 	if !wouldReplacementHelp {
 		return notBound(mismatch.Reason, mismatch.Message)
 	}
-	// Only rollout: Now pays for a Revision here, even if the Knative Service is new.
+	// Treat the Service as not new, so that only rollout: Now makes the controller replace the agent.
 	result := s.evaluateInjection(ctx, userTemplate, false)
 	result.mismatch = mismatch
 	return result
@@ -204,7 +203,7 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	case !sidecar.RoutesToLatest(service):
 		return waiting("spec.traffic routes no traffic to the latest Revision: " + onNextChange)
 	case s.desiredAgent.RootErr != nil && s.desiredAgent.SettingsRoot == "":
-		// The agent would never accept settings, and only another Revision could repair it.
+		// Do not inject without a root key: the agent would reject all settings until another Revision replaced it.
 		return waiting(fmt.Sprintf("no Revision is created without a root key: %v", s.desiredAgent.RootErr))
 	case isNew:
 		message := action + " immediately, because the Knative Service is not serving yet"

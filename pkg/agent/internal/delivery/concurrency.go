@@ -12,9 +12,9 @@ import (
 
 const (
 	initialConcurrency = 8
-	// baseConcurrency is the number of attempts that are part of the agent's fixed memory cost.
+	// baseConcurrency is the number of concurrent attempts that need no memory reservation.
 	baseConcurrency = 64
-	// maxConcurrency applies however much memory and however many file descriptors there are.
+	// maxConcurrency is the hard limit on concurrent attempts to one destination.
 	maxConcurrency = 1024
 	// maxEventsPerSecond is more than an agent produces. By Little's law, it bounds the concurrency that is useful
 	// at a given latency.
@@ -22,27 +22,27 @@ const (
 
 	// minRoundDuration is the minimum time between two increases of the limit.
 	minRoundDuration = 100 * time.Millisecond
-	// If traffic has dropped, a round ends after maxRoundDuration, or after maxRoundLatencies times the latency if
-	// that is longer.
+	// A measurement round with too few results ends after maxRoundDuration, or after maxRoundLatencies times the
+	// latency if that is longer.
 	maxRoundDuration  = time.Second
 	maxRoundLatencies = 4
-	// idleRestartTimeout is the time without any attempt after which a high limit is no longer trusted.
+	// idleRestartTimeout is the idle time after which the concurrency limit drops back to initialConcurrency.
 	idleRestartTimeout = 10 * time.Second
 
 	// toleratedOverloadShare is the share of a round's attempts that may fail without an effect on the limit.
 	toleratedOverloadShare = 0.05
 	// toleratedLatencyRatio is the multiple of the base latency above which requests are presumably queuing.
 	toleratedLatencyRatio = 2
-	// slowStartLatencyRatio is the multiple up to which the limit may double.
+	// slowStartLatencyRatio is the multiple of the base latency up to which the concurrency limit may double.
 	slowStartLatencyRatio = 1.25
 
-	// earlySlowStartFactor applies from initialConcurrency to baseConcurrency, where the backlog grows fastest and
-	// attempts cost no additional memory.
+	// earlySlowStartFactor multiplies the concurrency limit in each round from initialConcurrency to baseConcurrency,
+	// where the backlog grows fastest and attempts cost no additional memory.
 	earlySlowStartFactor = 4
 	slowStartFactor      = 2
 	increaseFactor       = 1.25
 	decreaseFactor       = 2.0 / 3
-	// unchangedLatencyShare is the relative change up to which a decrease had no effect on the latency.
+	// unchangedLatencyShare is the relative change in latency that counts as noise after the limit was lowered.
 	unchangedLatencyShare = 0.15
 )
 
@@ -59,7 +59,7 @@ type concurrencyLimiter struct {
 	limit    int
 	maxLimit int
 
-	// wasOverloaded is true from a round with overload responses until the limit is no longer reached.
+	// wasOverloaded slows the growth of the limit. Overload responses set it, and a round below the limit clears it.
 	wasOverloaded bool
 	// baseLatency is a high estimate of the mean latency without queuing, or 0 before the first round.
 	baseLatency time.Duration
@@ -77,7 +77,7 @@ type round struct {
 
 	results   int
 	overloads int
-	// latencies has the results that are not retryable.
+	// latencies summarizes the latency of the attempts that were delivered or failed permanently.
 	latencies latencySummary
 }
 
@@ -120,7 +120,7 @@ func (c *concurrencyLimiter) recordAttempt(now time.Time, inFlight int) {
 func (c *concurrencyLimiter) recordResult(now, attemptedAt time.Time, result sendResult) {
 	r := &c.round
 	if attemptedAt.Before(r.startedAt) {
-		// The attempt started under the previous limit.
+		// Ignore an attempt that started in an earlier round, under the previous limit.
 		return
 	}
 
@@ -148,8 +148,8 @@ func (c *concurrencyLimiter) recordResult(now, attemptedAt time.Time, result sen
 	c.round = round{startedAt: now}
 }
 
-// adjustToOverload balances the decrease with a small increase. A destination that fails a fixed share of all attempts
-// therefore keeps a limit of 4/share², rather than 1.
+// adjustToOverload lowers the limit in proportion to the share of overload responses, and adds back its square root. If
+// a destination fails a fixed share of all attempts, the limit therefore settles at 4/share², rather than at 1.
 func (c *concurrencyLimiter) adjustToOverload(share float64) {
 	limit := float64(c.limit)
 	newLimit := limit*(1-share/2) + math.Sqrt(limit)

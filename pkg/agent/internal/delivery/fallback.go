@@ -26,13 +26,13 @@ type structuredFallback struct {
 	isUsed    bool
 }
 
-// follows reports whether the request in structured mode must follow this result of the attempt in flight.
+// follows reports whether to resend the event in structured mode, given the result of the request in binary mode.
 func (f *structuredFallback) follows(binary sendResult) bool {
 	return f.isAllowed && binary.isServerError()
 }
 
-// withFallback returns the result of an attempt that has fallen back. A refusal is ignored, whatever its status: the
-// destination may read only binary mode (400, 415), or base64 may have made the event too large (413).
+// withFallback returns the structured result if that request delivered the event, and otherwise the binary result. A
+// structured request may fail just because the destination reads only binary mode, or base64 made the event too large.
 func withFallback(binary, structured sendResult) sendResult {
 	result := binary
 	if structured.outcome() == outcomeDelivered {

@@ -31,11 +31,11 @@ const (
 	defaultTimeout       = 30 * time.Second
 	defaultMaxRetryAfter = 20 * time.Second
 
-	// responseGracePeriod is how long the client waits for what follows a 2xx status, only to reuse the connection, and
-	// for a response after a failed write.
+	// responseGracePeriod is how long the client waits for the rest of a 2xx response, which it reads only to reuse the
+	// connection. It also limits the wait for a response after a failed write.
 	responseGracePeriod = 100 * time.Millisecond
 
-	// maxConnections exceeds maxConcurrency because stalled attempts keep their connections.
+	// maxConnections caps the connections to one destination. It leaves room for those that stalled attempts hold.
 	maxConnections = 2 * maxConcurrency
 	// maxConnectionAge limits the reuse of a connection, so that new replicas of a Broker also receive traffic.
 	maxConnectionAge = 5 * time.Minute
@@ -63,9 +63,8 @@ var (
 type httpClient struct {
 	// pool is used only to manage connections. Its Do method mistakes a 1xx response for the final one, and an
 	// unsolicited response for the response to the next event.
-	pool    fasthttp.HostClient
-	sinkURL *url.URL
-	// requestPrefix is the result of formatRequestPrefix for sinkURL.
+	pool          fasthttp.HostClient
+	sinkURL       *url.URL
 	requestPrefix string
 	// tokenSource is nil if requests are not authenticated.
 	tokenSource   *tokenSource
@@ -227,7 +226,7 @@ func (c *httpClient) tryRoundTrip(startTime time.Time, request *event.HTTPMessag
 	if err == nil {
 		switch {
 		case pooledConn.LastUseTime().IsZero():
-			// On a new connection, the server may send first: TLS 1.3 has session tickets.
+			// Skip the idle check on a new connection, where a TLS 1.3 server may already have sent session tickets.
 			err = request.Write(conn)
 		case startTime.Sub(pooledConn.CreatedTime()) > maxConnectionAge:
 			err = errStaleConnection

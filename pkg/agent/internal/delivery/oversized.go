@@ -14,9 +14,9 @@ import (
 const (
 	// minLargeBytes is the size of the data from which a 5xx status may mean that an event is too large.
 	minLargeBytes = 16 << 10
-	// maxSizeFailures is the number of such failures in a row after which an event can count as too large.
+	// maxSizeFailures is the number of consecutive 5xx responses after which a large event can count as too large.
 	maxSizeFailures = 5
-	// sizeBackoffDelay is the delay after the first of those failures. It is short because the event holds memory.
+	// sizeBackoffDelay is the first retry delay for an event that may be too large. It is short to free memory soon.
 	sizeBackoffDelay = 50 * time.Millisecond
 )
 
@@ -29,8 +29,8 @@ func (q *queue) mayBeOversized(e *entry, result sendResult) bool {
 }
 
 // scheduleSizeRetry requeues an event that may be oversized, without using up one of its retries. It returns false
-// instead once the event counts as too large: it keeps failing, also in structured mode, although another event has
-// overtaken it.
+// instead once the event counts as too large: it keeps failing, also in structured mode, while the destination accepts
+// other events.
 func (q *queue) scheduleSizeRetry(now time.Time, e *entry) bool {
 	e.sizeFailures++
 

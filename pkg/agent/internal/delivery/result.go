@@ -35,7 +35,6 @@ type sendResult struct {
 	usedFallback bool
 }
 
-// outcome classifies a sendResult.
 type outcome int
 
 const (
@@ -61,7 +60,7 @@ func (r *sendResult) outcome() outcome {
 	}
 }
 
-// isServerError reports whether the status is a 5xx that the event may have caused. Retry-After rules that out.
+// isServerError reports whether the response is a 5xx without Retry-After, which the event itself may have caused.
 func (r *sendResult) isServerError() bool {
 	return r.status >= http.StatusInternalServerError && r.retryAfter == 0
 }
@@ -82,7 +81,6 @@ func (r *sendResult) provesDestination() bool {
 	return r.status != statusNoResponse && r.status != http.StatusNotFound
 }
 
-// recordIn adds the result to a destination's history.
 func (r *sendResult) recordIn(history *egress.History, now time.Time) {
 	if r.outcome() == outcomeDelivered {
 		history.RecordSuccess(now)

@@ -18,8 +18,6 @@ const (
 	// spoolErrorBackoff is how long the spool is not used after a disk error.
 	spoolErrorBackoff = 5 * time.Second
 
-	// The following divide the memory limit.
-
 	// lowMemoryDivisor makes events spill immediately when more than half of the memory is in use.
 	lowMemoryDivisor = 2
 	// segmentSizeDivisor limits a segment to 1/32 of the memory.

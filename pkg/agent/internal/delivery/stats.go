@@ -54,7 +54,7 @@ type Stats struct {
 	Recovered uint64 `json:"recovered"`
 	// Sent counts the events that the sink accepted.
 	Sent uint64 `json:"sent"`
-	// DeliveryDurations has the time from the creation of each of those events to the sink's answer.
+	// DeliveryDurations is a histogram of the time from an event's creation until the sink accepted it.
 	DeliveryDurations Histogram `json:"-"`
 	// DeadLettered counts the events that the dead letter sink accepted.
 	DeadLettered uint64 `json:"deadLettered"`
@@ -62,7 +62,7 @@ type Stats struct {
 	Lost map[string]uint64 `json:"lost"`
 	// Pending is the number of events that are queued, spooled or in flight.
 	Pending uint64 `json:"pending"`
-	// PendingReports is how many of those events are reports.
+	// PendingReports is the number of report events included in Pending.
 	PendingReports uint64 `json:"-"`
 	// Spooled is the number of pending events that are on disk, and would survive a restart.
 	Spooled uint64 `json:"spooled"`

@@ -31,11 +31,10 @@ type bodyBuffer struct {
 	maxBytes int64
 	// contentLength is the declared length of the body, or -1 if it is unknown.
 	contentLength int64
-	// cutter is nil unless the media of a body that is too large is being removed.
+	// cutter removes base64 media from a body that is too large. It is nil otherwise.
 	cutter *media.Cutter
 }
 
-// write records the next chunk of the body.
 func (b *bodyBuffer) write(chunk []byte) {
 	b.Size += int64(len(chunk))
 	if b.cutter != nil {
@@ -55,7 +54,7 @@ func (b *bodyBuffer) write(chunk []byte) {
 	}
 }
 
-// head returns the beginning of the body, given its next chunk. Unless less has arrived, it has detectionBytes or more.
+// head returns the start of the body, including the next chunk if needed to reach detectionBytes.
 func (b *bodyBuffer) head(chunk []byte) []byte {
 	switch {
 	case len(b.Data) == 0:

@@ -32,10 +32,10 @@ type connection struct {
 	// opening is the request that opened the connection, at openedAt.
 	opening  *http.Request
 	openedAt time.Time
-	// request stands for each request on the connection, and contentType for the type of each response.
+	// request is the synthetic HTTP request for each exchange on the connection. contentType is used for each response.
 	request     *http.Request
 	contentType string
-	// response is what the server has sent for the connection, or nil before that.
+	// response holds the status and headers of the server's response to opening. It is nil until they arrive.
 	response atomic.Pointer[responseHead]
 	// hasClientLeft is true once the client has closed its side.
 	hasClientLeft atomic.Bool
@@ -51,7 +51,7 @@ type connection struct {
 	hasExchanges bool
 	// unsplitReasons are the event.Unsplit* reasons for which the connection has been counted.
 	unsplitReasons map[string]bool
-	// retained is the connection's share of Recorder.retainedLimiter.
+	// retained accounts for the memory that the connection keeps even while it is idle.
 	retained *memory.Reservation
 }
 
@@ -112,7 +112,6 @@ func (c *connection) watch(newSplitter newSplitterFunc) {
 	}()
 }
 
-// setResponse records the status and the header of the server's response.
 func (c *connection) setResponse(response *http.Response) {
 	head := http.Response{StatusCode: response.StatusCode, Header: response.Header.Clone(), ContentLength: -1}
 	c.response.Store(&responseHead{head})
@@ -191,7 +190,7 @@ func (c *connection) split(splitter *multiplex.Splitter) error {
 		}
 
 		c.end = *end
-		// The side that sends the first Close frame is often the last to close its socket.
+		// On a WebSocket, the side that sent the first Close frame ended the connection, whichever socket closed first.
 		if direction, isClosed := splitter.FirstClose(); isClosed {
 			c.end.isByClient = direction == multiplex.FromClient
 		}
@@ -270,7 +269,7 @@ func (c *connection) recordFailedCall() {
 	}
 }
 
-// interrupt finishes an exchange with the end of the connection.
+// interrupt finishes an exchange that was still open when the connection ended, with the connection's final status.
 func (c *connection) interrupt(x *exchange, isAnswered bool) {
 	response := c.response.Load()
 	if !isAnswered && response != nil && response.StatusCode != http.StatusSwitchingProtocols {
@@ -323,12 +322,12 @@ func (c *connection) MaxPayloadBytes() int64 {
 	return c.current.config.MaxPayloadBytes
 }
 
-// Retain implements multiplex.Observer. The first call also accounts for the queue.
+// Retain implements multiplex.Observer. It reserves size more bytes until the connection ends, if they fit.
 func (c *connection) Retain(size int) bool {
 	return c.retained.Resize(max(c.retained.Bytes(), minQueueBytes) + int64(size))
 }
 
-// IsMemoryShort implements multiplex.Observer. The other half of the memory is for bodies and for pending events.
+// IsMemoryShort implements multiplex.Observer. It reports whether more than half of the memory for events is in use.
 func (c *connection) IsMemoryShort() bool {
 	return c.recorder.limiter.Committed() > c.recorder.limiter.Limit()/2
 }

@@ -42,17 +42,18 @@ type exchange struct {
 	clientCtx context.Context
 	// cancelUpstream cancels the request to the model server.
 	cancelUpstream context.CancelFunc
-	// mayHaveFrames is true if releaseFramesLocked may free memory. It is written under mu, but read without it.
+	// mayHaveFrames is true if the response may hold raw stream frames that can be discarded to free memory. It is
+	// written under mu, but read without it.
 	mayHaveFrames atomic.Bool
-	// hasClientLeft becomes event.Response.HasClientLeft.
+	// hasClientLeft is true if the client abandoned the request before the exchange had finished.
 	hasClientLeft atomic.Bool
 
 	// mu guards the fields below.
 	mu           sync.Mutex
 	requestBody  bodyBuffer
 	responseBody bodyBuffer
-	// eventsReservation is the memory for the events that are still to come, without their bodies. With it, an admitted
-	// exchange keeps both events even if memory runs out before its response. It may be nil.
+	// eventsReservation is the memory reserved up front for the exchange's events, excluding their bodies, so that both
+	// can be sent even if memory runs out before the response. It may be nil.
 	eventsReservation *memory.Reservation
 	isProtocolFinal   bool
 	requestScanner    requestScanner
@@ -83,8 +84,8 @@ func (x *exchange) onClientDisconnect() {
 	time.AfterFunc(delay, x.abort)
 }
 
-// onTransportError attributes an error of the transport. When a client leaves during its upload, the transport can fail
-// with the error of the request body before onClientDisconnect is called.
+// onTransportError records whether a transport error means that the client has left. If a client leaves during its
+// upload, the transport can fail with the error of the request body before onClientDisconnect is called.
 func (x *exchange) onTransportError(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -187,7 +188,6 @@ func (x *exchange) onResponseRead(chunk []byte, readErr error) (isBatchFull bool
 	return len(x.responseDecoder.pending) >= batchBytes
 }
 
-// onResponseForwarded decodes the pending chunks of the response.
 func (x *exchange) onResponseForwarded() {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
@@ -253,7 +253,7 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	x.response.AwaitsToken = x.tokenWatcher.detector != nil
 	x.tokenWatcher.stop()
 	x.response.ReadGRPCStatus(trailer)
-	// The error message may repeat the input, so it becomes a part of the body, and obeys the same settings and limits.
+	// Append a gRPC error message to the body, so that the payload settings apply to it. It may quote the request.
 	x.responseBody.write(x.response.TakeGRPCError(x.responseBody.ContentType))
 	x.responseBody.stopCutting()
 	x.finishDecodingLocked()
@@ -261,7 +261,7 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	response := x.response
 	response.Stream = x.responseDecoder.stream
 	response.Body = x.responseBody.Body
-	// The request event may have been filtered.
+	// Repeat the request's unsplit attribute on the response, because the request event may have been filtered.
 	response.Unsplit = cmp.Or(response.Unsplit, x.requestBody.Unsplit)
 
 	switch {
@@ -289,7 +289,6 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	x.responseDone = true
 }
 
-// filterEvent discards a body and counts its event as filtered.
 func (x *exchange) filterEvent(body *bodyBuffer, reason string) {
 	body.discard()
 	x.recorder.sender.RecordFiltered(reason)
@@ -304,7 +303,6 @@ func (x *exchange) recoverAndUnlock() {
 	}
 }
 
-// loseLocked counts the outstanding events as lost.
 func (x *exchange) loseLocked(reason string) {
 	x.recorder.dropHeldRequest(x.takeHeldRequestLocked())
 	if !x.requestDone {

@@ -66,8 +66,8 @@ func filterRequest(r *http.Request, settings *agentconfig.Settings) filterDecisi
 	return logIfNotEmpty(r)
 }
 
-// isAuxiliaryRoute reports whether a request is one of a known server that is not inference. It takes neither headers
-// nor the body, so that a client cannot disguise another request as one.
+// isAuxiliaryRoute reports whether the method and path name a known endpoint of a model server that does no inference.
+// It ignores the headers and the body, so that a client cannot use them to hide an inference request.
 func isAuxiliaryRoute(method, path string) bool {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodDelete:

@@ -25,7 +25,7 @@ type tokenWatcher struct {
 // startTokenWatcherLocked starts to watch a response that begins with head, if it may be a stream of tokens.
 func (x *exchange) startTokenWatcherLocked(head []byte) {
 	body, decoder := &x.responseBody, x.info.Decoder()
-	// Some servers label their events or their JSON lines as JSON.
+	// A JSON content type does not rule out a stream, because some servers use it for server-sent events or JSON lines.
 	isSizedObject := body.contentLength >= 0 && head[0] == '{'
 	isDocument := body.IsJSON() && (isSizedObject || body.IsCompressed())
 	mayBeStream := body.IsEventStream() || !isDocument && decoder.MayDecode(head)
@@ -71,7 +71,6 @@ func (w *tokenWatcher) continueOrStop() {
 	}
 }
 
-// stop releases the watcher's memory.
 func (w *tokenWatcher) stop() {
 	w.decompressor.Close()
 	w.reservation.Release()

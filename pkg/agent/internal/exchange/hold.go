@@ -11,7 +11,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
-// holdsRequest reports whether a request that is not sampled is kept in spare memory, in case it fails.
+// holdsRequest reports whether an unsampled request is kept in memory, so that it can be logged if the exchange fails.
 func (c *configSnapshot) holdsRequest(info *event.Exchange) bool {
 	logsBothSides := c.Mode != agentconfig.ModeRequest && c.Mode != agentconfig.ModeResponse
 	return !info.Sampled && !info.IsShed && logsBothSides && c.Profile != agentconfig.ProfileKServe
@@ -25,7 +25,7 @@ func (r *Recorder) reserveForRequest(config *configSnapshot, info *event.Exchang
 	return r.limiter.Reserve(0)
 }
 
-// sendHeldRequest sends the request that a job holds, ahead of the job's failure.
+// sendHeldRequest sends the request event of an unsampled exchange that has failed, before its failure event.
 func (r *Recorder) sendHeldRequest(job *eventJob) {
 	request := job.heldRequest
 	job.heldRequest = nil
@@ -38,7 +38,7 @@ func (r *Recorder) sendHeldRequest(job *eventJob) {
 	r.sender.RecordLost(event.LostMemory)
 }
 
-// dropHeldRequest counts a held request as filtered. request may be nil.
+// dropHeldRequest frees an unsampled request that was kept in case it fails, and counts it as filtered. It accepts nil.
 func (r *Recorder) dropHeldRequest(request *eventJob) {
 	if request != nil {
 		memory.PutBuffer(request.body.Data)
@@ -47,7 +47,7 @@ func (r *Recorder) dropHeldRequest(request *eventJob) {
 	}
 }
 
-// takeHeldRequestLocked returns the job of the held request, or nil if there is none.
+// takeHeldRequestLocked hands over the unsampled request that was kept in case it fails, or nil if there is none.
 func (x *exchange) takeHeldRequestLocked() *eventJob {
 	if !x.isRequestHeld {
 		return nil
@@ -56,7 +56,7 @@ func (x *exchange) takeHeldRequestLocked() *eventJob {
 	return x.takeRequestLocked()
 }
 
-// reclaimHeldRequests discards the bodies of held requests until tryReserve succeeds, and reports whether it did.
+// reclaimHeldRequests frees the bodies of unsampled requests until tryReserve succeeds, and reports whether it did.
 func (r *Recorder) reclaimHeldRequests(tryReserve func() bool) bool {
 	for _, x := range r.findInFlight(func(x *exchange) bool { return x.config.holdsRequest(x.info) }) {
 		x.releaseHeldBody()
@@ -67,8 +67,8 @@ func (r *Recorder) reclaimHeldRequests(tryReserve func() bool) bool {
 	return false
 }
 
-// releaseHeldBody reduces a held request to its model, user and session. It skips an exchange that is locked, because
-// the caller may be the one that holds the lock.
+// releaseHeldBody frees the body of an unsampled request, and keeps only its model name, user ID and session ID. It
+// skips an exchange that is locked, because the caller may be the one that holds the lock.
 func (x *exchange) releaseHeldBody() {
 	if !x.mu.TryLock() {
 		return

@@ -23,7 +23,7 @@ const (
 	maxHops = 2
 	// maxChainTokens is the number of agents that an event names, and so the longest loop that is detected.
 	maxChainTokens = 16
-	// tokenLength gives a token 50 random bits.
+	// tokenLength is the length of the random token that identifies an agent: 10 base32 characters, or 50 bits.
 	tokenLength = 10
 	// loopDuration is how long a loop is assumed to go on after an agent has last received its own token.
 	loopDuration = 10 * time.Minute
@@ -41,7 +41,7 @@ var chainPattern = regexp.MustCompile(`^[A-Z2-7]{10}(,[A-Z2-7]{10})*$`)
 // It is safe for concurrent use.
 type loopDetector struct {
 	token string
-	// detectedAt is when a request last had the token, or nil.
+	// detectedAt is when a request last carried this agent's own token, which proves a loop. It is nil before that.
 	detectedAt atomic.Pointer[time.Time]
 }
 
@@ -49,8 +49,8 @@ func newLoopDetector() *loopDetector {
 	return &loopDetector{token: rand.Text()[:tokenLength]}
 }
 
-// observe returns the chain for the events of a request that is itself an event, and reports whether they must be
-// filtered instead. hops is the result of countHops.
+// observe checks a request that is itself a CloudEvent for a loop. It returns the request's list of agent tokens with
+// this agent's appended, and whether to skip logging the request. hops is the result of countHops.
 func (d *loopDetector) observe(header http.Header, hops int, now time.Time) (chain string, isLoop bool) {
 	tokens := parseChain(header.Get(event.ChainHeader))
 	if i := slices.Index(tokens, d.token); i >= 0 {

@@ -13,14 +13,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
-// minCutBytes is the least that is cut at a time, however little of the limit is left.
+// minCutBytes is the minimum piece size in which a chunk is scanned for media, even if the buffer is nearly full.
 const minCutBytes = 1 << 10
 
 // jsonOrEvents matches the beginning of JSON or of server-sent events. Content types are unreliable: curl -d declares a
 // form.
 var jsonOrEvents = regexp.MustCompile(`^\x{FEFF}?\s*([{[]|(data|event|id|retry)?:)`)
 
-// cutsMedia reports whether an event can carry a body without its media.
+// cutsMedia reports whether the settings allow logging an oversized body with its base64 media removed.
 func (c *configSnapshot) cutsMedia() bool {
 	return c.Payload == agentconfig.PayloadAll && c.Profile != agentconfig.ProfileKServe
 }
@@ -39,8 +39,8 @@ func (b *bodyBuffer) startCutting(chunk []byte) {
 	}
 }
 
-// writeWithoutMedia captures a chunk, until the rest of the body exceeds maxBytes too. Base64 that may still be cut
-// does not count, so Data can be longer than maxBytes until stopCutting is called.
+// writeWithoutMedia appends a chunk to Data with its base64 media removed, until Data reaches maxBytes. Trailing base64
+// that may yet be removed does not count, so Data can exceed maxBytes until stopCutting is called.
 func (b *bodyBuffer) writeWithoutMedia(chunk []byte) {
 	for len(chunk) > 0 {
 		freeBytes := b.maxBytes - int64(len(b.Data)-b.cutter.PendingBytes())
@@ -60,7 +60,7 @@ func (b *bodyBuffer) writeWithoutMedia(chunk []byte) {
 	}
 }
 
-// stopCutting truncates Data to maxBytes.
+// stopCutting ends the removal of media, if it was started, and truncates Data to maxBytes.
 func (b *bodyBuffer) stopCutting() {
 	if b.cutter != nil {
 		b.cutter = nil

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// batchDelay is how long chunks wait for more, unless they reach flushBytes. Waking the consumer and the
-	// sender costs more than splitting a small exchange.
+	// batchDelay is how long the queue collects chunks before it hands them over, unless they reach flushBytes first.
+	// Batching saves goroutine wakeups, which cost more than parsing a small exchange.
 	batchDelay = 50 * time.Millisecond
 	flushBytes = 64 << 10
 	// chunkOverheadBytes is the memory of a queued chunk, apart from its data.
 	chunkOverheadBytes = 128
-	// minQueueBytes stays reserved, so that a quiet connection is followed while memory is exhausted.
+	// minQueueBytes is each queue's minimum reservation, so that small messages still fit when memory is exhausted.
 	minQueueBytes = 8 << 10
 )
 
-// chunk is a copy of bytes that have passed, with the time and the settings of that moment.
+// chunk is a copy of bytes that the proxy forwarded on a connection, with the time and the settings of that moment.
 type chunk struct {
 	direction multiplex.Direction
 	data      []byte
@@ -46,7 +46,7 @@ type chunkQueue struct {
 	// waitingBytes is the memory of chunks, and takenBytes the memory of the batch that the consumer has.
 	waitingBytes, takenBytes int64
 	reservation              *memory.Reservation
-	// end is nil while the queue is open.
+	// end says why the queue was closed. It is nil while the queue is open.
 	end *connectionEnd
 }
 

@@ -61,7 +61,8 @@ type Recorder struct {
 	connections   map[*connection]struct{}
 	omittedCounts map[string]uint64
 	unsplitCounts map[string]uint64
-	// openUnsplit is how many of unsplitCounts are still open. hadUnsplit is the next result of TakeUnsplit.
+	// openUnsplit is the number of connections in unsplitCounts that are still open. hadUnsplit is true if any of them
+	// was open since the last call of TakeUnsplit.
 	openUnsplit int
 	hadUnsplit  bool
 }
@@ -84,7 +85,7 @@ type eventJob struct {
 	response *event.Response
 	// streamReservation accounts for response.Stream, and may be nil.
 	streamReservation *memory.Reservation
-	// heldRequest is sent only if response turns out to be a failure that bypasses sampling. It may be nil.
+	// heldRequest is the request of an unsampled exchange, or nil. It is sent only along with a failure event.
 	heldRequest *eventJob
 }
 
@@ -177,7 +178,7 @@ func (r *Recorder) UnsplitCounts() map[string]uint64 {
 	return maps.Clone(r.unsplitCounts)
 }
 
-// TakeUnsplit reports whether a connection of UnsplitCounts was open at any time since the previous call.
+// TakeUnsplit reports whether a connection whose messages are not logged one by one was open since the previous call.
 func (r *Recorder) TakeUnsplit() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -225,7 +226,8 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 	info.Sampled, info.SampledRate = sample(config.Sampling.Percent, config.builder.SamplingKey(request))
 
 	eventsReservation := r.limiter.Reserve(config.eventsBytes(info))
-	// A request that may turn out to be a health check has no weight, and would lose the weight of others.
+	// Under overload, drop some exchanges. Exempt possible health checks: if one turned out to be filtered, the
+	// sampling weight that it took over from dropped exchanges would be lost.
 	if decision == logRequest && !r.shouldRecord(info, config.Mode, eventsReservation != nil) {
 		eventsReservation.Release()
 		return nil
@@ -258,8 +260,8 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 	return x
 }
 
-// forRequest applies a caller's opt-out. It replaces the whole configuration, so that no reader of the payload setting
-// needs to know about opt-outs.
+// forRequest returns the configuration for a request: the variant without payloads if the request carries the opt-out
+// header, and otherwise c.
 func (c *configSnapshot) forRequest(request *http.Request) *configSnapshot {
 	if c.optedOut != nil && len(request.Header.Values(c.PayloadOptOutHeader)) > 0 {
 		return c.optedOut
@@ -296,7 +298,7 @@ func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
 	case c.mayHaveRequestEvent(info) && c.needsBodies(info):
 		return c.MaxPayloadBytes
 	case info.Decoder().IsTentative():
-		// The protocol decides whether the response is a failure.
+		// Capture enough to detect the protocol, which is needed to tell whether the response is a failure.
 		return detectionBytes
 	default:
 		return 0
@@ -316,7 +318,6 @@ func (c *configSnapshot) responseCaptureLimit(info *event.Exchange) int64 {
 	}
 }
 
-// recordExchangeFiltered counts both events of an exchange as filtered.
 func (r *Recorder) recordExchangeFiltered(reason string) {
 	r.sender.RecordFiltered(reason)
 	r.sender.RecordFiltered(reason)

@@ -27,7 +27,7 @@ func (s *requestScanner) stop() {
 	*s = requestScanner{hasStarted: true}
 }
 
-// grpcWatcher follows the first message of a gRPC request. It needs no captured data.
+// grpcWatcher finds the end of the first message of a gRPC request from its length prefix, without buffering it.
 type grpcWatcher struct {
 	prefix [grpcframe.PrefixBytes]byte
 	size   int64
@@ -55,7 +55,8 @@ func (x *exchange) recordRequestChunkLocked(chunk []byte) {
 	x.scanLocked(chunk)
 }
 
-// startScanningLocked scans what has been captured of a request that begins with head, if it may have metadata.
+// startScanningLocked starts to extract the model, user and session from a request that cannot be kept in full. head is
+// the start of the body.
 func (x *exchange) startScanningLocked(head []byte) {
 	body, scan := &x.requestBody, &x.requestScanner
 	scan.hasStarted = true

@@ -13,12 +13,11 @@ import (
 	"time"
 )
 
-// requestGracePeriod is how long a failure is held back while the client is still sending its request.
+// requestGracePeriod is how long an error response is delayed so that the rest of the request body can be logged.
 const requestGracePeriod = time.Second
 
 // requestObserver records a request body. Implementations must be safe for concurrent use.
 type requestObserver interface {
-	// onRequestRead records the result of a Read.
 	onRequestRead(chunk []byte, readErr error)
 	// needsRequest reports whether more of the body is worth waiting for after a failure.
 	needsRequest() bool
@@ -32,7 +31,7 @@ type requestObserver interface {
 type requestBodyReader struct {
 	io.ReadCloser
 	observer requestObserver
-	// isWithheld is true while a client with "Expect: 100-continue" has sent nothing. A Read would ask it to.
+	// isWithheld is true while the client awaits "100 Continue" before sending the body. A Read would trigger that.
 	isWithheld atomic.Bool
 	// readMu keeps the chunks in order. The HTTP/2 transport may still be in Read when it calls Close.
 	readMu sync.Mutex

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// outcomeBytes is how much of a response is captured only to recognise its protocol and an error. An error can
-	// follow a copy of the input, and logs.
+	// outcomeBytes is how much of a response is captured to detect its protocol and errors when bodies are not logged.
+	// It is large because some servers put the error after a copy of the input and their logs.
 	outcomeBytes = 64 << 10
 	// longStreamBytes is the size from which a stream is decoded as it arrives. A shorter one is decoded when its
 	// event is built. Waiting until the frames no longer fit would pause the stream while they are all decoded.
@@ -63,7 +63,8 @@ func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 	if !decoder.hasStarted && x.needsResponseDecoderLocked(chunk) {
 		x.startDecodingLocked()
 	}
-	// Content-Length does not count here. Until the limit, the decoder may still start, and needs the original bytes.
+	// Remove media only once the limit is reached, whatever Content-Length says: until then, the decoder may still
+	// start, and needs the original bytes.
 	if body.Size+int64(len(chunk)) > body.maxBytes && x.config.cutsMedia() {
 		body.startCutting(chunk)
 	}
@@ -73,7 +74,7 @@ func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 	}
 	x.mayHaveFrames.Store(len(body.Data) > 0 && decoder.stream.IsMerging())
 
-	// Decoding later needs a copy of the chunk. When memory is low, the answers need that space.
+	// Batching needs a copy of the chunk, so decode it immediately when memory is low.
 	mayDecodeLater := !x.recorder.limiter.IsUnderPressure()
 	if mayDecodeLater && len(decoder.pending)+len(chunk) <= cap(decoder.pending) {
 		decoder.pending = append(decoder.pending, chunk...)
@@ -132,7 +133,7 @@ func (x *exchange) decodeLocked(chunk []byte, isLast bool) {
 			return
 		}
 	}
-	// A truncated body is evaluated by its frames, as if it were not compressed.
+	// Stop decoding on corrupt data. If the body is only truncated, keep what has been decoded so far.
 	if err := decoder.decompressor.Err(); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 		decoder.stop()
 	}
@@ -156,7 +157,7 @@ func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	}
 	hasEvents := body.IsEventStream() || bytes.HasPrefix(start, []byte("data:"))
 	if !hasMetadata && !hasEvents {
-		// The shape is evaluated once, by all that fits.
+		// The protocol is unknown. Inspect the body only once, at the first chunk that does not fit in the buffer.
 		isWhole := body.Size == int64(len(body.Data))
 		return isWhole && !body.makeRoom(len(chunk)) && x.isWorthDecodingLocked(body.head(chunk))
 	}
@@ -174,7 +175,6 @@ func (x *exchange) isWorthDecodingLocked(head []byte) bool {
 	return x.info.Decoder().MayDecode(head) || payload.MayReportError(head) || x.responseBody.IsJSONLines()
 }
 
-// decodePendingLocked decodes the pending chunks, if there are any.
 func (x *exchange) decodePendingLocked() {
 	decoder := &x.responseDecoder
 	if decoder.pending == nil {
@@ -186,8 +186,8 @@ func (x *exchange) decodePendingLocked() {
 	memory.PutBuffer(pending)
 }
 
-// reserveForDecoderLocked accounts for the decoder's memory. If memory is low, it gives up the frames of this and of
-// other streams, then the merged form, and the metadata last.
+// reserveForDecoderLocked reserves the decoder's memory. If memory is short, it first discards the raw frames of this
+// and other streams, then the merged response, and finally stops the decoder.
 func (x *exchange) reserveForDecoderLocked() {
 	// Release frames before memory runs out. reclaimFrames has to wait for the streams that are busy at that moment.
 	if x.recorder.limiter.IsUnderPressure() {
@@ -237,7 +237,7 @@ func (x *exchange) finishDecodingLocked() {
 	if body.Omitted == event.OmittedMemory {
 		body.Omitted = event.OmittedSize // More memory would not have helped.
 	}
-	// Only a failure carries the first frames.
+	// Discard the truncated frames of a successful stream. Only a failure event carries a partial body.
 	decoded := stream.Metadata()
 	if decoded.Completion == payload.Complete && decoded.ErrorType == "" && x.response.Status/100 == 2 {
 		body.discard()
@@ -285,7 +285,7 @@ func (r *Recorder) findInFlight(matches func(*exchange) bool) []*exchange {
 	return exchanges
 }
 
-// releaseFrames is releaseFramesLocked for another goroutine.
+// releaseFrames locks the exchange and discards the raw frames of its response, if they are being merged.
 func (x *exchange) releaseFrames() {
 	// There is no need to wait for a stream that has released its frames in the meantime.
 	if !x.mayHaveFrames.Load() {

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// shedBacklog is the Sender.Backlog above which exchanges are shed.
+	// shedBacklog is the fill level of the event buffer (Sender.Backlog) above which some exchanges are not logged.
 	shedBacklog = 0.8
-	// shedExponent makes the admitted share fall fast at first. An overload of ten times the sink's capacity then
-	// leaves half of the remaining room to the responses that are still to come, and an outage keeps a thinning sample
-	// of its whole duration.
+	// shedExponent sets how steeply the share of logged exchanges falls above shedBacklog. With 4, a load of ten times
+	// the sink's capacity fills only half of the remaining buffer, which leaves room for outstanding responses. During
+	// an outage, ever fewer exchanges are logged, so the sample spans its whole duration.
 	shedExponent = 4
 )
 
@@ -39,9 +39,9 @@ type shedWeights struct {
 	mu sync.Mutex
 	// exchanges counts the exchanges that were shed since the last admitted one.
 	exchanges int
-	// sampledRate sums the rates of the sampled exchanges that were shed since the last admitted and sampled one.
+	// sampledRate sums the sampling weights of the sampled exchanges that were dropped since the last one was logged.
 	sampledRate int
-	// events counts the gaps that shedding has left since then.
+	// events counts the events that were dropped under overload since the last sampled exchange was logged.
 	events int
 }
 
@@ -60,7 +60,7 @@ func (w *shedWeights) addEvent() {
 	w.events++
 }
 
-// passTo moves the weights to an admitted exchange.
+// passTo adds the sampling weights of the recently dropped exchanges to info, an exchange that was not dropped.
 func (w *shedWeights) passTo(info *event.Exchange) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -80,8 +80,8 @@ func (r *Recorder) IsShedding() bool {
 	return r.sender.Backlog() > shedBacklog
 }
 
-// shouldRecord admits or sheds an exchange. hasMemory says whether there is memory for its events. An exchange that is
-// shed but not sampled is still recorded, because only its failure would leave a gap.
+// shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
+// events fit in memory. An unsampled exchange is recorded even when dropped, to count it as lost only if it fails.
 func (r *Recorder) shouldRecord(info *event.Exchange, mode agentconfig.Mode, hasMemory bool) bool {
 	if hasMemory && rand.Float64() < admittedShare(r.sender.Backlog()) {
 		r.shedWeights.passTo(info)

@@ -23,14 +23,14 @@ var (
 		multiplex.Truncated:    event.OmittedIncomplete,
 	}
 
-	// One exchange of a gRPC stream has no status of its own. These are the ones that it would have as a call: OK, and
-	// UNKNOWN for an error without a code.
+	// These synthetic trailers give a gRPC status to each exchange within a stream: OK (0) for a success, and UNKNOWN
+	// (2) for an error.
 	okTrailer     = http.Header{"Grpc-Status": {"0"}}
 	failedTrailer = http.Header{"Grpc-Status": {"2"}}
 )
 
-// splitExchange reports one exchange of a connection to an exchange, as recordingTransport does for an HTTP request. It
-// implements multiplex.Exchange, and is used only by the connection's goroutine.
+// splitExchange records one request and its responses from a WebSocket or gRPC stream as if they were an HTTP exchange.
+// It implements multiplex.Exchange, and is used only by the connection's goroutine.
 type splitExchange struct {
 	connection *connection
 	exchange   *exchange
@@ -64,7 +64,7 @@ func (s *splitExchange) startResponse(status int, contentType string) {
 
 func (s *splitExchange) End(outcome multiplex.Outcome) {
 	c, x := s.connection, s.exchange
-	// An answer that nothing marked as the last one has ended with its last message, however long ago that was.
+	// An interrupted or unanswered exchange ends now. Any other ended at the time of its last response message.
 	if outcome == multiplex.Interrupted || !s.isAnswered {
 		s.activeAt = c.current.passedAt
 	}
@@ -99,7 +99,6 @@ type ignoredExchange struct{}
 func (ignoredExchange) Respond(multiplex.Message) {}
 func (ignoredExchange) End(multiplex.Outcome)     {}
 
-// onRequestMessage records a request that is one message.
 func (x *exchange) onRequestMessage(request *multiplex.Message) {
 	x.mu.Lock()
 	x.requestBody.Omitted = omittedReasons[request.Omission]
@@ -109,7 +108,7 @@ func (x *exchange) onRequestMessage(request *multiplex.Message) {
 	x.onRequestRead(request.Data, io.EOF)
 }
 
-// skipRequest makes the exchange one that consists of responses whose request is not known.
+// skipRequest suppresses the request event, for responses that could not be paired with a request.
 func (x *exchange) skipRequest() {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
@@ -118,15 +117,14 @@ func (x *exchange) skipRequest() {
 	x.requestBody.Unsplit = event.UnsplitPairing
 }
 
-// setUnsplit sets the event.Unsplit* reason of the response.
 func (x *exchange) setUnsplit(reason string) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
 	x.responseBody.Unsplit = reason
 }
 
-// omitResponse gives up the merged form of the response, and its frames unless they lack only media. What follows is
-// still decoded for its metadata.
+// omitResponse marks the response body as omitted for the given reason, and discards it. With OmittedMedia, it keeps
+// the frames and discards only the merged response. Later chunks are still decoded for their metadata.
 func (x *exchange) omitResponse(reason string, missingBytes int64) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
@@ -148,8 +146,8 @@ func (x *exchange) omitResponse(reason string, missingBytes int64) {
 	body.Omitted = reason
 }
 
-// abandonResponse gives up a response whose end will not be seen. It becomes a complete body of no type, because the
-// part that was seen would look like a failure.
+// abandonResponse discards a response that the agent can no longer follow. It marks the body as omitted but complete,
+// because a truncated body would be logged as a failure.
 func (x *exchange) abandonResponse(omittedReason string) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()

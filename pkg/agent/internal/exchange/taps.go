@@ -76,10 +76,10 @@ func (t *webSocketTap) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Write queues p first, so that no response can overtake its request in the queue.
+// Write records p before forwarding it to the server, so that a response is never recorded before its request.
 func (t *webSocketTap) Write(p []byte) (int, error) {
 	t.connection.onData(multiplex.FromClient, p)
-	// The quick turns of a conversation would overtake each other if their events were sent in one batch.
+	// Process the queue now. If several turns of a conversation were batched, their events could arrive out of order.
 	defer t.connection.queue.flush()
 	n, err := t.ReadWriteCloser.Write(p)
 	if err != nil {
@@ -152,7 +152,7 @@ func (t *grpcRequestTap) onRequestRead(chunk []byte, readErr error) {
 	}
 }
 
-// needsRequest asks only for the first message, because a client does not say whether more will follow.
+// needsRequest reports whether the first message is still worth waiting for. Later ones may never be sent.
 func (t *grpcRequestTap) needsRequest() bool {
 	return !t.hasWaitedEnough.Load()
 }

@@ -11,7 +11,7 @@ import "sync/atomic"
 const (
 	// headroomDivisor determines the share of the limit (1/16) that bodies cannot use.
 	headroomDivisor = 16
-	// minBacklogRoomDivisor determines the smallest share of the limit (1/8) that Backlog counts as room for events.
+	// minBacklogRoomDivisor makes Backlog assume that at least 1/8 of the limit is available for undelivered events.
 	minBacklogRoomDivisor = 8
 )
 
@@ -25,7 +25,7 @@ type Limiter struct {
 	undelivered atomic.Int64
 	// spare is the part of used that comes from ReserveSpare.
 	spare atomic.Int64
-	// reclaim is nil until OnShortage is called.
+	// reclaim frees low-priority reservations when memory is short. It is nil until OnShortage sets it.
 	reclaim atomic.Pointer[func(tryReserve func() bool) bool]
 }
 
@@ -39,13 +39,13 @@ func (l *Limiter) Used() int64 {
 	return l.used.Load()
 }
 
-// Committed is Used without the spare reservations, which give way to all others.
+// Committed returns the reserved bytes, excluding the reclaimable reservations from ReserveSpare.
 func (l *Limiter) Committed() int64 {
 	return l.Used() - l.spare.Load()
 }
 
-// ReserveSpare returns an empty reservation for data that is probably not needed. It causes neither pressure nor a
-// backlog, and its headroom is half of the limit.
+// ReserveSpare returns an empty, low-priority reservation, which is reclaimed when others need the memory.
+// IsUnderPressure and Backlog ignore it, and its ResizeWithHeadroom leaves half of the limit free.
 func (l *Limiter) ReserveSpare() *Reservation {
 	return &Reservation{limiter: l, isSpare: true}
 }
@@ -72,10 +72,10 @@ func (l *Limiter) FreeWithHeadroom() int64 {
 	return l.limit - l.limit/headroomDivisor - l.Committed()
 }
 
-// Backlog returns how much of their room the undelivered events fill. It is 1 or more when no further body fits.
+// Backlog returns the fraction of the memory available to undelivered events that they use. It is 1 or more when no
+// further body fits.
 //
-// Their room is what open streams, connections and delivery attempts leave. If those take nearly all memory, a few
-// events on their way to a healthy sink are still no backlog.
+// The available memory is what open streams, connections and delivery attempts leave, but at least 1/8 of the limit.
 func (l *Limiter) Backlog() float64 {
 	undelivered := l.undelivered.Load()
 	room := max(undelivered+l.FreeWithHeadroom(), l.limit/minBacklogRoomDivisor, 1)

@@ -15,9 +15,9 @@ const (
 	// maxProbes is how many probes may be in flight beyond the request limit. Any client can imitate a probe.
 	maxProbes = 8
 
-	// A probe can only be reached by accepting the connections ahead of it, and their requests take memory while they
-	// wait. waitingBytesPerSlot is how much they may take for each request slot. It comes out of the margin between
-	// GOMEMLIMIT and the container's limit.
+	// waitingBytesPerSlot is the memory, per request slot, for requests that are accepted but wait for a slot. The
+	// proxy must accept them to reach a probe behind them in the listen queue. The memory comes out of the margin
+	// between GOMEMLIMIT and the container's limit.
 	waitingBytesPerSlot = 40 << 10
 	// waitingRequestBytes is the memory of a waiting request without its body.
 	waitingRequestBytes = 16 << 10

@@ -66,7 +66,7 @@ func (p *connPool) RoundTrip(r *http.Request) (response *http.Response, err erro
 	case err != nil:
 		conn.Close()
 	case response.StatusCode == http.StatusSwitchingProtocols:
-		// The body is the connection.
+		// After an upgrade, the caller owns the connection through response.Body, so it never returns to the pool.
 	case allowsReuse(response):
 		response.Body = &connBody{ReadCloser: response.Body, release: func() { p.put(conn) }}
 	default:

@@ -32,8 +32,8 @@ const (
 	// readHeaderTimeout matches queue-proxy's timeout.
 	readHeaderTimeout = time.Minute
 
-	// closeIdleDelay is how long DisableKeepAlives waits before it closes idle connections. In that time, a busy client
-	// learns from a response that its connection ends, which unlike a close cannot collide with its next request.
+	// closeIdleDelay is how long DisableKeepAlives waits before it closes idle connections. In that time, busy clients
+	// get "Connection: close" in a response, which avoids closing a connection just as they send a request.
 	closeIdleDelay = 2 * time.Second
 
 	// http2StreamWindow is how many bytes the peer of an HTTP/2 stream may send ahead of what was forwarded. Both peers
@@ -83,7 +83,7 @@ type Config struct {
 	// Requests beyond MaxRequests and client connections beyond MaxConns wait; they are never rejected.
 	MaxRequests int
 	MaxConns    int
-	// IsProbe selects the requests of which a few may exceed MaxRequests, so that a busy pod stays ready.
+	// IsProbe recognizes health probes. A few of them may exceed MaxRequests, so that a busy pod stays ready.
 	IsProbe func(*http.Request) bool
 }
 
@@ -186,7 +186,7 @@ func (p *Proxy) DisableKeepAlives(ctx context.Context) {
 // Shutdown closes the listener and waits for in-flight requests to finish. If ctx is done first, it aborts them.
 func (p *Proxy) Shutdown(ctx context.Context) {
 	if err := p.server.Shutdown(ctx); err != nil {
-		// The cause comes first, because a closed connection looks like a client that has left.
+		// Cancel the requests before closing their connections, or they would be logged as canceled by the client.
 		p.cancelRequests(http.ErrServerClosed)
 		p.server.Close()
 	}

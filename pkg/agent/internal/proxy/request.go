@@ -122,7 +122,7 @@ func (p *proxiedRequest) prepareResponse(response *http.Response) error {
 		p.writer.Header().Set("Connection", "close")
 	}
 	if p.inbound.ProtoMajor == 1 {
-		// Closing an HTTP/2 connection would reject the requests that the client is already sending on it.
+		// Free a connection near the limit, but not with HTTP/2, whose client may already be sending more requests.
 		if p.proxy.nearConnLimit() {
 			p.writer.Header().Set("Connection", "close")
 		}
@@ -162,7 +162,6 @@ func abortResponse(http.ResponseWriter, *http.Request, error) {
 	panic(http.ErrAbortHandler)
 }
 
-// requestBody wraps the body of the outbound request.
 type requestBody struct {
 	io.ReadCloser
 	sawEOF atomic.Bool
@@ -188,7 +187,6 @@ func (b *requestBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// responseBody wraps the body of the model server's response.
 type responseBody struct {
 	io.ReadCloser
 	request *proxiedRequest
@@ -200,10 +198,8 @@ func (b *responseBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// responseWriter wraps the client's http.ResponseWriter.
 type responseWriter struct {
 	http.ResponseWriter
-	// emptyBody is true if the response has a content length of 0.
 	emptyBody bool
 	// sawContinue is true if the model server responded to "Expect: 100-continue" with "100 Continue".
 	sawContinue bool

@@ -34,7 +34,7 @@ const (
 // upstreamTransport is the http.RoundTripper that connects to the model server.
 type upstreamTransport struct {
 	http1 *connPool
-	// http2 needs no rule for reuse, because a server that closes an HTTP/2 connection says which requests it has seen.
+	// http2 sends HTTP/2 requests. The standard pool is safe here, because GOAWAY says which requests were processed.
 	http2 *http.Transport
 	// lacksHTTP2 is true once a model server with TLS has chosen HTTP/1.
 	lacksHTTP2 atomic.Bool
@@ -149,7 +149,6 @@ func dialUpstream(ctx context.Context, network, address string) (net.Conn, error
 	}
 }
 
-// upstreamConn is a connection to the model server.
 type upstreamConn struct {
 	net.Conn
 }

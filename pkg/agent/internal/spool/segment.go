@@ -80,7 +80,6 @@ func writeSegment(path string, id uint64, records []Record) (*Segment, error) {
 	return segment, nil
 }
 
-// readRecords reads all records from the segment's file at path.
 func (s *Segment) readRecords(path string) ([]Record, error) {
 	file, err := os.Open(path)
 	if err != nil {

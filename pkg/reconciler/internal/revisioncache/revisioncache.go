@@ -26,8 +26,7 @@ import (
 // the expiry only frees memory.
 const agentTTL = 24 * time.Hour
 
-// Revision gets traffic although it does not come from the current template, as during a canary
-// rollout or after a rollback.
+// Revision is an older Knative Revision that still receives traffic, as during a canary rollout or after a rollback.
 type Revision struct {
 	servingv1.TrafficTarget
 	// Agent is nil if the Revision runs without the agent.
@@ -42,7 +41,7 @@ func (r Revision) FindMismatch(desired *sidecar.Agent) *v1beta1.Problem {
 	return sidecar.FindMismatch("Revision "+r.RevisionName, r.Agent, desired)
 }
 
-// Cache reads each older Revision once. It is safe for concurrent use.
+// Cache remembers the agent of each older Revision, to save API requests. It is safe for concurrent use.
 type Cache struct {
 	client servingclientset.Interface
 	agents *cache.Expiring

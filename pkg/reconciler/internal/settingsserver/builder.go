@@ -48,7 +48,7 @@ func (b *Builder) Build(
 		mustOmitBodies := clusterConfig.Logger.Payload == agentconfig.PayloadNone ||
 			loggedService.Logger.Payload == agentconfig.PayloadNone
 		if mustOmitBodies {
-			// The agents' current settings might still send bodies.
+			// Turn logging off, because the agents' current settings might still send bodies.
 			return &agentconfig.Settings{Off: true, Payload: agentconfig.PayloadNone}, nil
 		}
 		return nil, nil

@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	// confirmationLifetime is how long one read serves all agents, from its start. It must be shorter than the pause
-	// between two polls of an agent, so that the read is more recent than the agent's current settings.
+	// confirmationLifetime is how long polls share the result of one API server read, counted from its start. It must
+	// be shorter than the pause between an agent's polls, so that the read is newer than that agent's settings.
 	confirmationLifetime = time.Second
-	// confirmTimeout limits one read, including the wait for the client's rate limit.
+	// confirmTimeout limits one read from the API server, including the wait for the client's rate limit.
 	confirmTimeout = 2 * time.Second
-	// confirmQPS limits the reads. They have their own client, so that polls cannot starve the reconcilers.
+	// confirmQPS is the rate limit of the Confirmer's own API client, which keeps polls from starving the reconcilers.
 	confirmQPS = 200
 )
 
@@ -74,14 +74,15 @@ func newListFunc(config *rest.Config) (ListFunc, error) {
 // cannot tell which one is newer, so it asks the API server whether its own is current. No clocks are compared, and a
 // replica that cannot reach the API server changes nothing.
 type Confirmer struct {
-	// List is required.
+	// List reads the current objects from the API server. It is required.
 	List ListFunc
 
 	// recent maps the version of an input to a func() error that waits for its confirmation.
 	recent sync.Map
 }
 
-// confirm returns an error unless the version of each input is either in known or current.
+// confirm returns an error unless the API server confirms that each cached input is up to date. It skips the versions
+// in known, which the agent already uses.
 func (c *Confirmer) confirm(ctx context.Context, inputs []input, known []string) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(inputs))
@@ -94,7 +95,7 @@ func (c *Confirmer) confirm(ctx context.Context, inputs []input, known []string)
 	return errors.Join(errs...)
 }
 
-// confirmShared shares a read among polls, so that a change for thousands of agents costs one read per second.
+// confirmShared checks one cached input against the API server. Polls within confirmationLifetime share one read.
 func (c *Confirmer) confirmShared(ctx context.Context, in input) error {
 	wait, isShared := c.recent.LoadOrStore(in.version, sync.OnceValue(func() error { return c.read(ctx, in) }))
 	if !isShared {

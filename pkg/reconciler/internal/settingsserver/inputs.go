@@ -105,8 +105,8 @@ func serviceInput(service *servingv1.Service) input {
 	return newInput(query, func() []metav1.Object { return []metav1.Object{service} })
 }
 
-// sinkInput returns the input for a sink. ok is false if its kind cannot be watched. The settings then use the address
-// from a status, which is part of another input.
+// sinkInput returns the cached version of a sink object. ok is false if its kind cannot be watched. The settings then
+// use the address in the status of the binding or InferenceService, whose version is tracked separately.
 func sinkInput(ctx context.Context, sink tracker.Reference) (_ input, ok bool) {
 	resource, _ := meta.UnsafeGuessKindToResource(sink.GroupVersionKind())
 	informer, _, err := addressable.Get(ctx).Get(ctx, resource)
@@ -120,7 +120,7 @@ func sinkInput(ctx context.Context, sink tracker.Reference) (_ input, ok bool) {
 // configWatcher records which versions of Sidenote's ConfigMaps a config store has loaded.
 type configWatcher struct {
 	configmap.Watcher
-	// loaded is nil for a ConfigMap that is being loaded.
+	// loaded maps each ConfigMap's name to the version loaded last. An entry holds nil while a load is in progress.
 	loaded map[string]*atomic.Pointer[corev1.ConfigMap]
 }
 
@@ -140,7 +140,6 @@ func (w *configWatcher) Watch(name string, observers ...configmap.Observer) {
 	})
 }
 
-// inputs returns one input for each ConfigMap.
 func (w *configWatcher) inputs() []input {
 	var inputs []input
 	for name, loaded := range w.loaded {

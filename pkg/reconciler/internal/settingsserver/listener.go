@@ -21,8 +21,8 @@ import (
 const (
 	// maxConnections is the limit above which connections are evicted.
 	maxConnections = 1000
-	// maxPollsPerSource limits the polls from one address that are answered at once. Further ones wait. The reads of
-	// that many polls pass confirmQPS well within confirmTimeout, so a flood cannot make the reads of others time out.
+	// maxPollsPerSource limits the concurrent polls from one IP address. Further ones wait. It is low enough that one
+	// client cannot exhaust the API rate limit (confirmQPS) and make the polls of others time out.
 	maxPollsPerSource = 16
 )
 

@@ -82,7 +82,7 @@ type Server struct {
 	ServiceLister servingv1listers.ServiceLister
 	Builder       *Builder
 	SettingsFunc  SettingsFunc
-	// Confirmer keeps settings in order across replicas. If it is nil, the caches are trusted.
+	// Confirmer checks the caches against the API server, so that no outdated settings are served. Nil skips the check.
 	Confirmer *Confirmer
 
 	sources []Source
@@ -99,7 +99,7 @@ type Server struct {
 	cacheSynced []cache.InformerSynced
 
 	signers signerCache
-	// withheld counts the polls for which the inputs could not be confirmed.
+	// withheld counts the polls that got a 503 because the cached objects might have been stale.
 	withheld atomic.Int64
 	// dropped counts the connections that were closed at the limit.
 	dropped atomic.Int64
@@ -293,7 +293,7 @@ func (s *Server) tryLookup(
 		return http.StatusNotFound, "", nil, nil
 	}
 	if slices.ContainsFunc(inputs, input.hasChanged) {
-		// It is not known which version the settings were built from.
+		// An input changed during the build, so it is not known which version the settings reflect.
 		return 0, "", nil, errStaleCache
 	}
 	if s.Confirmer != nil {

@@ -21,14 +21,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
-// rotationInterval is much shorter than agentconfig.SigningKeyLifetime, to allow for agents whose clocks are ahead.
+// rotationInterval is how often the signing key is replaced. It is much shorter than the key's lifetime, to allow for
+// agents whose clocks are ahead.
 const rotationInterval = time.Hour
 
 // signerCache holds the signing key of one replica. The key exists only in memory. The zero value is ready to use.
 type signerCache struct {
 	mu     sync.Mutex
 	signer *agentconfig.Signer
-	// root is the public key that certified signer, at the time issued.
+	// root is the public root key that certified signer, and issued is when it did.
 	root   string
 	issued time.Time
 }
@@ -41,7 +42,7 @@ func (c *signerCache) get(root settingsroot.Root, now time.Time) (*agentconfig.S
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Certificates expire by the wall clock, which can be stepped.
+	// Strip the monotonic clock reading, because certificates expire by the wall clock, which can jump.
 	now = now.Round(0)
 	if c.root != root.PublicKey || now.Sub(c.issued).Abs() >= rotationInterval {
 		signer, err := agentconfig.NewSigner(root.PrivateKey, now)

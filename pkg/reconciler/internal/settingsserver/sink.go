@@ -117,7 +117,7 @@ type sinkResolver struct {
 // If the sink must not receive events, the address is nil and isRefused is true.
 func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) (address *duckv1.Addressable, isRefused bool) {
 	address, isRefused = r.findAddress(ctx, sink)
-	// The other place for a secret, the user info, makes an address invalid.
+	// Warn about a query string, which may hold a secret. A URL with a password has already been rejected.
 	if address != nil && address.URL != nil && address.URL.RawQuery != "" {
 		r.problems.Add(v1beta1.SinkShareable, "QueryString", sink.description()+
 			" has a query string in its URL, which any pod can read from the controller; to fix: "+

@@ -97,7 +97,6 @@ func (b *TrustBundles) CACerts(ctx context.Context) (string, error) {
 	return certs.String(), nil
 }
 
-// inputs returns one input for each watched namespace.
 func (b *TrustBundles) inputs() []input {
 	var inputs []input
 	for i, namespace := range b.namespaces {
