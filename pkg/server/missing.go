@@ -87,27 +87,27 @@ func (c *missingCollector) count(now time.Time) []prometheus.Metric {
 	defer cancel()
 	ctx, lease := c.budget.Open(ctx, membudget.Read, "")
 	defer lease.Close()
-	verdicts, err := c.store.Completeness(ctx, now.Add(-24*time.Hour))
+	summaries, err := c.store.Completeness(ctx, now.Add(-24*time.Hour))
 	if err != nil {
 		c.logger.Warn("failed to count the missing events", zap.Error(err))
 		return []prometheus.Metric{prometheus.MustNewConstMetric(missingUnknownDesc, prometheus.GaugeValue, 1)}
 	}
 
 	totals := make(map[[3]string]completeness.Summary)
-	slices.SortStableFunc(verdicts, func(a, b completeness.Summary) int {
+	slices.SortStableFunc(summaries, func(a, b completeness.Summary) int {
 		return cmp.Or(cmp.Compare(b.Missing, a.Missing), cmp.Compare(b.SilentAgents, a.SilentAgents))
 	})
-	for _, verdict := range verdicts {
-		if verdict.Unnumbered && verdict.Missing == 0 && verdict.SilentAgents == 0 {
+	for _, summary := range summaries {
+		if summary.Unnumbered && summary.Missing == 0 && summary.SilentAgents == 0 {
 			continue // The number of missing events is unknown, and not 0.
 		}
-		day := verdict.Day.Format(time.DateOnly)
-		labels := [3]string{day, strutil.ValidUTF8(verdict.Namespace), strutil.ValidUTF8(verdict.Service)}
+		day := summary.Day.Format(time.DateOnly)
+		labels := [3]string{day, strutil.ValidUTF8(summary.Namespace), strutil.ValidUTF8(summary.Service)}
 		if len(totals) >= maxMissingSeries {
 			labels = [3]string{day, other, other}
 		}
 		total := totals[labels]
-		total.Merge(verdict)
+		total.Merge(summary)
 		totals[labels] = total
 	}
 	metrics := []prometheus.Metric{prometheus.MustNewConstMetric(missingUnknownDesc, prometheus.GaugeValue, 0)}

@@ -44,10 +44,10 @@ func (r *Report) CountedUntil() time.Time {
 
 // CountedUntil returns the time up to which the summaries have counted missing events, in whole seconds. It is zero if
 // a table server has never published how far it has flushed.
-func CountedUntil(verdicts []completeness.Summary) time.Time {
+func CountedUntil(summaries []completeness.Summary) time.Time {
 	var total completeness.Summary
-	for _, verdict := range verdicts {
-		total.Merge(verdict)
+	for _, summary := range summaries {
+		total.Merge(summary)
 	}
 	if !total.CountedUntil.After(table.MinPlausibleTime) {
 		return time.Time{}
@@ -113,9 +113,9 @@ func describeDays(days []string) string {
 // checkCompleteness records what the querier knows of lost events and removed rows. If it cannot tell, a report is
 // still useful, and says so.
 func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
-	if verdicts, _ := ListCompleteness(ctx, querier, r.Filter); len(verdicts) > 0 {
-		r.sumCompleteness(verdicts)
-		if hasRowsWithoutVerdict(ctx, querier, r.Filter, verdicts) {
+	if summaries, _ := ListCompleteness(ctx, querier, r.Filter); len(summaries) > 0 {
+		r.sumCompleteness(summaries)
+		if hasRowsWithoutSummary(ctx, querier, r.Filter, summaries) {
 			r.uncounted = "the table has no count of the events of a day with requests"
 		}
 	}
@@ -146,31 +146,31 @@ func ListCompleteness(ctx context.Context, querier table.Querier, filter table.F
 	if !isStore || filter.Scope != nil {
 		return nil, nil
 	}
-	verdicts, err := store.Completeness(ctx, filter.Since)
+	summaries, err := store.Completeness(ctx, filter.Since)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(verdicts), func(verdict completeness.Summary) bool {
-		isInPeriod := filter.Until.IsZero() || verdict.Day.Before(filter.Until)
-		return !isInPeriod || !filter.Admits("namespace", verdict.Namespace) || !filter.Admits("service", verdict.Service)
+	return slices.DeleteFunc(slices.Clone(summaries), func(summary completeness.Summary) bool {
+		isInPeriod := filter.Until.IsZero() || summary.Day.Before(filter.Until)
+		return !isInPeriod || !filter.Admits("namespace", summary.Namespace) || !filter.Admits("service", summary.Service)
 	}), nil
 }
 
 // sumCompleteness merges the summaries into r.Completeness, and records why more events may be missing. It checks each
 // summary's Limit, because a merge keeps only the earliest, which may be harmless.
-func (r *Report) sumCompleteness(verdicts []completeness.Summary) {
+func (r *Report) sumCompleteness(summaries []completeness.Summary) {
 	r.Completeness = new(completeness.Summary)
-	for _, verdict := range verdicts {
-		r.Completeness.Merge(verdict)
-		endsTooEarly := r.Filter.Until.IsZero() || verdict.CountedUntil.Before(r.Filter.Until)
+	for _, summary := range summaries {
+		r.Completeness.Merge(summary)
+		endsTooEarly := r.Filter.Until.IsZero() || summary.CountedUntil.Before(r.Filter.Until)
 		switch {
-		case verdict.Limit == completeness.LimitVolume:
-			r.uncounted = verdict.Limit.String()
-		case (completeness.Summary{Limit: verdict.Limit}).NeedsAttention():
-			r.signOfLoss = verdict.Limit
-		case verdict.Limit == completeness.LimitOtherServers && endsTooEarly:
+		case summary.Limit == completeness.LimitVolume:
+			r.uncounted = summary.Limit.String()
+		case (completeness.Summary{Limit: summary.Limit}).NeedsAttention():
+			r.signOfLoss = summary.Limit
+		case summary.Limit == completeness.LimitOtherServers && endsTooEarly:
 			r.unsettled = completeness.LimitOtherServers
-		case verdict.InFlight > 0 && endsTooEarly:
+		case summary.InFlight > 0 && endsTooEarly:
 			r.unsettled = cmp.Or(r.unsettled, completeness.LimitInFlight)
 		}
 	}
@@ -180,10 +180,10 @@ func (r *Report) sumCompleteness(verdicts []completeness.Summary) {
 	}
 }
 
-// hasRowsWithoutVerdict reports whether the filter matches a row on a day that no completeness summary covers. It also
+// hasRowsWithoutSummary reports whether the filter matches a row on a day that no completeness summary covers. It also
 // returns true if the search fails.
-func hasRowsWithoutVerdict(
-	ctx context.Context, querier table.Querier, filter table.Filter, verdicts []completeness.Summary,
+func hasRowsWithoutSummary(
+	ctx context.Context, querier table.Querier, filter table.Filter, summaries []completeness.Summary,
 ) bool {
 	mayHaveRows := func(since, until time.Time) bool {
 		if !until.IsZero() && !since.Before(until) {
@@ -201,11 +201,11 @@ func hasRowsWithoutVerdict(
 
 	byDay := func(a, b completeness.Summary) int { return a.Day.Compare(b.Day) }
 	since := filter.Since
-	for _, verdict := range slices.SortedFunc(slices.Values(verdicts), byDay) {
-		if mayHaveRows(since, verdict.Day) {
+	for _, summary := range slices.SortedFunc(slices.Values(summaries), byDay) {
+		if mayHaveRows(since, summary.Day) {
 			return true
 		}
-		if end := verdict.Day.Add(oneDay); end.After(since) {
+		if end := summary.Day.Add(oneDay); end.After(since) {
 			since = end
 		}
 	}

@@ -36,8 +36,8 @@ type Service struct {
 	// Components holds the usage of each component with requests in the period, sorted by name. They are not summed,
 	// because a request that passes a transformer and a predictor would count twice.
 	Components []Component
-	// Verdicts holds the completeness of each UTC day in the period. It is empty if the querier cannot tell.
-	Verdicts []completeness.Summary
+	// Summaries holds the completeness of each UTC day in the period. It is empty if the querier cannot tell.
+	Summaries []completeness.Summary
 }
 
 // Component is a part of a KServe InferenceService. Any other service is a single unnamed component.
@@ -112,7 +112,7 @@ func (s *Service) IsSilent() bool {
 
 // HasLosses reports whether events, bodies or rows are missing, or may be.
 func (s *Service) HasLosses() bool {
-	return slices.ContainsFunc(s.Verdicts, completeness.Summary.NeedsAttention)
+	return slices.ContainsFunc(s.Summaries, completeness.Summary.NeedsAttention)
 }
 
 // rank returns the service's sort key: failing services come first, then those with losses, then silent ones.
@@ -196,18 +196,18 @@ func (set serviceSet) addHistory(
 		history.Since = firstDay.AddDate(0, 0, -SilentDays)
 	}
 	// Ignore the error, because the report already warns if losses are unknown.
-	verdicts, _ := ListCompleteness(ctx, querier, history)
-	for _, verdict := range verdicts {
-		service := set.add(verdict.Namespace, verdict.Service, 0)
+	summaries, _ := ListCompleteness(ctx, querier, history)
+	for _, summary := range summaries {
+		service := set.add(summary.Namespace, summary.Service, 0)
 		switch {
-		case !verdict.Day.Before(firstDay):
-			service.Verdicts = append(service.Verdicts, verdict)
-		case !verdict.LastEvent.IsZero():
-			service.LastRequest = max(service.LastRequest, table.NewTimestamp(verdict.LastEvent))
+		case !summary.Day.Before(firstDay):
+			service.Summaries = append(service.Summaries, summary)
+		case !summary.LastEvent.IsZero():
+			service.LastRequest = max(service.LastRequest, table.NewTimestamp(summary.LastEvent))
 		}
 	}
 
-	if len(verdicts) > 0 {
+	if len(summaries) > 0 {
 		history.Since = firstDay
 	}
 	history.Until = period.Since

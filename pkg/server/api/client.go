@@ -142,7 +142,7 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]completen
 		since = table.MinPlausibleTime
 	}
 	response, err := callJSON[completenessResponse](ctx, c, request{path: "/completeness", filter: table.Filter{Since: since}})
-	return response.Verdicts, err
+	return response.Summaries, err
 }
 
 // Removals implements [store.Store].

@@ -283,11 +283,11 @@ func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params par
 	if !hasOnlySince {
 		return table.Invalidf("the parameter %s is required, and no other is allowed", table.SinceParameter)
 	}
-	verdicts, err := s.store.Completeness(r.Context(), params.filter.Since)
+	summaries, err := s.store.Completeness(r.Context(), params.filter.Since)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, completenessResponse{Verdicts: emptyIfNil(verdicts)})
+	return writeJSON(w, http.StatusOK, completenessResponse{Summaries: emptyIfNil(summaries)})
 }
 
 func (s *Server) removals(w http.ResponseWriter, r *http.Request, _ parameters) error {

@@ -126,20 +126,20 @@ func openDatabase(options Options, given server.DatabaseOptions) (database, erro
 // Completeness implements [store.Store]. The database counts only arrivals, so this method also marks each day with a
 // damaged file as unproven.
 func (d database) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
-	verdicts, err := d.DB.Completeness(ctx, since)
+	summaries, err := d.DB.Completeness(ctx, since)
 	directories := make(map[string]bool)
 	for _, file := range d.damagedFiles() {
 		for directory := range strings.SplitSeq(file, "/") {
 			directories[directory] = true
 		}
 	}
-	for i, verdict := range verdicts {
-		if directories[block.DayPrefix+verdict.Day.Format(time.DateOnly)] {
-			verdicts[i].ProvenUntil = verdict.Day
-			verdicts[i].Limit = completeness.LimitDamaged
+	for i, summary := range summaries {
+		if directories[block.DayPrefix+summary.Day.Format(time.DateOnly)] {
+			summaries[i].ProvenUntil = summary.Day
+			summaries[i].Limit = completeness.LimitDamaged
 		}
 	}
-	return verdicts, err
+	return summaries, err
 }
 
 // damagedFiles returns the files that a query has skipped recently, and forgets the others.

@@ -21,18 +21,18 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// verdictsDir is the journal's directory for the final completeness summaries of old days, each named DAY.json.
-const verdictsDir = "verdicts/"
+// summariesDir is the journal's directory for the final completeness summaries of old days, each named DAY.json.
+const summariesDir = "verdicts/"
 
 // foldedDay is the journal object with each service's final completeness summary for one UTC day. Any server may write
 // it, because by then all servers know the same events.
 type foldedDay struct {
 	journalHeader
-	Verdicts []completeness.Summary `json:"verdicts"`
+	Summaries []completeness.Summary `json:"verdicts"`
 }
 
 func foldedDayName(day time.Time) string {
-	return verdictsDir + formatDay(day) + ".json"
+	return summariesDir + formatDay(day) + ".json"
 }
 
 // lossCounter counts missing events. For recent days, it uses the sequence numbers in the head. For older days, it
@@ -57,14 +57,14 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	if err := c.servers.importOthers(ctx); err != nil {
 		return err
 	}
-	folded, err := c.journal.List(ctx, verdictsDir)
+	folded, err := c.journal.List(ctx, summariesDir)
 	if err != nil {
 		return fmt.Errorf("list the verdicts in the journal: %w", err)
 	}
 	// Import the last day with a final summary too, so that a gap at the following midnight is counted.
 	var since time.Time
 	if len(folded) > 0 {
-		since, _ = time.Parse(verdictsDir+time.DateOnly+".json", folded[len(folded)-1].Name) // A zero time imports all.
+		since, _ = time.Parse(summariesDir+time.DateOnly+".json", folded[len(folded)-1].Name) // A zero time imports all.
 	}
 	if err := c.table.receipts.importSince(ctx, since); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]completenes
 	}
 	since = slices.MaxFunc([]time.Time{since, c.retainedSince(c.table.clock.current().safeDay())}, time.Time.Compare)
 	now := c.options.Now()
-	verdicts, err := c.table.head.Completeness(ctx, since, c.servers.othersWatermark(now), now)
+	summaries, err := c.table.head.Completeness(ctx, since, c.servers.othersWatermark(now), now)
 	if err != nil {
 		return nil, err
 	}
@@ -105,23 +105,23 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]completenes
 		if err != nil {
 			return nil, err
 		}
-		verdicts = mergeSummaries(folded, verdicts)
+		summaries = mergeSummaries(folded, summaries)
 	}
 
 	lostDays := c.removals.known()[table.RemovedWithVolume]
-	for i := range verdicts {
-		if verdict := &verdicts[i]; slices.Contains(lostDays, formatDay(verdict.Day)) {
-			verdict.ProvenUntil, verdict.Limit = verdict.Day, completeness.LimitVolume
+	for i := range summaries {
+		if summary := &summaries[i]; slices.Contains(lostDays, formatDay(summary.Day)) {
+			summary.ProvenUntil, summary.Limit = summary.Day, completeness.LimitVolume
 		}
 	}
-	return verdicts, nil
+	return summaries, nil
 }
 
 func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	// decodedCopies is the memory for decoding and merging an object, in multiples of the object's size.
 	const decodedCopies = 4
 
-	objects, err := c.journal.List(ctx, verdictsDir)
+	objects, err := c.journal.List(ctx, summariesDir)
 	if err != nil {
 		return nil, fmt.Errorf("list the verdicts in the journal: %w", err)
 	}
@@ -139,7 +139,7 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 		group.Go(func() error {
 			var day foldedDay
 			err := c.journal.getJSON(ctx, object.Name, &day)
-			days[i] = day.Verdicts
+			days[i] = day.Summaries
 			return err
 		})
 	}
@@ -153,11 +153,11 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 func mergeSummaries(folded, fromHead []completeness.Summary) []completeness.Summary {
 	slices.SortFunc(folded, completeness.Compare)
 	var added []completeness.Summary
-	for _, verdict := range fromHead {
-		i, isFolded := slices.BinarySearchFunc(folded, verdict, completeness.Compare)
+	for _, summary := range fromHead {
+		i, isFolded := slices.BinarySearchFunc(folded, summary, completeness.Compare)
 		if !isFolded {
-			added = append(added, verdict)
-		} else if rows := verdict.Losses.Rows(); rows > folded[i].Losses.Rows() {
+			added = append(added, summary)
+		} else if rows := summary.Losses.Rows(); rows > folded[i].Losses.Rows() {
 			folded[i].Losses = folded[i].Losses.With(completeness.LossStorage, rows)
 		}
 	}
@@ -182,14 +182,14 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	// would report it wrongly if the operator raised the retention.
 	keptSince := slices.MinFunc([]time.Time{c.retainedSince(today), cutoff.Add(-oneDay)}, time.Time.Compare)
 
-	verdicts, err := c.table.head.Completeness(ctx, keptSince, othersWatermark, now)
+	summaries, err := c.table.head.Completeness(ctx, keptSince, othersWatermark, now)
 	if err != nil {
 		return err
 	}
 	byDay := make(map[string][]completeness.Summary)
-	for _, verdict := range verdicts {
-		if name := foldedDayName(verdict.Day); verdict.Day.Before(cutoff) {
-			byDay[name] = append(byDay[name], verdict)
+	for _, summary := range summaries {
+		if name := foldedDayName(summary.Day); summary.Day.Before(cutoff) {
+			byDay[name] = append(byDay[name], summary)
 		}
 	}
 	// Store the oldest day first, because ensureLoaded assumes that all days before the last stored one are final.
@@ -201,21 +201,21 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	if err := c.table.receipts.forget(cutoff); err != nil {
 		return err
 	}
-	return c.journal.deleteBefore(ctx, verdictsDir, foldedDayName(keptSince))
+	return c.journal.deleteBefore(ctx, summariesDir, foldedDayName(keptSince))
 }
 
 // foldDay stores a day's final summaries, which say whether each service lost events, in the journal object with the
 // given name. A service that already has a summary there keeps it.
-func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []completeness.Summary) error {
+func (c *lossCounter) foldDay(ctx context.Context, name string, summaries []completeness.Summary) error {
 	var stored foldedDay
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {
 		return err
 	}
-	merged := mergeSummaries(stored.Verdicts, verdicts)
-	if len(merged) == len(stored.Verdicts) {
+	merged := mergeSummaries(stored.Summaries, summaries)
+	if len(merged) == len(stored.Summaries) {
 		return nil
 	}
 	return c.table.lock.ifOwner(ctx, func() error {
-		return c.journal.putJSON(ctx, name, foldedDay{journalHeader: currentHeader, Verdicts: merged})
+		return c.journal.putJSON(ctx, name, foldedDay{journalHeader: currentHeader, Summaries: merged})
 	})
 }

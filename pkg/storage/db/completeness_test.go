@@ -166,12 +166,12 @@ func TestCountSurvivesFolding(t *testing.T) {
 }
 
 func countByDay(t *testing.T, server *DB) map[string]uint64 {
-	verdicts, err := server.Completeness(t.Context(), time.Time{})
+	summaries, err := server.Completeness(t.Context(), time.Time{})
 	check(t, err)
 	counts := make(map[string]uint64)
-	for _, verdict := range verdicts {
-		if missing := verdict.Missing + verdict.MissingAtStart; missing > 0 {
-			counts[formatDay(verdict.Day)+" "+verdict.Service] += missing
+	for _, summary := range summaries {
+		if missing := summary.Missing + summary.MissingAtStart; missing > 0 {
+			counts[formatDay(summary.Day)+" "+summary.Service] += missing
 		}
 	}
 	return counts
@@ -278,9 +278,9 @@ func BenchmarkYearOfPods(b *testing.B) {
 
 		f.bucket.latency = 30 * time.Millisecond
 		start := time.Now()
-		verdicts, err := f.start(0).Completeness(b.Context(), time.Time{})
-		if err != nil || len(verdicts) < 365*20 {
-			b.Fatalf("got %d verdicts, %v, want one for each model and day", len(verdicts), err)
+		summaries, err := f.start(0).Completeness(b.Context(), time.Time{})
+		if err != nil || len(summaries) < 365*20 {
+			b.Fatalf("got %d verdicts, %v, want one for each model and day", len(summaries), err)
 		}
 		b.ReportMetric(time.Since(start).Seconds(), "s/new-volume")
 	}
@@ -301,7 +301,7 @@ func TestEveryJournalObjectHasAVersion(t *testing.T) {
 	check(t, err)
 
 	journal := f.bucket.Journal()
-	for _, directory := range []string{"exchanges/", verdictsDir, tombstonesDir, removalsDir, serversDir} {
+	for _, directory := range []string{"exchanges/", summariesDir, tombstonesDir, removalsDir, serversDir} {
 		objects, err := journal.List(t.Context(), directory)
 		if err != nil || len(objects) == 0 {
 			t.Fatalf("got %v, %v, want objects in %s", objects, err, directory)

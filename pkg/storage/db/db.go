@@ -360,11 +360,11 @@ func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
 
 // Completeness implements [store.Store].
 func (db *DB) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
-	verdicts, err := db.losses.count(ctx, since)
+	summaries, err := db.losses.count(ctx, since)
 	if err != nil {
 		return nil, fmt.Errorf("check completeness: %w", err)
 	}
-	return verdicts, nil
+	return summaries, nil
 }
 
 // Removals implements [store.Store].

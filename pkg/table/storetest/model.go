@@ -399,24 +399,24 @@ func wantCompleteness(data Dataset, since time.Time) []completeness.Summary {
 		}
 	}
 
-	var verdicts []completeness.Summary
+	var summaries []completeness.Summary
 	for key, byAgent := range events {
 		if key.day.Add(24 * time.Hour).After(since) {
-			verdict := evaluateAgents(byAgent)
-			verdict.Day, verdict.Namespace, verdict.Service = key.day, key.namespace, key.service
-			verdict.CountedUntil = key.day.Add(24 * time.Hour)
+			summary := evaluateAgents(byAgent)
+			summary.Day, summary.Namespace, summary.Service = key.day, key.namespace, key.service
+			summary.CountedUntil = key.day.Add(24 * time.Hour)
 			for _, event := range slices.Concat(slices.Collect(maps.Values(byAgent))...) {
-				if event.Kind != table.KindReport && event.Time.After(verdict.LastEvent) {
-					verdict.LastEvent = event.Time
+				if event.Kind != table.KindReport && event.Time.After(summary.LastEvent) {
+					summary.LastEvent = event.Time
 				}
 			}
-			verdicts = append(verdicts, verdict)
+			summaries = append(summaries, summary)
 		}
 	}
-	slices.SortFunc(verdicts, func(a, b completeness.Summary) int {
+	slices.SortFunc(summaries, func(a, b completeness.Summary) int {
 		return cmp.Or(b.Day.Compare(a.Day), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Service, b.Service))
 	})
-	return verdicts
+	return summaries
 }
 
 // evaluateAgents returns the expected completeness summary for the events of one service and day.
@@ -424,7 +424,7 @@ func evaluateAgents(byAgent map[string][]table.Event) completeness.Summary {
 	if byAgent[""] != nil {
 		return completeness.Summary{Unnumbered: true}
 	}
-	var verdict completeness.Summary
+	var summary completeness.Summary
 	var stopped, silent []time.Time
 	for _, events := range byAgent {
 		var arrived []uint64
@@ -433,8 +433,8 @@ func evaluateAgents(byAgent map[string][]table.Event) completeness.Summary {
 		}
 		slices.Sort(arrived)
 		arrived = slices.Compact(arrived)
-		verdict.MissingAtStart += arrived[0] - 1
-		verdict.Missing += slices.Max(arrived) - arrived[0] + 1 - uint64(len(arrived))
+		summary.MissingAtStart += arrived[0] - 1
+		summary.Missing += slices.Max(arrived) - arrived[0] + 1 - uint64(len(arrived))
 
 		if last := events[len(events)-1]; last.IsFinal {
 			stopped = append(stopped, last.Time)
@@ -442,11 +442,11 @@ func evaluateAgents(byAgent map[string][]table.Event) completeness.Summary {
 			silent = append(silent, last.Time)
 		}
 	}
-	verdict.SilentAgents = uint64(len(silent))
+	summary.SilentAgents = uint64(len(silent))
 	if len(silent) > 0 {
-		verdict.Limit, verdict.ProvenUntil = completeness.LimitSilent, slices.MinFunc(silent, time.Time.Compare)
+		summary.Limit, summary.ProvenUntil = completeness.LimitSilent, slices.MinFunc(silent, time.Time.Compare)
 	} else {
-		verdict.Limit, verdict.ProvenUntil = completeness.LimitStopped, slices.MaxFunc(stopped, time.Time.Compare)
+		summary.Limit, summary.ProvenUntil = completeness.LimitStopped, slices.MaxFunc(stopped, time.Time.Compare)
 	}
-	return verdict
+	return summary
 }

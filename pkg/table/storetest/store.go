@@ -44,11 +44,11 @@ func (s *suite) checkCompleteness() error {
 	secondDay := firstNoon.Add(12 * time.Hour)
 	for _, since := range []time.Time{{}, secondDay.Add(-time.Second), secondDay, secondDay.Add(23 * time.Hour), Now} {
 		want := wantCompleteness(s.data, since)
-		for _, verdict := range want {
-			s.cover("a gap", verdict.Missing > 0)
-			s.cover("a silent agent", verdict.Limit == completeness.LimitSilent)
-			s.cover("stopped agents", verdict.Limit == completeness.LimitStopped)
-			s.cover("unnumbered events", verdict.Unnumbered)
+		for _, summary := range want {
+			s.cover("a gap", summary.Missing > 0)
+			s.cover("a silent agent", summary.Limit == completeness.LimitSilent)
+			s.cover("stopped agents", summary.Limit == completeness.LimitStopped)
+			s.cover("unnumbered events", summary.Unnumbered)
 		}
 		if err := s.compareCompleteness(since, want); err != nil {
 			return fmt.Errorf("since %s: %w", since, err)

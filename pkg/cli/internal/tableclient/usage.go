@@ -49,11 +49,11 @@ func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completene
 	}
 	var all []completeness.Summary
 	for _, server := range t.servers {
-		verdicts, err := server.Completeness(ctx, since)
+		summaries, err := server.Completeness(ctx, since)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, verdicts...)
+		all = append(all, summaries...)
 	}
 	if t.Cluster != nil && t.Cluster.IsShared() {
 		all = slices.DeleteFunc(all, func(c completeness.Summary) bool { return c.Namespace != t.Cluster.Namespace })
@@ -63,8 +63,8 @@ func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completene
 
 // chooseSummaries keeps, for each service and day, the summary with the latest CountedUntil. Each server knows all
 // servers' events up to that time, so a sum would count a loss several times.
-func chooseSummaries(verdicts []completeness.Summary) []completeness.Summary {
-	slices.SortStableFunc(verdicts, func(a, b completeness.Summary) int {
+func chooseSummaries(summaries []completeness.Summary) []completeness.Summary {
+	slices.SortStableFunc(summaries, func(a, b completeness.Summary) int {
 		return cmp.Or(
 			completeness.Compare(a, b),
 			b.CountedUntil.Compare(a.CountedUntil),
@@ -74,11 +74,11 @@ func chooseSummaries(verdicts []completeness.Summary) []completeness.Summary {
 	})
 
 	var chosen []completeness.Summary
-	for _, verdict := range verdicts {
-		if last := len(chosen) - 1; last >= 0 && completeness.Compare(chosen[last], verdict) == 0 {
-			addUnflushedFindings(&chosen[last], verdict)
+	for _, summary := range summaries {
+		if last := len(chosen) - 1; last >= 0 && completeness.Compare(chosen[last], summary) == 0 {
+			addUnflushedFindings(&chosen[last], summary)
 		} else {
-			chosen = append(chosen, verdict)
+			chosen = append(chosen, summary)
 		}
 	}
 	return chosen

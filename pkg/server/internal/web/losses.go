@@ -25,8 +25,8 @@ type lossesView struct {
 	// CountedUntil is the time up to which missing events were counted, or zero if they were not counted.
 	CountedUntil time.Time
 	// Service is the service that the page is filtered to, or empty for all services.
-	Service  string
-	Verdicts []completeness.Summary
+	Service   string
+	Summaries []completeness.Summary
 	// VolumeDays lists the days whose events may have been lost with a storage volume, even for unlisted services.
 	VolumeDays            []string
 	ModelsURL, AllTimeURL string
@@ -34,7 +34,7 @@ type lossesView struct {
 
 func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
 	r.filter.page = lossesPath
-	verdicts, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
+	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
 		return fmt.Errorf("check completeness: %w", err)
 	}
@@ -44,9 +44,9 @@ func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
 	}
 	s.renderPage(w, r, http.StatusOK, "Missing events", "losses.html", lossesView{
 		Now:          s.now().UTC(),
-		CountedUntil: usage.CountedUntil(verdicts).UTC(),
+		CountedUntil: usage.CountedUntil(summaries).UTC(),
 		Service:      r.filter.parameters.Get("service"),
-		Verdicts:     verdicts,
+		Summaries:    summaries,
 		VolumeDays:   removals.Between(r.filter.Since, r.filter.Until)[table.RemovedWithVolume],
 		ModelsURL:    r.filter.withoutConditions().url(modelsPath),
 		AllTimeURL:   r.filter.allTimeURL(),
@@ -59,28 +59,28 @@ func (s *operatorServer) lossesLink(r *request) link {
 	const layout = "2 Jan"
 
 	result := link{URL: r.filter.url(lossesPath)}
-	verdicts, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
+	summaries, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
 		s.logError(fmt.Errorf("check completeness: %w", err))
 		result.Label = "Whether events are missing is unknown"
 		return result
 	}
 	// Completeness is tracked per day, so ProvenUntil can lie after the end of the page's range.
-	for i, verdict := range verdicts {
-		endsEarlier := !r.filter.Until.IsZero() && r.filter.Until.Before(verdict.ProvenUntil)
-		if endsEarlier && !verdict.NeedsAttention() {
-			verdicts[i].ProvenUntil = r.filter.Until
+	for i, summary := range summaries {
+		endsEarlier := !r.filter.Until.IsZero() && r.filter.Until.Before(summary.ProvenUntil)
+		if endsEarlier && !summary.NeedsAttention() {
+			summaries[i].ProvenUntil = r.filter.Until
 		}
 	}
-	result.Label = summarizeLosses(verdicts, r.now.Location())
+	result.Label = summarizeLosses(summaries, r.now.Location())
 	// Losses are counted per day, which can exceed the range, so the label names the affected days.
-	verdicts = slices.DeleteFunc(verdicts, func(c completeness.Summary) bool { return len(c.Findings()) == 0 })
-	switch last := len(verdicts) - 1; {
+	summaries = slices.DeleteFunc(summaries, func(c completeness.Summary) bool { return len(c.Findings()) == 0 })
+	switch last := len(summaries) - 1; {
 	case last < 0:
-	case verdicts[0].Day.Equal(verdicts[last].Day):
-		result.Label += fmt.Sprintf(" on %s (UTC)", verdicts[0].Day.Format(layout))
+	case summaries[0].Day.Equal(summaries[last].Day):
+		result.Label += fmt.Sprintf(" on %s (UTC)", summaries[0].Day.Format(layout))
 	default:
-		result.Label += fmt.Sprintf(" from %s to %s (UTC)", verdicts[last].Day.Format(layout), verdicts[0].Day.Format(layout))
+		result.Label += fmt.Sprintf(" from %s to %s (UTC)", summaries[last].Day.Format(layout), summaries[0].Day.Format(layout))
 	}
 	return result
 }
@@ -117,15 +117,15 @@ func (s *Server) lostBodies(r *request) []link {
 
 // summarizeLosses describes the most serious loss in the completeness summaries, or else the time up to which no events
 // are missing. It returns "" if neither is known.
-func summarizeLosses(verdicts []completeness.Summary, zone *time.Location) string {
+func summarizeLosses(summaries []completeness.Summary, zone *time.Location) string {
 	const timeFormat = "2 Jan 15:04:05"
 
 	// Check each summary before merging, because Merge keeps only the earliest ProofLimit, which may be harmless.
-	needsAttention := slices.ContainsFunc(verdicts, completeness.Summary.NeedsAttention)
+	needsAttention := slices.ContainsFunc(summaries, completeness.Summary.NeedsAttention)
 	var total completeness.Summary
-	for _, verdict := range verdicts {
-		if verdict.NeedsAttention() == needsAttention {
-			total.Merge(verdict)
+	for _, summary := range summaries {
+		if summary.NeedsAttention() == needsAttention {
+			total.Merge(summary)
 		}
 	}
 
@@ -147,7 +147,7 @@ func summarizeLosses(verdicts []completeness.Summary, zone *time.Location) strin
 		return "Some messages were not logged one by one"
 	case needsAttention:
 		return "Events may be missing after " + provenUntil
-	case total.Unnumbered || len(verdicts) == 0:
+	case total.Unnumbered || len(summaries) == 0:
 		return ""
 	default:
 		return "No missing events found up to " + provenUntil

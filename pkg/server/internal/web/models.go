@@ -134,7 +134,7 @@ func newModelRow(
 	row := modelRow{
 		Service:     service,
 		RequestsURL: requests.url("/"),
-		Missing:     link{Label: describeMissing(service.Verdicts), URL: filter.url(lossesPath)},
+		Missing:     link{Label: describeMissing(service.Summaries), URL: filter.url(lossesPath)},
 	}
 	key := serviceKey{service.Namespace, service.Name}
 	if analyses.hasFeatures[key] {
@@ -143,8 +143,8 @@ func newModelRow(
 	if analyses.hasRevisions[key] {
 		row.RevisionsURL = requests.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
 	}
-	for _, verdict := range analyses.drifted[key] {
-		row.Drift = append(row.Drift, newDriftLabel(verdict))
+	for _, summary := range analyses.drifted[key] {
+		row.Drift = append(row.Drift, newDriftLabel(summary))
 	}
 	switch {
 	case service.LastRequest == 0:
@@ -153,7 +153,7 @@ func newModelRow(
 		row.RequestsURL = requests.url("/", table.SinceParameter, allTime)
 	}
 	if service.HasLosses() {
-		row.Losses = summarizeLosses(service.Verdicts, zone)
+		row.Losses = summarizeLosses(service.Summaries, zone)
 	}
 	for _, component := range service.Components {
 		part, noun := requests, "request"
@@ -212,15 +212,15 @@ func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
 }
 
 // describeMissing formats the number of missing events. It says "unknown" instead of 0 if a loss could go undetected.
-func describeMissing(verdicts []completeness.Summary) string {
+func describeMissing(summaries []completeness.Summary) string {
 	var total completeness.Summary
-	mayHideGap := usage.CountedUntil(verdicts).IsZero()
+	mayHideGap := usage.CountedUntil(summaries).IsZero()
 	awaitsEvents := false
-	for _, verdict := range verdicts {
-		total.Merge(verdict)
-		hasSignOfLoss := completeness.Summary{MissingAtStart: verdict.MissingAtStart, Limit: verdict.Limit}.NeedsAttention()
-		mayHideGap = mayHideGap || hasSignOfLoss || verdict.Unnumbered
-		awaitsEvents = awaitsEvents || verdict.InFlight > 0 || verdict.Limit == completeness.LimitOtherServers
+	for _, summary := range summaries {
+		total.Merge(summary)
+		hasSignOfLoss := completeness.Summary{MissingAtStart: summary.MissingAtStart, Limit: summary.Limit}.NeedsAttention()
+		mayHideGap = mayHideGap || hasSignOfLoss || summary.Unnumbered
+		awaitsEvents = awaitsEvents || summary.InFlight > 0 || summary.Limit == completeness.LimitOtherServers
 	}
 	switch {
 	case total.Missing > 0:

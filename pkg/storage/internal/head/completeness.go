@@ -20,10 +20,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// verdictBytes estimates the memory for computing the completeness summary of one service and day.
-const verdictBytes = 512
+// summaryBytes estimates the memory for computing the completeness summary of one service and day.
+const summaryBytes = 512
 
-var errTooManyVerdicts = errors.New("too many services have sent events: " +
+var errTooManySummaries = errors.New("too many services have sent events: " +
 	"choose a shorter period, raise the memory limit, or restrict the senders with --routes")
 
 // Completeness returns a summary for each service and UTC day since a time, the latest day first. It fails if the
@@ -49,12 +49,12 @@ func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now tim
 	}
 	defer func() { _ = snapshot.tx.Rollback() }()
 
-	v := newVerdicts(since, othersWatermark, now)
+	v := newSummaries(since, othersWatermark, now)
 	// Start a day early: a sidecar last heard from on that day may still be running, which affects the first summary.
 	err = snapshot.forEachSender(table.NewTimestamp(v.since.Add(-oneDay)), func(s *sender) error {
 		v.addSender(s)
-		if int64(len(v.byDay))*verdictBytes > h.options.MaxCompletenessBytes {
-			return errTooManyVerdicts
+		if int64(len(v.byDay))*summaryBytes > h.options.MaxCompletenessBytes {
+			return errTooManySummaries
 		}
 		return ctx.Err()
 	})

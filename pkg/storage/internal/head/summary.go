@@ -55,20 +55,20 @@ func (s *sender) lastBelow(day senderDay, watermark time.Time) (highest uint64, 
 	return highest, sentAt
 }
 
-type verdictKey struct {
+type summaryKey struct {
 	day       time.Time
 	namespace string
 	service   string
 }
 
-// verdicts computes the completeness summary of each service and day from the events that arrived, without I/O.
-type verdicts struct {
+// summaries computes the completeness summary of each service and day from the events that arrived, without I/O.
+type summaries struct {
 	// since is the first day to report. The summaries of earlier days are incomplete, and are discarded.
 	since           time.Time
 	now             time.Time
 	othersWatermark time.Time
 	watermark       time.Time
-	byDay           map[verdictKey]*completeness.Summary
+	byDay           map[summaryKey]*completeness.Summary
 	// lostStarts lists the agents whose first events have not arrived.
 	lostStarts []lostStart
 }
@@ -82,40 +82,40 @@ type lostStart struct {
 	limit completeness.ProofLimit
 }
 
-func newVerdicts(since, othersWatermark, now time.Time) *verdicts {
-	return &verdicts{
+func newSummaries(since, othersWatermark, now time.Time) *summaries {
+	return &summaries{
 		since:           startOfDay(since),
 		now:             now.UTC(),
 		othersWatermark: othersWatermark.UTC(),
 		watermark:       completeness.Watermark(now, othersWatermark),
-		byDay:           make(map[verdictKey]*completeness.Summary),
+		byDay:           make(map[summaryKey]*completeness.Summary),
 	}
 }
 
 // finish adds the rows lost in storage, and returns the summaries, latest day first. Add all senders before.
-func (v *verdicts) finish(lost map[table.Digest]lostRow) []completeness.Summary {
+func (v *summaries) finish(lost map[table.Digest]lostRow) []completeness.Summary {
 	for _, start := range v.lostStarts {
 		v.addLostStart(start)
 	}
 	v.addLostRows(lost)
 
 	var result []completeness.Summary
-	for _, verdict := range v.byDay {
-		end := verdict.Day.Add(oneDay)
-		verdict.CountedUntil = slices.MinFunc([]time.Time{v.watermark, end}, time.Time.Compare)
+	for _, summary := range v.byDay {
+		end := summary.Day.Add(oneDay)
+		summary.CountedUntil = slices.MinFunc([]time.Time{v.watermark, end}, time.Time.Compare)
 		if v.othersWatermark.Before(v.now) && v.othersWatermark.Before(end) {
-			verdict.AddProof(v.othersWatermark, completeness.LimitOtherServers)
+			summary.AddProof(v.othersWatermark, completeness.LimitOtherServers)
 			// On a tie, give the other servers as the reason: they may hold an unflushed event from that very instant.
-			if verdict.Limit == completeness.LimitRunning && verdict.ProvenUntil.Equal(v.othersWatermark) {
-				verdict.Limit = completeness.LimitOtherServers
+			if summary.Limit == completeness.LimitRunning && summary.ProvenUntil.Equal(v.othersWatermark) {
+				summary.Limit = completeness.LimitOtherServers
 			}
 		}
-		if verdict.ProvenUntil.After(v.now) { // An agent's clock is ahead.
-			verdict.ProvenUntil = v.now
-			verdict.Limit = completeness.LimitRunning
+		if summary.ProvenUntil.After(v.now) { // An agent's clock is ahead.
+			summary.ProvenUntil = v.now
+			summary.Limit = completeness.LimitRunning
 		}
-		if !verdict.Day.Before(v.since) {
-			result = append(result, *verdict)
+		if !summary.Day.Before(v.since) {
+			result = append(result, *summary)
 		}
 	}
 	slices.SortFunc(result, completeness.Compare)
@@ -123,11 +123,11 @@ func (v *verdicts) finish(lost map[table.Digest]lostRow) []completeness.Summary 
 }
 
 // at returns the completeness summary of a sender's service on the day of t, and creates it if necessary.
-func (v *verdicts) at(s *sender, t time.Time) *completeness.Summary {
-	return v.get(verdictKey{day: startOfDay(t), namespace: s.Namespace, service: s.Service})
+func (v *summaries) at(s *sender, t time.Time) *completeness.Summary {
+	return v.get(summaryKey{day: startOfDay(t), namespace: s.Namespace, service: s.Service})
 }
 
-func (v *verdicts) get(key verdictKey) *completeness.Summary {
+func (v *summaries) get(key summaryKey) *completeness.Summary {
 	if v.byDay[key] == nil {
 		v.byDay[key] = &completeness.Summary{Day: key.day, Namespace: key.namespace, Service: key.service}
 	}
@@ -136,10 +136,10 @@ func (v *verdicts) get(key verdictKey) *completeness.Summary {
 
 // addLostRows counts each lost row on its day. A row whose service and time are unreadable also makes the summary of
 // every service uncertain, on every day that the row's segment covers.
-func (v *verdicts) addLostRows(lost map[table.Digest]lostRow) {
+func (v *summaries) addLostRows(lost map[table.Digest]lostRow) {
 	for _, row := range lost {
-		verdict := v.get(verdictKey{day: startOfDay(row.Last.Time()), namespace: row.Namespace, service: row.Service})
-		verdict.Losses = verdict.Losses.Plus(completeness.Losses{completeness.LossStorage: 1})
+		summary := v.get(summaryKey{day: startOfDay(row.Last.Time()), namespace: row.Namespace, service: row.Service})
+		summary.Losses = summary.Losses.Plus(completeness.Losses{completeness.LossStorage: 1})
 	}
 	for _, row := range lost {
 		if row.IsTraced {
@@ -154,20 +154,20 @@ func (v *verdicts) addLostRows(lost map[table.Digest]lostRow) {
 	}
 }
 
-func (v *verdicts) addSender(s *sender) {
+func (v *summaries) addSender(s *sender) {
 	// The reports count cumulatively, so each day gets the increase over the previous days.
 	var requestsWhileOff uint64
 	for _, day := range s.Days {
-		verdict := v.at(s, day.First.Time())
-		if last := day.LastExchange.Time(); day.LastExchange != 0 && last.After(verdict.LastEvent) {
-			verdict.LastEvent = last
+		summary := v.at(s, day.First.Time())
+		if last := day.LastExchange.Time(); day.LastExchange != 0 && last.After(summary.LastEvent) {
+			summary.LastEvent = last
 		}
-		verdict.Unnumbered = verdict.Unnumbered || s.IsUnnumbered
-		verdict.Unsplit = verdict.Unsplit || day.FirstUnsplit != 0
-		verdict.Conflicts += day.Conflicts
-		verdict.Losses = verdict.Losses.Plus(day.Losses)
+		summary.Unnumbered = summary.Unnumbered || s.IsUnnumbered
+		summary.Unsplit = summary.Unsplit || day.FirstUnsplit != 0
+		summary.Conflicts += day.Conflicts
+		summary.Losses = summary.Losses.Plus(day.Losses)
 		if day.RequestsWhileOff > requestsWhileOff {
-			verdict.RequestsWhileOff = completeness.SaturatingAdd(verdict.RequestsWhileOff, day.RequestsWhileOff-requestsWhileOff)
+			summary.RequestsWhileOff = completeness.SaturatingAdd(summary.RequestsWhileOff, day.RequestsWhileOff-requestsWhileOff)
 			requestsWhileOff = day.RequestsWhileOff
 		}
 	}
@@ -188,18 +188,18 @@ func (v *verdicts) addSender(s *sender) {
 }
 
 // addStart counts the sequence numbers below the lowest one that has arrived from an agent, and returns the count.
-func (v *verdicts) addStart(s *sender) uint64 {
+func (v *summaries) addStart(s *sender) uint64 {
 	day := s.firstDay()
 	if day.Lowest <= 1 {
 		return 0
 	}
 	gaps := day.Lowest - 1
-	verdict := v.at(s, day.First.Time())
+	summary := v.at(s, day.First.Time())
 	limit := v.gapLimit(s, day)
 	if limit == completeness.LimitInFlight {
-		addInFlight(verdict, gaps, verdict.Day)
+		addInFlight(summary, gaps, summary.Day)
 	} else {
-		verdict.MissingAtStart = completeness.SaturatingAdd(verdict.MissingAtStart, gaps)
+		summary.MissingAtStart = completeness.SaturatingAdd(summary.MissingAtStart, gaps)
 	}
 	v.lostStarts = append(v.lostStarts,
 		lostStart{namespace: s.Namespace, service: s.Service, sequence: day.Lowest, time: day.First.Time(), limit: limit})
@@ -207,35 +207,35 @@ func (v *verdicts) addStart(s *sender) uint64 {
 }
 
 // addGaps counts a day's gaps above the sequence numbers that earlier days have accounted for.
-func (v *verdicts) addGaps(s *sender, day senderDay, counted uint64) {
-	verdict := v.at(s, day.First.Time())
-	if verdict.Day.Before(v.since) {
+func (v *summaries) addGaps(s *sender, day senderDay, counted uint64) {
+	summary := v.at(s, day.First.Time())
+	if summary.Day.Before(v.since) {
 		return
 	}
 	boundary, provenUntil := s.lastBelow(day, v.watermark)
 	boundary = max(boundary, counted)
 	missing := s.countGaps(counted, boundary)
-	verdict.Missing = completeness.SaturatingAdd(verdict.Missing, missing)
-	verdict.Shed = completeness.SaturatingAdd(verdict.Shed, min(day.Shed, missing))
-	addInFlight(verdict, s.countGaps(boundary, day.Highest), provenUntil)
+	summary.Missing = completeness.SaturatingAdd(summary.Missing, missing)
+	summary.Shed = completeness.SaturatingAdd(summary.Shed, min(day.Shed, missing))
+	addInFlight(summary, s.countGaps(boundary, day.Highest), provenUntil)
 
 	// The sequence numbers of two days can overlap, because a request is numbered once its body has been read. Gaps in
 	// the overlap were counted on the earlier day.
 	if s.countGaps(day.Lowest, min(counted, day.Highest)) > 0 {
-		verdict.AddProof(verdict.Day, v.gapLimit(s, day))
+		summary.AddProof(summary.Day, v.gapLimit(s, day))
 	}
 }
 
 // addInFlight adds gaps to the count of events that may still arrive, and marks the time after provenUntil as unknown.
-func addInFlight(verdict *completeness.Summary, gaps uint64, provenUntil time.Time) {
+func addInFlight(summary *completeness.Summary, gaps uint64, provenUntil time.Time) {
 	if gaps > 0 {
-		verdict.InFlight = completeness.SaturatingAdd(verdict.InFlight, gaps)
-		verdict.AddProof(slices.MaxFunc([]time.Time{provenUntil, verdict.Day}, time.Time.Compare), completeness.LimitInFlight)
+		summary.InFlight = completeness.SaturatingAdd(summary.InFlight, gaps)
+		summary.AddProof(slices.MaxFunc([]time.Time{provenUntil, summary.Day}, time.Time.Compare), completeness.LimitInFlight)
 	}
 }
 
 // gapLimit says whether the events absent at the start of a day may still arrive (LimitInFlight) or not (LimitGap).
-func (v *verdicts) gapLimit(s *sender, day senderDay) completeness.ProofLimit {
+func (v *summaries) gapLimit(s *sender, day senderDay) completeness.ProofLimit {
 	if highest, _ := s.lastBelow(day, v.watermark); highest == 0 {
 		return completeness.LimitInFlight
 	}
@@ -243,7 +243,7 @@ func (v *verdicts) gapLimit(s *sender, day senderDay) completeness.ProofLimit {
 }
 
 // addMidnight marks a day as complete up to midnight, unless a gap lies between that day and the sender's next day.
-func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64) {
+func (v *summaries) addMidnight(s *sender, day, nextDay senderDay, counted uint64) {
 	date := startOfDay(day.First.Time())
 	// A stream whose messages were not logged, if reported just after midnight, may have been open on this day too.
 	if nextDay.FirstUnsplit != 0 && nextDay.FirstUnsplit.Time().Before(date.Add(oneDay+silenceTimeout)) {
@@ -265,7 +265,7 @@ func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64
 
 // addTail records that the count is certain only up to the agent's last event or report. An agent that went silent
 // affects only the day of that event. Otherwise a single killed agent would leave every later day uncertain.
-func (v *verdicts) addTail(s *sender) {
+func (v *summaries) addTail(s *sender) {
 	last := s.lastEvent().Time()
 	switch {
 	case s.IsFinal && s.LastReport == s.lastEvent():
@@ -281,7 +281,7 @@ func (v *verdicts) addTail(s *sender) {
 
 // addLostStart marks as uncertain the earlier days on which an agent's first events may have been lost. Each minute's
 // report takes a sequence number. So if number 10 is the first to arrive, the agent had run for at most 10 minutes.
-func (v *verdicts) addLostStart(start lostStart) {
+func (v *summaries) addLostStart(start lostStart) {
 	if start.time.Before(v.since) {
 		return
 	}
@@ -296,8 +296,8 @@ func (v *verdicts) addLostStart(start lostStart) {
 	}
 	for ; date.Before(startOfDay(start.time)); date = date.Add(oneDay) {
 		// Update only an existing summary, because the day may predate the table.
-		if verdict := v.byDay[verdictKey{day: date, namespace: start.namespace, service: start.service}]; verdict != nil {
-			verdict.AddProof(earliest, start.limit)
+		if summary := v.byDay[summaryKey{day: date, namespace: start.namespace, service: start.service}]; summary != nil {
+			summary.AddProof(earliest, start.limit)
 		}
 	}
 }
