@@ -19,8 +19,8 @@ const (
 	forecastOutputType = "time_series_forecast"
 )
 
-// kserveForecast decodes the API in KServe's python/kserve/kserve/protocol/rest/timeseries. It has the model, the usage
-// and the errors of OpenAI's API. Package rows reads its values.
+// kserveForecast decodes KServe's forecasting API (python/kserve/kserve/protocol/rest/timeseries). The model name,
+// token usage and errors have the same form as in OpenAI's API. Package rows reads the time series.
 type kserveForecast struct {
 	openAIEmbeddings
 }

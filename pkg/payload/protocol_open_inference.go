@@ -443,7 +443,8 @@ func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string
 	return areTexts && size > 0 && size == len(binary) && isReadable(jsonview.View(header))
 }
 
-// measureTexts returns the size of the binary tensors in their raw encoding, if they have only readable texts.
+// measureTexts reports whether every value in the tensors is UTF-8 text that isReadable accepts. If so, size is their
+// total size in bytes, including each value's 4-byte length prefix.
 func measureTexts(tensors iter.Seq[tensor.Tensor], isReadable func(string) bool) (size int, areTexts bool) {
 	const lengthBytes = 4
 	for t := range tensors {

@@ -18,7 +18,8 @@ import (
 
 // Period is when the evaluated requests of a [Pair] began.
 type Period struct {
-	// Since is when the newer side got its first request, so that an outage or a busy hour affects both sides or neither.
+	// Since is when the newer side got its first request, so that an outage or a busy hour affects both sides or
+	// neither. If IsSequential is true, it is when the older side got its first request.
 	Since time.Time `json:"since"`
 	// Until is exclusive. It is at least one p99 latency of the baseline before now, so that a request without a
 	// response is overdue. It equals Since if no request is that old.

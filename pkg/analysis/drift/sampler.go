@@ -141,7 +141,8 @@ func (s *sampler) readStep(
 }
 
 func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
-	// Unreadable outputs are no problem if no response was logged, which is always so with logger.mode request.
+	// Do not count missing outputs as a problem if only the request was logged, as with logger.mode: request. x.Failed
+	// is nil in that case.
 	hasNoResponse := batch.Count > 0 && x.Failed == nil
 	if batch.Outputs.Problem != rows.ProblemNone && !hasNoResponse {
 		s.problems[batch.Outputs.Problem]++

@@ -127,6 +127,7 @@ func (s *Snapshot) hasOptedOut() bool {
 type boundModel struct {
 	*managedModel
 	// binding is the matching binding with the highest precedence, or nil if no readable binding selects the service.
+	// If the namespace has not opted in, it is the first match instead, with LoggerBindings first.
 	binding *Binding
 }
 

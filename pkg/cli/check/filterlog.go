@@ -76,8 +76,8 @@ func (l FilterLog) addFailures(lines []byte) {
 	}
 }
 
-// findSubscriberFailure returns the failure that the filter has logged for a Trigger's subscriber, or nil. name is the
-// subject of the message.
+// findSubscriberFailure reports a failed delivery to a Trigger's subscriber, from the log of the Broker's filter
+// component. It returns nil if the log has none. name is what the result's message calls the subscriber.
 func findSubscriberFailure(s *Snapshot, m *Model, trigger *Trigger, name string) *Result {
 	failure, hasFailed := s.FilterLog.failures[strings.TrimSuffix(trigger.Status.SubscriberURI, "/")]
 	if !hasFailed {

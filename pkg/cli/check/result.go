@@ -25,7 +25,8 @@ const guideURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/guides
 // and are merged.
 const workloadName = "{workload}"
 
-// modelName is like workloadName, for Model.Name.
+// modelName is a placeholder for Model.Name in a suggested command. It keeps the results of different models identical,
+// so that they can be merged.
 const modelName = "{name}"
 
 // Status is the outcome of a step.

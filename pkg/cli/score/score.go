@@ -56,8 +56,9 @@ Nothing is sent unless the whole file is valid.
 The exit status is 1 if an ID matches no request, or several. The server keeps
 such a score hidden for up to 14 days, in case its request still arrives.
 
-With several table servers, prefer the correlation ID. A score that uses a response
-or request ID appears only once its request is older than the flush interval.`,
+If you run several table servers, identify the request by its correlation ID. With
+a response or request ID, the score stays hidden until the request is older than
+the servers' flush interval, which is one hour by default.`,
 		Example: `  # Mark an answer as bad:
   sidenote score chatcmpl-17 helpful=0 --source human --explanation "Wrong address"
 

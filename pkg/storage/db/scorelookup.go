@@ -99,8 +99,9 @@ func (l *lookup) choose(chain hop.Chain) {
 	}
 }
 
-// lookUp searches for the exchange of each score, from the newest row back to the day of its first match. Unless since
-// is zero, it finds only exact matches. Like any query, it skips unreadable files.
+// lookUp searches for the exchange that each score refers to, newest first, and stops after the day of the first match.
+// If since is set, it searches only back to that time, and resolves only the scores that name an agent-generated
+// correlation ID. It skips unreadable files.
 func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
 	var lookups []*lookup
 	for _, entry := range entries {

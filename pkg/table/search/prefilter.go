@@ -35,8 +35,9 @@ func newPrefilter(words []string) *prefilter {
 	f := new(prefilter)
 	chars := splitChars(words[0])
 
-	// Add a pattern for each position at which the text can first depart from the phrase's plain bytes, by an escape or by
-	// a longer variant such as ß for ss. plain collects the pattern for the text without such a departure.
+	// A text can spell each character plainly, as an escape, or as a longer variant such as ß for ss. For each
+	// character, add a pattern in which it is the first one not spelled plainly. plain is the pattern for the
+	// characters so far, all spelled plainly.
 	var plain bytePattern
 	for len(chars) > 0 && len(plain)+2 <= maxPatternBytes {
 		variants := slices.Concat(caseVariants(chars[0]), contractions(chars))

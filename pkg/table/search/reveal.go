@@ -19,7 +19,8 @@ const (
 	deepEscape = `\\\u`
 	// escapedAmpersand is how the JSON encoders of Go, Java and .NET begin a character reference.
 	escapedAmpersand = `\u0026`
-	// escapeStrideBytes is how far decodeEscapes skips after an escape, as one excerpt covers nearby escapes too.
+	// escapeStrideBytes is how many bytes decodeEscapes skips after finding an escape, before it looks for the next. It
+	// decodes the text around each escape that it finds, which includes the skipped bytes.
 	escapeStrideBytes = 64
 	// maxEscapeBytes is how far to look ahead to recognize an escape. It exceeds any HTML character reference.
 	maxEscapeBytes = 40

@@ -266,7 +266,8 @@ func (g serverGroup) MetadataKeys(ctx context.Context, filter table.Filter) ([]s
 	return querier.MetadataKeys(ctx, filter)
 }
 
-// choose resolves filter.Engine. It returns the first server for Trino, and otherwise the union of all servers.
+// choose picks the query engine, stores it in filter.Engine, and returns the querier to use. A Trino query goes to the
+// first server only. Any other query goes to all servers.
 func (g serverGroup) choose(ctx context.Context, filter *table.Filter) (_ table.Querier, err error) {
 	if filter.Engine, err = table.ChooseEngine(ctx, g.first, *filter); filter.Engine == table.EngineTrino {
 		return g.first, err

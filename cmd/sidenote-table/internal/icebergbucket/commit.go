@@ -122,8 +122,9 @@ func (b *Bucket) resolve(ctx context.Context, team *teamTable, c change) (_ *tea
 	return team, removed, err
 }
 
-// findRemoved returns the data files to remove. It returns table.ErrConflict if a version differs, or if the table
-// contains delete files, because a rewrite would restore the deleted rows.
+// findRemoved returns the data files of the blocks that a commit removes. versions holds each block's expected version.
+// It returns table.ErrConflict if a block has another version. It also does so if the table has Iceberg delete files,
+// because rewriting a block would restore the rows that they delete.
 func (b *Bucket) findRemoved(ctx context.Context, team *teamTable, versions map[block.Name]string) ([]dataFile, error) {
 	var files []dataFile
 	for name, version := range versions {

@@ -308,7 +308,8 @@ func (c *tableCache) store(name string, entry cacheEntry) {
 	}
 }
 
-// newTeamTable wraps a loaded table. It reuses the storage client and the manifests of previous, which may be nil.
+// newTeamTable wraps a loaded table. If previous is the same table, it reuses its manifests, and also its storage
+// client unless that has reached credentialsMaxAge. previous may be nil.
 func (c *tableCache) newTeamTable(
 	ctx context.Context, name string, loaded *icebergtable.Table, previous *teamTable,
 ) (*teamTable, error) {

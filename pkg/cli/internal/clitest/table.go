@@ -135,7 +135,8 @@ func (tt *Table) AddToolLoop() {
 	}
 }
 
-// AddEvent stores one event of exchange-N of my-model. A higher N is later.
+// AddEvent stores an event from my-model with the correlation ID "exchange-<n>", dated 100-n minutes ago. kind is the
+// last part of the event type, such as "request".
 func (tt *Table) AddEvent(n int, kind, path, body string) {
 	tt.T.Helper()
 	event := cloudevents.New()

@@ -57,8 +57,8 @@ func ConnectAll(ctx context.Context, locations []string) ([]*Server, error) {
 	return identifyAll(ctx, servers, "Add a --from for each, or check their --shard")
 }
 
-// identifyAll returns the servers without duplicates. It fails if a server is unreachable. If a server that shares
-// their catalog is missing, it fails with remedy.
+// identifyAll asks each server which shard it is, and returns the servers without duplicates. It fails if one is
+// unreachable, or if given lacks a shard of their table. remedy is the advice to include in the latter error.
 func identifyAll(ctx context.Context, given []*Server, remedy string) ([]*Server, error) {
 	givenInfos := make([]table.ServerInfo, len(given))
 	errs := make([]error, len(given))

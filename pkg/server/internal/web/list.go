@@ -91,7 +91,7 @@ type listRow struct {
 	Summary string
 	// Warning is "cut off" or "refused" if the model did not finish the latest answer.
 	Warning string
-	// Duration is the latency of Latest, as in the sort and the filter.
+	// Duration is the formatted latency of Latest alone, not of the whole conversation.
 	Duration string
 	// Tokens is the total token count, and TokenParts its breakdown, such as "12 in, 34 out".
 	Tokens, TokenParts string

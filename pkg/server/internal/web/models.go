@@ -143,8 +143,8 @@ func newModelRow(
 	if analyses.hasRevisions[key] {
 		row.RevisionsURL = requests.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
 	}
-	for _, summary := range analyses.drifted[key] {
-		row.Drift = append(row.Drift, newDriftLabel(summary))
+	for _, check := range analyses.drifted[key] {
+		row.Drift = append(row.Drift, newDriftLabel(check))
 	}
 	switch {
 	case service.LastRequest == 0:

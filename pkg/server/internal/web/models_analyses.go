@@ -74,15 +74,15 @@ func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period
 	if s.drift == nil {
 		return found, nil
 	}
-	for _, verdict := range s.drift() {
-		key := serviceKey{verdict.Service.Namespace, verdict.Service.Name}
-		if !isVisible[tenantKey{componentKey{key, verdict.Service.Component}, verdict.Service.Team}] {
+	for _, check := range s.drift() {
+		key := serviceKey{check.Service.Namespace, check.Service.Name}
+		if !isVisible[tenantKey{componentKey{key, check.Service.Component}, check.Service.Team}] {
 			continue
 		}
 		// A custom path does not reveal a predictive model, but a drift check proves that the model has features.
 		found.hasFeatures[key] = true
-		if verdict.Drifted > 0 && period.Until.After(verdict.Period.Since) {
-			found.drifted[key] = append(found.drifted[key], verdict)
+		if check.Drifted > 0 && period.Until.After(check.Period.Since) {
+			found.drifted[key] = append(found.drifted[key], check)
 		}
 	}
 	return found, nil
@@ -97,13 +97,13 @@ type driftLabel struct {
 }
 
 // newDriftLabel returns the label for a drift check, with a link to the same comparison on the Features page.
-func newDriftLabel(verdict monitor.Check) driftLabel {
-	service, period := verdict.Service, verdict.Period
+func newDriftLabel(check monitor.Check) driftLabel {
+	service, period := check.Service, check.Period
 	// Round up to a whole second, which is easier to read in links and commands.
 	period.Until = period.Until.Truncate(time.Second).Add(time.Second)
 	parameters := append(driftPeriods{Current: period}.parameters(), serviceParameter, serviceID(service))
 	label := driftLabel{
-		URL: urlFilter{}.url(featuresPath, parameters...), Columns: verdict.Drifted, CheckedAt: verdict.Period.Until,
+		URL: urlFilter{}.url(featuresPath, parameters...), Columns: check.Drifted, CheckedAt: check.Period.Until,
 	}
 	if service.Model != service.Name {
 		label.Model = service.Model

@@ -24,7 +24,7 @@ type timelineSpan struct {
 func newTimeline(turns []*turnView) []timelineSpan {
 	const maxIdleShare, minWidth = 0.2, 0.1
 
-	// At first, X and Width are in milliseconds.
+	// Compute each span's X and Width in milliseconds. They are converted to percentages of the timeline at the end.
 	var spans []timelineSpan
 	var busyMS float64
 	for _, turn := range turns {

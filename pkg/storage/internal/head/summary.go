@@ -78,7 +78,8 @@ type lostStart struct {
 	namespace, service string
 	sequence           uint64
 	time               time.Time
-	// limit says whether the agent's absent first events are still in flight (LimitInFlight) or missing (LimitGap).
+	// limit is LimitInFlight if the events with lower sequence numbers may still arrive, or LimitGap if they count as
+	// missing.
 	limit completeness.ProofLimit
 }
 

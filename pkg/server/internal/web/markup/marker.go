@@ -67,7 +67,7 @@ func (m *Marker) FirstPlace(x *table.Exchange) string {
 	return ""
 }
 
-// HoldAnchor(true) keeps matches from becoming the page's scroll target, MatchAnchor, until HoldAnchor(false).
+// HoldAnchor sets whether matches are kept from becoming the page's scroll target, MatchAnchor.
 func (m *Marker) HoldAnchor(isHeld bool) {
 	if m != nil {
 		m.holdsAnchor = isHeld
