@@ -244,6 +244,8 @@ func sendRequest(t *testing.T, baseURL, requestID string, request modelRequest) 
 	if request.inferenceHeaderLength > 0 {
 		req.Header.Set("Inference-Header-Content-Length", strconv.Itoa(request.inferenceHeaderLength))
 	}
+	// llama.cpp can close a connection just as the next request reuses it, and Go does not repeat a POST.
+	req.Close = true
 
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
