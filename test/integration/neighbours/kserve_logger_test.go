@@ -97,6 +97,8 @@ func startWithKServeArguments(t *testing.T, binary, modelPort, sinkURL string) s
 		"--source-uri", "iris-predictor-0", "--inference-service", "iris", "--namespace", "team-a", "--endpoint", "",
 		"--component", "predictor", "--metadata-headers", "X-Tenant", "--metadata-annotations", "team=risk")
 	cmd.Env = append(os.Environ(), `SERVING_READINESS_PROBE={"tcpSocket":{"host":"127.0.0.1","port":`+modelPort+`}}`)
+	cmd.Stdout = t.Output()
+	cmd.Stderr = cmd.Stdout
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
