@@ -196,8 +196,8 @@ func (t *fileTree) removeTempFiles() error {
 	return nil
 }
 
-// advanceModTime makes a temporary file's modification time, and so its version, differ from that of the file that it
-// will replace. The kernel's timestamps advance only every few milliseconds.
+// advanceModTime gives a temporary file a different modification time, and so a different version, than the file that
+// it will replace. The kernel's timestamps advance only every few milliseconds.
 func (t *fileTree) advanceModTime(tempPath, name string) error {
 	modTime := time.Now()
 	if old, err := os.Stat(t.path(name)); err == nil && modTime.Sub(old.ModTime()) < coarsestModTime {
