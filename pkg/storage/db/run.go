@@ -91,7 +91,7 @@ func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	_ = db.journal.PurgeVersions(ctx, "")
 	err := errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
 	if foldErr := db.losses.fold(ctx, today); foldErr != nil {
-		return errors.Join(err, fmt.Errorf("fold the verdicts of old days: %w", foldErr))
+		return errors.Join(err, fmt.Errorf("save the completeness summaries of old days: %w", foldErr))
 	}
 	return err
 }
