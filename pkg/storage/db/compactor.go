@@ -59,7 +59,7 @@ type compactor struct {
 	retries map[block.Name]retry
 	// round counts the runs of compaction. The backoff of a failed merge is measured in these runs.
 	round int
-	// unpurged maps the files whose old versions await a purge to the time at which a merge changed them.
+	// unpurged maps the files whose old versions await a purge to the time of their merge, or of a later restart.
 	unpurged map[string]time.Time
 	// interruptedDay is the day whose compaction was canceled, as by a shutdown. It is empty if there is none.
 	interruptedDay string
@@ -174,7 +174,7 @@ func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) 
 	}
 	err = c.flusher.catchUpAndRewrite(ctx, func() error {
 		listed, err := c.purger.completeMerges(ctx, block.DirectoryTimes(day), allTeams())
-		c.purgeLater(listed.superseded)
+		c.purgeLater(objectNames(listed.superseded))
 		return err
 	})
 	return own, err
@@ -288,10 +288,10 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	}
 	// Schedule a purge of the output too: an interrupted upload leaves a copy of the rows that no listing shows.
 	copies := append(slices.Clip(inputs), file{name: merge.Name(), object: objstore.Object{Name: merge.Name().String()}})
-	if err := c.purger.schedule(copies); err != nil {
+	defer c.purgeLater(objectNames(copies))
+	if err := c.purger.scheduleMerge(copies); err != nil {
 		return err
 	}
-	defer c.purgeLater(copies)
 	write := func(w io.Writer) error { return merge.Write(ctx, w) }
 	if err := c.files.swap(ctx, inputs, merge.Name(), write); err != nil {
 		return err
@@ -313,9 +313,10 @@ func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks)
 	})
 }
 
-func (c *compactor) purgeLater(inputs []file) {
-	for _, input := range inputs {
-		c.unpurged[input.object.Name] = c.options.Now()
+// purgeLater starts the grace period of files that are scheduled for a purge.
+func (c *compactor) purgeLater(names []string) {
+	for _, name := range names {
+		c.unpurged[name] = c.options.Now()
 	}
 }
 
@@ -329,23 +330,29 @@ func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 		return nil
 	}
 	return c.flusher.catchUpAndRewrite(ctx, func() error {
+		remains, err := c.purger.purgeNames(ctx, names, allTeams(), grace)
+		if err != nil {
+			return err
+		}
 		for _, name := range names {
 			delete(c.unpurged, name)
 		}
-		remains, err := c.purger.purgeNames(ctx, names, allTeams(), grace)
 		scheduled := c.purger.scheduled()
-		others := sortedDifference(scheduled, names)
-		if err != nil || len(others) == len(scheduled) {
-			return err
+		purged := sortedDifference(names, scheduled)
+		failed := sortedDifference(names, purged)
+		if len(failed) == 0 {
+			return nil
 		}
 
 		c.options.Logger.Warn(
 			"old versions of merged files remain in the bucket; allow deleting versions, or add a lifecycle rule",
-			zap.Int("files", len(scheduled)-len(others)), zap.Strings("example", remains[:min(len(remains), 1)]))
-		if len(scheduled) <= maxUnpurged {
-			return nil
-		}
-		// Give up on purging these files, or the list would grow with every merge. An erasure still reports their versions.
-		return c.purger.state.update(func(s *state) { s.Purges = sortedDifference(s.Purges, names) })
+			zap.Int("files", len(failed)), zap.Strings("example", remains[:min(len(remains), 1)]))
+		return c.purger.state.update(func(s *state) {
+			s.MergePurges = sortedDifference(s.MergePurges, failed)
+			// Beyond the bound, give up, or the list would grow with every merge. An erasure still reports the versions.
+			if len(scheduled) <= maxUnpurged {
+				s.Purges = sortedUnion(s.Purges, failed)
+			}
+		})
 	})
 }

@@ -258,8 +258,8 @@ func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
 		earlier[i].object.Name = fmt.Sprintf("day=2026-01-01/%d.parquet", i)
 	}
 	check(t, db.exchanges.purger.schedule(earlier))
-	if got, want := mergeAndCount(3), maxUnpurged+2; got != want {
-		t.Errorf("%d files wait for the daily purge, want %d that this merge has not touched", got, want)
+	if got, want := mergeAndCount(3), maxUnpurged+3; got != want {
+		t.Errorf("%d files wait for the daily purge, want the %d from before this merge", got, want)
 	}
 }
 
@@ -368,26 +368,38 @@ func (r *purgeRecorder) PurgeVersionsAfter(_ context.Context, _ string, grace ti
 }
 
 func TestMergeInCatalogLetsRunningQueriesFinish(t *testing.T) {
-	now := noon
-	catalog := &purgeRecorder{Storage: objstore.NewDirectory(t.TempDir(), fsync.None{})}
-	db := openTable(t, Options{Bucket: catalog, Now: func() time.Time { return now }})
-	for i := range tierWidth {
-		check(t, numberedExchange(i+1).appendTo(t.Context(), db))
-		check(t, db.Flush(t.Context()))
-	}
-	for _, step := range []struct {
-		elapsed    time.Duration
-		wantPurges int
-	}{
-		{0, 0},
-		{objstore.MaxQueryDuration - time.Second, 0},
-		{objstore.MaxQueryDuration, tierWidth + 1},
-	} {
-		now = noon.Add(step.elapsed)
-		check(t, db.exchanges.compactor.compactDue(t.Context()))
-		want := slices.Repeat([]time.Duration{objstore.MaxQueryDuration}, step.wantPurges)
-		if !slices.Equal(catalog.graces, want) {
-			t.Errorf("%s after the merge: got purges with the grace periods %v, want %v", step.elapsed, catalog.graces, want)
-		}
+	for name, restarts := range map[string]bool{"daily clean-up": false, "restart": true} {
+		t.Run(name, func(t *testing.T) {
+			now := noon
+			catalog := &purgeRecorder{Storage: objstore.NewDirectory(t.TempDir(), fsync.None{})}
+			options := Options{Dir: t.TempDir(), Bucket: catalog, Now: func() time.Time { return now }}
+			db := openTable(t, options)
+			for i := range tierWidth {
+				check(t, numberedExchange(i+1).appendTo(t.Context(), db))
+				check(t, db.Flush(t.Context()))
+			}
+			check(t, db.exchanges.compactor.compactDue(t.Context()))
+			if restarts {
+				check(t, db.Close())
+				db = openTable(t, options)
+			}
+
+			for _, step := range []struct {
+				elapsed    time.Duration
+				wantPurges int
+			}{
+				{0, 0},
+				{objstore.MaxQueryDuration - time.Second, 0},
+				{objstore.MaxQueryDuration, tierWidth + 1},
+			} {
+				now = noon.Add(step.elapsed)
+				check(t, db.Tick(t.Context(), step.elapsed))
+				check(t, db.exchanges.compactor.compactDue(t.Context()))
+				want := slices.Repeat([]time.Duration{objstore.MaxQueryDuration}, step.wantPurges)
+				if !slices.Equal(catalog.graces, want) {
+					t.Errorf("%s after the merge: got the grace periods %v, want %v", step.elapsed, catalog.graces, want)
+				}
+			}
+		})
 	}
 }

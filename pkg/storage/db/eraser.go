@@ -136,7 +136,7 @@ func (e *eraseJob) erasePending(ctx context.Context) (err error) {
 // rows to result.Remains.
 func (e *eraseJob) purge(ctx context.Context) (err error) {
 	e.progress(erasure.Progress{Stage: erasure.StagePurging})
-	due := slices.DeleteFunc(slices.Clone(e.purger.scheduled()), func(text string) bool {
+	due := slices.DeleteFunc(e.purger.scheduled(), func(text string) bool {
 		name, err := block.ParseName(text)
 		return err == nil && !name.MayMatch(e.matcher)
 	})

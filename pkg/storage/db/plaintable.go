@@ -142,6 +142,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 		retries:  make(map[block.Name]retry),
 		unpurged: make(map[string]time.Time),
 	}
+	t.compactor.purgeLater(t.state.get().MergePurges)
 	t.eraser = &eraser{
 		head: h, files: files, viewer: t.viewer, flusher: t.flusher, purger: t.purger, teamBy: options.TeamBy,
 	}
@@ -196,7 +197,7 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 			retentionErr = t.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
 			t.files.caches.purge()
 		}
-		return errors.Join(retentionErr, t.purger.purgeAll(ctx), t.receipts.expire(ctx, today))
+		return errors.Join(retentionErr, t.purger.purgeDue(ctx), t.receipts.expire(ctx, today))
 	})
 	if days := t.options.BodyRetentionDays; days > 0 {
 		err = errors.Join(err, t.retention.expireBodiesBefore(ctx, today.AddDate(0, 0, -days)))

@@ -40,6 +40,8 @@ type state struct {
 	StatusNumber uint64 `json:"status_number,omitempty"`
 	// Purges lists, sorted, the files whose old versions may still be in the bucket.
 	Purges []string `json:"purges,omitempty"`
+	// MergePurges lists, sorted, the files of recent merges. Unlike Purges, they wait for other engines' running queries.
+	MergePurges []string `json:"merge_purges,omitempty"`
 	// UnsupportedPurges lists one example file for each reason why the bucket cannot purge at all.
 	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
 	Models            []table.Model `json:"models,omitempty"`

@@ -34,11 +34,20 @@ func (p *versionPurger) schedule(files []file) error {
 	if len(files) == 0 {
 		return nil
 	}
+	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, objectNames(files)) })
+}
+
+// scheduleMerge is schedule for the files of a merge. The compactor purges them, unless an erasure does so first.
+func (p *versionPurger) scheduleMerge(files []file) error {
+	return p.state.update(func(s *state) { s.MergePurges = sortedUnion(s.MergePurges, objectNames(files)) })
+}
+
+func objectNames(files []file) []string {
 	names := make([]string, len(files))
 	for i, f := range files {
 		names[i] = f.object.Name
 	}
-	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
+	return names
 }
 
 // completeMerges deletes the input blocks that interrupted merges have left in a period, and returns the listing from
@@ -74,12 +83,13 @@ func (p *versionPurger) listSettled(ctx context.Context, period table.TimeRange,
 
 // scheduled returns the sorted names of the files whose old versions may still be in the bucket.
 func (p *versionPurger) scheduled() []string {
-	return p.state.get().Purges
+	current := p.state.get()
+	return sortedUnion(current.Purges, current.MergePurges)
 }
 
-// purgeAll deletes the old versions of all files that await a purge. It needs the rewrite lock.
-func (p *versionPurger) purgeAll(ctx context.Context) error {
-	remains, err := p.purgeNames(ctx, p.scheduled(), allTeams(), 0)
+// purgeDue deletes the old versions of all scheduled files, except after recent merges. It needs the rewrite lock.
+func (p *versionPurger) purgeDue(ctx context.Context) error {
+	remains, err := p.purgeNames(ctx, p.state.get().Purges, allTeams(), 0)
 	if len(remains) > 0 {
 		p.logger.Warn("old versions of deleted files remain in the bucket",
 			zap.Int("files", len(remains)), zap.String("first", remains[0]))
@@ -122,6 +132,7 @@ func (p *versionPurger) purgeNames(
 	if len(finished) > 0 {
 		err = p.state.update(func(s *state) {
 			s.Purges = sortedDifference(s.Purges, finished)
+			s.MergePurges = sortedDifference(s.MergePurges, finished)
 			s.UnsupportedPurges = sortedUnion(sortedDifference(s.UnsupportedPurges, finished), unsupported)
 		})
 	}
