@@ -428,7 +428,7 @@ func (m *kserveModel) checkRunning(s *Snapshot) []Result {
 	agent := m.Agents[0]
 	if agent.isReady() && errors.Is(agent.Err, syscall.ECONNREFUSED) {
 		return []Result{
-			failuref("the agent is not Sidenote's: %s has no status port", agentImage(agent.Pod)).
+			failuref("the agent container is not Sidenote's: %s has no status port", agentImage(agent.Pod)).
 				withRemedy("Set image under the key agent to Sidenote's, then restart the models:\n%s", m.editConfig()),
 		}
 	}

@@ -93,7 +93,7 @@ rows or no history, or because a column or a file could not be read.`,
 	flags.StringVar(&options.referenceUntil, "reference-until", "",
 		"end `time` of the window to compare with. By default it ends at --since")
 	flags.StringVar(&options.featureNames, "feature-names", "",
-		"comma-separated `names` for features that have only positions in the request. By default they come from the "+
+		"comma-separated `names` for features that the request does not name. By default they come from the "+
 			"metadata attribute featurenames, or are positions")
 	flags.StringVar(&options.teamBy, "team-by", "",
 		"metadata `attribute` that holds the team of a request, as for sidenote table. Each team is checked separately")

@@ -91,7 +91,7 @@ The exit status is 1 if files of the table were unreadable, or if nothing in the
 		"CSV `file` of ground truth to add to the rows. It needs one or more label columns and key columns (request_id, "+
 			"response_id, correlation_id or features). For batch requests, add the column row")
 	command.Flags().StringVar(&options.featureNames, "feature-names", "",
-		"comma-separated `names` for features that have only positions in the request. "+
+		"comma-separated `names` for features that the request does not name. "+
 			"By default they come from the metadata attribute featurenames")
 	return command
 }

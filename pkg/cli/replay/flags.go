@@ -95,8 +95,8 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 		"`header` for the requests to the new model, such as 'Authorization: Bearer TOKEN'. Can be repeated. "+
 			"The original headers are not recorded")
 	flags.StringVar(&f.baselineURL, "baseline", "",
-		"base `URL` of the recorded LLM. Requests are also sent there to measure its sampling noise, "+
-			"and changes only count if a sign test shows that they exceed it")
+		"base `URL` of the LLM that served the logged requests. Requests are also sent there to measure its "+
+			"sampling noise, and changes only count if a sign test shows that they exceed it")
 	flags.StringArrayVar(&f.baselineHeaders, "baseline-header", nil,
 		"`header` for the requests to --baseline, as 'NAME: VALUE'. Can be repeated")
 

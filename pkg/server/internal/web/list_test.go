@@ -403,7 +403,7 @@ func TestTotalSaysWhyTheCardsDiffer(t *testing.T) {
 
 	store.rows[0].SampledRate, store.rows[1].InferenceStatus = new(int64(10)), table.InferenceAuxiliary
 	assertEqual(t, "sampled", total("/"), "3</b> stored requests. The cards omit 1 that only counted tokens. "+
-		"With those that sampling or shedding left out, the cards count ~11.")
+		"With sampling weights, the cards count ~11.")
 }
 
 func TestRefusingTableSaysSo(t *testing.T) {
