@@ -29,11 +29,11 @@ func TestDayOfDamagedFileIsNotComplete(t *testing.T) {
 
 	assertDamaged := func(when string, want bool) {
 		t.Helper()
-		verdicts, err := s.Database.Completeness(t.Context(), time.Now().Add(-time.Hour))
+		summaries, err := s.Database.Completeness(t.Context(), time.Now().Add(-time.Hour))
 		mustSucceed(t, err)
-		isDamaged := func(verdict completeness.Summary) bool { return verdict.Limit == completeness.LimitDamaged }
-		if got := slices.ContainsFunc(verdicts, isDamaged); got != want {
-			t.Errorf("%s: got the verdicts %q, want a damaged day: %t", when, verdicts, want)
+		isDamaged := func(summary completeness.Summary) bool { return summary.Limit == completeness.LimitDamaged }
+		if got := slices.ContainsFunc(summaries, isDamaged); got != want {
+			t.Errorf("%s: got the summaries %q, want a damaged day: %t", when, summaries, want)
 		}
 	}
 

@@ -144,7 +144,7 @@ func TestEchoDoesNotDisplaceFinalReport(t *testing.T) {
 	_, want := storeEvents(t, report)
 	_, got := storeEvents(t, report.echo(), report)
 	if diff := cmp.Diff(want, got); len(want) != 1 || diff != "" {
-		t.Errorf("got %d verdicts without the echo, want 1. With it (-want +got):\n%s", len(want), diff)
+		t.Errorf("got %d summaries without the echo, want 1. With it (-want +got):\n%s", len(want), diff)
 	}
 }
 

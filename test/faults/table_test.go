@@ -142,9 +142,9 @@ func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
 
 		var total completeness.Summary
 		h.callAPI("Completeness", func(ctx context.Context) error {
-			verdicts, err := h.api.Completeness(ctx, h.startDay)
-			for _, verdict := range verdicts {
-				total.Merge(verdict)
+			summaries, err := h.api.Completeness(ctx, h.startDay)
+			for _, summary := range summaries {
+				total.Merge(summary)
 			}
 			return err
 		})

@@ -41,7 +41,7 @@ func (s *silence) String() string {
 }
 
 // findSilence detects that one side has stopped logging, or returns nil. The side must have missed [minMissedRequests],
-// judging by its earlier share of the traffic: at 10 %, the other side must have logged 200 requests since.
+// based on its earlier share of the traffic: at 10 %, the other side must have logged 200 requests since.
 //
 // It reads the whole period of the query, and ignores sampling weights, so that sampling gaps do not look like silence.
 func findSilence(ctx context.Context, querier table.Querier, m match) (*silence, error) {

@@ -253,7 +253,7 @@ func summarizeDays(days, rows int, values generator) []*drift.Summary {
 	return summaries
 }
 
-func TestCompareJudgesAllCategories(t *testing.T) {
+func TestCompareChecksAllCategories(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for the race detector")
 	}
@@ -290,7 +290,7 @@ func TestCompareJudgesAllCategories(t *testing.T) {
 	}
 }
 
-func TestCompareJudgesRareClasses(t *testing.T) {
+func TestCompareChecksRareClasses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for the race detector")
 	}

@@ -101,7 +101,7 @@ func compareOnlyService(t *testing.T, detector *drift.Detector, reference *drift
 	return result
 }
 
-func TestRedactedColumnsAreNotJudged(t *testing.T) {
+func TestRedactedColumnsAreNotChecked(t *testing.T) {
 	// redactedDay has lost the second feature and the prediction in a share of its rows.
 	redactedDay := func(daysAgo int, share float64) rowset.Rows {
 		exchanges := dayOfTraffic(daysAgo, 500, 1, calmRow)
@@ -520,7 +520,7 @@ func TestUnnamedFailuresBelongToOnlyModel(t *testing.T) {
 	}
 }
 
-func TestDetectorJudgesOmittedColumns(t *testing.T) {
+func TestDetectorChecksOmittedColumns(t *testing.T) {
 	const plain, odd = `{"instances":[{"age":41,"tags":"a"}]}`, `{"instances":[{"age":41,"tags":[{}]}]}`
 	for before, want := range map[string]drift.Status{plain: drift.Drifted, odd: drift.Partial} {
 		today, yesterday := dayOfTraffic(0, 200, 1, calmRow), dayOfTraffic(1, 200, 1, calmRow)
@@ -568,7 +568,7 @@ func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
 		"text out":           {numbers, text, drift.Partial, "prediction. That leaves no output."},
 		"one label":          {numbers, stuck, drift.Partial, "throughout: prediction. That leaves no output."},
 		"one number":         {numbers, zero, drift.Partial, "throughout: prediction. That leaves no output."},
-		"receipt":            {numbers, pair(stuck, text), drift.Partial, "throughout: prediction_0. That leaves no output."},
+		"job status":         {numbers, pair(stuck, text), drift.Partial, "throughout: prediction_0. That leaves no output."},
 		"constant and label": {numbers, pair(stuck, label), drift.Usual, "throughout: prediction_0."},
 		"no longer constant": {numbers, since(0, stuck, label), drift.Drifted, ""},
 		"one exception":      {numbers, since(499, stuck, label), drift.Usual, ""},
@@ -596,7 +596,7 @@ func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
 	}
 }
 
-func TestReceiptsAreNoOutputs(t *testing.T) {
+func TestAcknowledgementsAreNoOutputs(t *testing.T) {
 	today, yesterday := dayOfTraffic(0, 500, 1, calmRow), dayOfTraffic(1, 500, 1, calmRow)
 	for n, x := range slices.Concat(today, yesterday) {
 		x.Status = 202

@@ -286,7 +286,7 @@ func (f *serviceFinder) values(ctx context.Context, filter table.Filter, field s
 	return counts, err
 }
 
-// hasOnlyLLMCalls reports whether all of a group's exchanges go to LLMs or AI agents, judging by their path or finish
+// hasOnlyLLMCalls reports whether all of a group's exchanges go to LLMs or AI agents, based on their path or finish
 // reason. A call without either, such as a failure, counts if another call to that endpoint and model finished.
 func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (bool, error) {
 	fields := []string{"path", "namespace", "service", "component", "model", "finish_reason"}

@@ -41,11 +41,11 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-func TestReceiptIsNeverTheSame(t *testing.T) {
-	const receipt = `{"status":"starting"}`
-	x := newExchange("/predictions", `{"input":{}}`, receipt)
+func TestAcknowledgementIsNeverTheSame(t *testing.T) {
+	const accepted = `{"status":"starting"}`
+	x := newExchange("/predictions", `{"input":{}}`, accepted)
 	x.Status = http.StatusAccepted
-	replayer := New(Options{Target: serve(t, respondWith(receipt))})
+	replayer := New(Options{Target: serve(t, respondWith(accepted))})
 	if got := replayer.Send(t.Context(), x).Replayed.Outcome; got != OutcomeNew {
 		t.Errorf("got %q, want %q", got, OutcomeNew)
 	}

@@ -84,7 +84,7 @@ var dotSegment = regexp.MustCompile(`(?i)([/\\]|%(25)*(2f|5c))(\.|%(25)*2e){1,2}
 // grpcMethodPattern matches /PACKAGE.SERVICE/METHOD.
 var grpcMethodPattern = regexp.MustCompile(`^/[\w.]+\.\w+/\w+$`)
 
-// isGRPC reports whether an exchange is a gRPC call, judging by its gRPC status, or by its content type and path.
+// isGRPC reports whether an exchange is a gRPC call, based on its gRPC status, or by its content type and path.
 func isGRPC(x *table.Exchange) bool {
 	isMessage := x.RequestType == "application/protobuf" && grpcMethodPattern.MatchString(x.Path)
 	return isMessage || x.GRPCStatus != nil || strings.HasPrefix(x.RequestType, "application/grpc")

@@ -23,12 +23,12 @@ import (
 // countingTable knows of lost events and removed rows.
 type countingTable struct {
 	table.Querier
-	verdicts []completeness.Summary
-	removals table.Removals
+	summaries []completeness.Summary
+	removals  table.Removals
 }
 
 func (c countingTable) Completeness(context.Context, time.Time) ([]completeness.Summary, error) {
-	return c.verdicts, nil
+	return c.summaries, nil
 }
 
 func (c countingTable) Removals(context.Context) (table.Removals, error) {
@@ -48,69 +48,69 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 		return completeness.Summary{Day: december(14, 0), CountedUntil: until, ProvenUntil: until, Limit: limit}
 	}
 	inFlight := func(hour int) completeness.Summary {
-		verdict := limited(hour, completeness.LimitRunning)
-		verdict.InFlight = 3
-		return verdict
+		summary := limited(hour, completeness.LimitRunning)
+		summary.InFlight = 3
+		return summary
 	}
 	lossWithVolume := limited(11, completeness.LimitVolume)
 	lossWithVolume.Missing = 50
 	withoutWatermark := func(day int) completeness.Summary {
 		return completeness.Summary{Day: december(day, 0), CountedUntil: table.MinPlausibleTime, Limit: completeness.LimitOtherServers}
 	}
-	type verdicts = []completeness.Summary
-	all := verdicts{complete(14), complete(12), complete(10)}
+	type summaries = []completeness.Summary
+	all := summaries{complete(14), complete(12), complete(10)}
 	removals := table.Removals{table.RemovedByRetention: {"2026-12-08", "2026-12-09"}, table.RemovedByErasure: {"2026-12-12"}}
 
 	// The period is from the 9th to noon on the 14th. The 10th, the 12th and the 14th have a request.
 	for name, test := range map[string]struct {
-		verdicts       verdicts
+		summaries      summaries
 		removals       table.Removals
 		isTeam         bool
 		lost, warnings string
 	}{
-		"complete":             {verdicts: all, lost: "0"},
-		"first day uncounted":  {verdicts: all[:2], lost: "unknown", warnings: "no count"},
-		"middle day uncounted": {verdicts: verdicts{complete(14), complete(10)}, lost: "unknown", warnings: "no count"},
-		"last day uncounted":   {verdicts: all[1:], lost: "unknown", warnings: "no count"},
+		"complete":             {summaries: all, lost: "0"},
+		"first day uncounted":  {summaries: all[:2], lost: "unknown", warnings: "no count"},
+		"middle day uncounted": {summaries: summaries{complete(14), complete(10)}, lost: "unknown", warnings: "no count"},
+		"last day uncounted":   {summaries: all[1:], lost: "unknown", warnings: "no count"},
 		"other server is behind": {
-			verdicts: append(verdicts{limited(11, completeness.LimitOtherServers)}, all[1:]...),
-			lost:     "0", warnings: "counted only up to 2026-12-14T11:00:00Z: another table server",
+			summaries: append(summaries{limited(11, completeness.LimitOtherServers)}, all[1:]...),
+			lost:      "0", warnings: "counted only up to 2026-12-14T11:00:00Z: another table server",
 		},
 		"other server has never published": {
-			verdicts: verdicts{withoutWatermark(14), withoutWatermark(12), withoutWatermark(10)},
-			lost:     "unknown", warnings: "unknown: another table server",
+			summaries: summaries{withoutWatermark(14), withoutWatermark(12), withoutWatermark(10)},
+			lost:      "unknown", warnings: "unknown: another table server",
 		},
 		"in flight": {
-			verdicts: append(verdicts{inFlight(11)}, all[1:]...),
-			lost:     "0", warnings: "counted only up to 2026-12-14T11:00:00Z: some events have not arrived yet",
+			summaries: append(summaries{inFlight(11)}, all[1:]...),
+			lost:      "0", warnings: "counted only up to 2026-12-14T11:00:00Z: some events have not arrived yet",
 		},
-		"in flight after the period": {verdicts: append(verdicts{inFlight(12)}, all[1:]...), lost: "0"},
+		"in flight after the period": {summaries: append(summaries{inFlight(12)}, all[1:]...), lost: "0"},
 		"loss and volume": {
-			verdicts: append(verdicts{lossWithVolume}, all[1:]...),
-			lost:     "50", warnings: "50 missing|Whether more events were lost is unknown",
+			summaries: append(summaries{lossWithVolume}, all[1:]...),
+			lost:      "50", warnings: "50 missing|Whether more events were lost is unknown",
 		},
-		"other server has flushed": {verdicts: append(verdicts{limited(12, completeness.LimitOtherServers)}, all[1:]...), lost: "0"},
+		"other server has flushed": {summaries: append(summaries{limited(12, completeness.LimitOtherServers)}, all[1:]...), lost: "0"},
 		"silent beside running": {
-			verdicts: append(verdicts{limited(1, completeness.LimitRunning), limited(2, completeness.LimitSilent)}, all[1:]...),
-			lost:     "unknown", warnings: "went silent",
+			summaries: append(summaries{limited(1, completeness.LimitRunning), limited(2, completeness.LimitSilent)}, all[1:]...),
+			lost:      "unknown", warnings: "went silent",
 		},
 		"volume": {
-			verdicts: all, removals: table.Removals{table.RemovedWithVolume: {"2026-12-11"}},
+			summaries: all, removals: table.Removals{table.RemovedWithVolume: {"2026-12-11"}},
 			lost: "unknown", warnings: "restored, which concerns 2026-12-11",
 		},
-		"other days": {verdicts: all, removals: table.Removals{table.RemovedWithVolume: {"2026-12-08", "2026-12-15"}}, lost: "0"},
+		"other days": {summaries: all, removals: table.Removals{table.RemovedWithVolume: {"2026-12-08", "2026-12-15"}}, lost: "0"},
 		"removed rows": {
-			verdicts: all, removals: removals,
+			summaries: all, removals: removals,
 			lost: "0", warnings: "Retention has removed the rows of 2026-12-09 (UTC)|An erasure has removed",
 		},
-		"team": {verdicts: all, removals: removals, isTeam: true, lost: "unknown", warnings: "Retention|is unknown."},
+		"team": {summaries: all, removals: removals, isTeam: true, lost: "unknown", warnings: "Retention|is unknown."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var rows rowset.Rows
 			for _, day := range []int{10, 12, 14} {
 				rows = append(rows, &table.Exchange{Time: table.NewTimestamp(december(day, 1)), Namespace: "a", Failed: new(true)})
 			}
-			var querier table.Querier = countingTable{query.NewExecutor(querytest.RowsSource(rows)), test.verdicts, test.removals}
+			var querier table.Querier = countingTable{query.NewExecutor(querytest.RowsSource(rows)), test.summaries, test.removals}
 			if test.isTeam {
 				querier = table.Scoped(querier, table.Scope{Teams: []string{"a"}})
 			}

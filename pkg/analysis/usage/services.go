@@ -53,14 +53,14 @@ type Outage struct {
 	// Start is when the current run of time steps with mostly affected requests began. It is zero if the counts cover the
 	// whole period instead. The problem itself can be older.
 	Start time.Time
-	// Affected counts the bad requests, and Judged all examined ones. Both include sampling weights if IsEstimate is set.
-	Affected, Judged int64
-	IsEstimate       bool
+	// Affected counts the bad requests among the Examined ones. Both include sampling weights if IsEstimate is set.
+	Affected, Examined int64
+	IsEstimate         bool
 }
 
 // Share returns the share of affected requests, from 0 to 1.
 func (o Outage) Share() float64 {
-	return float64(o.Affected) / float64(max(o.Judged, 1))
+	return float64(o.Affected) / float64(max(o.Examined, 1))
 }
 
 // Failing returns the requests by which a component counts as failing. If most responses of the latest step are
@@ -76,7 +76,7 @@ func (c Component) Abandoned() (outage Outage, isAbandoned bool) {
 }
 
 func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Outage, isFound bool) {
-	var judged Totals
+	var examined Totals
 	for _, step := range slices.Backward(c.Steps) {
 		bad, all := count(step.Totals)
 		if all == 0 {
@@ -85,14 +85,14 @@ func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Outag
 		if bad <= all/2 {
 			break
 		}
-		judged.Add(step.Totals)
+		examined.Add(step.Totals)
 		outage.Start = step.Start
 	}
 	if outage.Start.IsZero() {
-		judged = c.Totals
+		examined = c.Totals
 	}
-	outage.Affected, outage.Judged = count(judged)
-	outage.IsEstimate = judged.IsEstimate()
+	outage.Affected, outage.Examined = count(examined)
+	outage.IsEstimate = examined.IsEstimate()
 	return outage, outage.Share() >= MaxFailureRate
 }
 

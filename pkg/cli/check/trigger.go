@@ -193,7 +193,7 @@ func (m *Model) omits(attribute string) bool {
 	return len(reported) > 0 && !slices.ContainsFunc(reported, sends)
 }
 
-// filteredSet is an eventSet with the verdict of one filter.
+// filteredSet is an eventSet with the result of one filter.
 type filteredSet struct {
 	eventSet
 	explanation triggerfilter.Explanation
@@ -205,9 +205,9 @@ type triggerMatch struct {
 	class string
 	// err is why the filter cannot be evaluated.
 	err error
-	// verdict is the filter's best match among request, response and failure events. kinds lists the types with it.
-	verdict triggerfilter.Match
-	kinds   []string
+	// best is the filter's best match among request, response and failure events. kinds lists the types with it.
+	best  triggerfilter.Match
+	kinds []string
 	// sets holds the filter's result for each type of event in an exchange, such as request and response.
 	sets []filteredSet
 	// otherKinds lists other event kinds that the Trigger receives, such as "report", if it excludes exchanges by type.
@@ -217,17 +217,17 @@ type triggerMatch struct {
 func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) *triggerMatch {
 	filter, err := trigger.filter(class)
 	if err != nil {
-		return &triggerMatch{Trigger: trigger, class: class, err: err, verdict: triggerfilter.Depends}
+		return &triggerMatch{Trigger: trigger, class: class, err: err, best: triggerfilter.Depends}
 	}
 
 	match := &triggerMatch{Trigger: trigger, class: class}
 	for _, set := range exchanges {
 		explanation := filter.Explain(set.Events)
 		match.sets = append(match.sets, filteredSet{set, explanation})
-		match.verdict = max(match.verdict, explanation.Match)
+		match.best = max(match.best, explanation.Match)
 	}
 	for _, set := range match.sets {
-		if set.explanation.Match == match.verdict {
+		if set.explanation.Match == match.best {
 			match.kinds = append(match.kinds, set.kind)
 		}
 	}
@@ -255,7 +255,7 @@ func (t *triggerMatch) setsOfWantedTypes() []filteredSet {
 	})
 }
 
-func (t *triggerMatch) getsExchanges() bool { return t.verdict != triggerfilter.Never }
+func (t *triggerMatch) getsExchanges() bool { return t.best != triggerfilter.Never }
 
 func (t *triggerMatch) getsEvents() bool { return t.getsExchanges() || len(t.otherKinds) > 0 }
 
@@ -352,7 +352,7 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 		}
 	case !match.getsExchanges():
 		result = infof("Trigger %s matches only %s events", subject, joinWords(match.otherKinds, "and"))
-	case match.verdict == triggerfilter.Depends:
+	case match.best == triggerfilter.Depends:
 		result = infof("Trigger %s depends on the request: %s", subject, joinNames(match.varyingNames(), maxListedNames))
 	case len(match.kinds) < len(match.sets):
 		result = okf("Trigger %s matches %s events", subject, joinWords(match.kinds, "and"))

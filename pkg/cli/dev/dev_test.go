@@ -444,9 +444,9 @@ func TestUnsplitConnectionIsVisible(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reopened.Close()
-	verdicts, err := reopened.Completeness(t.Context(), time.Time{})
-	if err != nil || len(verdicts) == 0 || !verdicts[0].Unsplit {
-		t.Errorf("got completeness %v and error %v, want an unsplit connection", verdicts, err)
+	summaries, err := reopened.Completeness(t.Context(), time.Time{})
+	if err != nil || len(summaries) == 0 || !summaries[0].Unsplit {
+		t.Errorf("got completeness %v and error %v, want an unsplit connection", summaries, err)
 	}
 }
 
@@ -487,7 +487,7 @@ func TestSavedExchangesSurviveRestart(t *testing.T) {
 	if err != nil || len(completeness) == 0 || slices.ContainsFunc(completeness, hasMissing) {
 		t.Fatalf("got completeness %v and error %v, want nothing missing", completeness, err)
 	}
-	// Each UTC day has a verdict of its own.
+	// Each UTC day has a summary of its own.
 	isOneDay := time.Now().UTC().YearDay() == startDay
 	if isOneDay && (len(completeness) != 1 || !strings.HasPrefix(completeness[0].String(), "complete up to ")) {
 		t.Errorf("got completeness %v, want one that is complete", completeness)
@@ -612,7 +612,7 @@ func TestJSONOutputHasALineForEveryBody(t *testing.T) {
 }
 
 // A Broker requires an empty response or an event, but the agent looks only at the status.
-func TestDirectSinkIsJudgedByItsStatus(t *testing.T) {
+func TestDirectSinkIsCheckedByItsStatus(t *testing.T) {
 	tests := map[string]struct {
 		status  int
 		header  http.Header

@@ -199,7 +199,7 @@ func TestModelKeepsItsHistory(t *testing.T) {
 	}
 }
 
-func TestUnreadableFileIsNotJudged(t *testing.T) {
+func TestUnreadableFileIsNotChecked(t *testing.T) {
 	start := time.Now().Add(-time.Hour).UTC()
 	tt := newDriftTable(t, start)
 	tt.MustFlush()

@@ -206,7 +206,7 @@ func TestReplayPassesNothingThatItHasNotCompared(t *testing.T) {
 		wantStatus int
 		want       string
 	}{
-		"receipts":            {jobs, ignore, 2, "new new"},
+		"acknowledgements":    {jobs, ignore, 2, "new new"},
 		"beside results":      {append(jobs[:2:2], label), ignore, 2, "new new same"},
 		"beside a change":     {append(jobs[:2:2], row{"/invocations", "3", "1", "2"}), ignore, 1, "changed new new"},
 		"nothing is left":     {[]row{job("1", `{"id":"ID"}`)}, ignore, 2, "new"},

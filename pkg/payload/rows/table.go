@@ -173,7 +173,7 @@ func (l layouts) batchRows() int {
 // alternative is a second way to arrange an ambiguous body in rows. The zero value means that the body is unambiguous.
 type alternative struct {
 	rowCount int
-	// isAsLikely reports that, judging by the body alone, this layout is as plausible as the preferred one.
+	// isAsLikely reports that, based on the body alone, this layout is as plausible as the preferred one.
 	isAsLikely bool
 	// arrange builds the table in this layout. It is a function, because the table is rarely needed.
 	arrange func() table

@@ -279,7 +279,7 @@ paths:
           schema: {type: string}
       responses:
         '200':
-          description: The verdicts, the latest day first.
+          description: The summaries, the latest day first.
           content:
             application/json:
               schema:
@@ -770,7 +770,7 @@ components:
           type: object
           description: >-
             Under `storage`, the rows that became corrupt before their flush. If their service is unknown, they have a
-            verdict with an empty one. Under `size`, `memory`, `encoding`, `incomplete` and `other`, the events that
+            summary with an empty one. Under `size`, `memory`, `encoding`, `incomplete` and `other`, the events that
             have lost their body for that reason. Absent if there are none.
           additionalProperties: {type: integer}
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}

@@ -68,7 +68,7 @@ func (b *Block) Match(
 		if mayMatch, err := reader.mayMatch(predicate, len(rows)); err != nil || !mayMatch {
 			return err
 		}
-		cache := verdictCache{reader: reader, predicate: predicate}
+		cache := matchCache{reader: reader, predicate: predicate}
 		return reader.each(rows, func(row int, at position) {
 			// Add a row only once, although a map column yields several values for it.
 			isMatched := len(matched.rows) > 0 && matched.rows[len(matched.rows)-1] == row
@@ -353,21 +353,21 @@ func (r *columnReader) mayMatch(predicate func(table.Value) bool, maxCalls int) 
 	return false, nil
 }
 
-// verdictCache remembers the result of a predicate for each entry of a dictionary.
-type verdictCache struct {
+// matchCache remembers the result of a predicate for each entry of a dictionary.
+type matchCache struct {
 	reader    *columnReader
 	predicate func(table.Value) bool
-	verdicts  []verdict
+	entries   []cachedMatch
 }
 
-// verdict caches a predicate's result for a dictionary value. In a map column, it is valid only for key.
-type verdict struct {
+// cachedMatch is a predicate's result for a dictionary value. In a map column, it is valid only for key.
+type cachedMatch struct {
 	key     int
 	isKnown bool
 	matches bool
 }
 
-func (c *verdictCache) matches(at position) bool {
+func (c *matchCache) matches(at position) bool {
 	// Check each page, because a writer can switch from dictionary to plain encoding within a column chunk.
 	isIndexed := c.reader.values.isIndexed && (c.reader.keys == nil || c.reader.keys.isIndexed)
 	if !isIndexed && c.reader.column.IsNumeric() {
@@ -377,12 +377,12 @@ func (c *verdictCache) matches(at position) bool {
 		return c.predicate(c.reader.value(at))
 	}
 
-	if at.value >= len(c.verdicts) {
-		c.verdicts = make([]verdict, c.reader.values.vector.length)
+	if at.value >= len(c.entries) {
+		c.entries = make([]cachedMatch, c.reader.values.vector.length)
 	}
-	cached := &c.verdicts[at.value]
+	cached := &c.entries[at.value]
 	if !cached.isKnown || cached.key != at.key {
-		*cached = verdict{key: at.key, isKnown: true, matches: c.predicate(c.reader.value(at))}
+		*cached = cachedMatch{key: at.key, isKnown: true, matches: c.predicate(c.reader.value(at))}
 	}
 	return cached.matches
 }

@@ -59,7 +59,7 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	}
 	folded, err := c.journal.List(ctx, summariesDir)
 	if err != nil {
-		return fmt.Errorf("list the verdicts in the journal: %w", err)
+		return fmt.Errorf("list the completeness summaries in the journal: %w", err)
 	}
 	// Import the last day with a final summary too, so that a gap at the following midnight is counted.
 	var since time.Time
@@ -123,7 +123,7 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 
 	objects, err := c.journal.List(ctx, summariesDir)
 	if err != nil {
-		return nil, fmt.Errorf("list the verdicts in the journal: %w", err)
+		return nil, fmt.Errorf("list the completeness summaries in the journal: %w", err)
 	}
 	objects = slices.DeleteFunc(objects, func(o objstore.Object) bool { return o.Name < foldedDayName(since) })
 	for _, object := range objects {

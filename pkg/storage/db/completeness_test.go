@@ -280,7 +280,7 @@ func BenchmarkYearOfPods(b *testing.B) {
 		start := time.Now()
 		summaries, err := f.start(0).Completeness(b.Context(), time.Time{})
 		if err != nil || len(summaries) < 365*20 {
-			b.Fatalf("got %d verdicts, %v, want one for each model and day", len(summaries), err)
+			b.Fatalf("got %d summaries, %v, want one for each model and day", len(summaries), err)
 		}
 		b.ReportMetric(time.Since(start).Seconds(), "s/new-volume")
 	}

@@ -531,11 +531,11 @@ func (s *simulation) checkMissing() {
 	}
 	wantInFlight := highest - uint64(len(s.delivered)) - wantMissing
 
-	verdicts, err := s.db.Completeness(s.t.Context(), time.Time{})
+	summaries, err := s.db.Completeness(s.t.Context(), time.Time{})
 	check(s.t, err)
 	var total completeness.Summary
-	for _, verdict := range verdicts {
-		total.Merge(verdict)
+	for _, summary := range summaries {
+		total.Merge(summary)
 	}
 	missing := total.Missing + total.MissingAtStart + total.Losses.Rows() + total.Conflicts
 	if missing != wantMissing || total.InFlight != wantInFlight {

@@ -33,9 +33,9 @@ func BenchmarkNewVolume(b *testing.B) {
 
 	for b.Loop() {
 		next := openTable(b, Options{Bucket: bucket, Now: atNoon})
-		verdicts, err := next.Completeness(b.Context(), time.Time{})
-		if len(verdicts) != 1 || verdicts[0].Missing > 0 || verdicts[0].Limit == completeness.LimitGap || err != nil {
-			b.Fatalf("got %v, %v, want one day without a gap", verdicts, err)
+		summaries, err := next.Completeness(b.Context(), time.Time{})
+		if len(summaries) != 1 || summaries[0].Missing > 0 || summaries[0].Limit == completeness.LimitGap || err != nil {
+			b.Fatalf("got %v, %v, want one day without a gap", summaries, err)
 		}
 	}
 

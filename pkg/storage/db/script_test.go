@@ -231,11 +231,11 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 		const wait = completeness.WatermarkDelay + 90*time.Second
 		s.clockError.Add(int64(wait))
 		defer s.clockError.Add(-int64(wait))
-		verdicts, err := s.db.Completeness(ctx, s.scanFilter(t, d).Since)
-		for _, verdict := range verdicts {
-			s.println(verdict.Day.Format(time.DateOnly), "missing:", verdict.Missing)
+		summaries, err := s.db.Completeness(ctx, s.scanFilter(t, d).Since)
+		for _, summary := range summaries {
+			s.println(summary.Day.Format(time.DateOnly), "missing:", summary.Missing)
 			if d.HasArg("limits") {
-				s.println("  limit:", verdict.Limit)
+				s.println("  limit:", summary.Limit)
 			}
 		}
 		return err

@@ -67,7 +67,7 @@ func isBinaryControl(r rune) bool {
 	return r < ' ' && !unicode.IsSpace(r)
 }
 
-// detectUTF16 returns a value's UTF-16 encoding, judging by a byte order mark or two Latin characters, or else nil.
+// detectUTF16 returns a value's UTF-16 encoding, based on a byte order mark or two Latin characters, or else nil.
 func detectUTF16(value string) encoding.Encoding {
 	if len(value) < 4 {
 		return nil

@@ -62,7 +62,7 @@ func (s *suite) compareCompleteness(since time.Time, want []completeness.Summary
 	if err != nil {
 		return err
 	}
-	return compare("verdicts", got, want)
+	return compare("summaries", got, want)
 }
 
 // refusedErasures lists invalid requests, which Erase must refuse without deleting anything.

@@ -168,7 +168,7 @@ func expectEqual[T any](t *testing.T, name string, got, want T) {
 	}
 }
 
-func TestEveryJudgingTargetRuns(t *testing.T) {
+func TestEveryCheckingTargetRuns(t *testing.T) {
 	m := newMachine(t)
 	expectEqual(t, "status of .ci/run", m.run(".ci/run").status, 0)
 	expectEqual(t, "status of .ci/nightly", m.run(".ci/nightly").status, 0)

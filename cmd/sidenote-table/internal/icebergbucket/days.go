@@ -86,7 +86,7 @@ func (r dayRange) split() []dayRange {
 	return days
 }
 
-// nameDays returns the days that a file's rows can fall on, judging by its name.
+// nameDays returns the days that a file's rows can fall on, based on its name.
 func nameDays(name block.Name) dayRange {
 	if midnight, hasDay := name.Day(); hasDay {
 		return newDayRange(toDate(midnight), toDate(midnight))

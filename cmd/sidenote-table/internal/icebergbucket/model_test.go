@@ -340,11 +340,11 @@ func (s *simulation) checkCounts() (oldest time.Time) {
 	s.tick()
 	oldest = s.now
 	for shard, server := range s.servers {
-		verdicts, err := server.Completeness(s.t.Context(), time.Time{})
+		summaries, err := server.Completeness(s.t.Context(), time.Time{})
 		must(s.t, err)
 		var total completeness.Summary
-		for _, verdict := range verdicts {
-			total.Merge(verdict)
+		for _, summary := range summaries {
+			total.Merge(summary)
 		}
 		got := total.Missing + total.MissingAtStart + total.Losses.Rows() + total.Conflicts
 		if want := s.wantMissing(total.CountedUntil); got != want {

@@ -16,7 +16,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 )
 
-// The SDK's syntax tree is opaque. To reach a verdict without a value for every attribute, this file splits the text of
+// The SDK's syntax tree is opaque. To decide a match without a value for every attribute, this file splits the text of
 // an expression at the logical operators, and has the SDK evaluate each operand that has no varying attribute. So
 // statuscode >= 500 AND team = 'ads' is Never for another team, whatever the status code.
 
@@ -46,11 +46,11 @@ type analysis struct {
 }
 
 func (a analysis) explanation() Explanation {
-	verdict := certainMatch(a.canBeTrue)
+	match := certainMatch(a.canBeTrue)
 	if a.canBeTrue && (a.canBeFalse || a.canFail) {
-		verdict = Depends
+		match = Depends
 	}
-	return Explanation{Match: verdict, Attributes: a.attributes}
+	return Explanation{Match: match, Attributes: a.attributes}
 }
 
 // analyzer analyzes one expression for a set of events.

@@ -66,7 +66,7 @@ func (e Events) Value(name string) string {
 // Explanation is a Match with the attributes that decide it.
 type Explanation struct {
 	Match Match
-	// Attributes are the sorted names of the attributes that decide the verdict. They vary if the verdict is Depends,
+	// Attributes are the sorted names of the attributes that decide the match. They vary if the match is Depends,
 	// and are fixed or absent otherwise. For team = 'ads' AND statuscode >= 500, they are team if the events have
 	// another team (Never), and statuscode if they have this one (Depends).
 	Attributes []string
@@ -90,27 +90,27 @@ func (f *Filter) Explain(events Events) Explanation {
 
 // explainAll is the three-valued AND.
 func explainAll(operands []Explanation) Explanation {
-	verdict := Always
+	match := Always
 	for _, operand := range operands {
-		verdict = min(verdict, operand.Match)
+		match = min(match, operand.Match)
 	}
-	return decidedBy(verdict, operands)
+	return decidedBy(match, operands)
 }
 
 // explainAny is the three-valued OR.
 func explainAny(operands []Explanation) Explanation {
-	verdict := Never
+	match := Never
 	for _, operand := range operands {
-		verdict = max(verdict, operand.Match)
+		match = max(match, operand.Match)
 	}
-	return decidedBy(verdict, operands)
+	return decidedBy(match, operands)
 }
 
-// decidedBy returns a verdict with the attributes of the operands that share it.
-func decidedBy(verdict Match, operands []Explanation) Explanation {
-	explanation := Explanation{Match: verdict}
+// decidedBy returns a match with the attributes of the operands that share it.
+func decidedBy(match Match, operands []Explanation) Explanation {
+	explanation := Explanation{Match: match}
 	for _, operand := range operands {
-		if operand.Match == verdict {
+		if operand.Match == match {
 			explanation.Attributes = append(explanation.Attributes, operand.Attributes...)
 		}
 	}

@@ -175,11 +175,11 @@ func newComparison(name, expected string, compare comparator) *node {
 	return &node{
 		matches: func(event cloudevents.Event) bool { return compare(attributeValue(event, name), expected) },
 		explain: func(events Events) Explanation {
-			verdict := Depends
+			match := Depends
 			if !events.varies(name) {
-				verdict = certainMatch(compare(events.Value(name), expected))
+				match = certainMatch(compare(events.Value(name), expected))
 			}
-			return Explanation{Match: verdict, Attributes: []string{name}}
+			return Explanation{Match: match, Attributes: []string{name}}
 		},
 	}
 }

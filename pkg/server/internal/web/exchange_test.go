@@ -103,7 +103,7 @@ func TestUnsplitExchangeHasItsRemedy(t *testing.T) {
 		x := newExchange(1, "/ws", "", "")
 		x.Unsplit = reason
 		store := newStore(x, newExchange(2, "/other", "", ""))
-		store.verdicts = []completeness.Summary{{Day: now.AddDate(0, 0, -1), Service: x.Service, Unsplit: true}}
+		store.summaries = []completeness.Summary{{Day: now.AddDate(0, 0, -1), Service: x.Service, Unsplit: true}}
 		c := newClient(t, store)
 
 		list := c.get(c.get("/models/losses").find(`href="([^"]*)">Show why`))

@@ -55,11 +55,11 @@ type memoryStore struct {
 	rows       rowset.Rows
 	unreadable []*table.UnreadableError
 	// err fails every query.
-	err      error
-	verdicts []completeness.Summary
-	removals table.Removals
-	models   []table.Model
-	replays  *replaycache.Cache
+	err       error
+	summaries []completeness.Summary
+	removals  table.Removals
+	models    []table.Model
+	replays   *replaycache.Cache
 	// queries has the argument of each call to Select.
 	queries []table.Query
 }
@@ -80,7 +80,7 @@ func (s *memoryStore) Select(ctx context.Context, q table.Query) iter.Seq2[*tabl
 
 func (s *memoryStore) Completeness(_ context.Context, since time.Time) ([]completeness.Summary, error) {
 	isEarlier := func(c completeness.Summary) bool { return !c.Day.AddDate(0, 0, 1).After(since) }
-	return slices.DeleteFunc(slices.Clone(s.verdicts), isEarlier), s.err
+	return slices.DeleteFunc(slices.Clone(s.summaries), isEarlier), s.err
 }
 
 func (s *memoryStore) Erase(context.Context, erasure.Request) (erasure.Result, error) {

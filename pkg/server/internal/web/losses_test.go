@@ -22,78 +22,78 @@ func TestLosses(t *testing.T) {
 	silent := completeness.Summary{ProvenUntil: noon.Add(5 * time.Minute), Limit: completeness.LimitSilent}
 
 	tests := map[string]struct {
-		verdicts        []completeness.Summary
+		summaries       []completeness.Summary
 		wantLink        string
 		wantHighlighted []int
 	}{
 		"nothing has arrived": {},
 		"young table": {
-			verdicts: []completeness.Summary{running, stopped},
-			wantLink: "No missing events found up to 21 Dec 12:09:00",
+			summaries: []completeness.Summary{running, stopped},
+			wantLink:  "No missing events found up to 21 Dec 12:09:00",
 		},
 		"earlier loss": {
-			verdicts:        []completeness.Summary{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
+			summaries:       []completeness.Summary{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
 			wantLink:        "No missing events found up to 21 Dec 12:09:00",
 			wantHighlighted: []int{1},
 		},
-		"nothing recent": {verdicts: []completeness.Summary{{Day: day.AddDate(0, 0, -2)}}},
+		"nothing recent": {summaries: []completeness.Summary{{Day: day.AddDate(0, 0, -2)}}},
 		"silent agent": {
-			verdicts:        []completeness.Summary{running, silent},
+			summaries:       []completeness.Summary{running, silent},
 			wantLink:        "Events may be missing after 21 Dec 12:05:00",
 			wantHighlighted: []int{1},
 		},
 		"missing at the start": {
-			verdicts:        []completeness.Summary{{MissingAtStart: 40}, silent},
+			summaries:       []completeness.Summary{{MissingAtStart: 40}, silent},
 			wantLink:        "40 events lost, or older than the table on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"gaps": {
-			verdicts:        []completeness.Summary{{Missing: 4, MissingAtStart: 40}, {Missing: 2}},
+			summaries:       []completeness.Summary{{Missing: 4, MissingAtStart: 40}, {Missing: 2}},
 			wantLink:        "6 events missing on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"gaps on two days": {
-			verdicts:        []completeness.Summary{{Missing: 4}, {Day: day.AddDate(0, 0, -1), Missing: 2}},
+			summaries:       []completeness.Summary{{Missing: 4}, {Day: day.AddDate(0, 0, -1), Missing: 2}},
 			wantLink:        "6 events missing from 20 Dec to 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"lost bodies": {
-			verdicts: []completeness.Summary{
+			summaries: []completeness.Summary{
 				{Losses: completeness.Losses{completeness.LossMemory: 490, completeness.LossSize: 1}}, {Losses: completeness.Losses{completeness.LossSize: 3}},
 			},
 			wantLink:        "494 events without a body on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"lost row": {
-			verdicts:        []completeness.Summary{{Missing: 4, Losses: completeness.Losses{completeness.LossStorage: 1}}},
+			summaries:       []completeness.Summary{{Missing: 4, Losses: completeness.Losses{completeness.LossStorage: 1}}},
 			wantLink:        "1 row lost in storage on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"logging was off": {
-			verdicts:        []completeness.Summary{{RequestsWhileOff: 20}, running},
+			summaries:       []completeness.Summary{{RequestsWhileOff: 20}, running},
 			wantLink:        "Logging was off for 20 requests on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"unsplit connection": {
-			verdicts:        []completeness.Summary{{Unsplit: true}, running},
+			summaries:       []completeness.Summary{{Unsplit: true}, running},
 			wantLink:        "Some messages were not logged one by one on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"conflicts": {
-			verdicts:        []completeness.Summary{{Conflicts: 1, Missing: 4}},
+			summaries:       []completeness.Summary{{Conflicts: 1, Missing: 4}},
 			wantLink:        "1 event may be forged on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
-		"events without sequence numbers": {verdicts: []completeness.Summary{running, {Unnumbered: true}}},
+		"events without sequence numbers": {summaries: []completeness.Summary{running, {Unnumbered: true}}},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			store := newStore()
 			var wantRows, wantHighlighted []string
-			for _, verdict := range tc.verdicts {
-				verdict.Day, verdict.Service = cmp.Or(verdict.Day, day), "my-model"
-				store.verdicts = append(store.verdicts, verdict)
-				wantRows = append(wantRows, verdict.String())
+			for _, summary := range tc.summaries {
+				summary.Day, summary.Service = cmp.Or(summary.Day, day), "my-model"
+				store.summaries = append(store.summaries, summary)
+				wantRows = append(wantRows, summary.String())
 			}
 			for _, i := range tc.wantHighlighted {
 				wantHighlighted = append(wantHighlighted, wantRows[i])
@@ -111,7 +111,7 @@ func TestLosses(t *testing.T) {
 
 func TestListShowsTheProofInTheUsersTimeZone(t *testing.T) {
 	store := newStore()
-	store.verdicts = []completeness.Summary{{Day: now.UTC().Truncate(oneDay), Service: "chat", ProvenUntil: now}}
+	store.summaries = []completeness.Summary{{Day: now.UTC().Truncate(oneDay), Service: "chat", ProvenUntil: now}}
 
 	c := newClient(t, store).inZone("Europe/Berlin")
 	c.get("/").assertContains("No missing events found up to 21 Dec 13:10:30")
@@ -121,7 +121,7 @@ func TestListShowsTheProofInTheUsersTimeZone(t *testing.T) {
 func TestListCountsTheLossesOfItsRange(t *testing.T) {
 	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
 	store := newStore()
-	store.verdicts = []completeness.Summary{
+	store.summaries = []completeness.Summary{
 		{Day: day, Service: "chat", Missing: 1},
 		{Day: day.AddDate(0, 0, -10), Service: "chat", Missing: 20},
 		{Day: day.AddDate(0, 0, -10), Service: "other", Missing: 300},
@@ -141,7 +141,7 @@ func TestLostBodiesLeadToTheirExchanges(t *testing.T) {
 	deliberate.ResponseOmitted = "policy"
 	foreign.RequestOmitted, foreign.Namespace = "size", "other"
 	store := newStore(lost, deliberate, foreign)
-	store.verdicts = []completeness.Summary{{
+	store.summaries = []completeness.Summary{{
 		Day: now.UTC().Truncate(oneDay), Namespace: lost.Namespace, Service: lost.Service,
 		Losses: completeness.Losses{completeness.LossMemory: 1},
 	}}

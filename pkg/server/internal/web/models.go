@@ -201,11 +201,11 @@ func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
 	if !outage.Start.After(affected.period.Since) {
 		return link{Label: fmt.Sprintf("%s of %ss", format.Percent(outage.Share()), noun), URL: affected.url("/")}
 	}
-	label := fmt.Sprintf("%s of the last %s", format.Count(outage.Affected), strutil.Count(outage.Judged, noun))
+	label := fmt.Sprintf("%s of the last %s", format.Count(outage.Affected), strutil.Count(outage.Examined, noun))
 	switch {
 	case outage.IsEstimate:
 		label = "About " + label
-	case outage.Judged == 1:
+	case outage.Examined == 1:
 		label = "The last " + noun
 	}
 	return link{Label: label, URL: affected.url("/", table.SinceParameter, formatInstant(outage.Start))}

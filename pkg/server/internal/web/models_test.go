@@ -62,9 +62,9 @@ func newModelsStore() *memoryStore {
 	store.addRequests("secret", 21*oneDay, 1, 0)[0].Metadata["team"] = "sales"
 
 	today := now.UTC().Truncate(oneDay)
-	store.verdicts = []completeness.Summary{{Day: today, Namespace: "default", Service: "no-rows", Missing: 76}}
+	store.summaries = []completeness.Summary{{Day: today, Namespace: "default", Service: "no-rows", Missing: 76}}
 	for _, x := range store.rows {
-		store.verdicts = append(store.verdicts, completeness.Summary{
+		store.summaries = append(store.summaries, completeness.Summary{
 			Day: x.Time.Time().Truncate(oneDay), Namespace: x.Namespace, Service: x.Service, LastEvent: x.Time.Time(),
 			CountedUntil: now.Add(-completeness.WatermarkDelay),
 		})
@@ -174,16 +174,16 @@ func TestModelsLeadToTheRequestsThatTheyCount(t *testing.T) {
 }
 
 func TestModelsClaimNoMissingEventsOnlyWithProof(t *testing.T) {
-	for want, verdicts := range map[string][]completeness.Summary{
+	for want, summaries := range map[string][]completeness.Summary{
 		"0":        {{Limit: completeness.LimitRunning}, {Losses: completeness.Losses{completeness.LossSize: 1}}},
 		"0 so far": {{Limit: completeness.LimitOtherServers}, {InFlight: 2, Limit: completeness.LimitInFlight}, {InFlight: 2}},
 		"unknown":  {{Unnumbered: true}, {MissingAtStart: 3}, {Limit: completeness.LimitSilent}, {Limit: completeness.LimitVolume}},
 	} {
-		for _, verdict := range verdicts {
+		for _, summary := range summaries {
 			store := newStore()
-			verdict.Day, verdict.CountedUntil = now.UTC().Truncate(oneDay), now.Add(-completeness.WatermarkDelay)
-			store.verdicts = []completeness.Summary{verdict}
-			assertEqual(t, verdict.String(), newClient(t, store).get("/models").find(`<td><a href="/models[^>]*>([^<]*)`), want)
+			summary.Day, summary.CountedUntil = now.UTC().Truncate(oneDay), now.Add(-completeness.WatermarkDelay)
+			store.summaries = []completeness.Summary{summary}
+			assertEqual(t, summary.String(), newClient(t, store).get("/models").find(`<td><a href="/models[^>]*>([^<]*)`), want)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestModelsClaimNoMissingEventsOnlyWithProof(t *testing.T) {
 func TestModelsSayUpToWhenTheyCounted(t *testing.T) {
 	store := newStore()
 	watermark := now.Add(-completeness.WatermarkDelay)
-	store.verdicts = []completeness.Summary{{
+	store.summaries = []completeness.Summary{{
 		Day: now.UTC().Truncate(oneDay), Service: "chat", CountedUntil: watermark,
 		InFlight: 7, ProvenUntil: watermark, Limit: completeness.LimitInFlight,
 	}}
@@ -204,7 +204,7 @@ func TestModelsSayUpToWhenTheyCounted(t *testing.T) {
 	losses.assertContains("counted up to 21 Dec 12:00:30", "complete up to 12:00:30", "not counted yet: 7")
 
 	// Another server has never published its flush watermark.
-	store.verdicts[0].CountedUntil = time.Time{}
+	store.summaries[0].CountedUntil = time.Time{}
 	models = c.get("/models")
 	assertEqual(t, "count", models.find(`<td><a href="/models[^>]*>([^<]*)`), "unknown")
 	models.assertLacks(", up to")
@@ -231,14 +231,14 @@ func TestModelsLinkOnlyToAnalysesThatHaveSomethingToShow(t *testing.T) {
 
 func TestModelsMarkDriftOnlyForTheTeamOfTheVerdict(t *testing.T) {
 	store := newModelsStore()
-	var verdicts []monitor.Check
-	latest := func() []monitor.Check { return verdicts }
+	var summaries []monitor.Check
+	latest := func() []monitor.Check { return summaries }
 	operator := client{t: t, handler: web.New(web.Options{Store: store, TeamBy: "team", Drift: latest, Now: fixedClock})}
 	options := web.TeamOptions{Proxy: testProxy, TeamBy: "team", Drift: latest}
 	operator.get("/models").assertLacks("Drifted")
 
 	today := drift.Today(now.UTC())
-	verdicts = []monitor.Check{
+	summaries = []monitor.Check{
 		{Service: drift.Service{Namespace: "default", Team: "risk", Name: "a-well"}, Period: today, Drifted: 2},
 		{Service: drift.Service{Namespace: "default", Team: "risk", Name: "recovered"}, Period: today},
 	}

@@ -227,7 +227,7 @@ func TestUsageMarksNewRevisions(t *testing.T) {
 	store.addUsage("risk", 2*day).Revision = "new"
 	store.addUsage("risk", day).Revision = "new"
 	store.addUsage("risk", day).Revision = "old"
-	store.verdicts = []completeness.Summary{{Day: now.Add(-day), Missing: 77}}
+	store.summaries = []completeness.Summary{{Day: now.Add(-day), Missing: 77}}
 
 	c := newClient(t, store)
 	c.get("/usage?since=7d").assertContains("secret", "77 ")

@@ -16,8 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 )
 
-// verdicts returns the verdicts since December 20, each after its day of the month.
-func verdicts(t *testing.T, h *head.Head, now time.Time) []string {
+// summaries returns the summaries since December 20, each after its day of the month.
+func summaries(t *testing.T, h *head.Head, now time.Time) []string {
 	t.Helper()
 	all, err := h.Completeness(t.Context(), noon.AddDate(0, 0, -1), now, now)
 	check(t, err)
@@ -216,7 +216,7 @@ func TestCompleteness(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			// The verdict must not depend on how many of the events are in the checkpoint.
+			// The summary must not depend on how many of the events are in the checkpoint.
 			for _, checkpointed := range []int{0, (len(tc.events) + 1) / 2, len(tc.events)} {
 				h := openHead(t, head.Options{})
 				for i, line := range tc.events {
@@ -225,8 +225,8 @@ func TestCompleteness(t *testing.T) {
 						check(t, h.CutSegment())
 					}
 				}
-				if diff := cmp.Diff(tc.want, verdicts(t, h, noon.Add(tc.now))); diff != "" {
-					t.Errorf("verdicts with a checkpoint after %d events (-want, +got): %s", checkpointed, diff)
+				if diff := cmp.Diff(tc.want, summaries(t, h, noon.Add(tc.now))); diff != "" {
+					t.Errorf("summaries with a checkpoint after %d events (-want, +got): %s", checkpointed, diff)
 				}
 			}
 		})
@@ -249,7 +249,7 @@ func TestGapsAreCountedAcrossPagesAndCheckpoints(t *testing.T) {
 	appendEvents(t, h, "report late seq=7")
 
 	want := fmt.Sprintf("21: %d missing;", missing-1)
-	if got := verdicts(t, h, noon.Add(time.Hour)); len(got) != 1 || !strings.HasPrefix(got[0], want) {
-		t.Errorf("got %q, want one verdict that begins with %q", got, want)
+	if got := summaries(t, h, noon.Add(time.Hour)); len(got) != 1 || !strings.HasPrefix(got[0], want) {
+		t.Errorf("got %q, want one summary that begins with %q", got, want)
 	}
 }

@@ -136,7 +136,7 @@ func (c *client) verifyRecovery(image string) {
 	all, err := h.Completeness(c.t.Context(), noon, noon.Add(time.Hour), noon.Add(time.Hour))
 	check(c.t, err)
 	if len(all) != 1 || all[0].Conflicts != 1 || all[0].Missing != 0 {
-		c.t.Fatalf("got verdicts %+v, want one with a conflict and no gap", all)
+		c.t.Fatalf("got summaries %+v, want one with a conflict and no gap", all)
 	}
 }
 
@@ -319,7 +319,7 @@ func TestConcurrentUse(t *testing.T) {
 	for range 20 {
 		check(t, c.flush(h))
 		c.verifyPromises(h)
-		verdicts(t, h, noon)
+		summaries(t, h, noon)
 	}
 	sending.Wait()
 
@@ -434,8 +434,8 @@ func TestCorruptLastRowIsNoGapAfterAKill(t *testing.T) {
 func totalCompleteness(t *testing.T, h *head.Head) (total completeness.Summary) {
 	all, err := h.Completeness(t.Context(), time.Time{}, noon.Add(time.Hour), noon.Add(time.Hour))
 	check(t, err)
-	for _, verdict := range all {
-		total.Merge(verdict)
+	for _, summary := range all {
+		total.Merge(summary)
 	}
 	return total
 }

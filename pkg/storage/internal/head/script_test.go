@@ -44,7 +44,7 @@ import (
 //	show [read-only]                         print a snapshot
 //	files [containing=TEXT]                  list the files
 //	stats
-//	completeness                             print the verdicts once the watermark has passed the clock
+//	completeness                             print the summaries once the watermark has passed the clock
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		s := new(script)
@@ -126,7 +126,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) error {
 	case "stats":
 		s.printStats()
 	case "completeness":
-		s.printf("%s", cmp.Or(strings.Join(verdicts(t, s.head, s.now.Add(completeness.WatermarkDelay+90*time.Second)), "\n"), "none"))
+		s.printf("%s", cmp.Or(strings.Join(summaries(t, s.head, s.now.Add(completeness.WatermarkDelay+90*time.Second)), "\n"), "none"))
 	default:
 		d.Fatalf(t, "unknown command %q", d.Cmd)
 	}
