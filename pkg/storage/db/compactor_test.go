@@ -403,3 +403,18 @@ func TestMergeInCatalogLetsRunningQueriesFinish(t *testing.T) {
 		})
 	}
 }
+
+func TestRetentionPurgesRecentMergeAtOnce(t *testing.T) {
+	catalog := &purgeRecorder{Storage: objstore.NewDirectory(t.TempDir(), fsync.None{})}
+	db := openTable(t, Options{Bucket: catalog, Now: atNoon, RetentionDays: 1})
+	for i := range tierWidth {
+		check(t, numberedExchange(i+1).appendTo(t.Context(), db))
+		check(t, db.Flush(t.Context()))
+	}
+	check(t, db.exchanges.compactor.compactDue(t.Context()))
+
+	check(t, db.cleanUp(t.Context(), noon.Truncate(oneDay).AddDate(0, 0, 2)))
+	if want := make([]time.Duration, tierWidth+1); !slices.Equal(catalog.graces, want) {
+		t.Errorf("got the grace periods %v, want none for the inputs and the merged file", catalog.graces)
+	}
+}

@@ -136,10 +136,7 @@ func (e *eraseJob) erasePending(ctx context.Context) (err error) {
 // rows to result.Remains.
 func (e *eraseJob) purge(ctx context.Context) (err error) {
 	e.progress(erasure.Progress{Stage: erasure.StagePurging})
-	due := slices.DeleteFunc(e.purger.scheduled(), func(text string) bool {
-		name, err := block.ParseName(text)
-		return err == nil && !name.MayMatch(e.matcher)
-	})
+	due := e.purger.scheduledFor(e.matcher)
 	if e.result.Remains, err = e.purger.purgeNames(ctx, due, e.teams, 0); err != nil {
 		return err
 	}

@@ -44,6 +44,7 @@ func (r *retentionEnforcer) deleteBefore(ctx context.Context, cutoff time.Time) 
 	return errors.Join(
 		r.flushExpired(ctx, isExpired, isExpired),
 		r.deleteFiles(ctx, isExpired),
+		r.purger.endGracePeriod(isExpired),
 		r.head.ExpireQuarantine(cutoff),
 		r.head.ForgetLostRows(cutoff),
 	)

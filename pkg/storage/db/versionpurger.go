@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // versionPurger deletes the old versions that a bucket keeps of replaced and deleted files. It is safe for concurrent use.
@@ -37,7 +38,7 @@ func (p *versionPurger) schedule(files []file) error {
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, objectNames(files)) })
 }
 
-// scheduleMerge is schedule for the files of a merge. The compactor purges them, unless an erasure does so first.
+// scheduleMerge is schedule for the files of a merge. The compactor purges them, unless their rows are removed.
 func (p *versionPurger) scheduleMerge(files []file) error {
 	return p.state.update(func(s *state) { s.MergePurges = sortedUnion(s.MergePurges, objectNames(files)) })
 }
@@ -87,9 +88,30 @@ func (p *versionPurger) scheduled() []string {
 	return sortedUnion(current.Purges, current.MergePurges)
 }
 
+// scheduledFor returns the scheduled files whose old versions may hold rows that match.
+func (p *versionPurger) scheduledFor(matcher *rowfilter.Matcher) []string {
+	return slices.DeleteFunc(p.scheduled(), func(text string) bool {
+		name, err := block.ParseName(text)
+		return err == nil && !name.MayMatch(matcher)
+	})
+}
+
+// endGracePeriod makes the files of recent merges due for their purge, if they may hold expired rows.
+func (p *versionPurger) endGracePeriod(isExpired *rowfilter.Matcher) error {
+	names := sortedDifference(p.scheduledFor(isExpired), p.state.get().Purges)
+	if len(names) == 0 {
+		return nil
+	}
+	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
+}
+
 // purgeDue deletes the old versions of all scheduled files, except after recent merges. It needs the rewrite lock.
 func (p *versionPurger) purgeDue(ctx context.Context) error {
-	remains, err := p.purgeNames(ctx, p.state.get().Purges, allTeams(), 0)
+	due := p.state.get().Purges
+	if len(due) == 0 {
+		return nil
+	}
+	remains, err := p.purgeNames(ctx, due, allTeams(), 0)
 	if len(remains) > 0 {
 		p.logger.Warn("old versions of deleted files remain in the bucket",
 			zap.Int("files", len(remains)), zap.String("first", remains[0]))
