@@ -16,6 +16,6 @@ const timerSlack = 2 * time.Millisecond
 // raiseTimerSlack quiets the runtime's monitor thread, which wakes every 20 µs after each pause between requests. With
 // small requests, those wake-ups take a sixth of the agent's CPU time (see "make bench SUITE=agent").
 func raiseTimerSlack() {
-	// The call fails in a build with cgo, which only costs that time.
+	// Ignore the error. The call fails in a build with cgo, and the agent then just uses more CPU.
 	_, _, _ = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
 }

@@ -53,7 +53,8 @@ func (o Operation) GeneratesText() bool {
 type Completion int
 
 const (
-	// CompletionUnknown means that the body does not tell, so HTTP alone decides.
+	// CompletionUnknown means that the body does not show whether the response is complete. Callers must go by how
+	// the HTTP response ended.
 	CompletionUnknown Completion = iota
 	// Complete means that the whole output is there, even if the connection broke afterwards. Usage may still follow.
 	Complete

@@ -54,7 +54,7 @@ type Stream struct {
 	contentType string
 	// protocol starts as the decoder's protocol, and changes if the first frames match a related protocol.
 	protocol protocol
-	// isRecognized reports whether a frame had the shape of protocol.
+	// isRecognized is true once a frame has matched the response format of the stream's protocol.
 	isRecognized bool
 
 	splitter frames.Splitter

@@ -178,8 +178,9 @@ func (f *serviceFinder) find(ctx context.Context, all Service) error {
 	return f.split(ctx, all, serviceFields(all.teamBy), quota{groups: maxGroups, services: MaxServices})
 }
 
-// share returns the quota for the next of the remaining parts: an equal share of what is left of total. Within total,
-// the share is at least enough to find one service, which costs one group per field.
+// share returns the quota for searching the next subgroup of exchanges, such as one namespace. With sharesRoom, the
+// unused part of total is divided equally among the remaining subgroups, whose number is parts. Each gets at least
+// enough to find one service, if total allows.
 func (f *serviceFinder) share(total quota, parts, fields int) quota {
 	if !f.sharesRoom {
 		return total

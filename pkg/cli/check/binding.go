@@ -157,7 +157,8 @@ func (m *boundModel) resolve(s *Snapshot) {
 	}
 }
 
-// hiddenBinding returns the error from listing bindings, if the binding that applies seems to be among those unread.
+// hiddenBinding returns the error from reading the bindings or the namespace, if that failure may have kept the
+// check from finding the model's binding. Otherwise it returns nil.
 func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	injector := m.service.Spec.Template.Annotations[bindings.BindingAnnotationKey]
 	hasClusterBinding := strings.HasPrefix(injector, "ClusterLoggerBinding ")

@@ -103,7 +103,8 @@ func isUsableID(id string) bool {
 	return id != "" && id != table.RedactedValue
 }
 
-// answer holds the digests by which later requests can refer to a response. They do not include the tenant yet.
+// answer holds hashes of a response, used to recognize later requests that continue its conversation. The tenant is
+// not part of these hashes.
 type answer struct {
 	// digest is the hash of the answer's texts and tool calls.
 	digest table.Digest

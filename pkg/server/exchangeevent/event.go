@@ -95,7 +95,8 @@ func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
 		return nil, err
 	}
 
-	// Add the team first, so that it fits the limits. Metadata that cannot be an attribute is still in the data.
+	// Attributes are limited in number and size, so add the team first. Metadata that is rejected as an attribute
+	// still appears in the event's data.
 	attributes := make(metadata.Set)
 	for _, name := range append([]string{teamBy}, slices.Sorted(maps.Keys(r.Metadata))...) {
 		_ = attributes.Add(name, r.Metadata[name])

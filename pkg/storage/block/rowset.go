@@ -23,7 +23,8 @@ import (
 const (
 	maxUnrecordedBytes = 64 << 20
 	maxGrowthFactor    = 8
-	// maxReadBytes bounds all strings of one call. It is more than a batch with the largest row.
+	// maxReadBytes limits the total size of the strings that one call to [Block.Read] loads. It leaves room for a
+	// batch that contains the largest possible row.
 	maxReadBytes = 256 << 20
 )
 

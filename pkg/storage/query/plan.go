@@ -90,7 +90,8 @@ func (p *plan) matcherFor(partition *Partition) *rowfilter.Matcher {
 	return p.matcher
 }
 
-// open is [Partition.open], but skips a partition that cannot have a conversation that the filter names.
+// open returns a partition's rows. If the filter selects conversation IDs, it skips a partition that cannot contain
+// any of them.
 func (p *plan) open(ctx context.Context, partition *Partition) (rowset.RowSet, func(), error) {
 	if ids := p.matcher.Filter().Where[table.ConversationIDColumn.Name]; ids != nil {
 		return partition.openConversations(ctx, ids)

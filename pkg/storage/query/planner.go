@@ -101,7 +101,7 @@ func wholeDay(t table.Timestamp) table.TimeRange {
 	return table.TimeRange{Min: midnight, Max: midnight + day - 1}
 }
 
-// newPlan takes a snapshot of the part of a run of days that is in the filter's period.
+// newPlan returns a plan with a snapshot of the partitions to read, for the overlap of window and the filter's period.
 func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

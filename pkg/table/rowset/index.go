@@ -29,7 +29,7 @@ type Lookup struct {
 	IDHashes map[uint32]bool
 }
 
-// NewIDLookup returns the lookup for any of some IDs. It hashes them once, however many indexes are asked.
+// NewIDLookup returns a Lookup that matches any of the IDs. It hashes them once, for reuse across indexes.
 func NewIDLookup(ids ...string) Lookup {
 	hashes := make(map[uint32]bool, len(ids))
 	for _, id := range ids {

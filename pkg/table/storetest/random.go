@@ -46,7 +46,8 @@ func (s *suite) randomFilter() table.Filter {
 			s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords, s.addScoreCondition)
 		addCondition(&filter, anchor)
 	}
-	// Add no scope to comparisons on attributes or scores: a negation fails if no exchange in the scope uses the name.
+	// Leave filter.Scope unset if the filter compares an attribute or a score. A scope could hide every exchange that
+	// has the field, and a != comparison on an unknown field is an error.
 	isOfAttribute := func(c table.Comparison) bool {
 		return slices.Contains(attributeFields, c.Field) || slices.Contains(scoreFields, c.Field)
 	}
