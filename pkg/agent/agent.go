@@ -39,8 +39,8 @@ const (
 	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy
 	// might still forward a request.
 	quietPeriod = 500 * time.Millisecond
-	// If other hosts can connect to its port, a draining agent waits for one of the three longer periods below instead.
-	// directQuietPeriod applies if the agent runs outside a pod.
+	// If other hosts can connect to the agent's port, quietPeriod is replaced by directQuietPeriod outside a pod,
+	// queueProxyQuietPeriod on Knative, and podQuietPeriod in any other pod.
 	directQuietPeriod = 5 * time.Second
 	// podQuietPeriod is the quiet period in a pod, whose clients keep sending requests until they learn that it is
 	// terminating. It is shorter than the default grace period, so that the final report is sent before SIGKILL.
@@ -241,7 +241,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	// Deliver the remaining events, unless ctx is canceled.
 	unregister := context.AfterFunc(ctx, stopCapture)
 	defer unregister()
-	// Count a long idle wait toward the drain timeout, so that a missing sink does not delay the exit even further.
+	// Count the time already spent waiting for late requests, beyond directQuietPeriod, toward the drain timeout.
+	// Otherwise a missing sink would delay the exit even further.
 	a.capture.DrainSince(time.Now().Add(-max(idleFor-directQuietPeriod, 0)))
 	return nil
 }
@@ -271,11 +272,11 @@ func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) (id
 	return idleFor, nil
 }
 
-// preStop announces that the pod is terminating, and returns immediately.
+// preStop signals that the pod is terminating, so that keep-alives are disabled. It returns immediately.
 //
-// A Service keeps routing an open connection to the same pod. A model server would close its clients' connections when
-// it stops, but they end at the agent, which as a native sidecar gets SIGTERM only after the model server has exited.
-// Until then, each of those connections would fail a request.
+// A Service keeps routing an open connection to the same pod. Clients are connected to the sidecar, so their
+// connections stay open when the model server stops, and each would fail a request. SIGTERM comes too late to prevent
+// this: a native sidecar gets it only after the model server has exited.
 func (a *Agent) preStop() {
 	// Behind queue-proxy, do nothing: it drains its own clients, and could not reconnect to another pod.
 	isBehindQueueProxy := a.env.Revision != "" || a.config.ListensOnLoopback()

@@ -46,7 +46,7 @@ func (p *keyPair) load() *tls.Certificate {
 			p.logger.Info("loaded the TLS certificate")
 		}
 	case p.isFailing:
-		// Already logged.
+		// The previous load failed too, so the failure has already been logged.
 	case p.lastValid == nil:
 		p.logger.Error("waiting for a valid certificate and key in --tls-dir before opening the proxy port",
 			zap.Error(err))

@@ -17,9 +17,10 @@ type Properties struct {
 	// IsEssential means that the attribute identifies an event or tells how to read it. The value is short, and is
 	// never omitted to make an event fit.
 	IsEssential bool
-	// FollowsSettings means that the logger's settings fix the value, or decide whether an event can have one.
+	// FollowsSettings means that the logger's settings determine the attribute's value, or whether it can be sent at all.
 	FollowsSettings bool
-	// IsText means that a client or a model chooses the value, so that EncodedAttributes may have to restore it.
+	// IsText means that the value is free text from a client or a model. If such a value is not safe in an HTTP header,
+	// the event carries a percent-encoded copy in EncodedAttributes.
 	IsText bool
 	// IsMetadata means that an owner may define the attribute. All other names are reserved.
 	IsMetadata bool

@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// maxFragments limits the fragments of a message or a response.
+// maxFragments limits the number of separate texts and tool calls in a message or a response.
 const maxFragments = 1000
 
 // section says whether a text is message content, reasoning or a tool result. If sections nest, the higher value wins.
@@ -30,7 +30,7 @@ type position struct {
 	// item is the index in the outermost list of a choice, such as its content blocks. part is the index in the
 	// innermost list below that item.
 	choice, item, part int
-	// hasItem reports whether item is set. Once it is, the index of a nested list is stored in part instead.
+	// hasItem is true inside the outermost JSON list, where the field item holds the index of the current element.
 	hasItem bool
 	// field is the name of the JSON field that contains the text. It is empty for a call.
 	field   string
@@ -48,10 +48,10 @@ type fragment struct {
 	text                []byte
 	// customInput is the JSON string that the call of a custom tool contains in place of arguments.
 	customInput string
-	// result numbers the tool result that was read last. Fragments of the same tool result share the number.
+	// result is the sequence number of the latest tool result. It groups the fragments that belong to the same result.
 	result  int
 	inexact llm.Inexactness
-	// isEmptyResult keeps a result without text, which still shows that its call has returned.
+	// isEmptyResult marks a tool result without text. Such a result is kept, because it shows that the call has returned.
 	isEmptyResult bool
 }
 
@@ -85,8 +85,8 @@ type assembler struct {
 	open map[position]int
 }
 
-// add appends a fragment that later pieces cannot extend. At the limit, it returns the last fragment for the caller to
-// append to, so that no text is lost.
+// add appends a fragment that later frames cannot extend, and returns it. If there are already limit fragments, it
+// returns the last one instead for the caller to append to, so that no text is lost.
 func (a *assembler) add(f fragment, limit int) *fragment {
 	if len(a.fragments) == limit {
 		last := &a.fragments[limit-1]
@@ -98,7 +98,8 @@ func (a *assembler) add(f fragment, limit int) *fragment {
 	return &a.fragments[len(a.fragments)-1]
 }
 
-// join returns the open fragment at the position of f. If there is none, it adds f and leaves it open.
+// join returns the fragment that is being assembled at f's position. If there is none, it adds f as a fragment that
+// later calls of join can extend.
 func (a *assembler) join(f fragment, limit int) *fragment {
 	if i, isOpen := a.open[f.position]; isOpen {
 		return &a.fragments[i]
@@ -112,14 +113,15 @@ func (a *assembler) join(f fragment, limit int) *fragment {
 	return a.add(f, limit)
 }
 
-// beginCall closes the open tool call at a position, unless key identifies another piece of that same call.
+// beginCall ends the tool call that is being assembled at a position, so that the next data there starts a new call. It
+// does nothing if key shows that the next data continues the same call.
 func (a *assembler) beginCall(at position, key itemKey) {
 	if i, isOpen := a.open[at]; isOpen && !key.continues(a.fragments[i].id) {
 		delete(a.open, at)
 	}
 }
 
-// discard deletes the fragments that match, and closes all others.
+// discard deletes the fragments that match. Later frames can no longer extend the remaining fragments.
 func (a *assembler) discard(matches func(fragment) bool) {
 	a.fragments = slices.DeleteFunc(a.fragments, matches)
 	clear(a.open)

@@ -32,7 +32,7 @@ type collector struct {
 	isStream bool
 	// isVerbatim keeps content that is useless for display, such as empty parts and data URLs. See DecodeChat.
 	isVerbatim bool
-	// participant and isOutsideHistory become the Name and IsOutsideHistory of the next flushed message.
+	// flushMessage copies participant and isOutsideHistory to the fields Name and IsOutsideHistory of the next message.
 	participant      string
 	isOutsideHistory bool
 
@@ -47,7 +47,7 @@ type cursor struct {
 	position
 	// depth counts the enclosing objects and lists.
 	depth int
-	// isPiece makes a text continue the earlier text at the same position.
+	// isPiece marks text as a streamed delta, which is appended to the earlier text at the same position.
 	isPiece bool
 	isError bool
 	// isFreeForm marks JSON whose fields the user has named, such as a schema. All those fields are read.
@@ -74,8 +74,8 @@ func (c *collector) readError(value gjson.Result) {
 	c.readValue(cursor{isError: true}, value)
 }
 
-// replace discards the streamed pieces of the cursor's item, or of all items if the cursor is outside an item, and
-// reads the complete value instead.
+// replace discards the output that was collected from a stream's deltas, and reads value, its complete version,
+// instead. It replaces only the output item at the cursor, or all items if the cursor is not inside one.
 func (c *collector) replace(at cursor, value gjson.Result) {
 	if c.isStream && !jsonview.IsValid(value.Raw) {
 		return // The value is truncated, so the pieces contain more.
@@ -139,8 +139,8 @@ func (c *collector) readObject(at cursor, value gjson.Result) {
 	}
 }
 
-// enterObject returns the cursor for the fields of an object. The name of the object's type shows whether it is a
-// result, a thought or a call, so that this also works for a built-in tool that no protocol lists.
+// enterObject returns the cursor for the fields of an object. It recognizes tool results, reasoning and tool calls by a
+// prefix or suffix of the object's type, such as "_call", so that it also handles unknown built-in tools.
 func (c *collector) enterObject(at cursor, object *typedObject) cursor {
 	at = c.markInexact(at, object.inexact)
 	at.depth++
@@ -253,8 +253,8 @@ func (c *collector) readContent(at cursor, value gjson.Result) {
 	}
 }
 
-// markInexact returns the cursor with a reason why its texts differ from what the model received. An enclosing value's
-// reason is kept, so an image within an annotation remains an annotation.
+// markInexact returns a copy of the cursor that records why the text read there differs from what the model received.
+// If the cursor already has a reason, that reason is kept: an image within an annotation remains an annotation.
 func (c *collector) markInexact(at cursor, inexact llm.Inexactness) cursor {
 	c.hasMedia = c.hasMedia || inexact == llm.Media
 	if at.inexact != llm.Exact || inexact == llm.Exact {
@@ -269,7 +269,7 @@ func (c *collector) markInexact(at cursor, inexact llm.Inexactness) cursor {
 	return at
 }
 
-// fragmentAt returns the fragment to which a text at the cursor is appended. The fields of a call always share one.
+// fragmentAt returns the fragment that receives the text at the cursor. All fields of a tool call share one fragment.
 func (c *collector) fragmentAt(at cursor) *fragment {
 	target, limit := &c.assembler, maxFragments
 	if at.isError {

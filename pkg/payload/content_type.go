@@ -16,9 +16,11 @@ import (
 
 // contentType describes how to read a message, or an object within a message. Its lists contain JSON field names.
 type contentType struct {
-	// inexact is Exact if the content fields are everything that the model receives from the object.
+	// inexact says how the decoded text differs from what the model receives, such as llm.Media for an image. It is
+	// llm.Exact if nothing is missing.
 	inexact llm.Inexactness
-	// content lists groups of alternative fields. A group's first non-empty field is content, the rest annotations.
+	// content lists the fields that hold the main text, in groups of alternatives such as {"text", "refusal"}. The first
+	// non-empty field of each group is read as content, and the later fields as annotations.
 	content [][]string
 	// annotations are further fields to display, such as citations. Fields not listed here or in content are skipped.
 	annotations []string
@@ -27,7 +29,8 @@ type contentType struct {
 	isItem bool
 	// isResult marks the result of a tool that the client runs.
 	isResult bool
-	// action names the argument fields of a built-in tool that the client runs. Such a call is named after its type.
+	// action lists the fields that hold the arguments in a call of a built-in tool that the client runs. The tool's name
+	// comes from the object's type: "computer_call" gives "computer".
 	action []string
 }
 

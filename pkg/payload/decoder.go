@@ -219,8 +219,8 @@ func (d Decoder) Operation() Operation {
 	return d.operation
 }
 
-// RequestMetadata returns the metadata of a request. A truncated body gives its model if that field is whole. Only
-// forms, and the bodies of FamilyLLM and FamilyAgent are read.
+// RequestMetadata returns the metadata of a request. It reads the body only for forms, FamilyLLM and FamilyAgent. It
+// finds the model's name even in a truncated body, as long as that field is complete.
 func (d Decoder) RequestMetadata(body Body) Metadata {
 	metadata := Metadata{Protocol: d.Protocol(), Operation: d.operation}
 	d.protocol.readRequestMetadata(d, body, &metadata)

@@ -80,7 +80,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 	return p
 }
 
-// findHead returns a request up to the opening bracket of its messages, or "" if it has no such array.
+// findHead returns a request's JSON up to and including the "[" of its message array, or "" if it has no such array.
 func (h *HistoryCache) findHead(d Decoder, historyField, text string) string {
 	for _, cached := range h.requests {
 		if cached.decoder == d && strings.HasPrefix(text, cached.head) {
@@ -98,7 +98,8 @@ func (h *HistoryCache) findHead(d Decoder, historyField, text string) string {
 	return ""
 }
 
-// findBase returns the cached request that shares the longest prefix with elements, and the shared checkpoint count.
+// findBase returns the cached request whose message array shares the longest prefix with elements, or nil. shared is
+// the number of its checkpoints, the offsets at which decoding can resume, that lie within this prefix.
 func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest, shared int) {
 	for _, cached := range h.requests {
 		if cached.decoder != d {
@@ -151,7 +152,8 @@ func (r *cachedRequest) decodeElements(text string) bool {
 	return strings.HasPrefix(r.tail, "]") && len(r.messages) > 0
 }
 
-// decodeEnvelope decodes the fields outside the message array, and fails if they contain a turn. base may be nil.
+// decodeEnvelope decodes the fields outside the message array. It returns false if they contain a message other than a
+// system prompt or tool definitions. base is nil, or an earlier request to copy from if these fields are unchanged.
 func (r *cachedRequest) decodeEnvelope(base *cachedRequest) bool {
 	if base != nil && base.head == r.head && base.tail == r.tail {
 		r.envelope = base.envelope

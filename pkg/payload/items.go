@@ -101,7 +101,7 @@ func InputItems(request Body) (items []Item, previousID string, isWhole bool) {
 }
 
 // OutputItems returns the output of a response of the Responses API, which may be a stream. isWhole is false unless the
-// server has finished the response. A warm-up is whole, and has no items.
+// server has finished the response. If the request asked for no output, the response is whole and has no items.
 func OutputItems(response Body) (items []Item, isWhole bool) {
 	var output []gjson.Result
 	for frame := range frames.All(jsonview.View(response.Data)) {

@@ -21,7 +21,8 @@ import (
 const (
 	// maxMergedItems limits an array whose items later frames extend, because finding an item takes a linear search.
 	maxMergedItems = 1000
-	// nodeBytes is an upper bound for a node with its entry in its parent, and mapBytes for a small map.
+	// nodeBytes is an upper bound on the memory of one node, including its entry in its parent. mapBytes is an upper
+	// bound on the memory of a small map.
 	nodeBytes = 192
 	mapBytes  = 320
 	// maxOverheadBytes limits the memory of a merger's tree nodes, not counting the text in them.
@@ -107,7 +108,7 @@ const (
 	mergeDefault mergeRule = iota
 	// mergeDelta marks a delta field, whose value and nested values arrive in fragments.
 	mergeDelta
-	// mergeWhole is a value that is repeated or updated rather than continued, even within a delta field.
+	// mergeWhole marks a field that each frame sends in full. Its values are not concatenated, even within a delta field.
 	mergeWhole
 	// mergeFirst keeps the first non-empty string, and ignores later values.
 	mergeFirst
@@ -373,7 +374,8 @@ func (m *merger) appendItem(array *node, kind nodeKind, data string, index int64
 	return item
 }
 
-// appendRaw appends an item that no frame continues, such as a log probability. Consecutive ones share a node.
+// appendRaw appends an array element that later frames cannot extend, such as a log probability. Consecutive elements
+// of this kind are stored in one node.
 func (m *merger) appendRaw(array *node, raw string) {
 	if len(array.items) == 0 || array.items[len(array.items)-1].kind != nodeRaw {
 		m.appendItem(array, nodeRaw, raw, noIndex)
@@ -391,7 +393,8 @@ type itemKey struct {
 	index      int64
 	id         string
 	hasEmptyID bool
-	// isChoice and isText mark a choice and a streamed text. Both can extend an earlier item without an index.
+	// isChoice marks an element of a list of choices, and isText an element with streamed text. Such elements can extend
+	// an item from an earlier frame even if they have no "index" field.
 	isChoice, isText bool
 }
 
@@ -418,7 +421,7 @@ func parseIndex(value gjson.Result) int64 {
 	return max(value.Int(), noIndex)
 }
 
-// find returns the item that the element can continue, or nil if it begins a new one.
+// find returns the item in array that a streamed element with key k can extend, or nil if the element is a new item.
 func (k itemKey) find(array *node) *node {
 	for _, item := range slices.Backward(array.items) {
 		isFirstChoice := k.isChoice && max(k.index, 0) == max(item.index, 0)
@@ -433,9 +436,9 @@ func (k itemKey) find(array *node) *node {
 	return nil
 }
 
-// continues reports whether the element continues the latest item at its index, given the ID of that item. The index
-// alone cannot decide, because some servers give every tool call the index 0, or none. So another ID begins a new call,
-// and a call without an index continues the previous call only if its ID is "".
+// continues reports whether a streamed element with key k extends the latest item at its index, whose ID is previousID.
+// The index alone cannot decide, because some servers give every tool call the index 0, or none. So a different ID
+// begins a new call, and a call without an index extends the previous call only if it has "id": "".
 func (k itemKey) continues(previousID string) bool {
 	isOtherID := k.id != "" && previousID != "" && k.id != previousID
 	return !isOtherID && (k.identifiesItem() || k.isText)

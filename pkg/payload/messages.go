@@ -115,7 +115,8 @@ func verbatimParts(fragments []fragment, role string) []llm.Part {
 	return parts
 }
 
-// splitAsides separates the results and thoughts from a message of the user. It overwrites fragments.
+// splitAsides splits a user message into the user's own content, and asides: tool results and reasoning. Messages of
+// other roles have no asides. It overwrites the fragments slice.
 func splitAsides(fragments []fragment, role string) (own, asides []fragment) {
 	own = fragments[:0]
 	for _, f := range fragments {

@@ -404,7 +404,7 @@ func collectFrame(c *collector, frame gjson.Result) {
 		case "error", "detail":
 			c.readError(value)
 		case "message", "response", "content", "text", "thinking", "results", "content_block", "delta", "stop_details":
-			// If the frame also contains "choices" or "output", these fields are settings or a gateway's status.
+			// Skip this field if the frame has "choices" or "output". The field is then a setting or a gateway's status.
 			if !jsonview.FirstField(frame, "choices", "output").Exists() {
 				at.field = name
 				c.read(at, value)

@@ -124,8 +124,8 @@ func (m Metadata) IsLLM() bool {
 	return m.Operation != OperationNone || m.Protocol.Family() == FamilyLLM
 }
 
-// Attributes yields the names and values of the event attributes that are set. The models and the error type are
-// attributes only if IsLLM, except for the model of a form.
+// Attributes yields the names and values of the event attributes that are set. It omits the model names and the error
+// type unless IsLLM is true. The exception is the request's model if it comes from a multipart form.
 func (m Metadata) Attributes() iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		isLLM := m.IsLLM()
@@ -220,7 +220,8 @@ func (p Payload) Input() string {
 			lastMessage = message.Text()
 		}
 	}
-	// A warm-up or a continuation lacks a user message by design, so its system prompt is not the input.
+	// Without a user message, use the system prompt as the input. Do not do so for a request that only preloads messages
+	// (IsWarmUp) or continues a stored response, because these requests need no user message.
 	if lastMessage == "" && !p.IsWarmUp && p.PreviousResponseID == "" {
 		lastMessage = loneInstruction(p.Messages)
 	}
@@ -241,8 +242,8 @@ func loneInstruction(messages []llm.Message) string {
 	return last.Text()
 }
 
-// withQuestion prepends the turn's earlier user messages if words begins with a tag. An unknown client may have
-// inserted the tagged block after the user's real question.
+// withQuestion returns words, the user's latest text. If words begins with "<", it may be a tagged block that an
+// unknown client inserted after the real question. The user's other messages since the last answer are then prepended.
 func withQuestion(earlier []llm.Message, words string) string {
 	texts := []string{words}
 	beginsWithTag := strings.HasPrefix(strings.TrimSpace(words), "<")

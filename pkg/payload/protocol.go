@@ -77,7 +77,8 @@ type llmProtocol interface {
 	fetchesResponse(path string) bool
 }
 
-// textLister is an llmProtocol in whose streams a string can continue a field that began as a list.
+// textLister is implemented by LLM protocols whose streams may send a field first as a list of content blocks, and then
+// as plain strings, as Mistral does.
 type textLister interface {
 	// listText wraps the string in a list of one content block.
 	listText(text gjson.Result) gjson.Result
@@ -87,13 +88,14 @@ type textLister interface {
 type chatProtocol interface {
 	llmProtocol
 
-	// collectTurn decodes one history element into p. It may keep a model turn in c, for the next element to extend.
+	// collectTurn decodes one element of a chat history into p. It may leave an assistant message buffered in c, so that
+	// the next element can extend that message.
 	collectTurn(c *collector, turn gjson.Result, p *Payload)
 	// collectAnswers yields the finish reason of each choice of a whole response, after adding its messages to p.
 	collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string]
 }
 
-// implementation returns the decoder with the name. An unknown name is ProtocolGeneric.
+// implementation returns the decoder of protocol p, or the generic decoder if p is unknown.
 func (p Protocol) implementation() protocol {
 	for _, candidate := range protocols {
 		if candidate.name() == p {
@@ -159,7 +161,7 @@ func (baseProtocol) observe(frame gjson.Result, s *summary) {
 	}
 }
 
-// extend returns the decoders of a list followed by more. Specific must include the methods of General.
+// extend concatenates two lists of decoders with different interface types. Specific must implement General.
 func extend[Specific, General any](list []Specific, more []General) []General {
 	var all []General
 	for _, p := range list {

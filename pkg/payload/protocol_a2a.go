@@ -51,7 +51,8 @@ func (a2a) describe() traits {
 	}
 }
 
-// flatPushCredentials are the secrets of an A2A 1.0 push configuration. Their names are common: see hasFlatPushConfig.
+// flatPushCredentials are the paths of the secrets in an A2A 1.0 push notification configuration. Other bodies also use
+// names such as "token", so these paths apply only if hasFlatPushConfig is true.
 var flatPushCredentials = []string{"token", "authentication.credentials", "params.token", "result.token"}
 
 // hasFlatPushConfig reports whether a body, its parameters or its result is a push notification configuration, as in
@@ -159,7 +160,7 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 		event := a2aEvent(frame)
 		jsonview.SetLabel(&p.Session, event.Get("contextId"))
 		collectA2AParts(&c, cursor{}, event)
-		// Some agents stream their answer as status messages, so these form one text too.
+		// Some AI agents stream their answer as status messages, so join the status messages into one text.
 		collectA2AParts(&c, cursor{}, event.Get("status.message"))
 		if artifact := event.Get("artifact"); artifact.Exists() {
 			collectArtifact(artifact)

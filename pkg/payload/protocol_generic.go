@@ -68,7 +68,7 @@ func (generic) observe(frame gjson.Result, s *summary) {
 func decodeGeneric(body Body, isStream bool, p *Payload) {
 	switch {
 	case body.IsProtobuf():
-		// Protobuf is tested first, because its lengths and tags can look like the start of a form or of JSON.
+		// Skip the cases below for protobuf, whose lengths and tags can look like the start of a form or of JSON.
 	case isForm(body.Data):
 		p.SearchText = formText(body.Data)
 		p.setText(p.SearchText)
@@ -191,7 +191,8 @@ func joinFrames(data []byte) string {
 	return strutil.ValidUTF8(strings.Join(lines, "\n"))
 }
 
-// frameJoiner joins the strings at the same JSON path across frames. Each fragment's id stores its first string.
+// frameJoiner joins the strings at the same JSON path across frames, in one assembler fragment per path. It uses the
+// fragment's id field to remember the first string, so that a value that merely repeats can be detected.
 type frameJoiner struct {
 	assembler
 	seed maphash.Seed
@@ -205,7 +206,8 @@ func isRepetition(text, piece string) bool {
 	return strings.Count(text, piece)*len(piece) == len(text)
 }
 
-// splitTexts returns the joined texts, one per line. It skips a text that only repeats its first frame's value.
+// splitTexts returns the joined texts, one per line. It skips fields that have the same value in every frame, such as a
+// model name.
 func (j *frameJoiner) splitTexts() string {
 	var lines []string
 	for _, f := range j.fragments {

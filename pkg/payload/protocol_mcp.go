@@ -68,7 +68,7 @@ func (m mcp) matchResponse(frame gjson.Result) bool {
 func (mcp) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
 	request := jsonview.Parse(body.Data)
 	metadata.MCPMethod = jsonview.Label(request.Get("method"))
-	// With other methods, params.name is the name of a prompt.
+	// params.name is a tool's name only in tools/call. In prompts/get, for example, it names a prompt.
 	if metadata.MCPMethod == "tools/call" {
 		metadata.ToolName = jsonview.Label(request.Get("params.name"))
 	}

@@ -138,7 +138,7 @@ func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
 func (openInference) decodeResponse(d Decoder, body Body, p *Payload) {
 	switch {
 	case d.IsGRPCInfer() && hasMediaType(body.ContentType, "text/", "application/json"):
-		// The body is the error of a call that returned no messages, or a proxy's error.
+		// There are no tensors to decode: a text or JSON body in a gRPC call is an error from the server or a proxy.
 	case d.IsGRPCStreamInfer():
 		decodeStreamResponses(body, p)
 	case d.isGenerate():
@@ -207,7 +207,7 @@ type inferenceMessage struct {
 
 	isRequest bool
 	tensors   []tensor.Tensor
-	// isTruncated reports that the readable form lacks tensors or elements.
+	// isTruncated is true if tensors or elements were left out of the JSON for display.
 	isTruncated bool
 }
 
@@ -278,7 +278,8 @@ func (m *inferenceMessage) describe(body Body, p *Payload) {
 	}
 }
 
-// readableElements returns the first elements of a tensor: one more than maxTensorElements if some are omitted.
+// readableElements returns a tensor's first elements for display. It returns up to maxTensorElements+1, so that the
+// caller can tell whether the tensor exceeds the limit.
 func readableElements(t tensor.Tensor) []any {
 	data := []any{}
 	if !t.IsBinary {

@@ -18,7 +18,8 @@ import (
 // ProtocolOpenAIAudio is OpenAI's transcription and speech.
 const ProtocolOpenAIAudio Protocol = "openai-audio"
 
-// openAIAudio decodes OpenAI's transcriptions, translations and speech. OpenTelemetry has no operation for speech.
+// openAIAudio decodes OpenAI's transcription, translation and text-to-speech APIs. OpenTelemetry's GenAI conventions,
+// from which operation names are taken, define no name for speech.
 type openAIAudio struct {
 	openAIStyle
 }

@@ -149,7 +149,8 @@ func observeResponseObject(response gjson.Result, s *summary) {
 
 func (openAIResponses) mergeRule(string) mergeRule { return mergeWhole }
 
-// merge adds finished output items and the final response to m. It skips deltas, because those events repeat them.
+// merge adds finished output items and the final response to m. It skips delta events, because the finished items
+// contain the same content.
 func (openAIResponses) merge(frame gjson.Result, m *merger) {
 	switch eventType := frame.Get("type").Str; {
 	case eventType == "response.output_item.done":

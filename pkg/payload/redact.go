@@ -67,8 +67,8 @@ var credentialAndFlatPushPatterns = sync.OnceValue(func() []string {
 	return slices.Concat(credentialPatterns(), flatPushCredentials)
 })
 
-// FormCredentials is Credentials for a multipart form, which may be truncated. The spans are the contents of fields,
-// so their replacement is not JSON.
+// FormCredentials is like [Credentials] for a multipart form, which may be truncated. The spans cover raw field
+// contents, so replace them with plain text rather than a quoted JSON string.
 func FormCredentials(data []byte) []Span {
 	var spans []Span
 	for part := range FormParts(data) {
@@ -136,9 +136,9 @@ func (d Decoder) Structure(data []byte) []Span {
 	return findPatterns(data, d.structurePatterns())
 }
 
-// OutputRepeats returns the values in a response that repeat its output in another form, such as speech or the words
-// of a transcript. Remove them if a text of the response was redacted. The fields of all protocols are searched,
-// because only its path identifies a transcript, and KServe's logger sends none.
+// OutputRepeats returns the values in a response that repeat its output in another form, such as speech or the words of
+// a transcript. Remove them if a text of the response was redacted. The fields of all protocols are searched, because a
+// transcript can be recognized only by the request path, which KServe's logger does not send.
 func OutputRepeats(response []byte) []Span {
 	return findPatterns(response, concatLists(protocols, func(t *traits) []string { return t.outputRepeats }))
 }
@@ -159,7 +159,8 @@ type SplitText struct {
 	Spans []Span
 	// Seams are the offsets in Text at which the second string and each later one begins.
 	Seams []int
-	// IsList is true for a list of pieces, which include the spaces between words. Message parts may omit them.
+	// IsList is true if Text was joined from a list of strings, such as ["It"," was"], which keeps the spaces between
+	// words. It is false for message parts, where a space may be missing between two parts.
 	IsList bool
 }
 
@@ -225,8 +226,9 @@ const (
 	maxPieceLists = 1 << 16
 )
 
-// isPieceList reports whether a value is a list of strings that look like pieces of one text. Joining labels or
-// features, such as ["4111","1111"], would make up values that redaction replaces and an erasure finds.
+// isPieceList reports whether a value is a list of strings that look like pieces of one text, such as ["It"," was"].
+// Other lists must not be joined: ["4111","1111"] would become a number that was never sent, and could falsely match a
+// redaction rule or an erasure.
 func isPieceList(value gjson.Result) bool {
 	if !value.IsArray() {
 		return false
@@ -297,7 +299,7 @@ func (j *partJoiner) addString(text gjson.Result) {
 	j.spans = append(j.spans, spanOfValue(text))
 }
 
-// flush appends the text to texts if it has several parts, and begins a new one.
+// flush appends the text joined so far to texts, if it consists of several parts. It then resets the joiner.
 func (j *partJoiner) flush(texts []SplitText) []SplitText {
 	if len(j.spans) > 1 {
 		texts = append(texts, SplitText{Text: string(j.text), Spans: j.spans, Seams: j.seams, IsList: j.isList})

@@ -82,7 +82,8 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 	if webhook := jsonview.Parse(request.Data).Get("webhook"); webhook.Str != "" || webhook.IsObject() {
 		return ReplayWebhook
 	}
-	// Check the protocol that the path implies too: the body's shape may add a blocker, but must not remove any.
+	// The path and the body may suggest different protocols. Check both, so that a body that resembles another API cannot
+	// bypass the replay restrictions of the path's API.
 	byPath := Detect(Request{Method: d.method, Path: d.rawPath})
 	for _, reading := range [...]Decoder{byPath, byPath.ForRequest(nil, request), d} {
 		if blocker := reading.protocol.replayBlocker(reading, jsonview.Parse(request.Data)); blocker != ReplaySafe {

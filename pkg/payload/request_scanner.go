@@ -19,14 +19,15 @@ const (
 	maxScannedFormBytes = 128 << 10
 )
 
-// RequestScanner finds the metadata and the claims of a request that is too large to keep. Many clients send them after
-// the messages or the file, so the beginning of such a request is not enough.
+// RequestScanner finds the metadata, user and session of a request that is too large to keep. Many clients send them
+// after the messages or the file, so the beginning of such a request is not enough.
 //
 // A RequestScanner is not safe for concurrent use.
 type RequestScanner struct {
 	decoder     Decoder
 	contentType string
-	// abridger shortens a JSON object. form holds a shortened form, or the beginning of any other body.
+	// If the body is a JSON object, abridger keeps a shortened copy. Otherwise form holds a multipart form with its long
+	// parts shortened, or the beginning of any other body.
 	abridger *jsonview.Abridger
 	form     []byte
 	// partStart is where the current part begins in form.
@@ -58,7 +59,8 @@ func (s *RequestScanner) Write(chunk []byte) {
 	}
 }
 
-// writeForm appends a piece, and removes the middle of a long part. The end stays, because a boundary may begin there.
+// writeForm appends piece to s.form. If the current multipart part exceeds formPartBytes, it drops the excess except
+// for the last few bytes, which may be the start of the next boundary.
 func (s *RequestScanner) writeForm(piece []byte) {
 	const maxLineBytes = len("--\r\n") + maxBoundaryBytes
 	searchStart := max(len(s.form)-maxLineBytes, s.partStart)

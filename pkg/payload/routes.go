@@ -24,7 +24,7 @@ const (
 	RouteDiscovery  RouteKind = "discovery"
 )
 
-// Route is a set of requests of a known server that are not inference.
+// Route describes endpoints of a known server that do not run inference, such as vLLM's POST /sleep.
 type Route struct {
 	Server string
 	Kind   RouteKind
@@ -75,7 +75,8 @@ func ClassifyRoute(method, requestPath string) RouteKind {
 	return RouteInference
 }
 
-// auxiliarySuffixes end the paths of the calls that only tokenize, render or count. Gateways add prefixes.
+// auxiliarySuffixes identify the endpoints that only tokenize a prompt, render it or count its tokens. They are matched
+// as suffixes, because gateways add path prefixes.
 var auxiliarySuffixes = []string{
 	"/tokenize", "/detokenize", "/chat_tokenize", // vLLM, SGLang, llama.cpp and TGI
 	"/completions/render", "/responses/render", "/messages/render", "/apply-template", // vLLM and llama.cpp

@@ -41,8 +41,9 @@ func mayHaveLLMShape(text string) bool {
 	return len(text) > edgeBytes && mentionsLLMField(text[max(len(text)-edgeBytes, edgeBytes-maxNameBytes):])
 }
 
-// mentionsLLMField reports whether JSON contains, at any depth, a field that identifies an LLM API, or a long field
-// that can precede such a field. "model" does not count, because many predictive models use it too.
+// mentionsLLMField reports whether a JSON fragment contains, at any depth, a field that suggests an LLM API. Long
+// fields such as "tools" count too, because they can push the identifying fields out of the fragment. "model" does not
+// count, because many predictive models use it too.
 func mentionsLLMField(text string) bool {
 	for {
 		colon := strings.IndexByte(text, ':')
@@ -98,7 +99,7 @@ func (s shape) has(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return s[name].Type != gjson.Null })
 }
 
-// first returns the first element of a list, or of the first list in it, if that is an object.
+// first returns the object with which the named array field begins, as in [{...}] or [[{...}]], or an empty result.
 func (s shape) first(name string) gjson.Result {
 	list := s[name]
 	if !list.IsArray() {
@@ -119,7 +120,8 @@ func (s shape) isResponseCreate() bool {
 // predictive models have fields with these names too.
 func (s shape) requestAPI() (llmProtocol, Operation) {
 	hasModel := s["model"].Type == gjson.String
-	// The abridger replaces a long list with [], so empty messages count if the request names a model.
+	// Accept "messages":[] if the request names a model, because jsonview.Abridger empties the long lists of a large
+	// body.
 	hasMessages := s.first("messages").Get("role").Exists() || hasModel && s["messages"].Raw == "[]"
 	hasInput := hasModel && s.has("input")
 	switch {
@@ -186,8 +188,9 @@ func (s shape) hasTokenUsage() bool {
 	return counts != tokenCounts{}
 }
 
-// isClassification reports whether a response's usage shows no generated tokens. Text generators may report only a
-// total or only input tokens, so in those cases a list of results is required too.
+// isClassification reports whether a response looks like a classifier's: its usage has input tokens but no output
+// tokens. Text generators can omit the output count too. So if the requested operation generates text, or the usage has
+// only a total, the response must also contain a "data" or "results" array.
 func (s shape) isClassification(requested Operation) bool {
 	var counts tokenCounts
 	counts.read(s["usage"], maxUsageDepth)

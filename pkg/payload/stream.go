@@ -32,7 +32,7 @@ const (
 	baseFrameBytes = 64 << 10
 	// maxWholeMergeBytes limits the size of the response that Decoder.Merge builds from a stream.
 	maxWholeMergeBytes = 64 << 20
-	// streamBytes is an upper bound for the size of a Stream with its model and error type.
+	// streamBytes is an upper bound for the memory of the Stream struct, plus its model name and error type strings.
 	streamBytes = 4 << 10
 )
 
@@ -64,7 +64,8 @@ type Stream struct {
 	frameCount int
 	// hasForeignFrame reports whether a frame was not JSON, although it was not truncated.
 	hasForeignFrame bool
-	// mayHideChoice reports whether a frame with choices could not be read in full.
+	// mayHideChoice is true if a frame that may contain "choices" was too large or invalid to be read in full. The
+	// response must then not be reported as having no choices.
 	mayHideChoice bool
 	isClosed      bool
 }
@@ -83,7 +84,8 @@ func (d Decoder) NewStream(options StreamOptions) *Stream {
 	case d.Family() != FamilyLLM && !d.isTentative:
 		s.merger.fail(ErrNotMergeable)
 	default:
-		// The last frame of a Responses stream has the whole output, and escapes can triple its size.
+		// Allow larger frames while merging. In OpenAI's Responses API, the last frame repeats the whole output, and JSON
+		// escapes can triple its size.
 		s.splitter.MaxFrameBytes += 3 * int(s.merger.maxBytes)
 	}
 	return s
@@ -174,7 +176,8 @@ func (s *Stream) Metadata() Metadata {
 	metadata.LacksChoice = s.lacksChoice()
 	metadata.BackgroundID = s.summary.backgroundID
 	metadata.FinishReasons = s.summary.listFinishReasons(metadata.Completion)
-	// Omit the usage of a fetched stored response, which was counted at creation unless it ran in the background.
+	// Omit the token usage if the request only fetches a stored response, because it was counted when the response was
+	// created. A background response is the exception: its usage was not known then.
 	requested, isLLM := s.decoder.protocol.(llmProtocol)
 	if metadata.BackgroundID != "" || !isLLM || !requested.fetchesResponse(s.decoder.path) {
 		metadata.Usage = s.summary.usage
@@ -182,7 +185,8 @@ func (s *Stream) Metadata() Metadata {
 	return metadata
 }
 
-// lacksChoice reports whether a POST to OpenAI's chat API has returned no choice yet. A GET only lists completions.
+// lacksChoice reports whether a response from OpenAI's /chat/completions has had no entry in "choices" so far. It
+// applies only to a POST, because a GET lists stored completions instead.
 func (s *Stream) lacksChoice() bool {
 	d := s.decoder
 	isPost := d.method == http.MethodPost || d.method == ""
@@ -200,7 +204,8 @@ func (s *Stream) hasUnknownPath() bool {
 	return s.decoder.path == ""
 }
 
-// readsOnlyEvents reports whether metadata is read only from server-sent events. Plain JSON is only checked for errors.
+// readsOnlyEvents reports whether this response yields metadata only if it consists of server-sent events. If so, a
+// plain JSON response is only checked for errors.
 func (s *Stream) readsOnlyEvents() bool {
 	return !s.decoder.HasMetadata() && !s.hasUnknownPath()
 }

@@ -45,9 +45,10 @@ type summary struct {
 	// hasTextAfterFinish is set if text followed a finish reason, so finish reasons do not prove that the stream ended.
 	// KServe's Hugging Face runtime sends one in every chunk.
 	hasTextAfterFinish bool
-	// needsFinishReason is set once the API must have sent a finish reason. Without one, the answer was abandoned.
+	// needsFinishReason is set at the end of an Anthropic message, which must include a finish reason. If none has
+	// arrived by then, the server abandoned the answer.
 	needsFinishReason bool
-	// expectsMore reports whether the latest frame announced another one.
+	// expectsMore is true if the latest frame said that more frames follow, as Ollama's "done":false does.
 	expectsMore bool
 	// isSubscription reports whether the stream delivers notifications, and so has no defined end.
 	isSubscription bool
@@ -122,8 +123,9 @@ func (c *tokenCounts) readIterations(iterations gjson.Result) {
 	}
 }
 
-// normalize converts the counts to a Usage whose input includes cached tokens and whose output includes reasoning. It
-// detects servers that exclude them by a larger total, or by a partial count that exceeds the input or output.
+// normalize converts the counts to a Usage whose input includes cached tokens and whose output includes reasoning. Some
+// servers leave these out. That shows when the total exceeds input plus output, when the cached tokens exceed the
+// input, or when the reasoning tokens exceed the output.
 func (c *tokenCounts) normalize() Usage {
 	usage := Usage{
 		InputTokens:      max(c.prompt, c.input) + c.toolUse,
@@ -144,7 +146,8 @@ func (c *tokenCounts) normalize() Usage {
 	default:
 		usage.OutputTokens += missing // xAI, and Gemini's compatible and Interactions APIs.
 	}
-	// Add cached tokens if the input is too small to include them. Reads and writes may overlap, except for Anthropic.
+	// If a cache count exceeds the input count, the server left cached tokens out of the input, so add them. Compare
+	// cache reads and writes separately, because they may overlap. Anthropic's do not, and separateInput is their sum.
 	if max(usage.CachedTokens, usage.CacheWriteTokens, separateInput) > usage.InputTokens {
 		usage.InputTokens += usage.CachedTokens + usage.CacheWriteTokens
 	}
@@ -198,8 +201,8 @@ func (s *summary) setUsage(usage Usage) {
 	}
 }
 
-// addChoiceOutput replaces the current output count, which covers one finished choice, with the sum of all choices: 5
-// and then 7 become 5 and 12. A report without a newly finished choice repeats the previous report.
+// addChoiceOutput totals the output tokens of a server that reports them per choice. After reports of 5 and 7 for two
+// choices, s.usage.OutputTokens is 12. If no further choice has finished, a report replaces the previous one.
 func (s *summary) addChoiceOutput() {
 	if s.finishedChoices() > s.perChoice.reportedChoices {
 		s.perChoice.reportedChoices++
@@ -221,7 +224,8 @@ func (s *summary) observeError(value gjson.Result) {
 	s.setError(jsonview.Label(errorType), errorCode(code))
 }
 
-// setError records the first meaningful name as the error type.
+// setError sets the error type, unless it is already set. It uses the first name other than "", "None", "null" and
+// "error", or else ErrorTypeOther.
 func (s *summary) setError(names ...string) {
 	if s.errorType != "" {
 		return

@@ -38,7 +38,8 @@ func (t *frameTemplate) recordChange() {
 	t.changes++
 }
 
-// recordAppend records that the string in a field has extended target.
+// recordAppend notes that merging the current frame appended value, from the field name, to the node target. For a
+// known text field, it saves the value's position in the frame, which is where later frames may differ.
 func (t *frameTemplate) recordAppend(target *node, name string, value gjson.Result) {
 	t.changes++
 	switch name {
@@ -49,7 +50,7 @@ func (t *frameTemplate) recordAppend(target *node, name string, value gjson.Resu
 	}
 }
 
-// learn makes the frame that has just been merged the template, if it is suitable.
+// learn saves the frame just merged as the template, if it fits maxTemplateBytes and did nothing but append one text.
 func (t *frameTemplate) learn(frame string) {
 	if t.changes == 1 && t.target != nil && len(frame) <= maxTemplateBytes {
 		t.frame = append(t.frame, frame...)

@@ -82,7 +82,8 @@ func (s *Stream) hasOutput(frame gjson.Result) bool {
 	}
 	p := Payload{Metadata: Metadata{IsStream: true}}
 	s.protocol.decodeResponse(s.decoder, Body{Data: jsonview.Bytes(frame.Raw)}, &p)
-	// Ignore unknown items other than tool calls. They may come from the server, not the model, like mcp_list_tools.
+	// Unknown output items other than tool calls are decoded as unsupported reasoning parts. Ignore those, because they
+	// may come from the server rather than the model, as mcp_list_tools does.
 	isGenerated := func(part llm.Part) bool { return part.Kind != llm.PartReasoning || part.Inexact != llm.Unsupported }
 	hasGenerated := func(message llm.Message) bool { return slices.ContainsFunc(message.Parts, isGenerated) }
 	return p.HasMedia || slices.ContainsFunc(p.Messages, hasGenerated)

@@ -53,7 +53,8 @@ type traits struct {
 	contentTypes map[string]contentType
 	// textFields names the fields to display for objects whose type is not in contentTypes.
 	textFields []string
-	// hiddenInputs are the fields of a request that give the model more than the messages and tools.
+	// hiddenInputs lists the request fields that give the model input beyond the messages and tools, such as Gemini's
+	// "cachedContent". Each value says why the decoded request is then incomplete.
 	hiddenInputs map[string]llm.Inexactness
 }
 
@@ -69,7 +70,7 @@ var traitsByProtocol = func() map[Protocol]*traits {
 	return all
 }()
 
-// traits returns the facts of the protocol, which must not be modified. An unknown name is ProtocolGeneric.
+// traits returns the protocol's traits, or ProtocolGeneric's if p is unknown. The caller must not modify them.
 func (p Protocol) traits() *traits {
 	return cmp.Or(traitsByProtocol[p], traitsByProtocol[ProtocolGeneric])
 }
@@ -82,7 +83,8 @@ func concatLists[P protocol, E any](protocols []P, list func(*traits) []E) []E {
 	return all
 }
 
-// mergeMaps returns the maps of all protocols as one. A key must mean the same in all that have it.
+// mergeMaps calls entries on each protocol's traits, and merges the resulting maps. Protocols that share a key must
+// agree on its value.
 func mergeMaps[V any](entries func(*traits) map[string]V) map[string]V {
 	all := map[string]V{}
 	for _, p := range protocols {

@@ -56,7 +56,7 @@ type missingCollector struct {
 
 	mu      sync.Mutex
 	metrics []prometheus.Metric
-	// countedAt is when the last count began, and validFor how long it is reused.
+	// countedAt is when the last query for missing events began, and validFor is how long its result is cached.
 	countedAt time.Time
 	validFor  time.Duration
 }

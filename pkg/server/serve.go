@@ -36,7 +36,7 @@ const (
 	idleTimeout = 2 * time.Minute
 )
 
-// The values of the label port.
+// The values of the metric label "port".
 const (
 	portEvents = "events"
 	portUI     = "ui"
@@ -75,7 +75,7 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
-	// All actors end with ctx, and the first one that returns cancels it.
+	// Every goroutine in the group stops when ctx is done, and the first one that returns cancels ctx.
 	var group run.Group
 	add := func(actor func() error) { group.Add(actor, func(error) { stop() }) }
 

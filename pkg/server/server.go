@@ -54,7 +54,8 @@ const maxReplayBytes = 64 << 20
 type Database interface {
 	store.Erasable
 	table.Appender
-	// LatestTime returns the last clock reading, ignoring a suspicious jump backwards. It is zero for a new table.
+	// LatestTime returns the last wall clock time that the database recorded, possibly before a restart, or zero for a
+	// new table. It ignores a suspicious backward jump of the clock.
 	LatestTime() time.Time
 	// Run does the database's background work until ctx is done.
 	Run(ctx context.Context)
@@ -83,7 +84,8 @@ type Options struct {
 	TeamBy string
 	// Redact says what is redacted before anything is written, besides credentials.
 	Redact redact.Options
-	// Authenticator, or else Routes, restricts who may send the events of which namespaces.
+	// Authenticator and Routes restrict who may send events for which namespaces. Routes is used only if Authenticator is
+	// nil.
 	Authenticator *ingest.Authenticator
 	Routes        *ingest.Routes
 	// OTLPEndpoint is the URL that receives a span for each exchange.
@@ -130,7 +132,7 @@ type Server struct {
 	droppedConns *prometheus.CounterVec
 }
 
-// Open returns a server for the result of openDatabase, which it calls only if the options are valid.
+// Open validates the options, then calls openDatabase, and returns a server for that database.
 func Open(options Options, openDatabase func(DatabaseOptions) (Database, error)) (*Server, error) {
 	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	if options.Now == nil {

@@ -35,8 +35,8 @@ type AggregateQuery struct {
 	Filter Filter
 	// GroupBy names up to 9 [Field]s, other than id.
 	GroupBy []string
-	// Step also groups by time, unless it is empty. The filter must then have Since and Until, at most 10,000 steps
-	// apart. The first and the last step can extend beyond them, but count only the exchanges between them.
+	// Step, if set, also groups the exchanges into time intervals. The filter must then set Since and Until, at most
+	// 10,000 steps apart. The first and last intervals can extend beyond that period, but count only exchanges in it.
 	Step Step
 	// TimeZone is the IANA name of the zone in which steps begin, such as Europe/Berlin. Empty means UTC.
 	TimeZone string
@@ -82,7 +82,8 @@ func (q AggregateQuery) Validate() error {
 	return nil
 }
 
-// checkGroupField rejects names that would be mistaken for an attribute, and so put all rows in one empty group.
+// checkGroupField rejects names that cannot be grouped by, such as "time" or "a,b". Unchecked, such a name would be
+// read as a metadata attribute that no row sets, so all rows would end up in one group.
 func checkGroupField(name string) error {
 	column, isColumn := LookupColumn(name)
 	switch {

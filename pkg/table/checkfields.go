@@ -49,7 +49,7 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	return err
 }
 
-// suggestTextCondition returns input:refund for a filter with input=refund.
+// suggestTextCondition returns the text search that the user probably meant, such as input:refund for input=refund.
 func suggestTextCondition(filter Filter, field string) string {
 	conditions := filter.Conditions()
 	isMeant := func(c Comparison) bool { return c.ParsedField().MetadataKey == field }
@@ -160,8 +160,8 @@ func listChoices(names []string) string {
 	return "one of " + strings.Join(names, ", ")
 }
 
-// similarName returns the name that is most like a wrong one, or "" if each is more than two edits away. A missing
-// unit, as in user for user_id or duration for duration_ms, is no edit.
+// similarName returns the name closest to a misspelled one, or "" if all are more than two edits away (fewer for a very
+// short name). A missing suffix _id or _ms, as in "user" for "user_id", does not count as an edit.
 func similarName(wrong string, names []string) string {
 	const maxEdits = 2
 

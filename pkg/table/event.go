@@ -37,7 +37,7 @@ type Event struct {
 	// ShedEvents counts the earlier events that the sidecar dropped under overload. The sampling weight of this event's
 	// exchange was raised to make up for them.
 	ShedEvents uint64
-	// IsUnpaired is true if the sender says that the exchange has no other event.
+	// IsUnpaired is true if the sender logs only the request or only the response, so no second event will follow.
 	IsUnpaired bool
 	// Exchange holds the columns that this event supplies. A report supplies only the identity of its sender.
 	Exchange Exchange
@@ -63,7 +63,8 @@ const MaxSearchTextBytes = MaxEventBytes
 
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
 const (
-	// OmittedSize means that a body was too large. Only for this reason can another delivery include the body.
+	// OmittedSize means that a body was too large. Unlike with the other reasons, another delivery of the same event may
+	// still include the body.
 	OmittedSize = "size"
 	// OmittedMedia means that the body is stored, but with placeholders for its long runs of base64.
 	OmittedMedia = "media"

@@ -138,9 +138,9 @@ type ConversationPage struct {
 	// Next and AsOf are the cursors to pass as Before and AsOf for the following page. They are nil on the last page.
 	Next *Key `json:"next,omitempty"`
 	AsOf *Key `json:"as_of,omitempty"`
-	// Since is the time from which the turns are summed up, so that a page does not read the whole table: the midnight
-	// in UTC that begins the day before Next. It is zero if the sums cover the filter's whole period, which they do on
-	// the last page.
+	// Since is the start of the period that the conversations' totals cover, which keeps a page from reading the whole
+	// table. It is 00:00 UTC on the day before the time in Next. It is zero if the totals cover the filter's whole
+	// period, as they do on the last page.
 	Since      time.Time          `json:"since,omitzero"`
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 }

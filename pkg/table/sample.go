@@ -59,7 +59,7 @@ func invalidSample(text string) error {
 // Hash returns a number from 0 to below 1. The numbers for different seeds are independent, and a [Sample] uses seed 0.
 func (k Key) Hash(seed uint64) float64 {
 	const (
-		// The increment of SplitMix64, which keeps a time and a seed from cancelling out.
+		// seedStep is the increment of SplitMix64. Without it, time t with seed 1 would hash like time t+1 with seed 0.
 		seedStep = 0x9e3779b97f4a7c15
 		// The number of bits that a float64 represents exactly.
 		bits = 53

@@ -94,7 +94,8 @@ func toShortUTF8(text string) string {
 // characters are removed, because the one that ends their effect may be cut off.
 func Excerpt(text string) string {
 	const maxRunes = 300
-	// Runs of white space collapse, so this many bytes of each end are usually enough.
+	// Process only this many bytes at each end of a long text. They usually fill the excerpt, even after white space is
+	// collapsed.
 	const maxScannedBytes = 4 * maxRunes
 
 	if len(text) > 2*maxScannedBytes {

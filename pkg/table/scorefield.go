@@ -99,8 +99,8 @@ func IsScoreNumber(entry Value, field string) bool {
 	return entry.Text == "" && entry.Key == field[len(ScorePrefix):]
 }
 
-// ScoreNumber returns the value of a comparison of a score in units of [ScoreScale], or false if it is no number. Like
-// a stored value, it is rounded to six decimals.
+// ScoreNumber parses c.Value as a number, multiplies it by [ScoreScale] and rounds it, as for a stored score. For
+// example, score.helpful>0.5 gives 500000. It returns false if the value is not a number.
 func (c Comparison) ScoreNumber() (float64, bool) {
 	number, err := strconv.ParseFloat(c.Value, 64)
 	return math.Round(number * ScoreScale), err == nil && !math.IsNaN(number)

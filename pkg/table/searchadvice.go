@@ -117,7 +117,8 @@ func (f Filter) ExplainEmpty() string {
 // likelyReasons returns hints on why the filter may have matched nothing. Each sentence begins with a space.
 func (f Filter) likelyReasons() string {
 	var reasons string
-	// events collects the conditions that may hold in different turns of a chat, such as a tool call and a score.
+	// events collects conditions that could each match a different turn of a chat, such as a tool call and a score. If
+	// there are several, the user is told that all must match the same turn.
 	events := make(map[string]bool)
 	conditions := f.Conditions()
 	for _, c := range conditions {

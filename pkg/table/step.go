@@ -13,11 +13,11 @@ import (
 
 // Step is how an [AggregateQuery] divides time: [Day], [Month], or a duration of whole seconds, such as 5m or 24h.
 //
-// Steps of a duration are all equally long. They begin at its multiples since 1970, on a clock that has the offset
-// which the time zone has at the filter's Since.
+// Duration steps are all equally long, and begin at multiples of the duration since 1970 in local time. They ignore
+// daylight saving changes: the UTC offset at the filter's Since applies throughout.
 type Step string
 
-// The steps of the calendar, whose length varies. Each begins at the first instant of its date in the time zone.
+// Calendar steps, which vary in length. Each begins at the start of a day or month in the query's time zone.
 const (
 	Day   Step = "day"
 	Month Step = "month"

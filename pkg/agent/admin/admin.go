@@ -38,8 +38,8 @@ type EventStats = delivery.Stats
 
 // Status is a snapshot of the agent's state. It is the JSON body of /status and the source of /metrics.
 //
-// It deliberately omits the instance ID (the agentinstance attribute), which would let any pod forge events from this
-// agent. For the same audience, it has no part of the sink's URL or responses, and no value of an attribute.
+// Any pod can read the status, so it omits the instance ID (the agentinstance attribute), which would allow forging
+// this sidecar's events. It also contains no part of the sink's URL or responses, and no attribute values.
 type Status struct {
 	// Time is when the snapshot was taken, by the same clock as the other times.
 	Time time.Time `json:"time,omitzero"`
@@ -78,7 +78,7 @@ type Status struct {
 	RequestLimit int64 `json:"requestLimit"`
 	// SettingsErrors counts invalid arguments and invalid dynamic settings.
 	SettingsErrors uint64 `json:"settingsErrors"`
-	// DroppedConnections counts the connections that the admin port has closed at its limit. Serve sets it.
+	// DroppedConnections counts the admin port's connections that were closed because too many were open. Serve sets it.
 	DroppedConnections uint64 `json:"droppedConnections"`
 }
 
@@ -103,7 +103,7 @@ type SettingsStatus struct {
 	Profile agentconfig.Profile `json:"profile"`
 	// AllowsOptOut is true if the settings name a payloadOptOutHeader.
 	AllowsOptOut bool `json:"allowsOptOut,omitempty"`
-	// Metadata and Headers are the sorted names of the attributes with fixed values, and of those from request headers.
+	// Metadata names the attributes with fixed values, and Headers names the ones from request headers. Both are sorted.
 	Metadata []string `json:"metadata,omitempty"`
 	Headers  []string `json:"headers,omitempty"`
 	// UnknownFields describes the unknown fields of hand-written settings. Bodies are omitted while there are any.

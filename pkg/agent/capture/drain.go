@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// defaultDrainTimeout is how long the agent tries to deliver whatever is pending.
+	// defaultDrainTimeout is how long a shutdown tries to deliver pending events, unless drainPolicy extends the wait.
 	defaultDrainTimeout = 30 * time.Second
 	// maxDrainDuration is the longest that a shutdown waits to deliver events. It is Knative's default grace period.
 	maxDrainDuration = 5 * time.Minute

@@ -27,7 +27,7 @@ const (
 
 	// maxSettingsBytes is large enough for the CA bundles of the sink and the dead letter sink.
 	maxSettingsBytes = 1 << 20
-	// maxHeaderBytes leaves ample room for the ETag, the certificate and the signature.
+	// maxHeaderBytes limits the headers of a settings response, which carry an ETag, a certificate and a signature.
 	maxHeaderBytes = 16 << 10
 )
 

@@ -39,7 +39,8 @@ type content struct {
 	claims payload.Claims
 	// stream is the incremental decoder that has read the response, or nil if the body was parsed in one piece.
 	stream *payload.Stream
-	// mergedReason is OmittedSize or OmittedMemory if data is the merged form because the frames did not fit.
+	// mergedReason says why a stream is logged as one merged response although the settings ask for its raw frames. It is
+	// OmittedSize, OmittedMemory or empty.
 	mergedReason string
 }
 

@@ -165,8 +165,8 @@ const (
 	// baseExtensions is the most extensions that an event has without user metadata, request headers, LLM or MCP
 	// attributes, and the kserve profile.
 	baseExtensions = 14
-	// extensionOverhead is the cost of each further extension: its boxed value, and its slot in a map that may have
-	// just doubled in size.
+	// extensionOverhead is the memory, in bytes, for each extension beyond baseExtensions: its boxed value, and its slot
+	// in a map that may have just doubled in size.
 	extensionOverhead = 128
 )
 

@@ -43,7 +43,8 @@ type Exchange struct {
 	SampledRate int
 	// IsShed is true if the exchange is not logged, because the agent is overloaded.
 	IsShed bool
-	// ShedExchanges counts the exchanges dropped under overload just before this one. A failure adds it to sampledrate.
+	// ShedExchanges counts the exchanges dropped under overload just before this one. If this exchange fails, the count
+	// is added to the failure event's sampling weight (sampledrate).
 	ShedExchanges int
 	// ShedEvents counts the events dropped under overload since the previous exchange that was sampled and logged.
 	ShedEvents int
@@ -94,7 +95,8 @@ type Response struct {
 	HasClientLeft bool
 	// EndedAt is when the exchange finished.
 	EndedAt time.Time
-	// BeforeFailure, if set, is called before a failure that bypasses sampling is built. It may build the request event.
+	// BeforeFailure, if set, is called just before building a failure event that is logged regardless of sampling. It
+	// lets the caller first send the request event of an unsampled exchange.
 	BeforeFailure func()
 }
 
@@ -179,7 +181,7 @@ func (x *Exchange) Decoder() payload.Decoder {
 	return x.decoder
 }
 
-// MayDecode reports whether a body that begins with head, as it was sent, may have to be parsed for attributes.
+// MayDecode reports whether a body may have to be parsed for attributes. head is its start, before any decompression.
 func (x *Exchange) MayDecode(body *Body, head []byte) bool {
 	return x.decoder.MayDecode(head) || x.decoder.IsTentative() && body.IsCompressed()
 }
@@ -310,7 +312,7 @@ func (x *Exchange) stringBytes() int64 {
 // HasSuccessStatus reports whether the response is known to be a success without parsing its body. It is false for
 // LLM and agent protocols, for event streams, and for JSON that may report an error despite a 2xx status.
 func (r *Response) HasSuccessStatus(exchange *Exchange) bool {
-	// Assume that a larger compressed body is not an error, to avoid decompressing every unsampled response.
+	// Assume that a compressed body above this size is not an error, to avoid decompressing every unsampled response.
 	const maxCompressedErrorBytes = 4 << 10
 	isDecoded := r.IsEventStream() || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
 	mayHideError := r.IsCompressed() && r.Size <= maxCompressedErrorBytes

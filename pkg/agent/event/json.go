@@ -86,7 +86,8 @@ func encodeStructured(ctx context.Context, e *Event, dataFormat dataFormat) (wir
 	result := wireData{data: e.Data()}
 	envelope := Event{Context: e.Context}
 
-	// In the SDK's output, the data starts after marker. Quotes in values are escaped, so no value can contain it.
+	// marker is the text that precedes the data in the SDK's JSON output, such as `,"data":`. It cannot occur inside an
+	// attribute's value, because quotes are escaped there.
 	var marker, placeholder string
 	switch {
 	case len(result.data) == 0:
@@ -118,7 +119,7 @@ func encodeStructured(ctx context.Context, e *Event, dataFormat dataFormat) (wir
 }
 
 // canEmbedAsJSON reports whether e's data can be the JSON value of the data field. The SDKs read that field as JSON
-// only for these two media types, and as a string for any other.
+// only for application/json and text/json, and as a string for any other media type.
 func canEmbedAsJSON(e *Event) bool {
 	mediaType, _, _ := strings.Cut(e.DataContentType(), ";")
 	if mediaType != cloudevents.ApplicationJSON && mediaType != cloudevents.TextJSON {

@@ -31,9 +31,9 @@ func hasKServeProfile(e *Event) bool {
 	return strings.HasPrefix(e.Type(), cloudevent.KServeTypePrefix)
 }
 
-// kserveDropReason returns why there is no event for a body that is omitted. Subscribers of KServe's logger expect
-// every event to have its body. Only a lack of memory is a loss: the other reasons follow from the settings or the
-// request.
+// kserveDropReason returns how to count an event that the kserve profile drops because its body is omitted. Subscribers
+// of KServe's logger expect every event to have its body. The event counts as lost if memory ran out. Otherwise the
+// settings or the request caused the omission, and the event counts as filtered.
 func kserveDropReason(omittedReason string) string {
 	if omittedReason == OmittedMemory {
 		return LostMemory

@@ -28,7 +28,8 @@ func (b *Builder) NewStream(exchange *Exchange, contentType string) *payload.Str
 	return exchange.decoder.NewStream(options)
 }
 
-// mergesStreams reports whether a stream is merged even if its frames fit.
+// mergesStreams reports whether the settings ask to log a stream as one merged JSON response, even if its raw frames
+// are small enough to log.
 func (b *Builder) mergesStreams() bool {
 	return b.settings.Streams != agentconfig.StreamFrames
 }
@@ -98,8 +99,8 @@ func (c *content) mayBeStream() bool {
 	return !isObject || bytes.Contains(c.data, []byte("\n{"))
 }
 
-// decompressInto decodes a compressed body without holding its decompressed form. It reports whether it read all that
-// was captured.
+// decompressInto decompresses a body into stream chunk by chunk, so the whole result is never in memory. It returns
+// false if memory runs out or decompression fails.
 func (b *Builder) decompressInto(stream *payload.Stream, body *Body) bool {
 	decompressor := NewDecompressor(body.ContentEncoding)
 	defer decompressor.Close()
@@ -116,7 +117,8 @@ func (b *Builder) decompressInto(stream *payload.Stream, body *Body) bool {
 	return decompressor.Err() == nil
 }
 
-// copyToStream writes data to stream. It returns false if there is no memory for the stream in addition to heldBytes.
+// copyToStream writes data to stream, and reserves memory as the stream grows. It returns false if memory runs out.
+// heldBytes is the memory that the caller already uses, which must stay reserved.
 func copyToStream(stream *payload.Stream, data []byte, body *Body, heldBytes int64) bool {
 	for chunk := range slices.Chunk(data, streamChunkBytes) {
 		stream.Write(chunk)
@@ -137,13 +139,14 @@ func reserveForStream(stream *payload.Stream, body *Body, heldBytes int64) bool 
 	return body.reserve(heldBytes + stream.MemoryBytes())
 }
 
-// applyStreamFormat decides in which form the event carries a stream that succeeded. It is the merged form if there
-// is one, unless the streams setting asks for the frames and they fit.
+// applyStreamFormat decides how the event carries a successful streamed response. It uses the merged JSON response if
+// there is one, unless the streams setting asks for the raw frames and they fit within the size and memory limits.
 func (b *Builder) applyStreamFormat(response *Response, c *content) {
 	isRequested := b.mergesStreams()
 	reason := c.omittedReason
 	if reason == OmittedMedia && response.Stream != nil {
-		// response.Stream read the frames before their media was removed, so prefer its complete merged response.
+		// The captured frames have lost their base64 media, but response.Stream decoded them intact. Treat the frames as
+		// too large, so that the event carries the complete merged response if possible.
 		reason = OmittedSize
 	}
 	framesDoNotFit := reason == OmittedSize || reason == OmittedMemory

@@ -74,13 +74,13 @@ type Side struct {
 	// Filter selects the requests that were evaluated.
 	Filter table.Filter
 
-	// whole is the usage in the whole period of the query.
+	// whole holds this side's totals over the query's full time range, which can be longer than the pair's Period.
 	whole usage.Totals
 	// firstRequest and lastRequest are the times of the side's oldest and newest request, once findSpans has set them.
 	firstRequest, lastRequest time.Time
 }
 
-// MarshalText returns the value.
+// MarshalText encodes a Side as just its Value, such as the name of a Revision.
 func (s Side) MarshalText() ([]byte, error) {
 	return []byte(s.Value), nil
 }
@@ -359,7 +359,8 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
 		return false, c.Pairs[0].missingEvidence()
 	}
-	// Without Revision numbers, the sides may be swapped, so "better" could mean that the canary is worse.
+	// Unless the user named the sides or Revision numbers show which is newer, the baseline may really be the canary. The
+	// verdict "better" would then mean that the canary is worse.
 	for _, pair := range c.Pairs {
 		if pair.Verdict == Better && !c.isNamed && !c.hasLatestRevision(pair) {
 			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",
@@ -369,7 +370,7 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 	return false, nil
 }
 
-// services returns a filter for each service that has a pair, in ascending order.
+// services returns the compared services as sorted filter expressions, such as "namespace=prod service=shop".
 func (c *Comparison) services() []string {
 	var services []string
 	for _, pair := range c.Pairs {

@@ -91,8 +91,8 @@ type Measure struct {
 
 	// noun is the measure's name for use in a sentence, such as "failure rate".
 	noun string
-	// tolerance is the smallest regression that a pass rules out: absolute for ratios, otherwise relative to the baseline.
-	// It is 0 for the p95, whose test bounds the share of slow requests instead.
+	// tolerance is the size of regression that must be ruled out for the candidate to pass. It is absolute for ratios,
+	// and otherwise relative to the baseline. It is 0 for the p95 latency, whose test uses slowTolerance instead.
 	tolerance float64
 }
 
@@ -118,7 +118,7 @@ type sample struct {
 // a weight of 100 is still only one observation.
 var sampleFields = []string{"cancelled", "failed", table.InferenceStatusColumn.Name, "sampled_rate"}
 
-// add adds a row whose first values belong to [sampleFields].
+// add adds a row of a usage report to the sample. row.Values must begin with the values of [sampleFields].
 func (s *sample) add(row usage.Row) {
 	s.totals.Add(row.Totals)
 	cancelled, failed, status := row.Values[0], row.Values[1], row.Values[2]
@@ -149,7 +149,7 @@ func newCount(total int64, weight float64) count {
 	return count{float64(total), float64(total) * weight}
 }
 
-// add adds a weighted histogram of requests that have the same weight.
+// add merges the latencies of requests that share one sampling weight. The histogram's counts are already weighted.
 func (d *durations) add(histogram table.Histogram, weight float64) {
 	for _, bucket := range histogram {
 		d.count = d.plus(newCount(bucket.Count, weight))
@@ -165,8 +165,8 @@ func (s *sample) cancellations() share {
 	return share{bad: s.cancelled, good: s.failed.plus(s.succeeded)}
 }
 
-// measures lists a pair's statistics in display order. Each evaluation divides its significance level by the
-// strictness.
+// measures lists the statistics that are compared, in display order. Each evaluate function divides its significance
+// level by its strictness argument, to limit false alarms from multiple or repeated tests.
 var measures = []struct {
 	name, label string
 	unit        Unit

@@ -16,13 +16,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Period is when the evaluated requests of a [Pair] began.
+// Period is the time range over which a [Pair] is compared. A request counts if it began within the range.
 type Period struct {
 	// Since is when the newer side got its first request, so that an outage or a busy hour affects both sides or
 	// neither. If IsSequential is true, it is when the older side got its first request.
 	Since time.Time `json:"since"`
-	// Until is exclusive. It is at least one p99 latency of the baseline before now, so that a request without a
-	// response is overdue. It equals Since if no request is that old.
+	// Until is the exclusive end. Unless IsSequential is true, it precedes now by at least the baseline's p99 latency, so
+	// that each request has had time to get its response. It equals Since if no request is that old.
 	Until time.Time `json:"until"`
 	// IsSequential is true if one side has replaced the other, as in a rollout without a canary. The period then has
 	// all requests of both, and the candidate cannot pass.
@@ -75,7 +75,8 @@ func (c *Comparison) queryEnd() time.Time {
 	return cmp.Or(c.Report.Filter.Until, c.now)
 }
 
-// findSpans sets the first and the last request of each side. It asks only once for a baseline with several candidates.
+// findSpans looks up the times of each side's first and last request. It skips a side whose times are already known,
+// such as a baseline that several candidates share.
 func (c *Comparison) findSpans(ctx context.Context, querier table.Querier, sides ...*Side) (err error) {
 	for _, side := range sides {
 		if !side.lastRequest.IsZero() {
@@ -107,7 +108,8 @@ func (c *Comparison) readSamples(
 	field := usage.GroupField(c.Field)
 	filter := pair.Baseline.Filter.With(field, "")
 	for _, side := range []Side{pair.Baseline, pair.Candidate} {
-		// Skip a side without requests. The user's filter may exclude its value, which must not be added back.
+		// Select only the sides that have requests. A side may be empty because the user's filter excludes it, and adding
+		// its value here would override that filter.
 		if side.whole.Logged > 0 {
 			filter.Where[field] = append(filter.Where[field], side.Value)
 		}

@@ -67,7 +67,8 @@ func findSilence(ctx context.Context, querier table.Querier, m match) (*silence,
 		return &silence{quiet.Value, busy.Value, lastBefore, busy.whole.Logged}, nil
 	}
 
-	// A canary joins during the period, so its share counts only from its first request.
+	// Estimate the quiet side's share of the traffic only between its first and last request, because a canary may have
+	// been deployed partway through the period.
 	during, after := busy.Filter, busy.Filter
 	after.Since = quietLast.Add(time.Microsecond)
 	during.Since, during.Until = cmp.Or(quiet.firstRequest, quietLast), after.Since

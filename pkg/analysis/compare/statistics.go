@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// Smaller changes are ignored even if significant: 10 % relative, plus 0.1 percentage points for a share.
+	// A change counts only if it exceeds 10 % of the compared value, however statistically significant it is. A share,
+	// such as the failure rate, must change by 10 % of min(share, 1-share), plus 0.1 percentage points.
 	minRelativeChange, minShareChange = 0.1, 0.001
-	// "No difference" needs evidence that the candidate is not worse by this much: a share of the latency, and
-	// differences in the shares of failed requests, of slow ones, and of cut-off or empty answers.
+	// The verdict "no difference" requires ruling out regressions of these sizes: 35 % more latency, 2 percentage points
+	// more failures, 10 points more slow requests, and 10 points more cut-off or empty answers. See toleratedIncrease.
 	latencyTolerance, failureTolerance, slowTolerance, cutOffTolerance = 0.35, 0.02, 0.1, 0.1
 	// confidenceZ is the z-score for the one-sided 95 % confidence with which the tolerances are tested.
 	confidenceZ = 1.645
-	// A Job reruns the gate until it reaches a verdict, and each run risks a false alarm. So the significance levels are
-	// divided by earlyStrictness while a side has logged fewer than plannedRequests.
+	// A rollout Job repeats the comparison until it gets a verdict, and each run risks a false alarm. So the significance
+	// levels are divided by earlyStrictness while either side has logged fewer than plannedRequests requests.
 	plannedRequests, earlyStrictness = 500, 20
 	// minDurations is the least sample for which the normal approximation of the rank test is used.
 	minDurations = 20
@@ -44,7 +45,8 @@ func (c count) size() float64 {
 	return max(math.Round(c.weight*c.weight/c.squaredWeight), 1)
 }
 
-// unitWeight is the sampling weight per request of the effective sample. If c is empty, it uses other.
+// unitWeight returns how many real requests one observation stands for: the total sampling weight divided by the
+// effective sample size. It falls back to other if c is empty, and to 1 if both are.
 func (c count) unitWeight(other count) float64 {
 	if c = cmp.Or(c, other); c.weight == 0 {
 		return 1
@@ -77,16 +79,16 @@ func (s share) exceeds(other share, alpha float64) bool {
 	return isNotable && exactTest(s, other) < alpha
 }
 
-// exactTest returns the one-sided mid-p value of Fisher's exact test that a has the higher share. It counts logged
-// requests. If a and b are sampled differently, equal shares give those an odds ratio other than 1, so the
-// distribution is Fisher's noncentral hypergeometric one.
+// exactTest tests whether a has a higher share of bad requests than b, and returns the one-sided mid-p value of
+// Fisher's exact test. It counts logged requests. If a and b are sampled differently, their logged shares can differ
+// even though their true shares are equal. Fisher's noncentral hypergeometric distribution corrects for that.
 func exactTest(a, b share) float64 {
 	oddsRatio := a.good.unitWeight(b.good) / b.good.unitWeight(a.good)
 	oddsRatio *= b.bad.unitWeight(a.bad) / a.bad.unitWeight(b.bad)
 	observed := a.bad.size()
 	bad, sizeA, sizeB := observed+b.bad.size(), observed+a.good.size(), b.bad.size()+b.good.size()
 
-	// The probability that a has k of the bad requests follows from the one for k-1, up to a common factor.
+	// For each k, compute the unnormalized probability that k of the bad requests fall on side a, from the value for k-1.
 	probability, total, tail := 1.0, 0.0, 0.0
 	for k := max(0, bad-sizeB); k <= min(bad, sizeA); k++ {
 		total += probability
@@ -135,7 +137,8 @@ type durations struct {
 // rankTest returns the z-score of the Mann-Whitney U test, with the correction for ties. It is positive if a is slower
 // than b would be if it took factor times as long.
 func rankTest(a, b durations, factor float64) float64 {
-	// Durations are rounded down, so add half a millisecond. Otherwise the factor would not affect 0.
+	// least returns a histogram's shortest duration times factor. It first adds half a millisecond, because durations are
+	// rounded down, and a duration of 0 could not be scaled.
 	least := func(h table.Histogram, factor float64) float64 {
 		if len(h) == 0 {
 			return math.Inf(1)

@@ -59,7 +59,8 @@ func newVocabulary(current *distribution, reference pool) *vocabulary {
 		v.spread += math.Sqrt(float64(count) / float64(v.total))
 	}
 
-	// Cross-validation estimates the turnover. It holds out each day in turn, or each part of a single period.
+	// Estimate which share of a period's strings is ordinarily new, by comparing each reference day with all the others.
+	// If the reference is a single period, use the estimate from comparing its parts with each other.
 	v.turnover = v.days[0].turnover
 	if len(v.days) > 1 {
 		v.turnover = 0
@@ -116,7 +117,8 @@ func (c *comparison) categoryMeasures() []measure {
 		reason: ReasonShifted,
 		size: func(d *distribution) float64 {
 			_, gained := v.compare(d)
-			// Subtract the gain that sampling noise alone causes. By Jensen's inequality, this term bounds its expectation.
+			// Sampling noise alone makes the shares of some categories grow. Subtract an upper bound on the expected size of
+			// that growth, which follows from Jensen's inequality.
 			return gained - v.spread/2*c.standardError(measure{}, d)
 		},
 		explain: func() (Condition, string) {

@@ -34,7 +34,7 @@ type MismatchError struct {
 	Columns, Features []string
 }
 
-// Error lists the names, so the message contains text from payloads.
+// Error lists the names of the columns and the features. The message therefore contains text from payloads.
 func (e *MismatchError) Error() string {
 	return fmt.Sprintf("no column of the reference (%s) has the name of a feature (%s)",
 		listNames(e.Columns), listNames(e.Features))

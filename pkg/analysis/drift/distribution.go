@@ -19,8 +19,8 @@ const (
 	// keptCategories is how many of the most common strings a distribution keeps. Any other string fills under 2 % of the
 	// rows.
 	keptCategories = 50
-	// minExactShare is the share of a column's numbers above which a number is counted exactly. The share of a rarer
-	// number cannot have grown by minChange.
+	// A numeric value is counted exactly if it makes up more than minExactShare of a column's numbers. Rarer values may
+	// be rounded, because their share cannot have grown by minChange.
 	minExactShare = minChange
 	// maxUnknownShare bounds the share of a column's strings that are stored as otherCode. From this share on, the
 	// vocabulary is not compared, because the unidentified strings could hide a change.
@@ -77,8 +77,8 @@ func (d *distribution) setNumbers(sorted []float64) {
 	}
 }
 
-// isCommon reports whether the share of the number that starts at index i exceeds minExactShare. No smaller number is
-// rounded up to a common number, so the common number's share stays exact.
+// isCommon reports whether the value sorted[i] makes up more than minExactShare of sorted. i must be the value's first
+// index. setNumbers never rounds smaller values up to such a value, so its count stays exact.
 func isCommon(sorted []float64, i int) bool {
 	end := i + int(minExactShare*float64(len(sorted)))
 	return end < len(sorted) && sorted[end] == sorted[i]
@@ -204,7 +204,7 @@ func (d *distribution) countRange(c Condition) int {
 	return d.countBefore(end) - d.countBefore(start)
 }
 
-// countBefore returns the number of rows at the points before index i.
+// countBefore returns the number of rows whose value is at most d.points[i-1], or 0 if i is 0.
 func (d *distribution) countBefore(i int) int {
 	if i == 0 {
 		return 0

@@ -25,8 +25,8 @@ func (c *comparison) findLastingFault() (Finding, bool) {
 		before.dropIncidents()
 		variation := fault.variation(before.reference)
 		if len(healthy) < MinDays {
-			// A few healthy days may be the exception. Trust them as a baseline only if the faulty days, apart from the
-			// first, vary little.
+			// With so few days before the fault, those days may be the unusual ones. So the change must also stand out from
+			// the variation among the faulty days, not counting the first faulty day.
 			level := measure{reason: fault.reason, conditions: []Condition{fault.condition}, classes: fault.classes}
 			variation = max(variation, fault.variation(faulty[1:]), level.variation(faulty[1:]))
 		}
@@ -50,8 +50,8 @@ func (c *comparison) findOutage() (Finding, bool) {
 	for _, fault := range c.possibleFaults() {
 		days := fault.usableDays(c.reference)
 		healthy, isOrdinary := fault.daysWithoutOutage(days)
-		// Two healthy days are too few: a calendar feature in another time zone, such as a holiday flag, varies within the
-		// two days on which it changes, and is constant on all others.
+		// Require at least three healthy days. A holiday flag that follows another time zone varies only within the two
+		// days on which it flips, and would look stuck on all other days.
 		if !fault.fills(c.current) || isOrdinary || len(days) < MinDays || len(healthy) <= 2 {
 			continue
 		}
@@ -73,8 +73,8 @@ func (c *comparison) driftedSince(earlierDays int, m measure, found change) Find
 	return finding
 }
 
-// fault pairs a condition whose growing share means a broken column, such as IsMissing, with the measure that evaluates
-// the growth.
+// fault is one way in which a column can break. Its condition, such as IsMissing, selects the broken rows, and its
+// measure tests whether their share has grown.
 type fault struct {
 	measure
 	condition Condition
@@ -89,8 +89,8 @@ func (c *comparison) possibleFaults() []fault {
 	for _, value := range commonValues(c.current) {
 		faults = append(faults, fault{stuckMeasure, value})
 		if c.current.count(value) == c.current.present() {
-			// Every row contains this value. Also test it without the minChange threshold, because the values that vanished
-			// may have been rare.
+			// Every non-missing row contains this value. Test it a second time without the minChange threshold, because the
+			// other values, which have vanished, may have been rare.
 			only := []Condition{value}
 			faults = append(faults, fault{measure{reason: ReasonStuck, conditions: only, classes: only}, value})
 		}
@@ -107,9 +107,10 @@ func (f fault) fills(d *distribution) bool {
 	return f.share(pool{d}, f.condition) == 1
 }
 
-// daysWithoutOutage returns the days before the current outage that the fault does not fill. isOrdinary is true if the
-// outage is no evidence of a broken column: several earlier outages have ended, outages may recur weekly, a change of
-// type restores the oldest day's type, or the column went from one constant to another.
+// daysWithoutOutage returns the days before the current outage, except for earlier outages. In an outage, the fault
+// affects every row. isOrdinary is true if the current outage is no evidence of a broken column: several earlier
+// outages have ended, outages may recur weekly, a change of type restores the oldest day's type, or the column went
+// from one constant to another.
 func (f fault) daysWithoutOutage(days pool) (healthy pool, isOrdinary bool) {
 	// A day that is stuck at another value belongs to the outage too, because a stale cache refreshes now and then.
 	isConstant := func(d *distribution) bool { return f.reason == ReasonStuck && !d.varies() }
@@ -147,13 +148,15 @@ func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	days = days[start:]
 	onset := slices.IndexFunc(days, hasFault)
 	faulty = slices.DeleteFunc(slices.Clone(days), lacksFault)
-	// Report no fault if the column is back to how it was on the oldest days, after fewer than MinDays different days.
-	// For a change of type, any number of different days counts, because the right type is unknown.
+	// If the oldest days look like the current period, the days that differ may be the real incident, now over. Report no
+	// fault if that incident lasted fewer than MinDays days. For a change of type, report none however long it lasted,
+	// because the right type is unknown.
 	isIncident := start > 0 && (onset < MinDays || f.reason == ReasonType)
 	if onset < 0 || isIncident {
 		return nil, nil
 	}
-	// Rule out a weekly pattern, which pauses in every week, and never pauses for a whole week.
+	// Do not mistake a weekly pattern, such as a column that is missing on weekends, for a lasting fault. Such a pattern
+	// shows both healthy and faulty days in every week. pauses counts the healthy days since the onset.
 	pauses := len(days) - onset - len(faulty)
 	isSteady := pauses < max(1, (len(days)-onset)/7)
 	hasReturned := len(days)-len(faulty) >= MinDays && !slices.ContainsFunc(days[len(days)-MinDays:], lacksFault)

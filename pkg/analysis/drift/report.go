@@ -80,7 +80,7 @@ type Finding struct {
 	Reason Reason `json:"reason,omitempty"`
 	// Sentence is always set, for example to "missing in 60 % of rows, usually 0 %". It may quote untrusted values.
 	Sentence string `json:"sentence"`
-	// Condition selects the rows behind the sentence. It is set if the verdict is Drifted.
+	// Condition selects the rows that Sentence describes. It is set if the verdict is Drifted.
 	Condition *Condition `json:"condition,omitempty"`
 	// Histogram holds up to 26 bins: ranges of numbers in ascending order, then categories, then missing values.
 	Histogram []Bin `json:"histogram"`
@@ -119,7 +119,7 @@ const (
 // Condition is a predicate on the values of one column. It survives a round trip through JSON.
 type Condition struct {
 	Operator Operator `json:"operator"`
-	// Min and Max are finite. Nil means unbounded, so that an infinite value is within that bound.
+	// Min and Max are the inclusive, finite bounds of a range. A nil bound leaves that end open, infinity included.
 	Min        *float64 `json:"min,omitempty"`
 	Max        *float64 `json:"max,omitempty"`
 	Categories []string `json:"categories,omitempty"`

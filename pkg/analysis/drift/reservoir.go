@@ -41,7 +41,8 @@ const maxKnownNames = 2 * maxFindings
 // fewer, rare categories would stay within one part, and pass for IDs.
 const periodParts = 4
 
-// omittedName replaces the names beyond maxKnownNames. It exceeds maxNameBytes, so a Sample reports an omitted column.
+// omittedName is the placeholder for new column names once a reservoir holds maxKnownNames names. It is deliberately
+// longer than maxNameBytes, so that a Sample drops the column and reports the omission.
 var omittedName = strings.Repeat(".", maxNameBytes+1)
 
 type sampledRow struct {

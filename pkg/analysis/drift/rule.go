@@ -14,7 +14,7 @@ import (
 const (
 	// minChange is the minimum effect size: a share must move by more than 5 percentage points to count as drift.
 	minChange = 0.05
-	// minRatio replaces minChange for a class whose share is below minChange: the share must double or halve.
+	// minRatio is the drift threshold for a rare class, whose share is below minChange: the share must double or halve.
 	minRatio = 2
 	// falseAlarmRate is the significance level of each measure, across all columns: it bounds the probability that
 	// sampling noise alone makes the measure report drift in any column.
@@ -58,11 +58,11 @@ type measure struct {
 	reason Reason
 	// conditions select the rows whose shares are compared. The same conditions are used for every period.
 	conditions []Condition
-	// ownConditions, if set, replaces conditions with those that it derives from a period's own values. The test is then
-	// one-sided: only an increase of a share counts.
+	// ownConditions, if set, is used instead of the conditions field. It builds conditions from the tested period, such
+	// as one for each common value. The test is then one-sided: only an increase of a share counts.
 	ownConditions func(*distribution) []Condition
-	// size, if set, replaces conditions and ownConditions. It returns the statistic for a period against the rest of the
-	// reference. explain then returns the condition and the sentence for the current period.
+	// size, if set, computes the test statistic directly, without conditions: how much a period differs from the rest of
+	// the reference. explain must then supply the Condition and the Sentence of the current period's Finding.
 	size    func(*distribution) float64
 	explain func() (Condition, string)
 	// classes is set if the measure tests one rare class. It lists all classes of the column.
@@ -100,8 +100,8 @@ func (m measure) difference(d *distribution, others pool, condition Condition) f
 	return share - usual
 }
 
-// change is a difference in the share of a condition. Of a condition and its opposite, it names the one that became
-// more common.
+// change is an increase in the share of rows that satisfy a condition. A decrease is stored as an increase for the
+// opposite condition.
 type change struct {
 	size      float64
 	condition Condition
@@ -344,7 +344,8 @@ func (c *comparison) dropIncidents() {
 func (c *comparison) noise(m measure) float64 {
 	exponent := math.Log(2*float64(c.columns)/falseAlarmRate) / 2
 	if m.classes != nil {
-		// Correct for testing each class too (Bonferroni), and double the exponent, as Chernoff's bound needs near 0.
+		// Each class is a separate test, so also divide falseAlarmRate by the number of classes (Bonferroni). The exponent
+		// is not halved here, because Chernoff's bound is weaker for shares near 0.
 		exponent = math.Log(2 * float64(c.columns*len(m.classes)) / falseAlarmRate)
 	}
 	return math.Sqrt(exponent) * c.standardError(m, c.current)

@@ -144,7 +144,8 @@ func (s *Sample) Add(request string, cells []Cell) bool {
 	if s.Rows() == MaxRows {
 		return false
 	}
-	// Add knows no times, so each request counts as its own part of the period.
+	// IDs are detected as strings that occur in only one time slice (part) of the period. These rows carry no timestamps,
+	// so treat each request as its own slice.
 	s.addToPart(s.batch(request), request, cells)
 	return true
 }
@@ -175,7 +176,8 @@ func (s *Sample) batch(request string) uint16 {
 	return batch
 }
 
-// column finds or adds the named column, and tries position first. It returns nil if the column exceeds a limit.
+// column finds or adds the named column. position is its likely index in s.columns, which saves a map lookup. It
+// returns nil if a new column would exceed MaxColumns, maxOutputs or maxNameBytes.
 func (s *Sample) column(position int, name Column) *sampleColumn {
 	if position < len(s.columns) && s.columns[position].Column == name {
 		return s.columns[position]

@@ -110,7 +110,7 @@ type ServiceList struct {
 }
 
 // Services returns the predictive models with an exchange that matches the filter. To classify a service, it reads the
-// bodies of its newest few exchanges, unless the short columns identify an LLM or an agent.
+// bodies of its newest few exchanges, unless paths or finish reasons already identify an LLM or an AI agent.
 func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceList, error) {
 	count, err := table.Count(ctx, d.Querier, filter)
 	if err != nil {
@@ -157,7 +157,8 @@ func serviceFields(teamBy string) []serviceField {
 // serviceFinder holds the state of one search for services.
 type serviceFinder struct {
 	querier table.Querier
-	// sharesRoom divides the limits equally, so that a tenant with many models cannot crowd out the other tenants.
+	// sharesRoom is true if maxGroups and MaxServices are divided equally among subgroups such as namespaces, so that a
+	// tenant with many models cannot crowd out the other tenants.
 	sharesRoom bool
 
 	groups      int
@@ -166,7 +167,8 @@ type serviceFinder struct {
 	unreadable  table.UnreadableFiles
 }
 
-// quota holds the values of serviceFinder.groups and len(serviceFinder.services) at which the search of a group stops.
+// quota limits a search for services: how many groups of exchanges it may examine, and how many services it may find.
+// Both limits apply to the serviceFinder's running totals.
 type quota struct {
 	groups, services int
 }
@@ -191,7 +193,8 @@ func (f *serviceFinder) share(total quota, parts, fields int) quota {
 	}
 }
 
-// split divides a group of exchanges by the first field, the largest part first, and each part by the other fields.
+// split searches a group of exchanges for services. It divides the group by the values of fields[0], such as the
+// namespace, and recurses into each subgroup with the remaining fields, the largest subgroup first.
 func (f *serviceFinder) split(ctx context.Context, group Service, fields []serviceField, limit quota) error {
 	if f.groups >= limit.groups || f.isTruncated && len(f.services) >= limit.services {
 		f.isTruncated = true
@@ -288,7 +291,8 @@ func (f *serviceFinder) values(ctx context.Context, filter table.Filter, field s
 }
 
 // hasOnlyLLMCalls reports whether all of a group's exchanges go to LLMs or AI agents, based on their path or finish
-// reason. A call without either, such as a failure, counts if another call to that endpoint and model finished.
+// reason. A call that neither identifies, such as a failure on a custom path, counts as an LLM call if another call to
+// the same endpoint and model has a finish reason.
 func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (bool, error) {
 	fields := []string{"path", "namespace", "service", "component", "model", "finish_reason"}
 	result, err := f.querier.Aggregate(ctx, table.AggregateQuery{Filter: group.Filter, GroupBy: fields})

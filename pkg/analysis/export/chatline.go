@@ -30,7 +30,8 @@ type chatLine struct {
 	// ResponseFormat and ToolChoice are the request's settings: a word such as "auto", a JSON object, or "" if unset.
 	ResponseFormat string `json:"response_format"`
 	ToolChoice     string `json:"tool_choice"`
-	// Settings is a JSON object in a string, with the rest of [payload.TaskSettings].
+	// Settings holds the request's [payload.TaskSettings] other than response_format and tool_choice, as a JSON object in
+	// a string.
 	Settings string `json:"settings"`
 	// Scores is a JSON list in a string, with the scores of the last exchange.
 	Scores string `json:"scores"`
@@ -169,8 +170,8 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 	return text + "\n", weightOffsets, err
 }
 
-// pairResults gives each result the name and the ID of its call: see [llm.Part.Fit]. Parallel calls with equal or
-// missing IDs get unique IDs, because templates such as Gemma's pair by the ID alone.
+// pairResults gives each tool result the name and the ID of its tool call: see [llm.Part.Fit]. Parallel calls with
+// equal or missing IDs get unique IDs, because chat templates such as Gemma's match results to calls by ID alone.
 func pairResults(messages []lineMessage) {
 	type pendingCall struct {
 		sent   llm.Part

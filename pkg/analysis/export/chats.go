@@ -70,10 +70,11 @@ func (e *Exporter) WriteChats(ctx context.Context, out io.WriterAt) (*Summary, e
 	return w.summary, nil
 }
 
-// chatWriter writes exchanges, which must arrive newest first, as JSON lines. A conversation's newest exchange contains
-// all earlier turns, so only their digests are kept. Their answers get the training weight 0, which is overwritten with
-// 1 when their own exchanges arrive. A transcript.Builder would not do: it mixes several requests, and keeps the bodies
-// of every open conversation.
+// chatWriter writes exchanges, which must arrive newest first, as JSON lines. A conversation's newest exchange already
+// contains all earlier answers. They are written with the training weight 0, and remembered only by their hashes. When
+// an earlier answer's own exchange arrives, its weight in the file is overwritten with 1.
+//
+// transcript.Builder is not used, because it mixes several requests, and keeps the bodies of every open conversation.
 type chatWriter struct {
 	out io.WriterAt
 	// size is the number of bytes in out.
@@ -90,7 +91,7 @@ type chatWriter struct {
 
 // dialogue is a request with its answers.
 type dialogue struct {
-	// source is the exchange, and scope its conversation.
+	// source identifies the exchange. scope is a hash of its namespace and conversation ID.
 	source chatSource
 	scope  table.Digest
 	chat
@@ -144,8 +145,8 @@ func checkBody(body payload.Body, omitted string) (reason string) {
 	return ""
 }
 
-// readDialogue returns a dialogue with at least one answer, which may be unusable, or a reason to skip the exchange.
-// The checks can give such a reason before anything is decoded.
+// readDialogue decodes an exchange into a dialogue with at least one answer, which may be unusable, or returns a reason
+// to skip the exchange. Each function in checks runs before decoding, and returns a reason to skip or "".
 func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d *dialogue, reason string) {
 	for _, check := range checks {
 		if reason = check(x); reason != "" {
@@ -190,7 +191,8 @@ func isWhollyRedacted(text string) bool {
 	return strings.HasPrefix(text, table.RedactedValue) && strings.Trim(text, "*\n") == ""
 }
 
-// write sets each usable answer's training weight to 1, in a later turn's line that resends it, or in a new line.
+// write exports each usable answer of a dialogue with the training weight 1. If the answer is already in the file, as
+// history of a later turn, its weight is overwritten there. Otherwise the answer gets a new line.
 func (w *chatWriter) write(d *dialogue) error {
 	line, err := newChatLine(d)
 	if err != nil {
@@ -270,7 +272,7 @@ func (w *chatWriter) finish() error {
 // historyDigest identifies all that a model was given, within its conversation: the system prompt, the tools, the
 // settings and the messages.
 type historyDigest struct {
-	// whole covers all messages. answers[i] covers the messages up to the assistant's i-th answer.
+	// whole is the hash of the entire history. answers[i] is the hash up to and including the assistant's i-th answer.
 	whole   table.Digest
 	answers []table.Digest
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// reasonsByInexactness gives the skip reason for each kind of inexact part. Annotations are dropped instead.
+// reasonsByInexactness maps each kind of content that cannot be exported exactly to the reason for skipping it.
+// llm.Annotation, such as a citation, is not listed: it is dropped, and the rest of the message is exported.
 var reasonsByInexactness = map[llm.Inexactness]string{
 	llm.Media:            "image, audio or file",
 	llm.Unsupported:      "built-in tool or unknown content",

@@ -158,8 +158,9 @@ func encodeEvalCase(x *table.Exchange, d *dialogue) (string, error) {
 	return strutil.JSON(c)
 }
 
-// evalTarget returns the text of an answer, or else a line such as find({"order":17}) for each call, or else the
-// problem. It is never blank, because every text includes and ends with an empty target, and so would pass.
+// evalTarget returns the expected output of a test case: the answer's text, or else a line such as find({"order":17})
+// for each tool call, or else the reason why there is no answer. It is never blank, because any output would pass a
+// "contains" or "ends with" check against an empty string.
 func (a answer) evalTarget() string {
 	if strings.TrimSpace(a.message.Content) != "" {
 		return a.message.Content
@@ -171,7 +172,8 @@ func (a answer) evalTarget() string {
 	return cmp.Or(strings.Join(calls, "\n"), "(no recorded answer: "+a.skipReason+")")
 }
 
-// evalMessages returns the system prompt and the history. Each call has an ID, which both evaluators need to send it.
+// evalMessages returns the system prompt and the history. Each tool call gets an ID, which Inspect AI and promptfoo
+// need.
 func (d *dialogue) evalMessages() []lineMessage {
 	var messages []lineMessage
 	instructions, turns := d.splitInstructions()

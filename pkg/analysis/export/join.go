@@ -91,7 +91,8 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	slices.SortFunc(j.entries, func(a, b labelEntry) int {
 		return cmp.Or(compareEntries(a, b), cmp.Compare(b.record, a.record))
 	})
-	// Reject conflicting labels if the key consists only of features. With an ID, the later label is a correction.
+	// Two lines with the same key but different labels are an error if the key consists only of features. If the key
+	// includes an ID such as request_id, the later line corrects the earlier one.
 	for i := 1; i < len(j.entries) && !j.hasID; i++ {
 		earlier, later := j.entries[i], j.entries[i-1]
 		if compareEntries(earlier, later) == 0 && !j.haveSameLabels(int(earlier.record), int(later.record)) {

@@ -96,7 +96,7 @@ type origin struct {
 	namespace, service, component, model string
 }
 
-// String returns the flags that select the origin.
+// String returns the CLI flags that select this model, such as "--where namespace=prod --where service=shop".
 func (o origin) String() string {
 	var flags []string
 	for _, condition := range [][2]string{
@@ -242,7 +242,7 @@ func (s *schema) claim(name string) bool {
 	return isFree
 }
 
-// describeColumns returns notes about the columns that are not what a user would expect.
+// describeColumns returns notes on columns that were renamed, mix types, are absent from some rows, or are redacted.
 func describeColumns(columns []*column, totalRows int) []string {
 	var renamed, mixed, partial []string
 	redacted := make(map[flatparquet.Kind][]string)

@@ -128,9 +128,9 @@ func (r *Reader) Columns() []Column {
 	return slices.Clone(r.columns)
 }
 
-// Values yields one value for each row, in the order of the files. An error ends the sequence, and is all that an
-// unsupported column yields. A value is typed as in a request, and a date or a timestamp is text as in RFC 3339, in
-// UTC. Finish one sequence before starting the next.
+// Values yields a column's value in each row, in the order of the files. An error ends the sequence. An unsupported
+// column yields only an error. Values get the types that they would have in an inference request, so a date or a
+// timestamp becomes RFC 3339 text in UTC. Finish one sequence before starting the next.
 func (r *Reader) Values(ctx context.Context, column Column) iter.Seq2[rows.Cell, error] {
 	return func(yield func(rows.Cell, error) bool) {
 		for i := range r.paths {
@@ -148,7 +148,7 @@ func (r *Reader) Values(ctx context.Context, column Column) iter.Seq2[rows.Cell,
 	}
 }
 
-// findColumn opens a file, and returns its version of a column.
+// findColumn opens the file r.paths[index], and returns its column with the same name as wanted.
 func (r *Reader) findColumn(index int, wanted Column) (Column, error) {
 	if err := r.open(index); err != nil {
 		return Column{}, err

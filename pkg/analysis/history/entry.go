@@ -18,7 +18,7 @@ import (
 type entry struct {
 	reference
 	origin *origin
-	// previousID is the response that precedes the items, or "".
+	// previousID is the request's previous_response_id, or "".
 	previousID string
 	items      []item
 	// isWhole is false if part of the entry was not logged.

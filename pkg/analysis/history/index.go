@@ -18,7 +18,7 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// lookBack is how long OpenAI keeps a response.
+	// lookBack is how far back to search for a referenced response. It matches how long OpenAI keeps responses.
 	lookBack = 30 * day
 
 	// The index is emptied between two requests if it exceeds maxIndexBytes. One request can fill it to twice that.
@@ -53,7 +53,8 @@ type loadKey struct {
 	ofItems      bool
 }
 
-// refresh empties the index if it is too old or too large, and adds the exchanges that were read ahead.
+// refresh empties the index if it is too old or too large. It then indexes the exchanges that
+// [Resolver.ResolveNewestFirst] has buffered.
 func (ix *index) refresh() {
 	if time.Since(ix.created) > maxIndexAge || ix.bytes > maxIndexBytes {
 		ix.entries, ix.loaded, ix.searched = map[indexKey][]*entry{}, map[loadKey]bool{}, map[indexKey]bool{}
@@ -99,7 +100,8 @@ func (ix *index) find(ctx context.Context, from *origin, wanted reference, maySe
 	return found, nil
 }
 
-// choose returns the entry that precedes an exchange. If several different ones do, it returns nil and true.
+// choose picks, among entries with the same ID, the one that was logged before the exchange from. If several such
+// entries differ in content, the ID is ambiguous, and choose returns nil and true.
 func choose(entries []*entry, from *origin) (found *entry, exists bool) {
 	for _, e := range entries {
 		switch {
@@ -113,8 +115,8 @@ func choose(entries []*entry, from *origin) (found *entry, exists bool) {
 	return found, found != nil
 }
 
-// load adds the first maxHistoryBytes of an exchange's conversation, unless it has done so before. For items it skips
-// the inputs, because a list of item references grows with each turn.
+// load caches the first maxHistoryBytes of an exchange's conversation, unless it has done so before. With ofItems, it
+// caches only output items. The inputs are then skipped, because their lists of item references grow with each turn.
 func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 	key := loadKey{conversation: from.conversation, day: from.key.Time.Time().Truncate(day), ofItems: ofItems}
 	if from.id == "" || ix.loaded[key] {
@@ -133,8 +135,8 @@ func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 	})
 }
 
-// search looks for an ID in other conversations. It adds the first match to the exchange's conversation, and stops at
-// a second match that differs, which makes the ID ambiguous.
+// search looks for the wanted ID outside the conversation of the exchange from, and caches matches under that
+// conversation. It stops at a second match with different content, which makes the ID ambiguous.
 func (ix *index) search(ctx context.Context, from *origin, wanted reference) error {
 	filter := table.Filter{
 		Since: from.key.Time.Time().Add(-lookBack),
@@ -159,8 +161,8 @@ func (ix *index) search(ctx context.Context, from *origin, wanted reference) err
 	})
 }
 
-// read passes the entries of the matching exchanges to visit, oldest first, until that returns false. A response in an
-// unreadable file is missing like any other.
+// read calls visit for each entry of the matching exchanges, oldest first, until visit returns false. Unreadable files
+// are skipped without an error, as if their responses had never been logged.
 func (ix *index) read(ctx context.Context, filter table.Filter, ofItems bool, visit func(*entry) bool) error {
 	if ix.bytes > 2*maxIndexBytes {
 		return nil

@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	// maxHistoryBytes bounds the history of one request, and thereby ends a cycle.
+	// maxHistoryBytes bounds the history of one request. It also stops the lookup if responses refer to each other in a
+	// cycle.
 	maxHistoryBytes = 16 << 20
 	// readAheadBytes bounds the exchanges that ResolveNewestFirst holds back.
 	readAheadBytes = 16 << 20
@@ -39,12 +40,13 @@ func NewResolver(ctx context.Context, querier table.Querier) *Resolver {
 	return &Resolver{index: index{querier: querier, memory: membudget.NewScope(ctx)}, bodyMemory: membudget.NewScope(ctx)}
 }
 
-// Resolve returns a copy of an exchange whose request has its whole history, or the exchange itself if there is nothing
-// to add. The exchange must have its bodies. If the history has lost a value to redaction, the copy is RequestRedacted.
+// Resolve returns a copy of an exchange with the referenced history inlined into its request, or the exchange itself if
+// there is nothing to add. The exchange must include its bodies. If part of the history was redacted, the copy has
+// RequestRedacted set.
 //
-// An ID stands for an earlier response of the same conversation. If there is none, it stands for one of the last 30
-// days with the same namespace, service, user and attributes. It stays in the request if no such response is stored
-// whole, if different ones have it, or if the history exceeds 16 MiB.
+// A referenced ID is first looked up among the earlier responses of the same conversation, and then among the last 30
+// days' responses with the same namespace, service, user and attributes. The reference stays unresolved if no such
+// response is stored in full, if different responses share the ID, or if the history exceeds 16 MiB.
 func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Exchange, error) {
 	if !refersToResponses(x) {
 		return x, nil
@@ -146,7 +148,7 @@ func (r *Resolver) ResolveNewestFirst(
 type queue struct {
 	exchanges []*table.Exchange
 	bytes     int64
-	// indexed is how many of the first exchanges are in the index.
+	// indexed marks how much of the queue has been added to the index: exchanges[:indexed].
 	indexed int
 }
 

@@ -70,7 +70,8 @@ func (c *client) send(parent context.Context, result *Result) {
 			return
 		}
 
-		// Reserve memory for the response. The budget keeps the peak reservation, so this also covers the comparison.
+		// Reserve memory to decode and compare the response. The comparison runs after this scope is released, but is
+		// still covered, because the budget keeps the peak reservation.
 		result.budgetErr = memory.ReserveAtLeast(parent, ResponseCopies*int64(len(response.body)))
 		if result.budgetErr != nil {
 			result.Failure = &Failure{Kind: "out of memory"}
@@ -126,7 +127,7 @@ func connectionFailure(err error) *Failure {
 	return &Failure{Kind: strings.TrimRight(cause, ": [")}
 }
 
-// copyRequest returns an exchange with the key, the identity and the request of a recorded one.
+// copyRequest returns a new exchange with the time, IDs, service, metadata and request of recorded, but no response.
 func copyRequest(recorded *table.Exchange) *table.Exchange {
 	return &table.Exchange{
 		Time:             recorded.Time,

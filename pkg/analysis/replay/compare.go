@@ -214,7 +214,7 @@ func (c *comparison) recordSame() {
 	c.compared++
 }
 
-// recordChange counts one leaf, which changed from a to b by a share above 0 and up to 1.
+// recordChange records that one value changed from a to b. share is the amount of change: above 0, and at most 1.
 func (c *comparison) recordChange(share float64, severity Severity, a, b any) {
 	c.compared++
 	c.changed += share
@@ -227,7 +227,7 @@ func (c *comparison) recordChange(share float64, severity Severity, a, b any) {
 	}
 }
 
-// noteSeverity keeps a change from a to b if it is more severe than all before.
+// noteSeverity stores the change from a to b in c.worst if it is more severe than every earlier change.
 func (c *comparison) noteSeverity(severity Severity, a, b any) {
 	if severity > c.worst.severity {
 		c.worst = change{severity: severity, location: c.location(), before: a, now: b}
@@ -418,7 +418,7 @@ func (c *comparison) compareByName(a, b keyedList, compare func(indexA, indexB i
 	}
 }
 
-// recordDisplaced counts an index at which two lists have elements with different names.
+// recordDisplaced records a label change at an index where the two lists hold differently named elements.
 func (c *comparison) recordDisplaced(share float64, a, b keyedList, index int) {
 	c.recordChange(share, SeverityLabel, valueAt(a.values, index), valueAt(b.values, index))
 }

@@ -58,7 +58,8 @@ func newGeneration(parts []llm.Part, bodyBytes int) generation {
 }
 
 func (c *comparison) compareGenerations(a, b generation) {
-	// Numbers from an LLM are amounts and IDs, and must match exactly. Nothing later needs the tolerances.
+	// Numbers from an LLM are amounts and IDs, and must match exactly. The tolerances need not be restored, because c
+	// compares nothing else afterwards.
 	c.Tolerance = 0
 	c.AbsoluteTolerance = 0
 

@@ -23,8 +23,9 @@ const (
 	maxWholeFloat = 1 << 23
 	// probabilitySumTolerance is how far rounded probabilities may be from a sum of 1.
 	probabilitySumTolerance = 0.01
-	// minCosineTolerance is the distance up to which two embeddings are equivalent, unless the tolerance is greater.
-	// Other hardware causes a hundredth of it. Quantization exceeds it: int8 moved all-MiniLM-L6-v2 by up to 0.016.
+	// minCosineTolerance is the cosine distance up to which two embeddings are equivalent, unless Comparer.Tolerance is
+	// greater. Running a model on different hardware moves its embeddings by about 1e-5, which passes. Quantization does
+	// not pass: int8 moved the embeddings of all-MiniLM-L6-v2 by up to 0.016.
 	minCosineTolerance = 1e-3
 )
 

@@ -81,7 +81,8 @@ func withoutFraming(text string) string {
 	}, text)
 }
 
-// asIntactLabels is asRankedLabels, but leaves a list with a redacted label to be compared by position.
+// asIntactLabels is like asRankedLabels, but returns false if a label was redacted. Such a list cannot be matched by
+// label, so it is compared by position.
 func (c *comparison) asIntactLabels(value any) (keyedList, bool) {
 	list, isRanked := asRankedLabels(value)
 	return list, isRanked && !(c.isRedactedRow && slices.ContainsFunc(list.names, table.HasPlaceholder))

@@ -15,7 +15,7 @@ const (
 	// reorderedTextShare is the minimum amount of change, from 0 to 1, for texts that differ, even if only in word order.
 	reorderedTextShare = 0.1
 
-	// A text within both limits is taken for a label, such as "not spam", or for an ID.
+	// A text within maxLabelWords and maxLabelBytes is treated as a class label, such as "not spam", or as an ID.
 	maxLabelWords = 2
 	maxLabelBytes = 40
 )

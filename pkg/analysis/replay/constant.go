@@ -59,8 +59,8 @@ func (r *routeOutputs) add(result Result) {
 	r.requestsDiffer = r.requestsDiffer || request != r.firstRequest
 }
 
-// isConstant reports whether all responses were equal without the ignored fields, and were empty or answered different
-// requests.
+// isConstant reports whether the route's responses say nothing about the model once the ignored fields are removed:
+// they are all equal, and either they are empty or the requests differed.
 func (r *routeOutputs) isConstant() bool {
 	return r.firstRemainder.exists && !r.outputsDiffer && (r.requestsDiffer || r.firstRemainder.isEmpty)
 }

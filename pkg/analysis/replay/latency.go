@@ -23,8 +23,8 @@ const maxConcurrencyRatio = 1.25
 type LatencyChange struct {
 	Before *Quantiles `json:"before,omitempty"`
 	Now    *Quantiles `json:"now,omitempty"`
-	// ConcurrencyBefore and ConcurrencyNow are the mean numbers of the replayed requests that were in flight, over the
-	// time in which any was. They are at least 1, or 0 without durations.
+	// ConcurrencyBefore and ConcurrencyNow are how many of the replayed requests were in flight on average, when recorded
+	// and when replayed. Idle time is excluded, so they are at least 1, or 0 if no durations are known.
 	ConcurrencyBefore float64 `json:"concurrencyBefore,omitempty"`
 	ConcurrencyNow    float64 `json:"concurrencyNow,omitempty"`
 	// IsIncomparable is true if the concurrencies differ enough to explain a change of the latency.

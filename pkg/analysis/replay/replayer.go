@@ -142,8 +142,10 @@ func (r *Replayer) compare(a, b *table.Exchange) Difference {
 	return r.options.Comparer.Compare(a, b)
 }
 
-// discountNoise counts the target's response as unchanged if it is no further from one of the recorded model's two
-// responses than those are from each other. [SignTest] relies on the same rule for the target and the baseline.
+// discountNoise clears a difference that the original model's own randomness explains. The noise is the difference
+// between that model's two responses, the recorded one and resampled. The target's response counts as unchanged if it
+// differs from at least one of them by no more than the noise. [SignTest] requires that the same rule also decides
+// whether resampled is an outlier.
 func (r *Replayer) discountNoise(result *Result, resampled *table.Exchange) {
 	noise := r.compare(result.Recorded, resampled)
 	fromResampled := r.compare(resampled, result.Replayed)

@@ -114,7 +114,8 @@ func (r *Report) ChangedShare() float64 {
 	return float64(r.Changed()-r.BaselineNoise) / float64(max(r.Compared(), 1))
 }
 
-// UntestedShare returns the share of the compared responses whose [SignTest] is too small to tell.
+// UntestedShare returns the share of the compared responses whose [SignTest] is inconclusive: it found no change, but
+// covered fewer than [MinSignTestOutputs] responses.
 func (r *Report) UntestedShare() float64 {
 	untested := 0
 	for _, test := range r.SignTests {

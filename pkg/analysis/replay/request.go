@@ -76,7 +76,8 @@ func requestMethod(recorded *table.Exchange) string {
 // newHTTPRequest builds the request to replay. It avoids [http.NewRequestWithContext], which would reparse the URL.
 func newHTTPRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
 	r := NewRequest(endpoint, recorded)
-	// Add a request ID, so that an erasure finds the predictor's row. KServe's transformer drops DerivedFromHeader.
+	// An erasure finds replayed copies of a request by DerivedFromHeader, but KServe's transformer does not forward that
+	// header to the predictor. Add a request ID, so that the erasure can still find the predictor's row.
 	if r.Header.Get(metadata.DerivedFromHeader) != "" && r.Header.Get("X-Request-Id") == "" {
 		r.Header.Set("X-Request-Id", "replay-"+rand.Text())
 	}
@@ -104,7 +105,8 @@ func requestURL(base *url.URL, path string) *url.URL {
 	target.RawPath = rawPath
 	target.Path, _ = url.PathUnescape(rawPath)
 	if target.EscapedPath() != rawPath {
-		// net/url would escape the path. Only the absolute form of RFC 9112, section 3.2.2, keeps such a path.
+		// net/url would re-escape this path, which starts with "//". The only way to send it unchanged is to put the full
+		// URL in the request line (the absolute form of RFC 9112, section 3.2.2).
 		target.Opaque = "//" + base.Host + rawPath
 	}
 	return target

@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The values of the column outcome.
+// These are the possible outcomes of a replayed request, as stored in the "outcome" column.
 const (
 	OutcomeSame    = "same"
 	OutcomeChanged = "changed"
@@ -31,8 +31,8 @@ var Outcomes = []string{OutcomeFailed, OutcomeChanged, OutcomeFailedBefore, Outc
 // Result is the result of replaying one request.
 type Result struct {
 	Recorded *table.Exchange
-	// Replayed has the key, the identity and the request of Recorded, with the new response and the outcome. Its source
-	// is the target's host. Its status is 0 if there was no complete response.
+	// Replayed copies the time, IDs, service, metadata and request of Recorded, and adds the new response and the
+	// outcome. Its source is the target's host. Its status is 0 if there was no complete response.
 	Replayed *table.Exchange
 	// Sent is when the last attempt began. Replayed records that attempt's duration.
 	Sent time.Time

@@ -51,7 +51,8 @@ func (j *job) weight() int64 {
 	return min(int64(requestBytes+2*responseBytes), maxWaitingBytes)
 }
 
-// exceedsWeight reports whether the new response is much larger than weight has assumed.
+// exceedsWeight reports whether the new response is much larger than the recorded one, so that job.weight has
+// underestimated the job's memory.
 func (j *job) exceedsWeight() bool {
 	const toleratedBytes = 256 << 10
 
@@ -168,8 +169,9 @@ func (r *run) dispatch(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 	return ctx.Err()
 }
 
-// awaitTurn reproduces the recorded overlap. It waits for the jobs that had ended when the exchange began, and for the
-// recorded head start of the other jobs. A request without a recorded duration overlaps with nothing.
+// awaitTurn delays a request so that it overlaps with earlier requests only as it did when it was recorded. If an
+// earlier request had already ended then, or has no recorded duration, awaitTurn waits for its replay to finish.
+// Otherwise it waits at most until that replay has run for the recorded gap between the two start times.
 func (r *run) awaitTurn(ctx context.Context, recorded *table.Exchange) error {
 	for _, earlier := range r.running {
 		offset := recorded.Time.Time().Sub(earlier.recorded.Time.Time())

@@ -17,7 +17,7 @@ type Setup struct {
 	Started time.Time `json:"started"`
 	// Host is the host and port of the target's URL. The path is left out, because it can contain a key.
 	Host string `json:"host"`
-	// Model is the name that replaced the recorded one, if any.
+	// Model is the model name that replaced the recorded name in each request. It is empty if names were not replaced.
 	Model string `json:"model,omitempty"`
 
 	Tolerance         float64  `json:"tolerance"`

@@ -69,8 +69,8 @@ func CompareRanks(a, b Rank) int {
 	)
 }
 
-// exceeds reports whether d is a greater change than other, by its kind or by its share. So a refusal exceeds the
-// change from "20 minutes" to "25 minutes", although a number is more severe than wording. Each can exceed the other.
+// exceeds reports whether d has a higher Severity or a higher Share than other. Two differences can exceed each other:
+// changing "20 minutes" to "25 minutes" is more severe, but replacing the answer with a refusal changes a larger share.
 func (d Difference) exceeds(other Difference) bool {
 	return d.Severity > other.Severity || d.Share > other.Share
 }

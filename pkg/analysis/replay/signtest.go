@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// MinSignTestOutputs is how many outputs a [SignTest] needs for a pass. With fewer, its margin is over a third of
-	// the outputs of a model that samples.
+	// MinSignTestOutputs is how many responses a [SignTest] needs in order to pass. With fewer, over a third of a
+	// nondeterministic model's responses could change and still be attributed to chance.
 	MinSignTestOutputs = 20
 	// marginDeviations is the margin of a single test in standard deviations. Chance exceeds it in about 2.3 % of runs.
 	marginDeviations = 2
 )
 
-// SignTest decides whether the changes in one API of one service exceed chance. If the target is the recorded model,
-// its response is as likely as the baseline's to be the outlier among the three.
+// SignTest decides whether the changes in one API of one service exceed chance. Each request has three responses: the
+// recorded one, the target's, and a new one from the original model (the baseline). If the target behaves like the
+// original model, the target and the baseline are equally likely to give the outlier among the three.
 type SignTest struct {
 	// API names the service and the operation that were tested, such as "default/shop chat".
 	API string `json:"api"`
@@ -35,7 +36,8 @@ type SignTest struct {
 
 	// untied counts the responses in which either the target or the baseline is an outlier, but not both.
 	untied int
-	// hasNoise is false if the baseline has repeated every response, or was not asked. Each change then counts.
+	// hasNoise is true if the original model, when asked again, changed any of its responses. If it is false, none of the
+	// target's changes are attributed to chance.
 	hasNoise bool
 }
 

@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package sink builds and sends the CloudEvents of the table server, which describe a model as its agent would.
+// Package sink builds and sends the table server's own CloudEvents, such as drift events. They identify a model by the
+// same attributes as the sidecar's events.
 package sink
 
 import (
@@ -43,7 +44,7 @@ type Sink interface {
 	Send(ctx context.Context, event *cloudevents.Event) error
 }
 
-// HTTP posts events to a URL, in the content mode that the agent would choose.
+// HTTP posts events to a URL. It chooses between CloudEvents' binary and structured mode as the sidecar does.
 type HTTP struct {
 	urlTemplate string
 	client      *http.Client

@@ -156,8 +156,8 @@ func ListCompleteness(ctx context.Context, querier table.Querier, filter table.F
 	}), nil
 }
 
-// sumCompleteness merges the summaries into r.Completeness, and records why more events may be missing. It checks each
-// summary's Limit, because a merge keeps only the earliest, which may be harmless.
+// sumCompleteness merges the summaries into r.Completeness, and records why more events may be missing. It reads that
+// reason (Limit) from each summary, because merging keeps only the earliest reason, which could hide a serious one.
 func (r *Report) sumCompleteness(summaries []completeness.Summary) {
 	r.Completeness = new(completeness.Summary)
 	for _, summary := range summaries {
@@ -212,7 +212,8 @@ func hasRowsWithoutSummary(
 	return mayHaveRows(since, filter.Until)
 }
 
-// lastsUntil reports whether an exchange was still running at a time. Its events may then count on the next day.
+// lastsUntil reports whether an exchange was still running at the time until. If an exchange runs past midnight, its
+// events may be counted in the next day's completeness summary.
 func lastsUntil(x *table.Exchange, until time.Time) bool {
 	if until.IsZero() || x.DurationMS == nil {
 		return false

@@ -22,10 +22,10 @@ import (
 const maxHops = 4
 
 // MostExpensive returns up to limit requests that match a filter and have a known [Prices.Cost], the most expensive
-// first, and the latest first among equals. Of the hops of one request it returns only the first in that order. The
-// rows have their short columns. Files that cannot be read are added to unreadable.
+// first, and the latest first among equals. If several services logged one request, only the highest-ranked row is
+// returned. Files that cannot be read are added to unreadable.
 //
-// It reads the short columns of every match. Its memory grows only with limit.
+// It reads every match, but without bodies or texts ([table.ShortColumns]). Its memory grows only with limit.
 func (p *Prices) MostExpensive(
 	ctx context.Context, querier table.Querier, filter table.Filter, limit int, unreadable *table.UnreadableFiles,
 ) ([]*table.Exchange, error) {

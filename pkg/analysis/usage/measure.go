@@ -22,7 +22,8 @@ type Measure struct {
 	IsSum bool
 
 	isEstimate func(Totals) bool
-	// isExpected reports whether a missing value is a gap in the data. If isExpected is nil, it always is.
+	// isExpected reports whether these requests should have a value. If so, or if isExpected is nil, a missing value is
+	// shown as "unknown" instead of as a dash.
 	isExpected func(Totals) bool
 }
 
@@ -42,7 +43,7 @@ func (m Measure) Describe(totals Totals) string {
 	}
 }
 
-// The measures that need no parameter.
+// These are the predefined measures. [Cost] and [Score] build the measures that depend on an argument.
 var (
 	Requests = newCount("requests", "Requests", func(t Totals) table.Sum {
 		return table.Sum{Total: t.Requests, Count: t.Requests}
@@ -53,7 +54,7 @@ var (
 		Format: format.Count[float64],
 		Unit:   "count",
 		IsSum:  true,
-		// Failures bypass sampling, so only shedding makes their number an estimate.
+		// Sampling keeps all failures, so their count is an estimate only if an overloaded sidecar dropped some.
 		isEstimate: func(t Totals) bool { return t.Failures != int64(t.LoggedFailures) },
 	}
 	FailureRate = Measure{
@@ -91,8 +92,8 @@ var (
 	FirstToken    = newLatency("first_token_p50_ms", "First token", 0.5, firstTokens, isOptional)
 )
 
-// Cost returns the measure of costs. It writes the currency after each amount, unless that is empty. If it is given
-// the totals of a column, it writes all amounts with the same number of decimals.
+// Cost returns the Measure for costs. Amounts are followed by currency, which may be empty. To align a table column,
+// pass its rows as column: all amounts then get the same number of decimals.
 func Cost(currency string, column ...Totals) Measure {
 	measure := Measure{
 		Name:       "cost",

@@ -251,8 +251,9 @@ func (p Price) cost(t Totals) decimal.NullDecimal {
 	addTokens := func(perMillion decimal.NullDecimal, tokens int64) {
 		cost = decimal.NewNullDecimal(cost.Decimal.Add(perMillion.Decimal.Mul(decimal.New(tokens, -6))))
 	}
-	// rest is the input that did not use the cache. It is negative if tokens were both written to the cache and read, so
-	// that the write costs only its surcharge. If writes are cheaper than input, clamp it to avoid a negative cost.
+	// rest counts the input tokens that were neither read from the prompt cache nor written to it. Tokens that were both
+	// are subtracted twice, so rest can be negative. Writing them then costs the write price minus the input price. If
+	// that difference is negative, clamp rest to avoid a negative cost.
 	rest := max(t.InputTokens.Total-t.CachedTokens.Total, 0) - t.CacheWriteTokens.Total
 	if p.CacheWrite.Decimal.LessThan(p.Input.Decimal) {
 		rest = max(rest, 0)

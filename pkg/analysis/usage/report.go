@@ -20,8 +20,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
-// detailFields are what a report groups by besides [Query.By]. So each group has one price, one logger, and one
-// outcome.
+// detailFields are added to [Query.By] when the table is aggregated, so that all requests in a group share their price,
+// their service and component, and their outcome.
 var detailFields = []string{"service", "component", "model", "response_model", "failed", "cancelled"}
 
 // maxScores is the most scores in a report: an aggregation's limit on sums, minus the sums that every report needs.
@@ -88,7 +88,7 @@ type Report struct {
 	mix          hop.Mix
 }
 
-// Row is the usage of the requests that have the same values and step.
+// Row is the usage of one group of requests, which share their [Query.By] values and their time step, such as a day.
 type Row struct {
 	// Values holds the row's value for each field of [Query.By]. NULL is the empty string.
 	Values []string
@@ -111,9 +111,10 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	return r.compute(ctx, querier)
 }
 
-// NewReportWithTimeline is like [NewReport], and computes [Report.Timeline] in the same pass over the table. timeline
-// is query with a Step added, and may begin as late as the first request. Report.Timeline stays nil if the two queries
-// end at different times, or if the timeline exceeds an aggregation's limits on fields or groups.
+// NewReportWithTimeline is like [NewReport], and computes [Report.Timeline] in the same pass over the table. The
+// timeline argument must be a copy of query with Step set, whose start may be moved forward as far as the first
+// request. Report.Timeline stays nil if the two queries end at different times, or if the timeline exceeds an
+// aggregation's limits on fields or groups.
 func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, timeline Query) (*Report, error) {
 	r, err := newEmptyReport(query)
 	if err == nil && timeline.Filter.Until.Equal(query.Filter.Until) {
@@ -125,9 +126,11 @@ func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, ti
 	return r.compute(ctx, querier)
 }
 
-// Regroup returns a report on a part of the requests of r, by other fields, with unsorted rows. It takes one pass over
-// the table for each period of the prices, because it reuses the names of the scores, and checks neither hops nor
-// completeness. The filter must have the engine of r.
+// Regroup returns a report on the subset of r's requests that part selects, grouped by the fields in by. Its rows are
+// unsorted. part.Engine must equal r.Filter.Engine.
+//
+// Regroup needs only one pass over the table for each period with constant prices, because it reuses r's score names,
+// and does not check for lost events or for requests that several services logged.
 func (r *Report) Regroup(ctx context.Context, querier table.Querier, part table.Filter, by []string) (*Report, error) {
 	regrouped, err := newEmptyReport(Query{Filter: part, By: by, TimeZone: r.TimeZone, Prices: r.Prices})
 	if err != nil {
@@ -211,8 +214,8 @@ func (r *Report) compute(ctx context.Context, querier table.Querier) (*Report, e
 	return r, nil
 }
 
-// sampleFilter returns the filter for finding requests that several services logged. For a report from Trino, it covers
-// only the last day, because the table server runs this search itself.
+// sampleFilter returns the filter for finding requests that several services logged. That search always runs on the
+// table server, so for a report that was offloaded to Trino, it covers only the last 24 hours of the period.
 func (r *Report) sampleFilter() table.Filter {
 	filter := r.Filter
 	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-24 * time.Hour)
@@ -336,7 +339,7 @@ func (r *Report) addPeriod(ctx context.Context, querier table.Querier, period ta
 
 	r.Unreadable.Add(result.Unreadable...)
 	if result.Engine == table.EngineTrino {
-		// Keep the first aggregation's time, because later aggregations can only have seen more data.
+		// A report can take several queries. Keep the first one's CompleteUntil, as later ones can only see more data.
 		r.CompleteUntil = cmp.Or(r.CompleteUntil, result.CompleteUntil.Time())
 	}
 	return r.addGroups(query, result.Groups)
@@ -366,7 +369,8 @@ func (r *Report) addGroups(query table.AggregateQuery, groups []table.Group) err
 	return nil
 }
 
-// priceGroup returns the totals of a group with their cost, and records what the warnings need to know about it.
+// priceGroup returns a group's totals, including their cost. For [Report.Warnings], it also records which service
+// logged the requests, and whether their model lacks a price.
 func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed"), value("cancelled"), r.scores)
@@ -385,8 +389,9 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 	return totals
 }
 
-// GroupField returns the field that selects one group of a field of [Query.By]. The group get_order has the requests
-// that call no other tool, but the condition tool=get_order also matches a request that calls several.
+// GroupField returns the field to filter on to select exactly one group of a report that is grouped by the field by.
+// The two differ only for tools: the group get_order holds the requests that call only that tool, whereas the filter
+// tool=get_order also matches requests that call other tools too.
 func GroupField(by string) string {
 	if by == table.ToolField {
 		return "called_tools"

@@ -24,7 +24,8 @@ const (
 	// MaxFailureRate is the share of failures from which a service is failing.
 	MaxFailureRate = 0.05
 
-	// serviceSteps is the number of steps per period. An unaligned period spans one more.
+	// serviceSteps is the number of time steps into which [ListServices] divides a period. A period that does not start
+	// on a step boundary spans one more.
 	serviceSteps = 24
 )
 
@@ -50,8 +51,8 @@ type Component struct {
 
 // Outage counts the requests that a component's problem affects.
 type Outage struct {
-	// Start is when the current run of time steps with mostly affected requests began. It is zero if the counts cover the
-	// whole period instead. The problem itself can be older.
+	// Start is the start of the outage: in every time step with examined requests since then, most were affected. The
+	// problem itself can be older. Start is zero if there is no such outage, and the counts then cover the whole period.
 	Start time.Time
 	// Affected counts the bad requests among the Examined ones. Both include sampling weights if IsEstimate is set.
 	Affected, Examined int64
@@ -63,9 +64,9 @@ func (o Outage) Share() float64 {
 	return float64(o.Affected) / float64(max(o.Examined, 1))
 }
 
-// Failing returns the requests by which a component counts as failing. If most responses of the latest step are
-// failures, it returns the requests since that outage began. Otherwise it returns all requests, without a Start, and
-// the component is failing if their failure rate reaches [MaxFailureRate].
+// Failing reports whether a component is failing, and returns the request counts that show it. If most responses in the
+// latest time step are failures, it is failing, and the counts cover the time since that outage began. Otherwise they
+// cover the whole period, Start is zero, and it is failing if the failure rate reaches [MaxFailureRate].
 func (c Component) Failing() (outage Outage, isFailing bool) {
 	return c.findOutage(func(t Totals) (int64, int64) { return t.Failures, t.Answered() })
 }
@@ -96,7 +97,7 @@ func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Outag
 	return outage, outage.Share() >= MaxFailureRate
 }
 
-// IsFailing reports whether a component is failing or abandoned.
+// IsFailing reports whether [Component.Failing] or [Component.Abandoned] is true for any of the service's components.
 func (s *Service) IsFailing() bool {
 	return slices.ContainsFunc(s.Components, func(c Component) bool {
 		_, isFailing := c.Failing()
@@ -185,8 +186,9 @@ func (set serviceSet) addReport(report *Report) {
 	}
 }
 
-// addHistory adds the completeness summaries, and the services from before the period. The summaries record each day's
-// last event, which saves reading a month of files. A team cannot see them, and reads its few files.
+// addHistory adds the completeness summaries to the set, and the services that were seen before the period. It finds
+// those services in the summaries, which record each day's last event. Without summaries, as for a caller who is
+// restricted to one team, it queries the rows of the preceding [SilentDays] instead.
 func (set serviceSet) addHistory(
 	ctx context.Context, querier table.Querier, period table.Filter,
 ) ([]*table.UnreadableError, error) {

@@ -16,8 +16,8 @@ import (
 // RevisionFields identify a Revision.
 var RevisionFields = []string{"namespace", "service", "revision"}
 
-// aggregate answers the query for a part of the period. If the report has a timeline, it runs one finer aggregation,
-// and derives both the answer and that part of the timeline from it.
+// aggregate runs a query that covers part of the report's period. If the report has a timeline, it also groups by time
+// step and Revision, so that a single query yields both the result and the timeline's data.
 func (r *Report) aggregate(
 	ctx context.Context, querier table.Querier, query table.AggregateQuery,
 ) (table.Aggregation, error) {
@@ -41,13 +41,14 @@ func (r *Report) aggregate(
 	}
 	revisions := slices.Concat(r.Revisions, rollUp(result.Groups, fine.GroupBy, RevisionFields, false))
 	r.Revisions = rollUp(revisions, RevisionFields, RevisionFields, false)
-	// Merge before pricing, because the cost of inconsistent token counts depends on how they are grouped.
+	// Merge back to the query's own grouping before costs are computed, so that a timeline does not change them. Costs
+	// depend on the grouping if token counts are inconsistent, such as more cached tokens than input tokens.
 	result.Groups = rollUp(result.Groups, fine.GroupBy, query.GroupBy, false)
 	return result, err
 }
 
-// rollUp merges the groups that agree in the kept fields, and in their step if keepsSteps is true. A merged group has
-// the earliest Start.
+// rollUp regroups by kept, a subset of the fields that the groups are keyed by. If keepsSteps is true, different time
+// steps stay separate. A merged group has the earliest Start of its members.
 func rollUp(groups []table.Group, fields, kept []string, keepsSteps bool) []table.Group {
 	var merged []table.Group
 	indexes := map[rowKey]int{}

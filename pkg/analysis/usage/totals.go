@@ -49,8 +49,8 @@ var (
 	histograms = []string{"duration_ms", "first_token_ms"}
 )
 
-// newTotals converts a group whose requests agree in the columns failed and cancelled. It does not price them.
-// The group's last sums are for the scores with the given names.
+// newTotals converts an aggregation group to Totals, without costs. failed and cancelled are the values that all of the
+// group's rows have in those columns. group.Sums ends with one sum for each name in scores.
 func newTotals(group table.Group, failed, cancelled string, scores []string) Totals {
 	t := Totals{Logged: group.Exchanges, Requests: group.Weight, WithoutTokens: group.Sums[4].Total}
 	// Leave the token counts unknown if input and output are both 0, which some servers report instead of counting.

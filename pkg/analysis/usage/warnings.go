@@ -37,7 +37,8 @@ func (r *Report) Warnings() []string {
 			"of all teams. The weights of logged requests already count them, unless those requests were erased."+keyCaveat,
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests), strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():
-		// A weight can come from sampling or shedding, and recently shed events are not counted yet, so name both.
+		// Mention both sampling and load shedding. A row's weight does not show its cause, and recently shed events are not
+		// yet counted in Completeness.Shed.
 		warn("Totals are estimates: %s of about %s requests were logged, because of sampling or shedding."+keyCaveat,
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests))
 	}
@@ -68,17 +69,20 @@ func (r *Report) MixesHops() bool {
 	return len(r.mix) > 0
 }
 
-// HopConditions returns the conditions with which the report would count each request once, or nil if it does.
+// HopConditions returns the filter conditions to add so that a request logged by several services, such as a gateway
+// and its model, counts only once. It returns nil if each request already counts once.
 func (r *Report) HopConditions() []table.Comparison {
 	return r.mix
 }
 
-// MayLackUnflushed reports whether Trino has answered for a period that ends after CompleteUntil.
+// MayLackUnflushed reports whether the report may lack recent rows. That is the case if Trino, which sees only flushed
+// rows, computed it for a period that ends after CompleteUntil.
 func (r *Report) MayLackUnflushed() bool {
 	return r.Filter.Engine == table.EngineTrino && (r.Filter.Until.IsZero() || r.Filter.Until.After(r.CompleteUntil))
 }
 
-// EngineNote returns a sentence saying that Trino computed the report, or "" if it did not or a warning says so.
+// EngineNote returns a sentence saying that Trino computed the report. It returns "" for another engine, and if
+// [Report.Warnings] already mentions Trino.
 func (r *Report) EngineNote() string {
 	if r.Filter.Engine != table.EngineTrino || r.MayLackUnflushed() {
 		return ""

@@ -98,15 +98,17 @@ func (t receivingTable) explainAbsence(broker, name string) Result {
 		tablePortName, t.servers[0].Namespace)
 }
 
-// findAbsentEvent reports whether the Broker has accepted an event of the model that the table should have received,
-// and has not. age is the time since then, for the oldest event that proves it. Reports do not count, so an idle model
-// has no such event.
+// findAbsentEvent reports whether the Broker has accepted an event of the model that should have reached the table, but
+// has not. It looks at each sidecar's last accepted event, and age is the age of the oldest one that is absent. Report
+// events are ignored, so isAbsent is false for a model that has had no requests.
 func (t receivingTable) findAbsentEvent(m *Model) (age time.Duration, isAbsent bool) {
 	if !t.getsAllExchanges() {
 		return 0, false
 	}
 
-	// Only events after all cutoffs prove a loss. Earlier events may have arrived, or met an older filter.
+	// An event is known to be lost only if the Broker accepted it after each table server's start and last accepted
+	// event, and after each Trigger's last change. An earlier event may have arrived, or been rejected by an older
+	// filter.
 	var cutoffs []time.Time
 	for _, server := range t.servers {
 		cutoffs = append(cutoffs, server.metrics().startTime(), server.metrics().lastEvent("accepted").Add(arrivalSlack))
@@ -162,8 +164,8 @@ func (t receivingTable) getsAllExchanges() bool {
 	return true
 }
 
-// countMissingEvents returns the model's share of the metric sidenote_table_missing_events. Servers that share a table
-// count the same events.
+// countMissingEvents sums the model's series of the metric sidenote_table_missing_events. For each series, it takes the
+// highest value among the servers, because servers that share a table count the same events.
 func (t receivingTable) countMissingEvents(m *Model) uint64 {
 	service := cmp.Or(m.Settings.InferenceService, m.Settings.Service)
 	ownLabels := fmt.Sprintf(",model_namespace=%q,service=%q}", m.Settings.Namespace, service)
@@ -179,8 +181,8 @@ func (t receivingTable) countMissingEvents(m *Model) uint64 {
 	return sum(bySeries)
 }
 
-// awaitArrivals asks a table again while it lacks an event that may be in transit. Otherwise the first request after a
-// pause would look lost.
+// awaitArrivals polls a table's metrics for up to transitTime, while an event that the Broker has just accepted has not
+// arrived. Otherwise the first request after an idle period would look lost.
 func (c *collector) awaitArrivals(s *Snapshot) {
 	const interval = time.Second
 	for waited := time.Duration(0); waited < transitTime; waited += interval {

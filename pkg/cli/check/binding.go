@@ -76,7 +76,8 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 	candidates := slices.Concat(s.ClusterBindings.Items, s.Bindings.Items)
 	slices.SortFunc(candidates, func(a, b Binding) int { return selection.ComparePrecedence(&a, &b) })
 	if s.hasOptedOut() {
-		// No binding applies. Report a LoggerBinding first, as it shows that someone expects this namespace's events.
+		// The namespace has not opted in, so no binding applies. Prefer to report a LoggerBinding over a
+		// ClusterLoggerBinding, because it shows that someone expects events from this particular namespace.
 		candidates = slices.Concat(s.Bindings.Items, s.ClusterBindings.Items)
 	}
 
@@ -95,7 +96,8 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 	return models
 }
 
-// describeService names a Knative Service as its events do: by its KServe InferenceService, if it has one.
+// describeService returns the Model for a Knative Service. If the Service belongs to a KServe InferenceService, the
+// model takes the name of the InferenceService, as its events do.
 func describeService(service *KnativeService) *Model {
 	model := &Model{
 		Name:     service.Name,
@@ -163,7 +165,8 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	injector := m.service.Spec.Template.Annotations[bindings.BindingAnnotationKey]
 	hasClusterBinding := strings.HasPrefix(injector, "ClusterLoggerBinding ")
 	if m.binding != nil && m.binding.Namespace != "" {
-		// Ask the LoggerBinding's status whether a ClusterLoggerBinding overrides it. The annotation may be outdated.
+		// Use the LoggerBinding's status to see whether a ClusterLoggerBinding overrides it. The binding annotation on the
+		// Knative Service's template may be outdated.
 		subject := m.subject(s)
 		hasClusterBinding = subject != nil &&
 			slices.ContainsFunc(subject.Problems, func(p Problem) bool { return p.Reason == "ClusterBindingApplies" })

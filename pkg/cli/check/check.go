@@ -190,8 +190,8 @@ func confirmNotLogged(model *Model, result Result) Result {
 	return result
 }
 
-// findBlockingStep returns the failed step that keeps the steps after step from running, given the results of step.
-// That is step itself, or an earlier one that it depends on: "logger" is blocked by "controller", for example.
+// findBlockingStep reports whether the results of a step prevent the model's later steps from running. failed is the
+// cause: either step itself, or an earlier step that blocked it, as "controller" can block "logger".
 func findBlockingStep(step Step, results []Result) (failed Step, isBlocked bool) {
 	if step.isFatal() && hasFailure(results) {
 		return step, true
@@ -254,8 +254,8 @@ func merge(results []Result) []Result {
 	return merged
 }
 
-// expandNames replaces workloadName and modelName. It repeats their line for the first few models, so that each command
-// works when it is pasted.
+// expandNames replaces the placeholders {workload} and {name} in a remedy. It repeats a line with a placeholder for
+// each of the first maxLineNames models, so that each command works when it is pasted.
 func expandNames(remedy string, models []*Model) string {
 	if len(models) == 0 {
 		return remedy

@@ -50,8 +50,9 @@ type Cluster interface {
 	GetFromPod(ctx context.Context, namespace, pod string, port int, path string) ([]byte, error)
 }
 
-// Collect takes a snapshot. The number of its requests does not depend on the number of models. What cannot be read
-// is recorded in the snapshot, so it fails only if no kind of model can be listed or ctx is done.
+// Collect reads the cluster into a Snapshot. The number of its requests does not depend on the number of models. Failed
+// reads are recorded in the snapshot. Collect itself fails only if the namespace name is invalid, if neither
+// Deployments nor Knative Services can be listed, or if ctx is done.
 func Collect(ctx context.Context, cluster Cluster, options Options, now time.Time) (*Snapshot, error) {
 	if !isNamespaceName(options.Namespace) {
 		return nil, fmt.Errorf("invalid namespace %q: correct -n", options.Namespace)
@@ -167,7 +168,7 @@ func (c *collector) isAbsent(r resource, err error) bool {
 	return apierrors.IsNotFound(err)
 }
 
-// allNamespaces is the namespace of a list across namespaces.
+// allNamespaces is passed in place of a namespace name to list a resource in every namespace.
 const allNamespaces = "all namespaces"
 
 func withLabels(selector string) url.Values {
@@ -281,7 +282,7 @@ func (c *collector) readPod(pod *corev1.Pod, port int, path string) ([]byte, err
 // errNoAdminPort is the error of an agent that cannot be asked.
 var errNoAdminPort = errors.New("the sidecar has no status port")
 
-// askAgents starts to read the status of up to limit agents: one of each model, then a second, and so on.
+// askAgents reads the status of up to limit sidecars in the background. It picks them round-robin across the models.
 func (c *collector) askAgents(models []*Model, limit int) {
 	asked := 0
 	for i, hasMore := 0, true; hasMore; i++ {

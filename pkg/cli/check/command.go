@@ -97,8 +97,8 @@ func runCheck(ctx context.Context, cluster *kube.Flags, options Options) (*Repor
 // kubectlLine matches the start of a command in a remedy.
 var kubectlLine = regexp.MustCompile(`(?m)^kubectl `)
 
-// kubectlCommand returns the start of a kubectl command for the cluster that the flags select. Without them, a pasted
-// remedy would change another cluster.
+// kubectlCommand returns "kubectl " followed by the user's --kubeconfig and --context flags, if any. Without those
+// flags, a suggested command could change the wrong cluster.
 func kubectlCommand(cluster *kube.Flags) string {
 	command := "kubectl "
 	for _, flag := range [][2]string{{"--kubeconfig", cluster.Kubeconfig}, {"--context", cluster.Context}} {

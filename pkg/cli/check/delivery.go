@@ -98,7 +98,8 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		result = warningf("the sink has not answered for %s", formatAge(waiting)).
 			withRemedy("%s", deliveryRemedy(s, m, failure, readLog))
 	case status.Events.FailingSeconds > 0:
-		// The circuit breaker is open, although an attempt from before it opened has succeeded since.
+		// The sidecar's circuit breaker is open, so report a failure even though the last delivery succeeded. That delivery
+		// started before the breaker opened.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
 			withRemedy("The sidecar's log has the status:\n%s", readLog)
 	case status.Shedding:
@@ -122,8 +123,9 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	return &result
 }
 
-// deliveries returns the sidecar's delivery history. a.Status must be set. If an exchange's event caused the last
-// error, it ignores reports, because a sink can accept reports while it rejects exchanges.
+// deliveries returns the sidecar's delivery history. a.Status must be set. If the last error was for an event of an
+// exchange, and no such event has succeeded since, the history excludes report events. A sink can accept reports while
+// it rejects requests and responses.
 func (a *Agent) deliveries() egress.History {
 	sink := a.Status.Sink
 	if sink.Exchanges.IsFailing() && sink.Exchanges.LastError.Time.Equal(sink.LastError.Time) {
@@ -139,7 +141,7 @@ func describeFailing(agent *Agent) Result {
 	age := status.Time.Sub(failure.Time)
 	result := failuref("%s (%s ago)", describeFailure(failure), formatAge(age))
 
-	// These statuses are about one event, so they do not mean that the next one fails.
+	// These HTTP statuses reject the content of one event, so the sink may still accept the next event.
 	isAboutContent := slices.Contains([]int{
 		http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType,
 		http.StatusUnprocessableEntity,
@@ -275,8 +277,8 @@ func meshRemedy(failure egress.Failure, sinkNamespace string) string {
 		" must allow them."
 }
 
-// subscriberCommands returns a line with a command for each of the first subscribers that get the model's events. It
-// omits table servers, whose own step reports their failures.
+// subscriberCommands returns commands for inspecting up to maxListedNames subscribers of the model's events, each on a
+// new line. It omits table servers, because the step "table" reports their failures.
 func subscriberCommands(s *Snapshot, m *Model) string {
 	var lines []string
 	for _, match := range s.matchTriggers(m) {
@@ -332,7 +334,7 @@ func deniedByBrokerRemedy(s *Snapshot, broker *Broker, failure egress.Failure) s
 		sender, broker.Namespace, strings.Join(policies, " "))
 }
 
-// describeCounts sums up agents that have no problem at present.
+// describeCounts returns one result with the total event counts of sidecars that have no current delivery problem.
 func describeCounts(m *Model, agents []*Agent) Result {
 	var sent, fromRequests, deadLettered, pending uint64
 	lost := make(map[string]uint64)
@@ -360,7 +362,7 @@ func describeCounts(m *Model, agents []*Agent) Result {
 	switch {
 	case fromRequests == 0:
 		result = infof("no request has been logged yet")
-		// Health probes are filtered by path too, so this count does not prove a misconfiguration.
+		// The paths setting has excluded some requests. Give only a hint, because they may all have been health probes.
 		if len(m.Settings.Paths) > 0 && filtered[event.FilteredPath] > 0 {
 			result = result.withRemedy("If the model has had one, add its path to paths in %s.", m.Logger)
 		}

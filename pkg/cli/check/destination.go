@@ -42,7 +42,8 @@ var errTooManyNamespaces = errors.New("not read, because the events go to many n
 
 // destination is a sink or a subscriber. It keeps neither the path nor the query of a URL, which can be secrets.
 type destination struct {
-	// kind is one of the constants, the kind of another referenced object, or empty for a host outside the cluster.
+	// kind is kindBroker, kindService, kindKnativeService, or the Kind of any other referenced object. It is empty for a
+	// host outside the cluster.
 	kind            string
 	namespace, name string
 	// origin is the scheme, host and port of the URL. It is empty if there is no URL.
@@ -52,8 +53,8 @@ type destination struct {
 	isAmbiguous bool
 }
 
-// newDestination describes what a reference names, or else what a URL addresses. Either may be missing. namespace is
-// the sender's namespace, the default for an unqualified reference or host.
+// newDestination returns the destination for ref, or for rawURL if ref is nil. rawURL may be empty. namespace is the
+// sender's namespace, the default for an unqualified reference or host.
 func newDestination(ref *loggerspec.ObjectReference, rawURL, namespace string) destination {
 	d := parseDestination(rawURL, namespace)
 	if ref == nil {
@@ -113,7 +114,8 @@ func (s *Snapshot) sinkDestination(m *Model) destination {
 	return s.refine(newDestination(m.SinkRef, m.Settings.Sink.URL, s.Namespace))
 }
 
-// refine decides what a host name stands for, once the objects of its namespace have been read.
+// refine corrects a destination that was assumed to be a Service, once its namespace has been read. If no such Service
+// exists, the destination may turn out to be a Knative Service or a host outside the cluster.
 func (s *Snapshot) refine(d destination) destination {
 	objects, isRead := s.Destinations[d.namespace]
 	switch {

@@ -33,7 +33,7 @@ type FilterLog struct {
 	Err error
 }
 
-// readFilterLog reads the log of the filter that serves an in-memory Broker, and waits for it.
+// readFilterLog reads the last minute's logs of an in-memory Broker's mt-broker-filter pods. It blocks until done.
 func (c *collector) readFilterLog(broker *Broker) FilterLog {
 	namespace := broker.systemNamespace()
 	podResource := resource{"", "v1", "pods"}

@@ -30,7 +30,7 @@ const (
 
 	// kserveController is the value of nameLabelKey on the Deployment of KServe.
 	kserveController = "kserve-controller-manager"
-	// llmController is the value of nameLabelKey on the Deployment and the pods of llmProject.
+	// llmController is the value of nameLabelKey on the Deployment and the pods of KServe's LLM controller.
 	llmController = "llmisvc-controller-manager"
 
 	// minKubernetes is the oldest version on which the control plane starts, unless minKubernetesVariable is set.
@@ -45,7 +45,7 @@ type project struct {
 	step  Step
 	title string
 	group string
-	// label is the value of nameLabelKey on its Deployments.
+	// label is the value of nameLabelKey on the project's Deployments.
 	label string
 	// tested is the version that Sidenote is tested with, as docs/install/README.md states it.
 	tested string
@@ -60,7 +60,7 @@ var projects = []project{
 // llmProject is KServe's controller for LLMInferenceServices, which is installed independently of the main controller.
 var llmProject = project{StepKServe, "KServe's LLM controller", kserveGroup, llmController, "0.20"}
 
-// systemSelector selects the Deployments of Sidenote and of the projects, in whichever namespace they are installed.
+// systemSelector returns a label selector for the Deployments of Sidenote, Knative and KServe.
 func systemSelector() string {
 	labels := []string{"sidenote", llmController}
 	for _, p := range projects {
@@ -69,7 +69,7 @@ func systemSelector() string {
 	return nameLabelKey + " in (" + strings.Join(labels, ",") + ")"
 }
 
-// checkInstallation decides the steps that do not belong to a model.
+// checkInstallation runs the checks that are not specific to one model, such as the Kubernetes version.
 func checkInstallation(s *Snapshot) []Result {
 	var results []Result
 	add := func(step Step, found ...Result) {
@@ -105,7 +105,8 @@ func checkKubernetes(s *Snapshot) Result {
 	name := s.Version.Value.GitVersion
 	parsed, err := version.ParseGeneric(name)
 	isOld := err == nil && parsed.LessThan(version.MustParseGeneric(minKubernetes))
-	// Warn only if the controller is down. If it runs on an old cluster, its minimum version was overridden.
+	// Warn of an old Kubernetes version only if the controller is down. If the controller runs on such a cluster, the
+	// user has already overridden its minimum version.
 	controller := s.component(bindingController)
 	if isOld && controller != nil && controller.Status.ReadyReplicas == 0 {
 		return warningf("Kubernetes %s may be too old for the control plane", name).
@@ -169,7 +170,8 @@ func checkControllers(s *Snapshot) []Result {
 	}
 
 	results := []Result{checkComponent(s, bindingController)}
-	// Check this controller only if it is deployed or needed. Its API group proves nothing, as KFServing uses it too.
+	// Check the InferenceService controller only if it is deployed, or a model needs it. The presence of its API group
+	// does not mean that it should be running, because KFServing uses the same group.
 	if s.component(inferenceServiceController) != nil || s.isNeeded(inferenceServiceController) {
 		results = append(results, checkComponent(s, inferenceServiceController))
 	}
@@ -232,8 +234,8 @@ func checkModels(s *Snapshot) []Result {
 			results = append(results, unread(err))
 		}
 	}
-	// Report these errors only if no model was found. Pods reveal most LLMInferenceServices and StatefulSets, and listing
-	// LLMInferenceServices is also forbidden where they are not installed.
+	// Report a failure to list these resources only if no model was found. Most LLMInferenceServices and StatefulSets are
+	// also found through their pods, and listing LLMInferenceServices can return 403 even if their CRD is not installed.
 	if err := cmp.Or(s.LLMServices.Err, s.StatefulSets.Err, s.Pods.Err); err != nil && len(s.Models) == 0 {
 		results = append(results, unread(err))
 	}

@@ -163,8 +163,9 @@ func queueProxyStatusPort(pod *corev1.Pod) int {
 	return agentconfig.QueueProxyStatusPort(variable.Value)
 }
 
-// setSettings derives the model's settings and sink. A running agent polls its settings, so the logger is more recent
-// than the agent's arguments. logger is nil if it could not be read, and sink if the controller reports no address.
+// setSettings computes the model's expected settings and sink. The logger spec takes precedence over the sidecar's
+// arguments, because a running sidecar polls the controller for changes. logger is nil if it could not be read. sink is
+// nil if the controller reports no address.
 func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *Address) {
 	config := agentconfig.Default()
 	revision := ""
@@ -185,7 +186,8 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		m.SinkRef = new(*ref)
 		m.SinkRef.Namespace = cmp.Or(ref.Namespace, s.Namespace)
 	}
-	// Ignore the problems found here. The controller reports them, based on the cluster's actual deny lists.
+	// Ignore the problems that Resolve finds with the default policy. The controller knows the cluster's actual deny
+	// lists, and reports such problems in its status.
 	dynamic, _ := loggerspec.Resolve(*logger, m.Metadata, loggerspec.DefaultPolicy())
 	if dynamic != nil {
 		if m.service != nil && revision != "" {
@@ -202,7 +204,8 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 	m.Settings = config.SettingsFor(revision, dynamic)
 }
 
-// checkObserved reports that the controller is down, or has not processed an object's latest change, or returns nil.
+// checkObserved returns a result if the controller is down, or has not processed the object's latest generation.
+// Otherwise it returns nil.
 func (m *managedModel) checkObserved(s *Snapshot, object *metav1.ObjectMeta, status *ObjectStatus) []Result {
 	if s.isDown(m.controller) {
 		return []Result{blockedBy(StepController)}
@@ -329,7 +332,8 @@ func (m *managedModel) checkTraffic(s *Snapshot) []Result {
 		"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)}
 }
 
-// checkQueueProxy marks the step as skipped if the model needs Sidenote's queue-proxy, but no status confirms it.
+// checkQueueProxy returns a skipped result if the sidecar is meant to run inside queue-proxy, but the controller's
+// status does not confirm that Knative uses Sidenote's queue-proxy image. Otherwise it returns nil.
 func (m *managedModel) checkQueueProxy(*Snapshot) []Result {
 	needsQueueProxy := slices.ContainsFunc(m.routes, func(r route) bool { return r.container == queueProxyContainer })
 	templateContainer, _ := findAgent(&m.service.Spec.Template)

@@ -277,7 +277,8 @@ func agentImage(pod *corev1.Pod) string {
 	return ""
 }
 
-// restartRemedy says how to replace the pods. KServe copies every annotation to the pod template, in both modes.
+// restartRemedy tells the user to restart the pods by changing an annotation. That works in both Knative and Standard
+// mode, because KServe copies every annotation to the pod template.
 func restartRemedy(s *Snapshot) string {
 	return fmt.Sprintf("Restart the model by changing any annotation:\n"+
 		"kubectl -n %s annotate --overwrite %s %s restart=$RANDOM", s.Namespace, kserveResource, modelName)
@@ -347,7 +348,7 @@ func (m *kserveModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	return results
 }
 
-// checkImages reports KServe's own agent, in the ConfigMap or in a pod.
+// checkImages reports a problem if KServe's ConfigMap or a pod uses KServe's agent image instead of Sidenote's.
 func (m *kserveModel) checkImages(s *Snapshot) []Result {
 	original := 0
 	for _, pod := range m.pods {

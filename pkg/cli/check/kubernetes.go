@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// workload is what the steps read of a Deployment or a StatefulSet.
+// workload holds the fields of a Deployment or a StatefulSet that the checks need.
 type workload struct {
 	meta     *metav1.ObjectMeta
 	replicas int32
@@ -72,7 +72,7 @@ func isPodReady(pod *corev1.Pod) bool {
 	return findPodCondition(pod, corev1.PodReady, corev1.ConditionTrue) != nil
 }
 
-// findPodCondition returns the condition of a type if it has the status, or else nil.
+// findPodCondition returns the pod's condition with the given type and status, or nil.
 func findPodCondition(
 	pod *corev1.Pod,
 	conditionType corev1.PodConditionType,

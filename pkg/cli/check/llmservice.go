@@ -302,8 +302,8 @@ func (m *llmModel) explainNoPods(s *Snapshot) Result {
 	return failuref("%s", message).withRemedy("See why:\nkubectl -n %s describe llmisvc %s", s.Namespace, workloadName)
 }
 
-// checkProxy asks the agents whether they have taken vLLM's port. KServe's probes use that port, so if they pass while
-// the agent still waits, vLLM answers them itself.
+// checkProxy checks that the sidecar has taken over vLLM's original port, which KServe's probes use. If the vLLM
+// container is ready while the sidecar is not, vLLM still listens on that port, and requests bypass the sidecar.
 func (m *llmModel) checkProxy(*Snapshot) []Result {
 	var unasked error
 	isServing := false

@@ -20,7 +20,8 @@ var tableService = regexp.MustCompile(`^sidenote-table(-\d+)?$`)
 type TableLocations struct {
 	// Namespaces lists the namespaces in which the tables run, in alphabetical order.
 	Namespaces []string
-	// Gap is why there may be further tables, such as a missing right. It is nil if every event was followed.
+	// Gap is the reason why Namespaces may be incomplete, such as a missing permission. It is nil if the models, their
+	// sinks and the Triggers could all be read.
 	Gap error
 }
 
@@ -76,7 +77,8 @@ func locateTables(s *Snapshot) TableLocations {
 	return TableLocations{Namespaces: slices.Compact(namespaces), Gap: gap}
 }
 
-// ownSubscribers returns the subscriber of each Trigger in the namespace. These may store deleted models' events.
+// ownSubscribers returns the subscriber of each Trigger in the namespace, whether or not the Trigger matches a model. A
+// table among them may still store the events of a model that has been deleted.
 func (s *Snapshot) ownSubscribers() []destination {
 	var subscribers []destination
 	for _, trigger := range s.objectsIn(s.Namespace).Triggers.Items {

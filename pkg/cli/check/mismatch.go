@@ -58,7 +58,7 @@ func failIgnoredFilters(t *Trigger, name string) Result {
 	isShard := strings.Contains(t.formatFilter(), `"prefix":{"agentinstance":`)
 	switch {
 	case isExact:
-		// Merge both filters, so that the suggested Trigger matches no more events than the old Trigger.
+		// Merge spec.filter and spec.filters, so that the suggested filter keeps the attributes of both.
 		attributes := make(map[string]string)
 		maps.Copy(attributes, t.Spec.Filter.Attributes)
 		maps.Copy(attributes, exact)

@@ -31,8 +31,8 @@ type Model struct {
 	// Workload is the name of the Knative Service or Deployment that runs the pods.
 	Workload string
 
-	// Settings are those that the agent should follow, as far as the cluster's objects tell, with defaults applied.
-	// They have the sink's URL and the attributes.
+	// Settings are the sidecar's expected settings, including the sink's URL and the attributes. They are derived from
+	// the cluster's objects, with defaults applied.
 	Settings agentconfig.Settings
 	// SinkRef is the object that the logger names as its sink, with its namespace. It is nil for a URL, and if unknown.
 	SinkRef *loggerspec.ObjectReference
@@ -57,7 +57,8 @@ type Model struct {
 	controller string
 	// problems are those that the controller reports for this model.
 	problems []Problem
-	// truncated lists the problem types that were cut from a binding's status, and so may affect this model unseen.
+	// truncated is set if the binding's size-limited status has no entry for this model. It lists the types of problems
+	// that the status leaves out, any of which may affect this model.
 	truncated []string
 	// matches caches the result of Snapshot.matchTriggers.
 	matches []*triggerMatch

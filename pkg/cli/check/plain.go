@@ -79,7 +79,7 @@ func findPlainModels(s *Snapshot, models []*Model) []*Model {
 	return models
 }
 
-// workloads returns the Deployments and the StatefulSets by their Model.Resource.
+// workloads returns the Deployments under the key "deployment", and the StatefulSets under "statefulset".
 func (s *Snapshot) workloads() map[string][]*workload {
 	workloads := make(map[string][]*workload)
 	for i := range s.Deployments.Items {
@@ -189,8 +189,8 @@ func (m *plainModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	return append(results, services...)
 }
 
-// checkStartOrder reports an init container that keeps the model server from starting. The agent waits for the model
-// server, and the kubelet starts that only after the agent.
+// checkStartOrder detects a deadlock when the sidecar is an init container. The kubelet never starts the model server
+// if the sidecar lacks restartPolicy: Always, or has a startup probe that waits for the model server.
 func (m *plainModel) checkStartOrder() []Result {
 	agent := findFunc(m.template.Spec.InitContainers, func(c *corev1.Container) bool {
 		return c.Name == sidecarContainer

@@ -67,7 +67,8 @@ func checkSink(s *Snapshot, m *Model) []Result {
 	return []Result{found}
 }
 
-// checkReceiver decides whether something runs behind a sink or a subscriber. name is its subject in the message.
+// checkReceiver checks that the Service or Knative Service of a sink or a subscriber can receive events. name is what
+// the result's message calls the destination.
 func checkReceiver(s *Snapshot, d destination, name string) Result {
 	objects := s.objectsIn(d.namespace)
 	switch d.kind {

@@ -340,8 +340,9 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 	name := s.qualify(server.Namespace, server.Name)
 	readLog := fmt.Sprintf("kubectl -n %s logs deploy/%s", server.Namespace, server.Name)
 
-	// isRefusing reports a recent refusal that still applies: the server has accepted nothing since, or this model's
-	// sidecar still fails. A shared server may accept other models' events meanwhile.
+	// isRefusing reports whether the table server recently refused an event with the given result, and the problem
+	// persists: the server has accepted nothing since, or this model's sidecar still gets 500 or one of directStatuses.
+	// The sidecar is consulted because a shared server may keep accepting the events of other models.
 	isRefusing := func(result string, directStatuses ...int) bool {
 		last := metrics.lastEvent(result)
 		isAgentRefused := hasAgent(m, func(h egress.History) bool {

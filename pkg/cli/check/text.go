@@ -97,7 +97,7 @@ func (r *Report) Summary() string {
 	}
 }
 
-// foldSkipped joins the steps that were skipped for the same reason into the line of the first.
+// foldSkipped merges the results that were skipped for the same reason and the same models, so they print as one line.
 func foldSkipped(results []Result) []Result {
 	var folded []Result
 	others := make(map[int][]string)

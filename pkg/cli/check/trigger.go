@@ -69,8 +69,9 @@ func (t *Trigger) effectiveFilters(class string) []json.RawMessage {
 	attributes := maps.Clone(t.Spec.Filter.Attributes)
 	switch {
 	case class == classRabbitMQ:
-		// Only spec.filter becomes the binding to a headers exchange (reconcileBinding in eventing-rabbitmq). RabbitMQ
-		// compares an empty value literally, and renames the content type.
+		// The RabbitMQ Broker applies only spec.filter, by matching message headers (reconcileBinding in
+		// eventing-rabbitmq). An empty value is no wildcard there, and datacontenttype has another name, so a filter with
+		// either never matches.
 		for name, value := range attributes {
 			if value == "" || name == "datacontenttype" {
 				return []json.RawMessage{json.RawMessage(`{"cesql": "FALSE"}`)}
@@ -151,7 +152,7 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	builder := event.NewBuilder(settings, "", "")
 	for _, template := range builder.ExchangeTemplates() {
 		if isInMemory {
-			// This Broker filters events after HTTP transport, which trims the spaces around header values.
+			// The in-memory Broker filters on attributes from HTTP headers, which have lost their surrounding spaces.
 			for name, value := range template.Fixed {
 				template.Fixed[name] = strings.Trim(value, " ")
 			}
@@ -170,7 +171,8 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	drift.Fixed["type"] = monitor.EventType
 	others = append(others, eventSet{"drift", drift})
 
-	// Predict exchange events and the score events that answer them. Both carry most attributes of a response event.
+	// Predict the table's exchange events, and the score events that subscribers send in reply. Both types carry most
+	// attributes of a response event.
 	for _, other := range []struct{ kind, eventType string }{
 		{"exchange", exchangeevent.Type},
 		{"score", table.ScoreEventType},
@@ -185,8 +187,8 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	return exchanges, others
 }
 
-// omits reports whether the running agents say that they do not send an attribute. The logger can list more than they
-// send, because of the cluster's deny lists, or because its latest change has not reached them.
+// omits reports whether at least one sidecar has returned its status, and none of those sends the attribute. An
+// attribute in the logger spec can be missing because the cluster denies it, or because a change has not arrived yet.
 func (m *Model) omits(attribute string) bool {
 	reported := m.reportedSettings()
 	sends := func(settings admin.SettingsStatus) bool { return slices.Contains(settings.Metadata, attribute) }
@@ -205,12 +207,14 @@ type triggerMatch struct {
 	class string
 	// err is why the filter cannot be evaluated.
 	err error
-	// best is the filter's best match among request, response and failure events. kinds lists the types with it.
+	// best is the filter's highest result (Never < Depends < Always) among request, response and failure events. kinds
+	// lists the kinds of events that have this result.
 	best  triggerfilter.Match
 	kinds []string
 	// sets holds the filter's result for each type of event in an exchange, such as request and response.
 	sets []filteredSet
-	// otherKinds lists other event kinds that the Trigger receives, such as "report", if it excludes exchanges by type.
+	// otherKinds lists the other kinds of events that the Trigger receives, such as "report" or "drift". It is set only
+	// if the filter rejects request, response and failure events because of their type.
 	otherKinds []string
 }
 
@@ -235,7 +239,8 @@ func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) 
 		return match
 	}
 
-	// Try other event types only if the filter rejects exchanges by type. A negated filter passes reports by accident.
+	// Consider reports and other event types only if the filter rejects requests, responses and failures by type.
+	// Otherwise a filter such as "not team=risk" would look like a subscription to reports, which it matches by accident.
 	if len(match.setsOfWantedTypes()) > 0 {
 		return match
 	}
@@ -247,8 +252,8 @@ func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) 
 	return match
 }
 
-// setsOfWantedTypes returns the sets that the filter rejects for a reason other than their type. Call it only if none
-// matches.
+// setsOfWantedTypes returns the event sets that the filter rejects for a reason other than the "type" attribute, such
+// as a wrong team. Call it only if the filter rejects all of t.sets.
 func (t *triggerMatch) setsOfWantedTypes() []filteredSet {
 	return slices.DeleteFunc(slices.Clone(t.sets), func(set filteredSet) bool {
 		return slices.Contains(set.explanation.Attributes, "type")
@@ -300,8 +305,8 @@ func checkTriggers(s *Snapshot, m *Model) []Result {
 	return results
 }
 
-// checkRequiredTriggers fails for each of Options.Triggers that was not evaluated for every logged model. logged holds
-// those models' results. Otherwise a script would mistake a skipped step for a match.
+// checkRequiredTriggers returns a failure for each of Options.Triggers that was not evaluated for every logged model,
+// so that a script cannot mistake a skipped step for a match. logged holds the results of each logged model.
 func checkRequiredTriggers(s *Snapshot, logged [][]Result) []Result {
 	var results []Result
 	for _, name := range s.Triggers {
@@ -415,8 +420,8 @@ func checkOtherTriggers(s *Snapshot, sink destination, matches []*triggerMatch) 
 	return results
 }
 
-// failUnmatched adds the failure that no Trigger matches. If there is only one Trigger to blame, the failure takes the
-// place of its line.
+// failUnmatched adds a failure to results, saying that no Trigger matches the model's events. If a single Trigger is
+// the cause, the failure replaces that Trigger's own result.
 func failUnmatched(s *Snapshot, m *Model, matches []*triggerMatch, results []Result) []Result {
 	sink := s.sinkDestination(m)
 	if len(matches) == 0 && len(results) == 1 {
@@ -487,12 +492,14 @@ func checkSubscribers(s *Snapshot, m *Model) []Result {
 			results = append(results, result.about(trigger))
 		}
 	}
-	// The unreadable log matters only for an asynchronous Broker. Otherwise the sidecars see subscriber failures.
+	// Report an unreadable mt-broker-filter log only for an asynchronous in-memory Broker. A synchronous Broker returns
+	// subscriber failures to the sidecars, so those failures are visible without the log.
 	if broker := s.findBroker(sink); s.FilterLog.Err != nil && broker.isInMemory() && !broker.waitsForSubscribers() {
 		results = append(results, unread(s.FilterLog.Err))
 	}
 
-	// If the Broker fails without a known cause, do not call a ready subscriber OK. It may answer with errors.
+	// The Broker's errors may come from a subscriber, and no check has found which. Downgrade OK to Info, because a
+	// subscriber that is ready can still respond with errors.
 	if suspectsSubscriber(s, m) && !hasFailure(results) && !hasFailure(checkTables(s, m)) {
 		for i := range results {
 			if result := &results[i]; result.Status == OK {

@@ -104,7 +104,8 @@ func (a *localAgent) shutdown(ctx context.Context) {
 	<-a.done
 }
 
-// printUnsplit warns of the connections whose messages were not logged one by one, which may have had no events.
+// printUnsplit warns of the WebSockets and gRPC streams whose messages the sidecar did not log one by one. It uses the
+// sidecar's counters, because such a connection may have produced no event at all.
 func (a *localAgent) printUnsplit(out io.Writer) {
 	counts := a.Status().Unsplit
 	for _, reason := range slices.Sorted(maps.Keys(counts)) {

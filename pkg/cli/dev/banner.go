@@ -34,7 +34,7 @@ const (
 	modelPollInterval = 500 * time.Millisecond
 )
 
-// fromFlag returns what a command line must end with to reach the web UI: nothing for the default port.
+// fromFlag returns the " --from URL" suffix that other commands need to reach this table, or "" on the default port.
 func fromFlag(uiURL string) string {
 	parsed, err := url.Parse(uiURL)
 	if err != nil || parsed.Port() == strconv.Itoa(access.DefaultPort) {

@@ -315,7 +315,7 @@ func formatMetadata(event *cloudevents.Event) string {
 		}
 		value := cmp.Or(decoded[name], extension(event, name))
 		if name == table.FeatureNamesAttribute {
-			// Print only a count, because the list is long and the same for every request.
+			// Print only the number of feature names, because the list is long and the same for every request.
 			value = "(" + strutil.Count(strings.Count(value, ",")+1, "name") + ")"
 		}
 		pairs = append(pairs, name+"="+value)

@@ -120,7 +120,7 @@ type httpSubscriber struct {
 	// stalled is set once the subscriber has exceeded stallTimeout. Its remaining events are dropped, which unblocks
 	// the Broker for the other subscribers.
 	stalled bool
-	// isSink is set if the agent sends to the URL directly on a cluster, without a Broker.
+	// isSink is true if url is a logger's sink. On a cluster, the sidecar would send to it directly, without a Broker.
 	isSink bool
 }
 
@@ -139,8 +139,8 @@ func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destina
 	}
 }
 
-// actAsSink makes the subscriber behave as the agent does: it chooses the same content mode, follows the same
-// redirects, and takes any 2xx without reading a reply.
+// actAsSink makes s post events as a sidecar posts them to its sink, rather than as a Broker would. It then uses the
+// sidecar's content mode and redirect rules, and accepts any 2xx response without reading a reply event.
 func (s *httpSubscriber) actAsSink() {
 	s.isSink = true
 	s.client.CheckRedirect = func(next *http.Request, via []*http.Request) error {

@@ -73,7 +73,8 @@ func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error
 	request.Trailer = inbound.Trailer // Its values arrive after the body.
 	t.addBasePath(request.URL)
 
-	// Rewrite only a local Host. Another host is meant for a gateway, or comes from a DNS rebinding page.
+	// Rewrite the Host header and add credentials only if Host names this machine. Any other Host is either meant for a
+	// gateway to route on, or comes from a DNS rebinding attack.
 	if isLocalHost(request.Host) {
 		request.Host = t.baseURL.Host
 		origin := request.Header.Get("Origin")
@@ -122,8 +123,9 @@ func (t *target) addCredentials(request *http.Request) {
 	}
 }
 
-// rewriteLocation points a redirect within the base URL at the agent, so that the next request is logged too. A
-// redirect to a path outside the base URL gets the target's host, because the agent would prefix that path.
+// rewriteLocation adjusts the Location header of a redirect. A location under the target's base URL is pointed at the
+// sidecar, so that the next request is logged too. Any other path on the target is pointed directly at the target,
+// because the sidecar would prepend the base path to it.
 func (t *target) rewriteLocation(header http.Header, agentHost string) {
 	location, err := url.Parse(header.Get("Location"))
 	if err != nil || !strings.HasPrefix(location.Path, "/") {

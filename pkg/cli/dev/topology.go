@@ -47,7 +47,7 @@ type model struct {
 	agentURL string
 	// brokerPath selects the Broker that receives the events.
 	brokerPath string
-	// brokerURL is the address of that Broker, and brokerSink posts to it. Both are set at startup.
+	// brokerURL is the address of the model's Broker, and brokerSink posts to it. Both are set at startup.
 	brokerURL  string
 	brokerSink sink.Sink
 	// nonBrokerSink is the logger's sink, or nil if the sink is a Broker. The agent always sends to the in-memory

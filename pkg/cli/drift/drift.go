@@ -182,7 +182,8 @@ func (o *driftOptions) parsePeriods(filter table.Filter, now time.Time) (drift.Q
 	if !baseline.Since.Before(baseline.Until) {
 		return drift.Query{}, errors.New("invalid --reference-since: must be before --reference-until, or else before --since")
 	}
-	// Equal durations are resolved against the clock at slightly different times, so allow a small overlap.
+	// Allow the two periods to overlap slightly. With --since 1h --reference-until 1h, the two flags are converted to
+	// times at slightly different moments.
 	const tolerance = time.Second
 	if baseline.Until.Sub(current.Since) > tolerance && current.Until.Sub(baseline.Since) > tolerance {
 		return drift.Query{}, errors.New("invalid --reference-until: the two windows must not overlap")

@@ -82,7 +82,8 @@ func oneLine(text string) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// formatHistograms draws both sides to the same scale. Missing values have the last bar, after a space.
+// formatHistograms draws the current and the reference distribution to the same scale. The bar for missing values comes
+// last, after a space.
 func formatHistograms(bins []drift.Bin) (now, usual string) {
 	var missing []drift.Bin
 	if last := len(bins) - 1; last >= 0 && bins[last].Condition.Operator == drift.IsMissing {

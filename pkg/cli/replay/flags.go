@@ -210,7 +210,8 @@ func (f *replayFlags) parseEndpoints(config *replayConfig) (err error) {
 	return err
 }
 
-// parseModelURL parses a flag's base URL, or returns nil if it is empty. Errors point to the flag credentialsOption.
+// parseModelURL parses the base URL in a flag's value, or returns nil if the value is empty. An error advises the user
+// to pass credentials with the flag named credentialsOption.
 func parseModelURL(flag, value, credentialsOption string) (*url.URL, error) {
 	if value == "" {
 		return nil, nil

@@ -153,7 +153,8 @@ type replayLimits struct {
 	maxFailed  float64
 	// requiresComparison is true if --max-changed was given.
 	requiresComparison bool
-	// hasMaxFailed is true if --max-failed was given, as for a load test, which needs no recorded outputs.
+	// hasMaxFailed is true if --max-failed was given. Unless requiresComparison is set, a replay can then pass without
+	// comparing any outputs, as in a load test.
 	hasMaxFailed bool
 }
 

@@ -26,7 +26,8 @@ import (
 
 const sameModelReason = "recorded from the same model (add --to-same-model to replay them)"
 
-// replayRun moves the exchanges of a table through a replayer, and the results into the report, a file and the web UI.
+// replayRun is one run of "sidenote replay". It replays a table's exchanges, and writes the results to the report, and
+// optionally to a file and the table server.
 type replayRun struct {
 	config   *replayConfig
 	source   *tableclient.Table

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxExchangeAge is how far before a lost connection the catch-up searches, because rows carry their start time. An
-	// exchange that lacks an event completes only after the table has waited db.DefaultJoinWindow for it.
+	// maxExchangeAge is how long before a disconnect the search for missed exchanges begins. Rows are found by their
+	// start time, but an exchange that lacks its request or response completes only after a wait of db.DefaultJoinWindow.
 	maxExchangeAge = 2 * db.DefaultJoinWindow
 	// maxMissedExchanges and catchUpTimeout bound the work after a reconnect, during which new exchanges wait.
 	maxMissedExchanges = 10_000
@@ -36,7 +36,8 @@ type printHistory struct {
 	digests map[table.Digest]struct{}
 	// queue lists the printed exchanges, oldest first.
 	queue []printedExchange
-	// since is the time from which the history is complete: the command's start, or just after the evicted exchanges.
+	// since is the time from which every printed exchange is still remembered. It begins as the command's start time, and
+	// advances as old entries are evicted.
 	since time.Time
 }
 
@@ -97,15 +98,15 @@ func latest(times ...time.Time) time.Time {
 
 // backlog describes the exchanges that were missed while the connection was lost.
 type backlog struct {
-	// exchanges is the number of exchanges that were not printed. Their times are from first to last, inclusive.
+	// exchanges counts the missed exchanges. first and last are the start times of the oldest and the newest one.
 	exchanges   int
 	first, last table.Timestamp
-	// since is where the search ended. Nothing is known about earlier exchanges.
+	// since is the earliest time that the search for missed exchanges covered. Nothing is known about earlier exchanges.
 	since time.Time
 }
 
-// findBacklog looks for the latest complete exchanges that match and were not printed, up to a limit. Most of what it
-// reads has been printed, so it reads no bodies.
+// findBacklog counts up to limit completed exchanges that match filter and were not printed, newest first. It does not
+// fetch bodies, because most of the rows that it scans have already been printed.
 func findBacklog(
 	ctx context.Context, querier table.Querier, filter table.Filter, history *printHistory, limit int,
 ) (backlog, error) {
@@ -129,8 +130,9 @@ func findBacklog(
 	return found, nil
 }
 
-// catchUp prints the stored exchanges that were not printed, oldest first. It returns their number, and the time
-// before which it has not looked. The caller must be subscribed already, so that no exchange falls between the two.
+// catchUp prints the stored exchanges that were not printed, oldest first. It returns their number, and the earliest
+// time that it searched. The caller must subscribe to live updates first, or it could miss exchanges that complete
+// during the search.
 func (f *follower) catchUp(ctx context.Context, querier table.Querier) (printed int, since time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()

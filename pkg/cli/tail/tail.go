@@ -137,7 +137,7 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 	return f.run(ctx)
 }
 
-// followCluster runs a copy of template for each server, until one fails.
+// followCluster follows all servers of a table concurrently, each with its own copy of template, until one fails.
 func followCluster(ctx context.Context, found *tableclient.ClusterTable, template follower) error {
 	filter, err := found.Restrict(template.filter)
 	if err != nil {
@@ -202,14 +202,15 @@ func (s localSource) refused(err error) error {
 
 func (localSource) retryInterval() time.Duration { return reconnectInterval }
 
-// clusterSource is one of the servers of a [ClusterTable].
+// clusterSource is one of the servers of a [tableclient.ClusterTable].
 type clusterSource struct {
 	server *tableclient.Server
-	// followed is the number of all servers that the command follows.
+	// followed is the number of servers that the table had when the command started.
 	followed int
 }
 
-// connect returns the server's client, or errResharded if servers were added. Adding one forces a reconnect to all.
+// connect returns the server's client, or errResharded if the table has gained servers since the command started.
+// Checking here is enough, because adding a server forces a reconnect to all servers.
 func (s clusterSource) connect(ctx context.Context) (*api.Client, error) {
 	info, err := tableclient.Identify(ctx, s.server)
 	if err != nil {
@@ -265,7 +266,7 @@ func (f *follower) run(ctx context.Context) error {
 				return fmt.Errorf("reconnect: %w", err)
 			}
 		case !hasExplained && !errors.Is(err, api.ErrUnreachable):
-			// Print this error once: unlike a server that is still starting, this server may never accept.
+			// An unreachable server may still be starting, but any other error may be permanent. Print it once per outage.
 			hasExplained = true
 			fmt.Fprintf(f.stderr, "Cannot reconnect yet: %v\n", err)
 		}
@@ -337,7 +338,7 @@ func (f *follower) resume(ctx context.Context, querier table.Querier) error {
 			f.name, err, f.gapStart.Format(time.DateTime))
 	default:
 		f.gapStart = time.Time{}
-		// The time is rounded up, so that the message claims no more than is known.
+		// Round the printed time up to the next second, so that the message never understates what may be missing.
 		fmt.Fprintf(f.stderr, "Reconnected to %s, and caught up on %s\n"+
 			"Only requests that began before %s can have been lost with the connection\n",
 			f.name, strutil.Count(printed, "request"), since.Add(time.Second).Local().Format(time.DateTime))

@@ -178,7 +178,7 @@ func newUIProxy(server tableclient.ClusterServer) *uiProxy {
 			http.Error(w, "this address cannot erase: use sidenote erase with -n", http.StatusForbidden)
 			return
 		}
-		// Clear the guard's security headers. The proxy sets them again, and browsers ignore some that occur twice.
+		// Clear the security headers that access.Guard set. The proxy sets them again, and browsers ignore some duplicates.
 		clear(w.Header())
 		upstream.ServeHTTP(w, r)
 	}))

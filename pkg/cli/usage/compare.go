@@ -132,8 +132,8 @@ func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 	return w.Flush()
 }
 
-// writeComparisonCSV writes a row for each measure of each pair, which ends with the period. An unknown value is an
-// empty cell.
+// writeComparisonCSV writes one row per measure for each pair of baseline and candidate. The last two columns give the
+// compared period. An unknown value is an empty cell.
 func writeComparisonCSV(out io.Writer, comparison *compare.Comparison) error {
 	number := func(value *float64) string {
 		if value == nil {

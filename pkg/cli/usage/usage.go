@@ -135,7 +135,8 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	return tableclient.UnreadableFilesError(report.Unreadable)
 }
 
-// chooseZone gives the filter and the query the same time zone. A server needs its name to divide a period into steps.
+// chooseZone gives the filter and the query the same time zone. With --step, the zone must have a name such as
+// Europe/Berlin, which the server needs to divide the period into intervals.
 func (o *usageOptions) chooseZone() (err error) {
 	o.filter.ShowsTimes = true
 	o.filter.Zone = time.Local
@@ -160,7 +161,8 @@ func printWarnings(stderr io.Writer, report *usage.Report) {
 	}
 }
 
-// completeQuery adds the server's prices, and the bounds that steps need, unless the flags have given them.
+// completeQuery fills in what the flags left unset. Prices default to the server's prices. With --step, the period
+// defaults to the time from the first matching request until now.
 func (o *usageOptions) completeQuery(ctx context.Context, source *tableclient.Table) (err error) {
 	if o.query.Prices == nil {
 		if o.query.Prices, err = source.Prices(ctx); err != nil {

@@ -71,7 +71,7 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	resolveProbePorts(pod.Containers, model, modelPort)
 	readinessProbe := moveReadinessProbe(model, modelPort)
 	if !a.MultiContainerProbing {
-		// Without this feature, Knative Serving rejects probes on any container but the serving one.
+		// Without multi-container-probing, Knative allows probes only on the serving container, which is now the sidecar.
 		removeProbes(model)
 	}
 

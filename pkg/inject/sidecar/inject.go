@@ -119,9 +119,9 @@ func HasAgent(template *Template) bool {
 	return findAgentContainer(template) != nil || hasQueueProxyAgent(template)
 }
 
-// FindMismatch returns why an injected agent cannot apply the settings of the desired agent, or nil if it can. Another
-// image, other resources or a token that the sink no longer requires are no mismatch. The message names the remedy,
-// and refers to the agent's Knative Service or Revision by the given name.
+// FindMismatch returns why an injected sidecar cannot apply the desired settings, or nil if it can. It ignores a
+// different image, different resources, and a token that the sink no longer requires. The message includes the remedy,
+// and uses name to refer to the sidecar's Knative Service or Revision.
 func FindMismatch(name string, injected *ContainerOptions, desired *Agent) *v1beta1.Problem {
 	mismatch := func(reason, predicate string) *v1beta1.Problem {
 		return &v1beta1.Problem{Reason: reason, Message: "the sidecars of " + name + " " + predicate}
@@ -151,7 +151,7 @@ func FindMismatch(name string, injected *ContainerOptions, desired *Agent) *v1be
 	}
 }
 
-// lacksToken reports whether a destination, which may be nil, requires a token for another audience.
+// lacksToken reports whether destination, which may be nil, needs a token for an audience other than mountedAudience.
 func lacksToken(mountedAudience string, destination *agentconfig.Destination) bool {
 	return destination != nil && destination.Audience != "" && destination.Audience != mountedAudience
 }

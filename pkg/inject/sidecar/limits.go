@@ -158,8 +158,8 @@ func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template)
 			}
 			check.requireFit(constraint, name, available, replicas)
 			if !l.HasRunningPods {
-				// A rollout runs the next Revision alongside this one, and the quota's usage includes the pods of
-				// neither Revision yet.
+				// Also check for twice the replicas, because a rollout runs two Revisions at once. The model has no pods yet,
+				// so the quota's current usage includes neither Revision.
 				check.requireFit(constraint, name, available, 2*replicas)
 			}
 		}

@@ -33,7 +33,7 @@ func DisabledProbes(template *Template) []string {
 	if model.LivenessProbe != nil {
 		probes = append(probes, "livenessProbe of container "+model.Name)
 	}
-	// Any other kind of readiness probe moves to the agent container.
+	// A readiness probe is disabled only if it is an exec probe. Other kinds move to the sidecar.
 	if model.ReadinessProbe != nil && model.ReadinessProbe.Exec != nil {
 		probes = append(probes, "readinessProbe of container "+model.Name)
 	}

@@ -29,7 +29,7 @@ import (
 func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Template {
 	record := parseRecord(incoming)
 	if record == nil && stored != nil {
-		// A client may drop annotations that it does not know.
+		// Fall back to the stored injection record, because a client may drop annotations that it does not know.
 		record = parseRecord(stored)
 	}
 
@@ -115,9 +115,9 @@ func mergeBase(stored, incoming *Template, record *InjectionRecord) *Template {
 type templateMerge struct {
 	// original is the user's template from the injection record.
 	original *Template
-	// base is original after injection.
+	// base is the template with the sidecar injected, before the client edited it.
 	base *Template
-	// incoming is base after the client's edits.
+	// incoming is the injected template with the client's edits.
 	incoming *Template
 }
 
@@ -137,12 +137,13 @@ func (m templateMerge) mergeContainer(index int, name string) *corev1.Container 
 
 	result := applyEdits(original, base, findContainer(m.incoming, name))
 	if !hasPortEnv(original) {
-		// Inject added the variable, and derives it from the declared port again next time.
+		// Remove the $PORT variable that Inject added. The next injection derives it from the declared port again.
 		result.Env = exclude(result.Env, isPortEnv)
 	}
 	agent := findAgentContainer(m.base)
 	if agent != nil && imageRepository(result.Image) == imageRepository(agent.Image) {
-		// Restore the image. The kn CLI pins the first container to the serving container's image, now the agent's.
+		// Restore the user's image. The kn CLI overwrites the first container's image with the serving container's image,
+		// and after injection the serving container is the sidecar.
 		result.Image = original.Image
 	}
 	return result

@@ -160,8 +160,9 @@ func isValidTarget(target *url.URL) bool {
 //   - Sink, Service, InferenceService, Namespace and Component, if dynamic does not set them;
 //   - Metadata, if dynamic is for another Revision, or if it is for all Revisions and has no metadata.
 //
-// An unknown field in hand-written arguments or dynamic settings turns off payloads, which the field may have been
-// meant to do. A controller may be newer than its agents, so the result omits the unknown fields of a controller.
+// If the arguments and dynamic settings are hand-written, an unknown field turns off payloads, because it may be a
+// misspelled "payload: None". If a controller writes them, unknown fields are ignored and omitted from the result,
+// because the controller may be newer than the sidecar.
 func (c Config) SettingsFor(revision string, dynamic *Settings) Settings {
 	settings := c.Settings
 	if dynamic != nil {

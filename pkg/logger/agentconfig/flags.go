@@ -118,7 +118,7 @@ func Parse(args []string) (Config, []error) {
 	settings := newSettingsFlags()
 	flags := config.bindFlags(settings)
 
-	// flag.FlagSet.Parse would stop at the first error and quote the value.
+	// Parse by hand, because flag.FlagSet.Parse stops at the first error and quotes the value, which may be a secret.
 	var errs []error
 	for len(args) > 0 {
 		name, value, hasValue := strings.Cut(args[0], "=")

@@ -32,8 +32,8 @@ const (
 var printableKey = regexp.MustCompile(`^[\w.-]{0,40}:?`)
 
 // ParseSettings decodes and validates settings in YAML. An unknown field is not an error, but is listed in
-// Settings.UnknownFields. An error names the field and its form, and includes no value that could be a secret. The
-// settings that accompany an error hold the fields that could be decoded.
+// Settings.UnknownFields. An error names the field and its expected format, and includes no value that could be a
+// secret. Even after an error, the returned settings hold the fields that could be decoded.
 func ParseSettings(settingsYAML []byte) (Settings, error) {
 	var document yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(settingsYAML))
@@ -147,7 +147,7 @@ func suggestField(key string, parent reflect.Type) string {
 	switch {
 	case parent != reflect.TypeFor[Settings]():
 		return "write " + describeForm(parent)
-	// The next cases are the fields of the CRDs that have no setting of the same name.
+	// Users may copy the following keys from a custom resource, but Settings has no fields with these names.
 	case key == "logger":
 		return "write its fields at the top level, as in {payload: None}"
 	case key == "url":

@@ -34,8 +34,8 @@ type Settings struct {
 	Annotations map[string]string `yaml:"-"`
 	// Headers maps the name of an extension attribute to the request header that provides its value.
 	Headers map[string]string `yaml:"headers,omitempty"`
-	// KServeHeaders are the request headers in the "metadata" attribute of the kserve profile, in addition to those of
-	// Headers. Only KServe's arguments set this field, because only they can list a header without an attribute name.
+	// KServeHeaders lists request headers that the kserve profile copies into the "metadata" attribute, in addition to
+	// Headers. It is set only from KServe's command-line arguments, which can list a header without naming an attribute.
 	KServeHeaders []string `yaml:"-"`
 	// DeniedValues are regular expressions. An attribute from Metadata or Headers is dropped if its value matches one
 	// of them. Defaults to metadata.DefaultDeniedValues.
@@ -59,8 +59,8 @@ type Settings struct {
 	SinkRefused bool `yaml:"sinkRefused,omitempty"`
 	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
 	Mode Mode `yaml:"mode,omitempty"`
-	// Paths selects the requests to log. By default, all are logged except health checks, probes and the routes
-	// of payload.Routes.
+	// Paths selects the requests to log. By default, all are logged except health checks, probes, and the management,
+	// static and discovery routes that payload.Routes lists.
 	Paths PathFilter `yaml:"paths,omitempty"`
 	// ProbePath is the path of the readiness probe, copied from Config. Dynamic settings cannot change it.
 	ProbePath string `yaml:"-"`
@@ -154,7 +154,7 @@ const (
 type Streams string
 
 const (
-	// StreamFrames logs the frames as the model server sent them. If they do not fit, it is like StreamMerged.
+	// StreamFrames logs the frames as the model server sent them. If they are too large, it falls back to StreamMerged.
 	StreamFrames Streams = "frames"
 	// StreamMerged merges the frames into a single response. A stream that fails or cannot be merged keeps its frames.
 	StreamMerged Streams = "merged"
@@ -237,8 +237,8 @@ func (s Settings) Validate() error {
 // SamplingHeaders returns the request headers that can provide the value of Sampling.By, in order of precedence, or nil
 // if By is empty. It returns an error if no header provides the attribute.
 //
-// The result does not depend on Payload, Profile or the deny lists, which can keep the attribute out of events. Hops
-// that differ in those settings must still decide alike.
+// The result does not depend on Payload, Profile or the deny lists, which can keep the attribute out of events. The
+// sidecars along a request's path must make the same sampling decision, even if they differ in those settings.
 func (s Settings) SamplingHeaders() ([]string, error) {
 	attribute := s.Sampling.By
 	if attribute == "" {

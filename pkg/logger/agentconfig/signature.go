@@ -34,7 +34,7 @@ type Poll struct {
 	Service string
 	// Nonce is a random value that the agent never reuses, so that no earlier response can be replayed.
 	Nonce string
-	// ETag identifies the agent's current settings, or is empty. The server signs only settings that are not older.
+	// ETag identifies the sidecar's current settings, or is empty. The server never signs settings older than these.
 	ETag string
 }
 

@@ -73,10 +73,12 @@ func (s *SettingsStore) Current() Settings { return s.current }
 // OmitPayloads turns off payloads until the next valid dynamic settings.
 func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
 
-// Update reports whether it has applied polled dynamic settings. Empty or invalid settings leave the current ones in
-// effect, and "{}" selects the defaults. Unknown fields are an error even if the other fields are applied, and turn off
-// payloads as in Config.SettingsFor even if none is. Repeating the previous input is a no-op, so each error is returned
-// once.
+// Update applies polled dynamic settings, and reports whether they took effect. Empty or invalid settings leave the
+// current ones in effect, and "{}" selects the defaults. Repeating the previous input is a no-op, so each error is
+// returned once.
+//
+// An unknown field gives an error, but does not invalidate the known fields. In hand-written settings, an unknown field
+// also turns off payloads (see Config.SettingsFor), even if the settings are rejected.
 func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	if s.hasUpdated && bytes.Equal(settingsYAML, s.lastYAML) {
 		return false, nil
@@ -101,7 +103,7 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 
 	isForThisRevision := dynamic.Revision != "" && dynamic.Revision == s.revision
 	if isForThisRevision && !dynamic.Off {
-		// Keep this metadata as the fallback, because later settings may be for a newer Revision.
+		// Save this Revision's metadata, so that the pod keeps using it when later settings are for a newer Revision.
 		s.config.Settings.Metadata = s.current.Metadata
 	}
 	return true, err

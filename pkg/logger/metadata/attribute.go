@@ -143,7 +143,8 @@ func (s Set) size() int {
 	return total
 }
 
-// sizeHint returns a note for the size error if encoding enlarges newValue or a value in s, and "" otherwise.
+// sizeHint returns a suffix for the error about exceeding MaxTotalBytes, which explains that some values count more
+// than once. It returns "" unless newValue or a value in s needs percent-encoding.
 func (s Set) sizeHint(newValue string) string {
 	isSafe := IsHeaderSafe(newValue)
 	for _, value := range s {

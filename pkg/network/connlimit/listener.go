@@ -28,8 +28,8 @@ import (
 const (
 	// logInterval is the minimum time between two warnings.
 	logInterval = time.Minute
-	// maxHeaderLines is the number of lines after which no more of a request's header is read. net/http limits only its
-	// bytes, and takes twenty times as much memory for short lines.
+	// maxHeaderLines is the number of lines after which no more of a request's header is read. net/http limits only the
+	// header's size in bytes, but a header of many short lines takes twenty times as much memory.
 	maxHeaderLines = 256
 )
 
@@ -280,9 +280,9 @@ func (u upload) Read(data []byte) (int, error) {
 	return n, err
 }
 
-// Do calls work for a request on netConn, which must come from a Listener with MaxTurns. It first waits for a turn of
-// the source address, so that one client cannot fill the queues that work waits in. It returns false without calling
-// work if the connection is evicted or ctx is done in the meantime.
+// Do calls work for a request on netConn, which must come from a Listener with MaxTurns set. It first waits until fewer
+// than MaxTurns calls are running for the client's address, so that one client cannot fill the server's queues. It
+// returns false without calling work if the connection is evicted or ctx is done in the meantime.
 func Do(ctx context.Context, netConn net.Conn, work func()) bool {
 	c := netConn.(*conn)
 	select {

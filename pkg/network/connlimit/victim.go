@@ -36,7 +36,8 @@ func (c *conn) yieldsTo(newcomer *conn, stalledSince time.Time) bool {
 	case c.isAbandoned(stalledSince), c.source.open > newcomer.source.open:
 		return true
 	case c.source.open == newcomer.source.open:
-		// Between equal sources, evict only idle or stalled connections, or no request would finish under overload.
+		// Both client addresses have equally many connections, so evict c only if it is idle or stalled. If active
+		// connections were evicted too, no request would finish under overload.
 		return !c.isBusy || !c.since.After(stalledSince)
 	default:
 		return false

@@ -13,11 +13,11 @@ import (
 	"strings"
 )
 
-// Digest decides whether two messages of one role are the same: they are if their digests are equal. It covers the
-// [NormalForm] of the parts, and ignores what else clients change when they send a message again: how its text is
-// split into parts, the order of its tool calls, and all parts of the assistant but texts and calls.
+// Digest returns a hash for comparing messages of the same role. It hashes the [NormalForm] of the parts, and ignores
+// other things that clients change when they resend a message: how the text is split into parts, and the order of the
+// tool calls. In an assistant's message, only texts and tool calls are hashed.
 //
-// The IDs of tool calls count. Clear them where clients may replace them.
+// The hash includes the IDs of tool calls. Clear the IDs first if clients may replace them.
 func (m Message) Digest() [sha256.Size]byte {
 	var text strings.Builder
 	var calls []string
@@ -34,11 +34,12 @@ func (m Message) Digest() [sha256.Size]byte {
 	return sha256.Sum256([]byte(strings.Join(lines, "\n")))
 }
 
-// NormalForm returns a part in a form that survives the way through a client. It is for comparison only.
+// NormalForm returns a canonical form of a part, which stays the same if a client reformats the part and resends it. It
+// is for comparison only.
 //
-// A text loses its white space, and a text of the assistant also its thoughts: "<think>Easy.</think> An eel." becomes
-// "Aneel.". A tool call becomes name(arguments), without the choices of a JSON encoder: the order of keys, escapes, and
-// the notation of numbers. Numbers are exact, so 1.0 equals 1, and 1234567890123456789 differs from its neighbours.
+// A text loses its white space, and an assistant's text also its reasoning: "<think>Easy.</think> An eel." becomes
+// "Aneel.". A tool call becomes name(arguments), with normalized key order, escapes and number notation. Numbers are
+// not rounded, so 1.0 equals 1, but 1234567890123456789 differs from its neighbours.
 func NormalForm(role string, part Part) string {
 	switch {
 	case part.Kind == PartToolCall:

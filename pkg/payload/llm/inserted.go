@@ -72,7 +72,8 @@ var insertions = [...]insertion{
 	{kind: toolResult, start: "<function_results>", end: "</function_results>"},
 }
 
-// quotedResult matches the part before a result in ADK's transcript (2.17.1). Its group is the name of the tool.
+// quotedResult matches the text that Google's Agent Development Kit (ADK 2.17.1) puts before a tool result when it
+// quotes another AI agent. The capture group is the name of the tool.
 var quotedResult = regexp.MustCompile("^\\[.+\\] `(.+)` tool returned result:\n<<<BEGIN_QUOTED_AGENT_CONTENT>>>")
 
 // SplitInserted divides the parts of a user's message into the user's own words, the results of tools, and context:
@@ -111,7 +112,7 @@ type blockFinder struct {
 	lacksEnd [len(insertions)]bool
 }
 
-// find returns the block with which the rest of the text begins. Its length is 0 if there is none.
+// find returns the client-inserted block at the start of rest and its length in bytes, or length 0 if there is none.
 func (f *blockFinder) find(rest string, followsWords bool) (_ insertion, length int) {
 	for i := range insertions {
 		block := &insertions[i]

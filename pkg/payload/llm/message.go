@@ -65,7 +65,7 @@ type Inexactness uint8
 
 // The values of Inexactness.
 const (
-	// Exact is a text, a thought, a call of a function, or a result, with nothing missing.
+	// Exact means that a text, reasoning, a function call or a tool result was decoded with nothing missing.
 	Exact Inexactness = iota
 	// Annotation is a text beside the content, such as a citation.
 	Annotation
@@ -75,7 +75,7 @@ const (
 	Unsupported
 	// ServerState stands for something that only the server has, such as a stored prompt.
 	ServerState
-	// InvalidArguments is a tool call without a name, or whose arguments are not a JSON object that any parser reads.
+	// InvalidArguments is a tool call without a name, or whose arguments are not a JSON object that all parsers accept.
 	InvalidArguments
 	// Unreadable is invalid JSON, or more than a decoder's limits allow.
 	Unreadable

@@ -46,8 +46,9 @@ type run struct {
 	endsWithCarriageReturn bool
 }
 
-// Append appends the next chunk to out, which must be the result of the previous call. out grows by at most len(chunk),
-// so Append(data[:0], data) cuts in place. After any call, out and the rest of a valid body are a valid body too.
+// Append appends the next chunk to out, with its media removed. out must be the result of the previous call, and grows
+// by at most len(chunk), so Append(data[:0], data) works in place. A caller may stop after any chunk and append the
+// remaining input unchanged: a valid body stays valid.
 func (c *Cutter) Append(out, chunk []byte) []byte {
 	for len(chunk) > 0 {
 		var consumed int
@@ -156,8 +157,8 @@ func (r *run) addChars(text []byte, count int) {
 	r.endsWithCarriageReturn = false
 }
 
-// tryAdd adds a character if it continues the run. A line break does so only after a full line, so a list of words is
-// not a run.
+// tryAdd adds char if it continues the base64 run, and reports whether it did. A line break continues the run only
+// after a line of minLineChars to maxLineChars characters, so that a list of words is not mistaken for base64.
 func (r *run) tryAdd(char byte) bool {
 	isFullLine := r.lineChars >= minLineChars && r.lineChars <= maxLineChars
 	switch {
@@ -187,7 +188,8 @@ func CutText(text string) string {
 	return text
 }
 
-// mayContainRun quickly rules out prose: any long run covers an aligned block of minRunChars/2 without a space.
+// mayContainRun quickly checks whether text can contain base64 that is long enough to cut. It divides text into blocks
+// of minRunChars/2 bytes. Such base64 would fill at least one block, so it looks for a block without a space.
 func mayContainRun(text string) bool {
 	const blockBytes = minRunChars / 2
 	for ; len(text) >= blockBytes; text = text[blockBytes:] {

@@ -15,7 +15,7 @@ import (
 const (
 	// alphabet is both alphabets of RFC 4648, and the padding.
 	alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/-_="
-	// maxBackslashes bounds an escape sequence. It is even, so that no escaped backslash is divided.
+	// maxBackslashes limits the backslashes that are read as one escape sequence. It is even, so no \\ pair is split.
 	maxBackslashes = 8
 )
 

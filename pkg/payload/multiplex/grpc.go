@@ -28,7 +28,7 @@ func IsStreamInfer(path string, header http.Header) bool {
 }
 
 // NewStreamInfer returns a Splitter for a call of ModelStreamInfer. encoding returns the grpc-encoding header of a
-// direction, and is not called before a message of that direction is written. The error is ErrMemoryLimit.
+// direction, and is not called before a message of that direction is written. The only error is ErrMemoryLimit.
 func NewStreamInfer(encoding func(Direction) string, observer Observer, reservation Reservation) (*Splitter, error) {
 	s, err := newSplitter(observer, reservation)
 	if err != nil {

@@ -39,7 +39,7 @@ type openExchange struct {
 	hasDefinedEnd bool
 	// These hashes match responses to the exchange: by model for ModelStreamInfer, by ID for the Responses API.
 	modelHash, responseIDHash uint64
-	// endless is the exchange's entry in laneSet.endless, or nil.
+	// endless is the exchange's entry in the list of exchanges whose end may never be signaled (laneSet.endless), or nil.
 	endless *list.Element
 }
 
@@ -57,7 +57,8 @@ type laneSet struct {
 	memory   *memoryAccount
 	// byKey maps a stream or request ID to its lane. A lane without open exchanges or unpaired requests is deleted.
 	byKey map[string]*lane
-	// endless lists the answered exchanges whose end the server may never signal, least recently answered first.
+	// endless lists the exchanges that have begun to receive a response, but whose end the server may never signal. The
+	// exchange that has been idle the longest comes first.
 	endless list.List
 }
 

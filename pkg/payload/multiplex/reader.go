@@ -29,7 +29,8 @@ type messageReader struct {
 	deliver func(Message) error
 	// maxBytes returns the size above which a message is TooLarge.
 	maxBytes func() int64
-	// isJSON shrinks an oversized message by cutting its media or abridging it. Other messages are truncated.
+	// isJSON is true if the messages are JSON. An oversized JSON message is shrunk by removing its media and, if
+	// necessary, its long values. Other oversized messages are truncated.
 	isJSON bool
 
 	resume  func() (struct{}, bool)
@@ -81,8 +82,8 @@ func (r *messageReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readMessage reads the content of one message, and delivers it. skip discards the unread rest of the message's frames.
-// Only JSON is always read to its end.
+// readMessage reads one message from content, and passes it to r.deliver. A non-JSON message that exceeds the size or
+// memory limit is read only in part. skip must discard whatever remains of the message's frames.
 func (r *messageReader) readMessage(content io.Reader, skip func() error) error {
 	defer func() {
 		r.memory.release(r.messageBytes)

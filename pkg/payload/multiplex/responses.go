@@ -82,7 +82,8 @@ func (p *responsesPairer) onResponse(m Message) error {
 		p.failedIDHash = 0 // The server uses the ID again.
 	}
 	if responseIDHash != 0 && responseIDHash == p.failedIDHash {
-		// Drop the events of a response that already failed. response.failed only repeats the error, so it is no loss.
+		// Drop the events of a response that already failed. Report them as skipped, except for response.failed, which only
+		// repeats the error.
 		if eventType != "response.failed" {
 			p.observer.SkipMessage()
 		}

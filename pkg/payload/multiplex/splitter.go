@@ -60,9 +60,9 @@ type Message struct {
 	// abridged JSON or the start of a protobuf message, and is useful only for reading metadata.
 	Data     []byte
 	Omission Omission
-	// MissingBytes is by how much Data is known to be shorter than the message.
+	// MissingBytes is the size of the original message, as far as it is known, minus the size of Data.
 	MissingBytes int64
-	// Status is the HTTP status with which the server rejects a request, or 0. Data is then the whole body, as JSON.
+	// Status is the HTTP status with which the server rejects a request, or 0. If it is set, Data is the whole JSON body.
 	Status int
 }
 
@@ -76,7 +76,7 @@ const (
 	Failed
 	// Interrupted means that the connection has ended before the response.
 	Interrupted
-	// Unpaired means that the rest of the response cannot be told from the responses to other requests.
+	// Unpaired means that the Splitter can no longer tell which response messages belong to this request.
 	Unpaired
 	// Abandoned means that the Splitter has stopped, while the exchange goes on.
 	Abandoned
@@ -88,7 +88,7 @@ type Ending int
 const (
 	// Broken is a gRPC call that has failed.
 	Broken Ending = iota
-	// Canceled is a gRPC call that the client has left, and any end of a WebSocket.
+	// Canceled means that the client canceled a gRPC call, or that a WebSocket ended for any reason.
 	Canceled
 	// Completed is a gRPC call with the status OK.
 	Completed
@@ -104,7 +104,7 @@ type Observer interface {
 	MaxPayloadBytes() int64
 	// IsMemoryShort reports whether memory is low. The Splitter then ends idle exchanges that may already be finished.
 	IsMemoryShort() bool
-	// Retain reports whether the Splitter may hold size more bytes of its Reservation until the connection ends.
+	// Retain reports whether the Splitter may keep an additional size bytes of memory until the connection ends.
 	Retain(size int) bool
 }
 
@@ -129,7 +129,7 @@ type Splitter struct {
 	readers  [2]*messageReader
 	// isRecognized is true once the path or the first message has shown the protocol.
 	isRecognized bool
-	// closedBy is who has sent the first Close frame of a WebSocket, if isClosing.
+	// closedBy is the side that sent the first Close frame of a WebSocket. It is valid only if isClosing is true.
 	closedBy  Direction
 	isClosing bool
 }
@@ -201,7 +201,7 @@ type memoryAccount struct {
 	retain      func(size int) bool
 }
 
-// add reserves essential memory. If it returns false, the Splitter must stop.
+// add reserves memory that the Splitter cannot work without. If it returns false, the Splitter must stop.
 func (a *memoryAccount) add(size int) bool {
 	return a.addWith(a.reservation.Resize, size)
 }

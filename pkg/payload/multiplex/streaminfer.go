@@ -38,7 +38,7 @@ const (
 //     error names no model, and keeps its place among the responses of ordinary models.
 type streamInferPairer struct {
 	*Splitter
-	// orders is keyed by the hash of a model's name.
+	// orders records whether each model answers requests in order. The key is the hash of the model's name.
 	orders map[uint64]responseOrder
 }
 
@@ -48,7 +48,8 @@ func (p *streamInferPairer) onRequest(m Message) error {
 	modelHash := hash(request.Model)
 	hasDefinedEnd := request.BoolParameter(finalResponseParameter)
 
-	// A new request ends the exchange that collects unpaired responses, so that two answers are not mixed in it.
+	// Responses that match no request are collected in an exchange of their own. End that exchange now, so that it does
+	// not also receive the responses to this new request.
 	if x := p.lanes.oldest(id); x != nil && x.hasNoRequest {
 		p.lanes.end(x, Finished)
 	}
@@ -143,7 +144,7 @@ func (p *streamInferPairer) findExchange(response tensor.StreamResponse) (*openE
 	return p.lanes.start(l.key, nil)
 }
 
-// pair returns the exchange in a lane to which a response certainly belongs, or nil.
+// pair returns the open exchange in l that a response belongs to, or nil if there is none or the match is ambiguous.
 func (p *streamInferPairer) pair(l *lane, response tensor.StreamResponse) *openExchange {
 	if len(l.open) == 1 && (l.unpairedRequests == 0 || l.open[0].hasNoRequest) {
 		return l.open[0]
@@ -166,8 +167,9 @@ func (p *streamInferPairer) pair(l *lane, response tensor.StreamResponse) *openE
 	return l.open[i]
 }
 
-// relieveMemory ends the longest-idle exchanges whose end the server may never signal, except in the current lane. Each
-// response triggers one call, which ends up to two exchanges, so memory use shrinks.
+// relieveMemory frees memory when it is low, by ending the longest-idle exchanges whose end the server may never
+// signal. It leaves the exchanges in current open. It runs once per response and ends up to two exchanges, so that
+// memory use shrinks.
 func (p *streamInferPairer) relieveMemory(current *lane) {
 	for range 2 {
 		oldest := p.lanes.endless.Front()

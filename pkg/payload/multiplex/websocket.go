@@ -31,16 +31,17 @@ const (
 	// minWindowBits is the smallest deflate window, as a power of two. zlib uses 9 even if 8 was negotiated.
 	minWindowBits = 9
 
-	// maxEscapeRatio is the factor by which JSON escapes can make an event larger than its merged form.
+	// maxEscapeRatio is the factor by which a server's message may exceed the payload size limit. The message can still
+	// fit after merging, which decodes JSON escapes such as \u00e9.
 	maxEscapeRatio = 3
 )
 
 // inflaters are shared by all connections, because most connections are idle at any moment.
 var inflaters = sync.Pool{New: func() any { return flate.NewReader(nil) }}
 
-// NewWebSocket returns a Splitter for a WebSocket, given the path of its handshake and the header of the response. At
-// a path other than the Responses API's, the first message decides whether the protocol is known. The error is
-// ErrMemoryLimit.
+// NewWebSocket returns a Splitter for a WebSocket, given the request path and the response header of its handshake. If
+// the path does not identify the Responses API, the protocol is detected from the first message. The only possible
+// error is ErrMemoryLimit.
 func NewWebSocket(path string, header http.Header, observer Observer, reservation Reservation) (*Splitter, error) {
 	s, err := newSplitter(observer, reservation)
 	if err != nil {

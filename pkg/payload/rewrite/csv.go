@@ -12,8 +12,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// findInCSV returns the edits for a table whose columns are named by its first line, or by the feature names. Unless
-// isCSV is true, a text is a table only if it has a sensitive column.
+// findInCSV returns the edits that redact text as CSV. Column names come from its first line or Source.FeatureNames.
+// isCSV says that the format is known. If it is not, text is treated as CSV only if a column name is sensitive.
 func (p *pass) findInCSV(text string, isCSV bool, nesting int) (edits []edit, isTable bool) {
 	scanner := csvScanner{editor: editor{pass: p, text: text}, delimiter: findDelimiter(text)}
 	scanner.scanRow()

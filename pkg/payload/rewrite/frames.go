@@ -39,8 +39,8 @@ func documents(text string) iter.Seq[payload.Span] {
 	}
 }
 
-// isJSON reports whether a text is a string, or objects and arrays of which the last may be cut off. It is strict,
-// because gjson skips what it does not understand.
+// isJSON reports whether text is a JSON string, or a sequence of JSON objects and arrays, of which the last may be
+// truncated. It checks the syntax strictly, because gjson silently skips invalid input.
 func isJSON(text string) bool {
 	if !jsonview.StartsWithContainer(text) {
 		return strings.HasPrefix(text, `"`) && jsonview.IsValid(text)

@@ -21,7 +21,7 @@ import (
 // maxDepth is the number of levels of JSON that are read. Each level scans its value again.
 const maxDepth = 32
 
-// stringBytes is the memory of a string, without its text.
+// stringBytes is the size of a Go string header (pointer and length).
 const stringBytes = 16
 
 // partBytes is the memory of an entry in walker.parts.
@@ -38,13 +38,15 @@ type walker struct {
 	// isBody is true for a whole body, and false for JSON embedded in a string, which leaves the fields below unset.
 	isBody     bool
 	topColumns columns
-	// copies collects the edits that remove tokens and other copies of a text. The embedded editor redacts values.
+	// copies collects the edits that remove other forms of a text, such as its token IDs or speech. The edits that redact
+	// the text itself go to the embedded editor.
 	copies editor
 	// structure returns the spans that decoding depends on, such as roles. It is lazy, as most bodies need no edit.
 	structure func() []payload.Span
 	// isStream reports that the strings at the same path in each frame are the pieces of one text.
 	isStream bool
-	// parts maps the offset of each string that is a piece of a longer text to that text's key in splitTexts.
+	// parts identifies the JSON strings that are pieces of a longer text. It maps a string's offset in the body to the
+	// longer text's key in splitTexts.
 	parts      map[int]place
 	splitTexts map[place]*splitText
 }
@@ -65,7 +67,8 @@ func (p *pass) newBodyWalker(text string) *walker {
 	hasFrames := !isJSON(text) || !p.source.IsRequest && hasSeveralFrames(decoder, text)
 	w.isStream = hasFrames && !decoder.Protocol().HasWholeFrames()
 	for i, split := range payload.SplitTexts(data) {
-		// In a stream, strings are joined across frames, unless a list within one frame joins to a sensitive value.
+		// Decide whether to redact these strings as one text. A stream's strings are normally joined across frames instead.
+		// The exception is a list within one frame whose joined text contains a sensitive value.
 		isJoined := !w.isStream || split.IsList && len(p.findInText(split.Text, maxNesting)) > 0
 		if isJoined && p.spend(partBytes*len(split.Spans)) {
 			for _, span := range split.Spans {
@@ -238,7 +241,8 @@ func (w *walker) extendPath(pathHash uint64, key string, index int) uint64 {
 
 // outline summarizes the fields of an object that describe their siblings, such as labels and column names.
 type outline struct {
-	// label is the name of the sibling values, as in: {"name":"ssn","data":[1,2]} or {"key":"ssn","value":1}.
+	// label is the name that the object gives to its data, such as "ssn" in {"name":"ssn","data":[1,2]} or
+	// {"key":"ssn","value":1}.
 	label string
 	// columns marks the sensitive entries of the object's column names: {"columns":["age","ssn"],"data":[[41,1]]}.
 	columns  columns
@@ -248,7 +252,8 @@ type outline struct {
 	hasShape, hasDatatype bool
 	// hasModel reports that the object names a model, as a request to an LLM does.
 	hasModel bool
-	// pathHash tells apart the objects at one path, such as the choices of a stream.
+	// pathHash hashes the object's JSON path together with its index fields and tensor name, if any. It keeps parallel
+	// texts in a stream apart, such as choices 0 and 1.
 	pathHash uint64
 }
 
@@ -322,7 +327,7 @@ func (w *walker) walkObject(object gjson.Result, s scope) {
 	}
 }
 
-// walkTensors redacts a list of input tensors, giving each tensor its share of the sensitive columns in s.
+// walkTensors redacts a list of input tensors. tensorFeatures decides which of s.columns apply to each tensor.
 func (w *walker) walkTensors(list gjson.Result, s scope) {
 	features := w.tensorFeatures(s.columns, tensor.FromJSON(list, nil))
 	s.depth++

@@ -44,7 +44,7 @@ type Rewriter struct {
 	Rules Rules
 }
 
-// Source is a body with what is known about its exchange.
+// Source is the input of [Rewriter.Rewrite]: a body, and the context needed to parse it.
 type Source struct {
 	Decoder   payload.Decoder
 	Body      payload.Body
@@ -97,7 +97,8 @@ func (r Rewriter) RewriteText(text string) (string, error) {
 	return p.rewriteText(text, maxNesting), p.err
 }
 
-// isProse reports whether the body of a gRPC call is its error message, or a proxy's.
+// isProse reports whether a body's content type is text or JSON. In a gRPC call, such a body is an error message from
+// the server or a proxy.
 func isProse(body payload.Body) bool {
 	return strings.HasPrefix(body.ContentType, "text/") || strings.HasPrefix(body.ContentType, "application/json")
 }
@@ -171,7 +172,8 @@ func (p *pass) isSensitive(parent, name string) bool {
 	return isSensitive
 }
 
-// clipName keeps the end of a long name. A parent's name is rescanned for each child, which would take quadratic time.
+// clipName returns at most the last 128 bytes of a field name. An object's name is scanned again for each of its
+// fields, so names of unlimited length would take quadratic time.
 func clipName(name string) string {
 	const maxNameBytes = 128
 	return name[max(0, len(name)-maxNameBytes):]
@@ -203,7 +205,8 @@ func (p *pass) findInFile(text string, isCSV bool, nesting int) []edit {
 	return p.findInText(text, nesting)
 }
 
-// refuseIfSensitive fails the pass if malformed or too deeply nested JSON may contain a sensitive name or value.
+// refuseIfSensitive makes Rewrite fail if raw may contain a sensitive name or value. raw is JSON that cannot be
+// redacted, because it is malformed or too deeply nested.
 func (p *pass) refuseIfSensitive(raw string) {
 	mayHaveEscapedName := strings.Contains(raw, `\u`)
 	hasValue := p.features != nil || len(p.findInText(raw, 0)) > 0

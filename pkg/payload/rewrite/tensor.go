@@ -63,9 +63,11 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 	return apply(header, merge(e.edits)), newData
 }
 
-// tensorFeatures returns a function, to be called once per tensor in order, that returns the tensor's sensitive
-// columns. It distributes features over the tensors' columns. If the counts differ, every column is sensitive. If any
-// tensor's own name is sensitive, features is ignored.
+// tensorFeatures maps features, which marks the request's sensitive columns, onto its tensors. Call the returned
+// function once per tensor, in order, to get that tensor's sensitive columns. A tensor gets all of features if it is
+// the only tensor, or has exactly that many columns. Otherwise it takes the next entries, one per column, or is wholly
+// sensitive if the tensors' columns do not add up to len(features). If any tensor's own name is sensitive, features is
+// ignored.
 func (p *pass) tensorFeatures(features columns, tensors iter.Seq[tensor.Tensor]) func(tensor.Tensor) columns {
 	count, width, hasName := 0, int64(0), false
 	for t := range tensors {
@@ -170,7 +172,7 @@ type element struct {
 	index  int
 }
 
-// rewriteGRPC rewrites one message of the Open Inference Protocol, or several with their prefixes.
+// rewriteGRPC redacts an Open Inference body that is one bare protobuf message, or a sequence of gRPC frames.
 func (p *pass) rewriteGRPC(data []byte) []byte {
 	const pieceBytes, elementBytes = 16, 100
 

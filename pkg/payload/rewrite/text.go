@@ -75,7 +75,8 @@ func (e *editor) replaceFound(start, end int, replacement string) {
 	}
 }
 
-// findAfterLabel returns the edits for digits that match only with their field's name: {"phone":"4155552671"}.
+// findAfterLabel returns the edits for a number that the rules recognize only after its field name, label. For example,
+// it checks {"phone":"4155552671"} as the text "phone 4155552671".
 func (p *pass) findAfterLabel(label, text string) []edit {
 	const maxLabelledBytes = 64
 
@@ -99,7 +100,8 @@ func (p *pass) rewritePieces(pieces []string, nesting int) {
 		whole = strings.Join(pieces, "")
 	}
 	edits := p.findInText(whole, nesting)
-	// A piece may end at a word boundary, so it is also checked alone, unless it is a fragment of JSON.
+	// Also check each piece alone, because joining can hide a sensitive word by attaching it to the next one. Skip this
+	// if the pieces are cumulative, or are fragments of JSON.
 	mayStandAlone := !isCumulative && !isJSON(whole)
 
 	start := 0

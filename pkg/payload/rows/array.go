@@ -45,8 +45,8 @@ func (a array) rowCount() int {
 	return len(a.cells) / a.width
 }
 
-// cost returns the number of cells that the array fills in rowCount rows. Text that is repeated counts by its size,
-// or a small body could make a huge export.
+// cost returns how many cells the array counts for in a table of rowCount rows. If the array must be repeated in each
+// row, the size of its text counts too. Otherwise one long string in a small body could produce a huge export.
 func (a array) cost(rowCount int) int {
 	if a.rowCount() == rowCount {
 		return len(a.cells)
@@ -125,12 +125,13 @@ func (s arraySet) join() table {
 	return s.fit(rowCount)
 }
 
-// fit returns a table of rowCount rows, the length of at least one array. A single-row array is repeated. An array of
-// any other length, or too large for the limits, is replaced by oddArray.
+// fit joins the arrays into a table of rowCount rows. At least one array must have that many. A single-row array is
+// repeated in each row. An array of any other length, or one that would exceed MaxColumns or s.maxCells, becomes one
+// unreadable column (see oddArray).
 func (s arraySet) fit(rowCount int) table {
 	t := table{hasTensorNames: s.hasTensorNames}
 	arrays := slices.Clone(s.arrays)
-	// One column is reserved for each array.
+	// Reserve one column per array, because even an array that does not fit needs a placeholder column.
 	spareColumns, spareCells := MaxColumns-len(arrays), s.maxCells-rowCount*len(arrays)
 	if spareCells < 0 {
 		return table{problem: ProblemTooLarge}

@@ -23,7 +23,7 @@ const (
 	maxInternedBytes   = 128
 )
 
-// NumberCell returns the cell of a float64. NaN and the infinities are missing.
+// NumberCell returns the cell of a float64. NaN and the infinities become a CellMissing.
 func NumberCell(number float64) Cell {
 	if math.IsNaN(number) || math.IsInf(number, 0) {
 		return Cell{}

@@ -63,7 +63,8 @@ func csvLayouts(firstLine []string, cells []Cell) layouts {
 	if len(rest) == 0 || slices.Contains(firstLine, payload.Mask) {
 		return layouts{preferred: withoutHeader}
 	}
-	// The first line is text if all its cells are. Its first cell may be empty, as pandas leaves its index unnamed.
+	// Check whether the first line is all text, like a header. Allow an empty first cell, because pandas leaves its index
+	// column unnamed.
 	isText := !hasKind(first, CellNumber) && !hasKind(first[1:], CellMissing) && first[width-1].Kind == CellCategory
 	isNumbered := isDefaultHeader(firstLine)
 

@@ -89,7 +89,8 @@ func nameFeatures(features table, featureNames string) ([]string, Problem) {
 	return names, ProblemNone
 }
 
-// formatNames returns NAME or NAME_INDEX per column, and DEFAULT_POSITION for a column without a name.
+// formatNames returns a name per column: "age" for a field, or "v_2" for element 2 of the list v. An unnamed column
+// gets defaultName and its position, as in "feature_0".
 func formatNames(columns []column, defaultName string) []string {
 	names := make([]string, len(columns))
 	for i, c := range columns {

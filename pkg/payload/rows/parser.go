@@ -89,8 +89,8 @@ func (p *parser) addCell(cell Cell) bool {
 	return !p.hasFailed()
 }
 
-// endList returns the cells added since start. If the list is invalid, wholly unreadable or too large, its cells are
-// replaced by a single cellOdd.
+// endList returns the cells of the list just parsed, p.cells[start:]. If the list is invalid, wholly unreadable or too
+// large, it discards them and returns one placeholder cell (cellOdd) that names the problem.
 func (p *parser) endList(start int, problem Problem) []Cell {
 	cells := p.cells[start:]
 	isReadable := func(cell Cell) bool { return cell.Kind != cellOdd }

@@ -92,8 +92,8 @@ func (r *Reader) Read(source Source) *Batch {
 	return &r.batch
 }
 
-// isUnreadableInput reports whether a request with the problem can be a valid input, such as an image, audio or lists
-// of tokens.
+// isUnreadableInput reports whether problem can result from a valid request that just does not fit a table, such as an
+// image, audio or lists of tokens.
 func isUnreadableInput(problem Problem) bool {
 	switch problem {
 	case ProblemHighRank, ProblemNested, ProblemBinary, ProblemRagged, ProblemTooLarge:
@@ -108,7 +108,8 @@ func (r *Reader) outputsAlone(problem Problem, response layouts, requestRows int
 	if !isUnreadableInput(problem) {
 		return r.noRows(problem)
 	}
-	// Take an oversized request's row count from the response, unless that may be the class scores of one image.
+	// If the request is too large to read, fall back to the response's row count. Do not if the response is a tensor with
+	// fractions: [0.1,0.7,0.2] may be the class scores of one image rather than three rows.
 	mayBeScores := response.preferred.hasTensorNames && slices.ContainsFunc(response.preferred.cells, isFraction)
 	if problem == ProblemTooLarge && !mayBeScores {
 		requestRows = cmp.Or(requestRows, response.declaredRows)
@@ -153,7 +154,8 @@ func chooseFeatures(request, response layouts, nameCount int) table {
 	isOneList := other.rowCount == 1 && len(preferred.columns) == 1 && preferred.acceptsFeatureNames()
 	hasNamePerValue := isOneList && nameCount == preferredRows
 	alternativesAgree := response.alternative.rowCount == other.rowCount
-	// If both CSV bodies are all text, equal row counts do not show whether both or neither start with a header.
+	// If a CSV request and its response contain only text, both may start with a header, or neither. Their row counts
+	// match either way, so the counts cannot decide.
 	mayBothLackHeader := alternativesAgree && other.rowCount > preferredRows && response.alternative.isAsLikely
 	switch {
 	case other.isAsLikely && hasNamePerValue:

@@ -36,7 +36,8 @@ func (b *recordBuilder) startRow() {
 	}
 }
 
-// grow reports whether the table may have that many more rows and columns. If not, the table is too large.
+// grow reports whether adding moreRows and moreColumns would keep the table within MaxColumns and b.maxCells. If not,
+// it sets b.isTooLarge.
 func (b *recordBuilder) grow(moreRows, moreColumns int) bool {
 	height := len(b.rowStarts) + moreRows
 	width := len(b.columns) + moreColumns
@@ -60,7 +61,8 @@ func (b *recordBuilder) set(c column, cell Cell) {
 	b.cells[offset] = cell
 }
 
-// setList sets one cell of the current row per element of a list, unless that leaves no room for other columns.
+// setList stores a list in the current row, one column per element. A list whose new columns could bring the table to
+// MaxColumns is stored as one unreadable cell instead, to leave room for other fields.
 func (b *recordBuilder) setList(name string, cells []Cell) {
 	if len(cells) > 1 && len(b.columns)+len(cells) >= MaxColumns {
 		if _, isKnown := b.positions[column{name: name, index: len(cells) - 1}]; !isKnown {
@@ -72,7 +74,8 @@ func (b *recordBuilder) setList(name string, cells []Cell) {
 	}
 }
 
-// findOrAddColumn returns the position of a column, unless the table is too large.
+// findOrAddColumn returns the position of c, adding the column if it is new. If that would exceed a size limit, it sets
+// b.isTooLarge and returns 0.
 func (b *recordBuilder) findOrAddColumn(c column) int {
 	if b.nextPosition < len(b.columns) && b.columns[b.nextPosition] == c {
 		return b.nextPosition

@@ -129,7 +129,8 @@ func (f *Frame) Row(i int) []Cell {
 //
 // Records name their fields in any order, and may leave some out, so match the columns of two exchanges by name.
 type Batch struct {
-	// Count is the number of rows. It is 0 exactly if both frames have a Problem, which is then the same.
+	// Count is the number of rows. It is 0 if and only if neither Features nor Outputs could be read. Both then report
+	// the same Problem.
 	Count int
 	// Features and Outputs each have Count rows, or else a Problem. The rows of an image classifier have only outputs.
 	Features, Outputs Frame

@@ -27,8 +27,8 @@ type column struct {
 	index int
 }
 
-// listColumn returns the column of an element of a list. A list of one value counts as that value, as in a tensor of
-// the shape [n,1].
+// listColumn returns the column for the element at index in a named list. The only element of a list gets no index, so
+// {"v":[1]} has the same column as {"v":1}. The same goes for the rows of a tensor of shape [n,1].
 func listColumn(name string, index, length int) column {
 	if length == 1 {
 		index = noIndex
@@ -137,8 +137,8 @@ func isDefaultHeader(names []string) bool {
 type layouts struct {
 	preferred   table
 	alternative alternative
-	// record is set if the body is an object that was read as a single row, and not as a batch of one. It may still be a
-	// batch with shared options: see [parser.splitRecord].
+	// record is the body, if that is a plain object that was read as a single row. An object such as
+	// {"texts":["a","b"],"lang":"en"} may turn out to be several rows, and [parser.splitRecord] then parses it again.
 	record gjson.Result
 	// isScalar reports that a response is a bare value rather than a batch of size 1.
 	isScalar bool

@@ -55,7 +55,8 @@ func (p *parser) parseDocuments(request gjson.Result) layouts {
 	if !documents.Exists() {
 		return noLayout(ProblemFormat)
 	}
-	// Scores refer to positions, so a document without text, such as an image, must keep its row.
+	// Keep a row for every document, even one without text such as an image, because the reranker's response identifies
+	// documents by their position.
 	count := max(seriesLength(documents), 1)
 	if texts := documents.Get("#.text"); seriesLength(texts) == count {
 		documents = texts

@@ -117,7 +117,8 @@ func (p *parser) addJSONTexts(texts array) {
 		for row := range fields.rowCount() {
 			p.addCell(fields.cells[row*len(fields.columns)+i])
 		}
-		// Mark the array as flat, because the JSON texts may be one per row, or all belong to a single row.
+		// Set isFlat, so that the values can later be read as a column or as a row. The tensor may hold one JSON text per
+		// row, or several texts for a single row.
 		p.addArray(array{name: texts.name + "." + name, cells: p.endList(start, ProblemNone), width: 1, isFlat: true})
 	}
 }

@@ -36,8 +36,8 @@ type Text struct {
 	layers []layer
 }
 
-// layer maps offsets across one level of escapes. It decodes again from the nearest mark, because an entry for each
-// escape would be several times larger than the text.
+// layer maps decoded offsets back to source offsets for one level of escaping. It stores periodic checkpoints (marks),
+// and decodes again from the nearest one. Storing every escape's offset could take several times the text's size.
 type layer struct {
 	source string
 	marks  []mark

@@ -57,7 +57,8 @@ func NewSettingsFunc(
 
 		_, settings, err := resolveLogger(ctx, component, resolver, builder, problems)
 		if settings != nil && !isTemplateCurrent(ctx, service, component) {
-			// Do not apply the new metadata. It describes a model whose template is not written yet, or was rejected.
+			// Make running sidecars keep their metadata. The new metadata describes a model that is not deployed, because the
+			// update of the Knative Service is pending or was rejected.
 			settings.Revision = settingsserver.NoRevision
 		}
 		return settings, err

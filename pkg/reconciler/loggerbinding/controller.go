@@ -40,7 +40,7 @@ import (
 // which coalesces changes to the objects that they depend on.
 const (
 	minEnqueueDelay = time.Second
-	// minClusterEnqueueDelay is longer because a ClusterLoggerBinding may select thousands of Knative Services.
+	// minClusterEnqueueDelay exceeds minEnqueueDelay, as a ClusterLoggerBinding may select thousands of Knative Services.
 	minClusterEnqueueDelay = 10 * time.Second
 	// enqueueDelayPerService limits a binding to about 5% of a CPU, however often objects change. Evaluating a Knative
 	// Service without the agent costs about 1 ms of CPU time, and a binding may select 10,000 of them.

@@ -25,8 +25,8 @@ import (
 const (
 	minConcurrentUpdates = 3
 	maxConcurrentUpdates = 100
-	// boundServicesPerUpdate sets the rate of the speedup: one concurrent update is allowed for this many bound Knative
-	// Services.
+	// boundServicesPerUpdate sets how fast a rollout speeds up. It may run one concurrent update for every 10 Knative
+	// Services that already serve with the sidecar.
 	boundServicesPerUpdate = 10
 )
 

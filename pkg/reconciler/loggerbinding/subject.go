@@ -94,7 +94,8 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 	return s.withOlderMismatch(result)
 }
 
-// withOlderMismatch adds the first older Revision whose agent cannot apply the binding to the template's evaluation.
+// withOlderMismatch looks for an older Revision whose sidecar cannot apply the binding. It returns result with the
+// first such mismatch recorded, or unchanged if there is none.
 func (s *subject) withOlderMismatch(result evaluation) evaluation {
 	for _, revision := range s.olderRevisions {
 		mismatch := revision.FindMismatch(s.desiredAgent)
@@ -104,7 +105,8 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 		result.mismatch = mismatch
 		switch {
 		case ptr.BoolValue(revision.LatestRevision):
-			// Traffic moves to the latest Revision once it is ready, so keep the message about the current template.
+			// Leave result.message as it is. This traffic target follows the latest Revision, so it leaves the old one by
+			// itself once the new one is ready.
 		case ptr.Int64Value(revision.Percent) == 0:
 			result.message = "only the tag " + revision.Tag + " reaches the old Revision, so removing the tag is enough"
 		default:
@@ -124,7 +126,8 @@ func (s *subject) evaluateTemplate(ctx context.Context, isNew bool) evaluation {
 	}
 	sidecar.ReportProblems(template, s.desiredAgent, s.problems)
 
-	// The cached spec of an injected template is trimmed, so take the user's template from the record.
+	// Take the user's template from the injection record, because the informer cache drops the spec of a template that
+	// has the sidecar.
 	if mismatch := sidecar.FindMismatch("the template", record.Agent, s.desiredAgent); mismatch != nil {
 		return s.evaluateMismatch(ctx, &record.Template, mismatch)
 	}

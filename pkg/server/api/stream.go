@@ -45,7 +45,7 @@ type record struct {
 	Erasure  *erasure.Result   `json:"erasure,omitempty"`
 }
 
-// newRecord converts one element of a query's result.
+// newRecord wraps a query's hit, or its error, in a record for the response stream.
 func newRecord(hit table.Hit, err error) record {
 	if err == nil {
 		return record{Exchange: hit.Exchange, Snippets: hit.Snippets, Resent: hit.Resent}

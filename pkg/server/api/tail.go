@@ -79,7 +79,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 		next.Dropped = subscriber.dropped.Swap(0)
 		return startStream(w, r).Encode(next) == nil && connection.Flush() == nil
 	}
-	// A client holds memory only while a row is being searched and sent.
+	// Reserve memory per row, while it is matched and sent, so that an idle client uses none of the memory budget.
 	sendRow := func(x *table.Exchange) (isOpen bool) {
 		ctx, cancel := context.WithTimeout(r.Context(), tailMemoryTimeout)
 		defer cancel()

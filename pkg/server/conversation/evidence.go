@@ -17,7 +17,8 @@ const (
 	// maxEvidence limits the entries of the evidenceIndex, across all tenants. A turn adds three or four entries, plus
 	// one for each ID in its response.
 	maxEvidence = 200_000
-	// recentPeriod is how long a quoted answer can link two turns, and how long a reused ID stays ambiguous.
+	// recentPeriod is how long after an answer a request can link to it by quoting it. It is also the period within which
+	// an ID that two conversations produce counts as ambiguous.
 	recentPeriod = time.Hour
 )
 
@@ -32,7 +33,8 @@ type evidence struct {
 	conversation table.Digest
 	time         table.Timestamp
 	state        evidenceState
-	// quoteLengths is a bit set in a question's entry. Bit n means that an n-word excerpt of an answer is indexed.
+	// quoteLengths is a bitmask, used only if the entry's key is a question. Bit n is set if an n-word excerpt of an
+	// answer to that question is indexed.
 	quoteLengths uint64
 }
 
@@ -106,8 +108,9 @@ func (i evidenceIndex) offer(key, conversation table.Digest, now table.Timestamp
 	i.entries.Add(key, offered)
 }
 
-// claim assigns a content digest to a conversation, and never lowers its state. If a second conversation claims it, as
-// with a canned answer or a few-shot example, the digest is ambiguous until it is evicted.
+// claim records that key, a hash of message content, belongs to a conversation. An entry's state only advances, from
+// awaited to offered to ambiguous. If a second conversation claims the key, as with a canned answer or a few-shot
+// example, the key is ambiguous until it is evicted.
 func (i evidenceIndex) claim(key, conversation table.Digest, state evidenceState, now table.Timestamp) {
 	earlier := i.get(key)
 	if earlier.hasConversation() && earlier.conversation != conversation {
@@ -179,7 +182,8 @@ func (i evidenceIndex) agree(keys []table.Digest) (conversation table.Digest, ex
 	return conversation, exists
 }
 
-// forget removes quotes that have linked a turn, so that a rerun with the same answer is not ambiguous.
+// forget removes answer excerpts from the index once they have linked two turns. Otherwise a new conversation with the
+// same question and answer would collide with them, and could not be linked.
 func (i evidenceIndex) forget(keys []table.Digest) {
 	for _, key := range keys {
 		i.entries.Remove(key)

@@ -22,8 +22,9 @@ const (
 	minLongAnswerBytes = 50
 )
 
-// history holds digests of the messages that a request resends. A digest links turns only if a logged turn produced it,
-// because unrelated requests share few-shot examples. The digests do not include the tenant.
+// history holds hashes of the earlier messages that a chat request resends. Sharing a hash does not link two requests,
+// because unrelated requests share few-shot examples: a logged turn must have produced the hashed content. The tenant
+// is not part of the hashes.
 type history struct {
 	// opening holds the digest of the first question with its answer, and then one digest per tool call in that answer.
 	opening []table.Digest
@@ -32,7 +33,8 @@ type history struct {
 	prefixes []table.Digest
 	// endsWithQuestion is true if no assistant message follows the user's last one, so false in a tool call loop.
 	endsWithQuestion bool
-	// answers holds digests of long answers and random call IDs, which link turns even if the questions were dropped.
+	// answers identifies the resent answers, each by the hash of a random tool call ID or of a long text. These can link
+	// turns even if the client has dropped the earlier questions from the history.
 	answers []table.Digest
 }
 

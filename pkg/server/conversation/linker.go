@@ -49,12 +49,12 @@ const maxCachedBodies = 20_000
 // An opening turn that was not logged here is either a few-shot example, or a turn that another server or process has
 // logged. So only the first request that resends it gets its hash. Any other needs evidence, or starts a conversation.
 //
-// In the order 1, 3, 2, the third turn has an ID of its own by the time that the second links it to the first. That ID
-// is then merged: see [table.Exchange.MergedConversationID].
+// If turns arrive in the order 1, 3, 2, turn 3 already has its own ID when turn 2 links it to turn 1. That ID is then
+// merged: see [table.Exchange.MergedConversationID].
 //
-// An event gets its ID on arrival if it suffices for one. The rest is left to Assign, which runs under the head's lock
-// and so should not decode bodies. It finds what it needs of them in two caches, and decodes only after a miss, or to
-// look for a quote.
+// An event gets its conversation ID on arrival if that event alone determines it. Otherwise Assign sets the ID. Assign
+// runs under the storage head's lock, so it uses the body digests that were cached on arrival. It decodes a body only
+// after a cache miss, for a prefilled answer, or to look for a quote.
 type Linker struct {
 	teamBy string
 	index  evidenceIndex
@@ -191,7 +191,8 @@ type chatTurn struct {
 	scope table.Digest
 	// offers are digests of the response's IDs and tool calls, to which later requests can refer.
 	offers []table.Digest
-	// asked is the digest of the chat up to this question, and answered the digest of a long answer. Both are optional.
+	// asked holds the digest of the chat up to this turn's question. answered holds the digest of this turn's answer, if
+	// that is long enough to identify a conversation. Each has at most one element.
 	asked, answered []table.Digest
 	// quotes are excerpts of the answer that the next request may repeat. They are set only for a first turn.
 	quotes     []quote
@@ -222,7 +223,8 @@ func (t *chatTurn) complete(link link, answer answer) {
 		t.references = []table.Digest{t.digest}
 		t.asked = t.references
 	}
-	// Index no excerpts if the client began the answer. A prefill such as "Yes or no:" would match unrelated runs.
+	// Index excerpts of a first answer only if the request did not supply its beginning (a prefill). A prefill such as
+	// "Yes or no:" would match unrelated conversations.
 	if link.kind == linkQuestion {
 		t.quotes = answer.quotes
 	}
@@ -275,7 +277,8 @@ func (l *Linker) findPredecessor(scope table.Digest, link link) (id table.Digest
 func (l *Linker) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 	for _, offer := range slices.Concat(t.offers, t.asked, t.answered) {
 		entry := l.index.get(combine(t.scope, offer))
-		// If another request resent this answer before this turn began, the answer is canned and proves no link.
+		// If the same answer was in another request's history before this turn began, it is a stock answer. It does not
+		// show that the other request continues this turn.
 		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
 		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer)
 		if isRepeated || entry.state == evidenceAwaited && !isCanned {
@@ -294,7 +297,8 @@ func (l *Linker) findQuotedTurn(t *chatTurn) (id table.Digest, exists bool) {
 		}
 	}
 	id, exists = l.index.agree(keys)
-	// Keep the quotes after a failure or a prefill, because the client will send the same request again.
+	// Remove the matched answer excerpts from the index, unless a later request will need them again: the retry of a
+	// failed turn, or the next step of a client that prefills the answer.
 	if exists && (t.kind == linkComplete || t.kind == linkHistory) && !t.hasPrefill {
 		l.index.forget(keys)
 	}
@@ -333,7 +337,8 @@ func (l *Linker) bodyKey(x *table.Exchange, body string) uint64 {
 	return maphash.Comparable(l.seed, [4]string{x.Namespace, x.Team(l.teamBy), x.Path, body})
 }
 
-// ownID returns a new conversation ID that is unique to x. It ignores the user, who may not be known until the join.
+// ownID returns a new conversation ID that is unique to x. It does not hash the user, who may be unknown until the
+// request and response events are joined.
 func (l *Linker) ownID(x *table.Exchange) table.Digest {
 	tenant := x.Tenant(l.teamBy)
 	return table.NewDigest("exchange", string(tenant[:]), x.Service, x.Agent, x.Key().String())

@@ -19,14 +19,15 @@ import (
 const (
 	// maxLinkedCalls is how many tool calls of one answer are used to link turns.
 	maxLinkedCalls = 16
-	// maxEarlierQuestions limits how many prefixes of the user's first messages are looked up as earlier questions.
+	// maxEarlierQuestions limits the length of link.earlierQuestions, and so the index lookups for one request.
 	maxEarlierQuestions = 64
 )
 
-// link holds the digests that connect a request to its conversation. They do not include the tenant yet.
+// link holds the hashes of a request that are used to find its conversation. The tenant is not part of these hashes.
 type link struct {
 	kind linkKind
-	// digest identifies the conversation for linkComplete and linkHistory, and the predecessor for linkPrevious.
+	// digest depends on kind. For linkComplete and linkHistory, it identifies the conversation. For linkPrevious, it
+	// identifies the stored response or item that the request continues.
 	digest table.Digest
 	// references are digests of the stored responses or items to which the request refers, most reliable first.
 	references []table.Digest
@@ -34,8 +35,8 @@ type link struct {
 	history history
 	// question is the digest of the user's first messages.
 	question table.Digest
-	// earlierQuestions are the prefixes of the question that an earlier first turn may have asked. This request
-	// continues that turn if it quotes the answer.
+	// earlierQuestions holds cumulative hashes of the user's opening texts: the first text, the first two, and so on. If
+	// an earlier first turn asked one of these, and this request quotes its answer, the two share a conversation.
 	earlierQuestions []table.Digest
 }
 
@@ -44,7 +45,8 @@ type linkKind int
 const (
 	// linkNone is a request that is not a chat, or that has no user message.
 	linkNone linkKind = iota
-	// linkComplete identifies the conversation: by a first question with its response, or by a server-side ID.
+	// linkComplete is an exchange that identifies its conversation without a lookup. It either names a server-side
+	// conversation ID, or is a first question together with its answer.
 	linkComplete
 	// linkHistory is a request that includes an earlier question and answer, which may be only a few-shot example.
 	linkHistory
@@ -52,8 +54,8 @@ const (
 	linkPrevious
 	// linkQuestion is a request that contains only the first question, which the response answers.
 	linkQuestion
-	// linkPrefill is linkQuestion with an answer that begins in the request, and continues in the response. A ReAct
-	// client that appends its observations to the answer sends all its steps like this.
+	// linkPrefill is a request with the first question and the start of the answer (a prefill), which the response
+	// continues. A ReAct client that appends tool results to the assistant's message sends all its steps like this.
 	linkPrefill
 )
 
@@ -87,12 +89,14 @@ func newLink(request payload.Payload, body payload.Body) link {
 		result.kind = linkPrefill
 	case opening.hasQuestion:
 		result.kind = linkQuestion
-		// Look for an earlier turn within the question: Google's ADK passes an agent's answer on as user messages.
+		// The user messages may contain an earlier question and its answer, because Google's Agent Development Kit passes
+		// answers on as user messages. So treat each shorter prefix of them as a possible earlier question.
 		result.earlierQuestions = slices.DeleteFunc(opening.questions, func(question table.Digest) bool {
 			return question == opening.question
 		})
 	}
-	// Match by quote only if the resent answer contains no tool calls. Resent calls are matched by their IDs.
+	// The client may have reformatted the first answer, so allow linking by an excerpt of its text. An answer with tool
+	// calls does not need this, because it is linked by the call IDs.
 	if len(opening.answer) > 0 && !slices.ContainsFunc(opening.answer, isToolCall) {
 		result.earlierQuestions = opening.questions
 	}
@@ -117,8 +121,8 @@ type answer struct {
 	beginning quote
 }
 
-// interrupted reduces an answer that was stopped or broke off to what can still link turns: a long text and its
-// beginning, which may be all that the client received.
+// interrupted returns what can still link turns if the answer was cut short. A long answer keeps its digest and its
+// first words, which may be all that the client received. A short answer keeps nothing.
 func (a answer) interrupted() answer {
 	if !a.isLong {
 		return answer{}
@@ -174,8 +178,9 @@ func findCalls(answer []llm.Part) []call {
 	return calls
 }
 
-// evidence returns a call's key in the index. A random call ID suffices, even if the client drops the question. Other
-// calls recur in unrelated runs, so their key also covers the question, name and arguments.
+// evidence returns the digest under which a tool call is indexed. A random call ID is unique, so it is used alone, and
+// matches even if the client drops the question from the history. IDs such as "call_0" recur in unrelated
+// conversations, so their digest also covers the question, the tool's name and the arguments.
 func (c call) evidence(question table.Digest) table.Digest {
 	if c.hasRandomID {
 		return c.digest
@@ -200,7 +205,7 @@ type opening struct {
 	// parts are the texts of the question. questions[i] is the digest of the question up to parts[i].
 	parts     []string
 	questions []table.Digest
-	// answer holds the texts and tool calls of the assistant's messages that follow.
+	// answer holds the texts and tool calls of the assistant's reply to the first question.
 	answer []llm.Part
 	// later holds the messages after the answer.
 	later []llm.Message

@@ -26,8 +26,8 @@ const (
 // quote is a run of words by which an answer is recognised after a client has rewritten it. Punctuation and case do not
 // count, so the arguments {"sku":"A1"} are found in the text "called `stock` with {'sku': 'A1'}".
 //
-// The question alone would not do. The first turn of a conversation may have gone to another server, and the next turn
-// would then join anybody who has asked the same here.
+// Matching only the question would be unsafe. If another table server logged a conversation's first turn, this server
+// would link the second turn to an unrelated conversation that began with the same question.
 type quote struct {
 	digest table.Digest
 	words  int

@@ -48,7 +48,7 @@ type Server struct {
 	logger *zap.Logger
 }
 
-// Open opens or creates a table. It contacts the bucket only if the location has changed.
+// Open opens or creates a table. It contacts the bucket only if options.DB.Location has changed since an earlier run.
 func Open(options Options) (*Server, error) {
 	s := new(Server)
 	var err error
@@ -123,8 +123,8 @@ func openDatabase(options Options, given server.DatabaseOptions) (database, erro
 	return database{DB: opened, unreadable: unreadable, now: storage.Now}, nil
 }
 
-// Completeness implements [store.Store]. The database counts only arrivals, so this method also marks each day with a
-// damaged file as unproven.
+// Completeness implements [store.Store]. The database only tracks whether events arrived, not whether they are still
+// readable. So this method also marks each day with a damaged file as not proven complete.
 func (d database) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	summaries, err := d.DB.Completeness(ctx, since)
 	directories := make(map[string]bool)

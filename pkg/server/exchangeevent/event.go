@@ -103,7 +103,8 @@ func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
 	}
 	maps.Copy(attributes, sink.ModelAttributes(&r.Exchange))
 	attributes[cloudevent.CorrelationID] = r.CorrelationID
-	// The Helm chart's Triggers shard by this attribute, so a reply that copies it reaches the row's server.
+	// The Helm chart's Triggers choose a table server by this attribute. If a subscriber copies it into its reply, such
+	// as a score, the reply reaches the server that stores the exchange.
 	attributes[cloudevent.AgentInstance] = r.Agent
 	if r.Status != 0 {
 		attributes[cloudevent.StatusCode] = strconv.FormatInt(r.Status, 10)

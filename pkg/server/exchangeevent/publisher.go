@@ -30,8 +30,8 @@ const (
 	maxNamespaceBytes = maxPendingBytes / 4
 	// rowOverheadBytes estimates the memory of the goroutine that delivers a row.
 	rowOverheadBytes = 8 << 10
-	// maxSends bounds the requests in flight, each with its encoded event. By default, the in-memory Broker responds
-	// only after its subscribers have, so a request lasts as long as a judge's model takes.
+	// maxSends bounds the requests in flight, each with its encoded event. Requests can be slow: by default, the
+	// in-memory Broker waits for its subscribers, and a subscriber may call an LLM to score the exchange.
 	maxSends          = 64
 	maxNamespaceSends = maxSends / 4
 	sendTimeout       = time.Minute
@@ -39,7 +39,7 @@ const (
 	closeTimeout = 5 * time.Second
 )
 
-// The values of the label reason.
+// The values of the "reason" label on the metric that counts lost events.
 const (
 	reasonMemory   = "memory"
 	reasonSink     = "sink"
@@ -162,7 +162,8 @@ func (p *Publisher) addPendingLocked(namespace string, weight int64) {
 	}
 }
 
-// deliver waits for a free send slot, sends a row, and counts it as sent or lost. An abort frees all slots quickly.
+// deliver waits for a free send slot, sends a row, and counts it as sent or lost. The wait need not watch p.ctx,
+// because canceling it ends the sends that hold the slots.
 func (p *Publisher) deliver(l *lane, r *row, erasures uint64) {
 	l.sends <- struct{}{}
 	defer func() { <-l.sends }()

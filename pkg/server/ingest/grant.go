@@ -49,8 +49,8 @@ func newGrant(holder, flag, list string) (grant, error) {
 	return g, nil
 }
 
-// team returns the name to which the memory budget charges an event, based only on its headers. The team header counts
-// only for unrestricted senders, so that others cannot gain memory by inventing teams.
+// team returns the name to which the memory budget charges an event, based only on its headers. The team header is used
+// only if the sender may write to every namespace. Other senders must not gain memory by inventing team names.
 func (g grant) team(header http.Header, teamBy string) string {
 	namespace, _ := g.admit(header.Get("Ce-Namespace"))
 	team := g.holder + "/" + namespace

@@ -53,8 +53,9 @@ func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipel
 	}
 }
 
-// parseLoggedHeaders returns the headers in the attribute metadata, such as {"X-Tenant":["acme"]}, by their canonical
-// names. It skips secrets and invalid values, and what exceeds the limits of an agent's metadata.
+// parseLoggedHeaders parses the "metadata" attribute of KServe's logger, such as {"X-Tenant":["acme"]}, into values by
+// canonical header name. It skips secrets, invalid values, and headers beyond metadata.MaxAttributes or
+// metadata.MaxTotalBytes.
 func parseLoggedHeaders(attribute string) map[string]string {
 	var logged map[string][]string
 	_ = json.Unmarshal([]byte(attribute), &logged) // Its lists of strings are kept even if it has other values.
@@ -136,7 +137,8 @@ func endsInNumericCell(body string) bool {
 }
 
 // hasUnrecognizedAnswer reports whether x holds an LLM response from KServe's logger that could not be decoded without
-// its request, such as an error. Redacted rows are excluded, so that no placeholder becomes a model or an error type.
+// its request, such as an error. It is false for a redacted row, because decoding that again could store a redaction
+// placeholder as the model name or error type.
 func hasUnrecognizedAnswer(x *table.Exchange) bool {
 	isRecognized := x.InputTokens != nil || x.FinishReason != "" || x.ErrorType != ""
 	return isFromKServeLogger(x) && !isRecognized && !x.Redacted && x.NamesLLM()

@@ -37,7 +37,7 @@ const modelIndex = 4
 var labelNames = labelSet{"model_namespace", "service", "component", "team", "model"}
 
 // maxLabelSets[n] limits the label sets that share their first n values: 2000 in all, 1000 in a namespace, and so on.
-// So whoever invents the values of a label leaves room for the other namespaces, services or teams.
+// Thus a client that makes up label values cannot use up the series of other namespaces, services or teams.
 var maxLabelSets = [len(labelSet{})]int{2000, 1000, 500, 500, 20}
 
 // prefix returns the first n values, followed by otherValue.
@@ -140,7 +140,7 @@ func (c *Collector) findOrCreate(labels labelSet) *totals {
 	return created
 }
 
-// hasRoom reports whether the n widest scopes of labels are below their limits.
+// hasRoom reports whether a new label set would stay within the first n limits of maxLabelSets.
 func (c *Collector) hasRoom(labels labelSet, n int) bool {
 	for length, limit := range maxLabelSets[:n] {
 		if c.scopeSizes[scope{length, labels.prefix(length)}] >= limit {

@@ -64,7 +64,8 @@ type totals struct {
 	tokens               [len(tokenTypes)]float64
 	hasTokens            [len(tokenTypes)]bool
 	duration, firstToken histogram
-	// aliasOf identifies the model that first answered, if its name differs from the requested name in the labels.
+	// aliasOf identifies the model that answered the first request of this label set. It is set only if the request used
+	// another name for that model. See maxAliases.
 	aliasOf table.Digest
 }
 
@@ -92,7 +93,7 @@ func (t *totals) collect(labels labelSet, metrics chan<- prometheus.Metric) {
 	counter := func(desc *prometheus.Desc, value float64, lastLabel string) {
 		metrics <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, value, append(labels[:], lastLabel)...)
 	}
-	// Every result starts at 0, so that rate() sees the first failure.
+	// Export the counter of every result even while it is 0, so that rate() sees the first failure as an increase.
 	for i, name := range resultNames {
 		counter(requestsDesc, t.requests[i], name)
 	}

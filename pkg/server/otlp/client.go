@@ -129,7 +129,7 @@ func (c *client) send(ctx context.Context, spans []*tracepb.ResourceSpans) (acce
 		return 0, err
 	}
 
-	// The status has acknowledged the spans. Some backends respond in JSON, so an unreadable body is not an error.
+	// The HTTP status already signals success. Ignore a body that is not Protobuf, because some backends respond in JSON.
 	var result collectorpb.ExportTraceServiceResponse
 	responseBody, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
 	_ = proto.Unmarshal(responseBody, &result)

@@ -33,7 +33,8 @@ const (
 	inputMessagesName   = "gen_ai.input.messages"
 	outputMessagesName  = "gen_ai.output.messages"
 	toolDefinitionsName = "gen_ai.tool.definitions"
-	// truncatedName is the attribute that lists truncated attributes. Its underscore rules out a clash with metadata.
+	// truncatedName is the attribute that lists the truncated attributes. It cannot clash with exported metadata, because
+	// a metadata name contains an underscore only after the prefix "header.".
 	truncatedName = "sidenote.truncated_attributes"
 
 	// toolsRole is the role of the synthetic message in which package payload lists the tool definitions.
@@ -243,7 +244,7 @@ type toolDefinition struct {
 	Parameters  json.RawMessage `json:"parameters,omitempty"`
 }
 
-// newMessage converts a message for the named attribute.
+// newMessage converts a chat message to OpenTelemetry's format. If it cuts any text, it lists attribute as truncated.
 func (c *content) newMessage(attribute string, m llm.Message) message {
 	converted := message{Role: m.Role}
 	freeBytes := maxTextBytes

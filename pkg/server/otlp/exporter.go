@@ -174,7 +174,7 @@ func (e *Exporter) Close() {
 	e.client.retrying.HTTPClient.CloseIdleConnections()
 }
 
-// batch is the content of one request.
+// batch holds the spans that are sent to the backend in one HTTP request.
 type batch struct {
 	spans []*tracepb.ResourceSpans
 	// weight is the estimated memory of the batch's rows, which counts against maxPendingBytes.

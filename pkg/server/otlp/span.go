@@ -82,7 +82,7 @@ func (r *record) weight() int {
 	return max(int(r.SizeBytes())+labelBytes, minRowBytes)
 }
 
-// newSpan returns the server span of an exchange, as a child of the client's span. Without one it starts a trace.
+// newSpan returns an exchange's server span: a child of the client's span if there is one, or else a new trace's root.
 func newSpan(r *record) *tracepb.ResourceSpans {
 	x := r.Exchange
 	start := uint64(x.Time.Time().UnixNano())

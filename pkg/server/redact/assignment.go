@@ -17,7 +17,7 @@ import (
 const (
 	// maxNameBytes is how far before a colon a name is looked for.
 	maxNameBytes = 64
-	// aroundName may stand between a name and its colon: quotes, their escapes, an index, and Markdown's emphasis.
+	// aroundName lists the characters that may come between a name and its colon or "=", as in x["pin"] = or **PIN**:.
 	aroundName = " \t\"'`\\]*"
 	quotes     = "\"'`"
 	// wideColon is the colon of Chinese and Japanese.
@@ -46,7 +46,8 @@ func (n sensitiveNames) findValues(text string) iter.Seq[payload.Span] {
 	}
 }
 
-// endIn reports whether the last identifier of text completes a sensitive name, as in "my card number".
+// endIn reports whether a sensitive name ends within the last identifier of text. For example, the name card_number
+// ends in the last word of "my card number".
 func (n sensitiveNames) endIn(text string) bool {
 	text = strings.TrimRight(text, aroundName)
 	before := strings.TrimRightFunc(text, func(r rune) bool { return r == '_' || r == '-' || !isSeparator(r) })
@@ -93,7 +94,8 @@ func quotedLength(text, quote string) int {
 			return len(text)
 		}
 		end += distance
-		// The quote is unescaped if the preceding backslashes form whole escaped backslashes, of 2*len(quote) each.
+		// The quote ends the value unless it is escaped, so any backslashes before it must be literal ones. A literal
+		// backslash is written as 2 backslashes if quote is ", and as 4 if quote is \" (JSON nested in a string).
 		backslashes := end - len(strings.TrimRight(text[:end], `\`))
 		if backslashes%(2*len(quote)) == 0 {
 			return end
@@ -101,7 +103,7 @@ func quotedLength(text, quote string) int {
 	}
 }
 
-// bracketedLength returns the length of the list or object at the beginning of a text, or else of the text.
+// bracketedLength returns the length of the [...] or {...} at the start of text, or len(text) if it is never closed.
 func bracketedLength(text string) int {
 	depth := 0
 	for i := range len(text) {

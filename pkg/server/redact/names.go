@@ -77,7 +77,8 @@ func (n sensitiveNames) endAfter(text string, offset int) bool {
 	return false
 }
 
-// cutPrefix returns a text without the words of the name at its beginning, the last of which may be in the plural.
+// cutPrefix removes the name or its plural from the start of text, ignoring case and the separators between words. For
+// example, the name card_number turns "Card Numbers: 1" into ": 1".
 func (n sensitiveName) cutPrefix(text string) (rest string, found bool) {
 	last := len(n.words) - 1
 	for _, word := range n.words[:last] {

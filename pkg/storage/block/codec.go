@@ -16,8 +16,8 @@ import (
 const (
 	// windowBytes is how far back zstd looks for repetitions. A chat's repeated history compresses only within it.
 	windowBytes = 8 << 20
-	// maxFastBytes is the largest page that uses zstd's fastest level. That level misses distant repetitions, and only
-	// pages with such repetitions grow larger.
+	// maxFastBytes is the largest page that uses zstd's fastest level, which misses distant repetitions. The writer lets
+	// a page grow larger only if it has such repetitions, as with resent chat history.
 	maxFastBytes = 512 << 10
 )
 

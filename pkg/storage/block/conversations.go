@@ -22,7 +22,7 @@ import (
 // for any of them reads the block.
 const bitsPerConversation = 24
 
-// maxFilterBytes bounds the bloom filters of a file. It is enough for a conversation in each row.
+// maxFilterBytes limits the size of a file's bloom filters. It suffices even if every row is a different conversation.
 const maxFilterBytes = 2 * maxRows * bitsPerConversation / 8
 
 // ConversationFilter tells which conversations cannot be in a block. It holds the block's bloom filters, about 3 bytes

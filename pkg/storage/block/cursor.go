@@ -91,8 +91,8 @@ type cursor struct {
 	page parquet.Page
 	// firstRow and endRow are the range of rows, excluding endRow, that begin in the current Parquet page.
 	firstRow, endRow int
-	// definitions and repetitions are the page's Parquet levels. They are nil without NULLs and outside a map,
-	// respectively.
+	// definitions and repetitions are the page's Parquet definition and repetition levels. definitions is nil if the page
+	// has no NULLs, and repetitions is nil unless the column is a map.
 	definitions, repetitions []byte
 	// vector holds the page's values. If isIndexed, vector is the dictionary, and the page holds indexes into it.
 	vector    vector
@@ -255,7 +255,8 @@ func (c *cursor) skipPages(row int) (offset int64, err error) {
 	return c.offsets.Offset(page), err
 }
 
-// reservePage waits until the request may use the memory for the page at an offset, which is 0 if it is unknown.
+// reservePage waits until it can reserve the memory to decode a page. offset is the page's position in the file, or 0
+// if that is unknown.
 func (c *cursor) reservePage(offset int64) error {
 	const (
 		// smallChunkBytes is the column chunk size below which a page's header is not read just to learn the page's size.

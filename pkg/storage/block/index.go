@@ -29,7 +29,7 @@ const (
 	idHashBytes  = 4
 )
 
-// indexVersion identifies the format of the file, the layout of its index, and the rules for its words.
+// indexVersion is a hash of the versions of the file format, the search index's layout and the word-splitting rules.
 var indexVersion = crc32.ChecksumIEEE(
 	fmt.Appendf(nil, "sidenote %d index 2 vocabulary %s", FormatVersion, search.VocabularyVersion))
 

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// A granule, the run of rows that one index entry covers, ends at the first of these limits. A match costs a scan of
-	// its granule, but each granule lists the common words again.
+	// A granule is the run of rows that one index entry covers. It ends when it reaches any of these limits. Larger
+	// granules mean more rows to scan for each match. Smaller ones enlarge the index, as each repeats the common words.
 	maxGranuleRows      = 4096
 	maxGranuleBytes     = 32 << 20
 	maxGranuleWordBytes = 512 << 10
@@ -25,7 +25,7 @@ const (
 	// Rows are indexed only if their distinct words are minCompression times smaller than the rows. Images and tensors
 	// fail that test: their index would take much space and save little time.
 	minCompression = 4
-	// freeRowWordBytes is how many bytes of new words any row may add to the index, on top of a share of its own size.
+	// A row may add new words of freeRowWordBytes plus 1/minCompression of its size to the index, up to maxRowWordBytes.
 	freeRowWordBytes = 16 << 10
 	maxRowWordBytes  = 1 << 20
 

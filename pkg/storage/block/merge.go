@@ -83,7 +83,8 @@ func CompareSegments(a, b uuid.UUID) int {
 // originOffset locates the origin in a segment's ID. The origin is 4 random bytes that identify the segment's head.
 const originOffset = 12
 
-// WithOrigin copies the origin, the bytes that identify a head, from an earlier segment's ID into a new segment's ID.
+// WithOrigin returns the segment ID id with the origin of an earlier segment's ID. The origin is the 4 bytes that
+// identify the head (a table server's store of unflushed rows) that created the segment.
 func WithOrigin(id, earlier uuid.UUID) uuid.UUID {
 	copy(id[originOffset:], earlier[originOffset:])
 	return id
@@ -106,7 +107,7 @@ func IsSameSegment(a, b uuid.UUID) bool {
 	return WithChecksum(a, 0) == WithChecksum(b, 0)
 }
 
-// HaveSameOrigin reports whether one head has created both segments.
+// HaveSameOrigin reports whether two segment IDs come from the same head, a table server's store of unflushed rows.
 func HaveSameOrigin(a, b uuid.UUID) bool {
 	return bytes.Equal(a[originOffset:], b[originOffset:])
 }
@@ -193,7 +194,7 @@ func Superseded(names []Name, readSegments func(index int) ([]uuid.UUID, error))
 	return superseded, nil
 }
 
-// mayHaveInput returns false if the names prove that a block of the same partition was not merged into this one.
+// mayHaveInput reports whether input, a block of the same partition, may have been merged into n, going by their names.
 func (n Name) mayHaveInput(input Name) bool {
 	return input.numSegments < n.numSegments && n.times.Contains(input.times) &&
 		HaveSameOrigin(input.segment, n.segment) && CompareSegments(input.segment, n.segment) <= 0

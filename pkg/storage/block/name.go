@@ -53,7 +53,8 @@ const (
 	KindFlushed Kind = iota + 1
 	// KindMerged is a block into which a table server has merged its blocks of one partition:
 	// day=2026-12-21/NAMESPACE[.TEAM].mCOUNT.FIRST-LAST.SEGMENT.parquet. It has the rows of COUNT segments, of which
-	// SEGMENT is the newest. It sorts after all its inputs, so a listing that misses a deleted input has the block.
+	// SEGMENT is the newest. The name sorts after the names of all its inputs. So if an input is deleted while the bucket
+	// is being listed, the listing still reaches the merged block.
 	KindMerged
 	// KindCompacted is a file into which another engine merged the blocks of an Iceberg table. The catalog makes up
 	// its name: day=2026-12-21/TABLE.HASH.parquet, or day=any/TABLE.HASH.parquet if its partition does not tell the day.

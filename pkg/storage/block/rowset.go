@@ -18,8 +18,9 @@ import (
 )
 
 // These limits keep a hostile file from exhausting memory in [Block.Read]. Callers size their batches by
-// [rowset.BodySizeColumns], which a file can understate. The texts and bodies of one call may therefore exceed the
-// recorded sizes only by this much. Some excess is normal, because redaction and derived columns enlarge a row.
+// [rowset.BodySizeColumns], which a file can understate. One call therefore loads texts and bodies of at most
+// maxGrowthFactor times the recorded sizes, plus maxUnrecordedBytes. Some excess is normal, because redaction and
+// derived columns enlarge a row.
 const (
 	maxUnrecordedBytes = 64 << 20
 	maxGrowthFactor    = 8
@@ -28,7 +29,7 @@ const (
 	maxReadBytes = 256 << 20
 )
 
-// scanBytesPerRow estimates the memory of a scan for each row: its number, and what the caller collects about it.
+// scanBytesPerRow estimates the memory that a scan needs per row, for the row's index and the caller's results.
 const scanBytesPerRow = 32
 
 // NumRows implements [rowset.RowSet].
@@ -361,7 +362,8 @@ type matchCache struct {
 	entries   []cachedMatch
 }
 
-// cachedMatch is a predicate's result for a dictionary value. In a map column, it is valid only for key.
+// cachedMatch is a predicate's result for a dictionary value. In a map column, the result also depends on the map key,
+// so the field key records which one was tested.
 type cachedMatch struct {
 	key     int
 	isKnown bool

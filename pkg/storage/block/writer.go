@@ -160,7 +160,8 @@ func (w *Writer) closeWithIndex() error {
 	if err := w.file.Close(); err != nil {
 		return err
 	}
-	// The captured output begins with the last bytes of the row group that parquet-go had buffered.
+	// tail holds what Close has just written. It begins with the end of the last row group, which parquet-go had
+	// buffered.
 	rowGroupEnd := tail.Next(tail.Len() - int(w.file.File().Size()-indexOffset))
 	trailer := tail.Bytes()[tail.Len()-trailerBytes:]
 	pageIndexes := tail.Next(tail.Len() - trailerBytes - int(binary.LittleEndian.Uint32(trailer)))
@@ -357,7 +358,8 @@ func (w *longWriter) isFull(next string) bool {
 // repeatsRecent guesses whether much of a text is in one of the last few earlier texts, by a sample from its middle.
 func repeatsRecent(text string, earlier []string) bool {
 	const sampleBytes = 32
-	// maxCompared is how many earlier texts are searched. A replay's rows are unsorted, so conversations can interleave.
+	// maxCompared is how many earlier texts are searched. One is not enough, because the rows of different conversations
+	// can interleave, as in the unsorted results of a traffic replay.
 	const maxCompared = 8
 
 	sample := text[len(text)/2:]

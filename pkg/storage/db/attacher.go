@@ -48,7 +48,8 @@ type attacher struct {
 	scores    *scoreKeeper
 	clock     *clockGuard
 
-	// Each search for a score's exchange holds one unit of lookups. exclusions counts the callers that block searches.
+	// lookups is a semaphore, of which each search for the exchanges of scores holds one unit. exclusions counts the
+	// callers of exclude that are currently pausing these searches.
 	lookups    *semaphore.Weighted
 	exclusions atomic.Int64
 	// searchedAt and compactedAt are when attachDue last searched for all waiting scores, and last deleted old ones.
@@ -224,8 +225,9 @@ func (a *attacher) scoreWaitTime() time.Duration {
 	return table.ScoreWaitTime
 }
 
-// attach stores each score whose exchange it finds. With a zero since, it searches all days. Otherwise it searches from
-// since on, matches only correlation IDs that an agent generated, and returns no state for the other scores.
+// attach stores each score whose exchange it finds, and returns the new states of the scores. If since is zero, it
+// searches all days. Otherwise it searches only back to since, matches only correlation IDs that a sidecar generated,
+// and omits the unmatched scores from the result.
 func (a *attacher) attach(
 	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
 ) (map[*waiting.Entry]table.ScoreState, error) {
@@ -260,7 +262,8 @@ func (a *attacher) attach(
 }
 
 // isSettled reports whether a score can safely be attached to x. x must not be pending, as its time can still change.
-// With several servers, x must be older than a flush interval, as another may hold an exchange with its ID.
+// With several servers, x must also be older than a flush interval plus catalogDelay. Until then, another server may
+// hold an exchange with the same ID that this server cannot see.
 func (a *attacher) isSettled(x *table.Exchange) bool {
 	flushedBy := x.Time.Time().Add(a.options.FlushInterval + catalogDelay)
 	return !x.IsPending && (a.options.Servers == 1 || flushedBy.Before(a.options.Now()))

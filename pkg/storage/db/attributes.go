@@ -28,7 +28,8 @@ func (db *DB) rememberAttributes(filter table.Filter) {
 	}
 }
 
-// knowsAttributes reports whether a filter names metadata attributes, and earlier erasures matched by all of them.
+// knowsAttributes reports whether every metadata attribute in filter was also used by an earlier erasure that matched
+// rows. It returns false for a filter without attributes.
 func (db *DB) knowsAttributes(filter table.Filter) bool {
 	known := db.exchanges.state.get().ErasedAttributes
 	names := attributeNames(filter)

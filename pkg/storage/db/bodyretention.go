@@ -48,7 +48,8 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 }
 
 // expireBodiesInFiles rewrites the expired blocks that still hold bodies. It skips a day whose listing is unchanged
-// since that day was found free of bodies. A "done until" date would miss a late row, a merge or a restore.
+// since that day was found free of bodies. Remembering only the last finished day would not do, because a late row, a
+// merge or a restore can add files to an older day.
 func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	invalidate(r.files.bucket)
 	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())

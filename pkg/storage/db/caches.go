@@ -110,7 +110,8 @@ func (b cachedBucket) acquire(ctx context.Context, object objstore.Object, looku
 	return opened, nil
 }
 
-// conversationFilter returns a block's bloom filter. It does not cache the block, which would evict a busier one.
+// conversationFilter returns a block's Bloom filter of conversation IDs. It caches the filter but not the open block,
+// which could evict a block that is used more often.
 func (b cachedBucket) conversationFilter(ctx context.Context, object objstore.Object) (*block.ConversationFilter, error) {
 	read := func() (*block.ConversationFilter, int64, error) {
 		opened, err := block.Open(ctx, b, object)

@@ -43,13 +43,15 @@ type clockRecord struct {
 	Wait waitRecord `json:"wait,omitzero"`
 }
 
-// waitRecord sums running time across restarts. Events that arrived before Since have waited at least Elapsed.
+// waitRecord measures how long pending events have waited for their join. Elapsed is the server's running time from
+// Since on, summed across restarts. So events that arrived before Since have waited at least Elapsed.
 type waitRecord struct {
 	Since   time.Time     `json:"since"`
 	Elapsed time.Duration `json:"nanoseconds"`
 }
 
-// advance adds running time. Once the sum has reached window, which is the join timeout, the sum restarts at now.
+// advance adds elapsed to the recorded running time. If the record is empty, or has already reached window (the join
+// timeout), advance instead returns a new record that starts at now.
 func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRecord {
 	if r.Since.IsZero() || r.Elapsed >= window {
 		return waitRecord{Since: now.Round(0).UTC()}
@@ -147,8 +149,8 @@ func (g *clockGuard) observe(now time.Time, uptime, joinWindow time.Duration) (p
 	return previous
 }
 
-// save overwrites clock.json in place, which works even on a full volume. Otherwise a restart would take the time
-// without saves for a clock jump, and hold back the retention that frees space.
+// save overwrites clock.json in place, which works even on a full volume. If saving failed there, the outdated reading
+// would look like a clock jump after a restart. That would delay retention, which is needed to free space.
 func (g *clockGuard) save() error {
 	g.saveMu.Lock()
 	defer g.saveMu.Unlock()

@@ -29,8 +29,9 @@ const (
 	maxCompactionInterval = 5 * time.Minute
 	// quietFlushes is how many flush intervals a past day must go without a flush before all its blocks are merged.
 	quietFlushes = 2
-	// maxUnpurged bounds the merge inputs whose old versions await a purge, because every save of state.json lists them.
-	// At the bound, as when over 120 teams merge at once, they are purged without a grace period.
+	// maxUnpurged limits how many merged files may wait for the deletion of their old versions, because each save of
+	// state.json lists them all. At the limit, the versions are deleted without the usual grace period for running
+	// queries. That happens, for example, when the files of over 120 teams are merged at once.
 	maxUnpurged = 2048
 	// maxRetryRounds bounds the runs of compaction between two attempts at a merge that keeps failing.
 	maxRetryRounds = 64
@@ -59,7 +60,8 @@ type compactor struct {
 	retries map[block.Name]retry
 	// round counts the runs of compaction. The backoff of a failed merge is measured in these runs.
 	round int
-	// unpurged maps the files whose old versions await a purge to the time of their merge, or of a later restart.
+	// unpurged maps each file whose old versions await deletion to the start of its grace period. That is the time of the
+	// file's merge, or of the restart if the server has restarted since.
 	unpurged map[string]time.Time
 	// interruptedDay is the day whose compaction was canceled, as by a shutdown. It is empty if there is none.
 	interruptedDay string
@@ -300,7 +302,8 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	return nil
 }
 
-// finishDay takes a past day off the compaction list, unless its blocks have changed since the listing in before.
+// finishDay takes a past day off the compaction list, unless the day is being flushed to, or its blocks differ from the
+// earlier listing (before).
 func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks) error {
 	return c.lock.betweenFlushes(ctx, func() error {
 		own, err := c.readOwn(ctx, day)
@@ -349,7 +352,8 @@ func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 			zap.Int("files", len(failed)), zap.Strings("example", remains[:min(len(remains), 1)]))
 		return c.purger.state.update(func(s *state) {
 			s.MergePurges = sortedDifference(s.MergePurges, failed)
-			// Beyond the bound, give up, or the list would grow with every merge. An erasure still reports the versions.
+			// Retry the failed purges later, unless over maxUnpurged files are waiting: the list would then grow with every
+			// merge. An erasure still reports the old versions that are left behind.
 			if len(scheduled) <= maxUnpurged {
 				s.Purges = sortedUnion(s.Purges, failed)
 			}

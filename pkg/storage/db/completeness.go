@@ -61,7 +61,8 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the completeness summaries in the journal: %w", err)
 	}
-	// Import the last day with a final summary too, so that a gap at the following midnight is counted.
+	// Import the flushes from the last day with a final summary onward. That day's sequence numbers are needed to detect
+	// events that went missing around the following midnight.
 	var since time.Time
 	if len(folded) > 0 {
 		since, _ = time.Parse(summariesDir+time.DateOnly+".json", folded[len(folded)-1].Name) // A zero time imports all.

@@ -151,7 +151,7 @@ func (e *eraseJob) purge(ctx context.Context) (err error) {
 	}
 	defer e.viewer.closeView(v)
 
-	// The purger has already reported the files that are still scheduled.
+	// Skip the files that still await a purge, because purgeNames above has already reported its failures.
 	scheduled := e.purger.scheduled()
 	mayMatch := func(text string) bool {
 		_, isScheduled := slices.BinarySearch(scheduled, text)

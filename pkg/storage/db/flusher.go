@@ -69,7 +69,8 @@ func (f *flusher) catchUp(ctx context.Context) error {
 		return ignoreFullVolume(fmt.Errorf("read the journal: %w", err))
 	}
 
-	// Forget the failed flushes whose segment ID is gone. Dropping a row changes the ID, so they cannot be resumed.
+	// Forget the failed flushes that cannot be resumed because the head no longer has their segment ID. The ID includes a
+	// checksum of the segment's rows, so it changes when a row is dropped.
 	closed := f.head.ClosedSegments()
 	maps.DeleteFunc(f.attempts, func(id uuid.UUID, _ map[block.Name]bool) bool { return !slices.Contains(closed, id) })
 	isResumed := func(segment string) bool {

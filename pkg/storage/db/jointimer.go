@@ -51,7 +51,7 @@ func (t *joinTimer) tick(uptime time.Duration) error {
 		}
 	}
 	if !previous.Reading.IsZero() {
-		// Use the earlier of the last two readings, so that one wrong reading times nothing out.
+		// Use the earlier of the last two clock readings, so that a single wrong reading cannot expire events too early.
 		confirmed := slices.MinFunc([]time.Time{previous.Reading, now}, time.Time.Compare)
 		before := overdueBefore(confirmed, uptime, t.options.JoinWindow, t.clock.current().Wait)
 		after := t.clock.current().latest().Add(table.MaxClockSkew)

@@ -56,7 +56,8 @@ func (db *DB) checkLocation() error {
 		return db.checkVolumeIsMoved(ctx)
 	}
 
-	// Accept the new bucket only if the owner file was moved there. The old bucket's credentials are not available.
+	// The bucket has changed. Accept the new one only if the operator has moved the sidenote-owner file there. The old
+	// bucket cannot be checked, because the server lacks its credentials.
 	owner, err := db.options.Bucket.TransferOwnership(ctx, saved.ownerName(from), saved.ownerName(to))
 	if err != nil {
 		return fmt.Errorf("check that the files of %s have been moved: %w", from.Bucket, err)
@@ -74,7 +75,8 @@ func (db *DB) checkLocation() error {
 	return db.recordLocation()
 }
 
-// checkVolumeIsMoved fails while the volume holds blocks, even copied ones: no erasure would reach the originals.
+// checkVolumeIsMoved checks a move from the local volume to a bucket. It fails while the table's files remain on the
+// volume, even if they were copied to the bucket, because erasures would miss the local files.
 func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 	volume := objstore.NewDirectory(db.options.Dir, db.options.Syncer)
 	blocks, blocksErr := volume.List(ctx, block.DayPrefix)

@@ -297,7 +297,8 @@ func (l *receiptLog) expire(ctx context.Context, today time.Time) error {
 
 // forget removes what the head knows about the events and flushes from before a midnight. It needs no lock.
 func (l *receiptLog) forget(cutoff time.Time) error {
-	// Keep the names of the flushes of the day before the cutoff: each start lists them, and must not import them again.
+	// Keep the flushes of the day before cutoff marked as imported. The server lists that day in the journal at every
+	// start, and would otherwise import them again.
 	return errors.Join(l.head.ForgetSequences(cutoff), l.head.ForgetImported(l.flushedPrefix(cutoff.Add(-oneDay))))
 }
 

@@ -56,7 +56,8 @@ type removalLog struct {
 	entries map[string][]*removalEntry
 	// unsaved names the journal objects whose entries have changed since their last successful write.
 	unsaved map[string]bool
-	// days holds the days of all removals read from the journal. versions holds the version read of each journal object.
+	// versions maps each journal object's name to the version that was last read. days holds the days on which rows were
+	// removed, according to those objects and to the entries that this process has added.
 	versions map[string]string
 	days     table.Removals
 }
@@ -156,7 +157,7 @@ func formatDay(t time.Time) string {
 // dayRecorder records in the journal the days on which a removal deletes rows.
 type dayRecorder func(ctx context.Context, days []string) error
 
-// recordTimes records the days of rows, unless record is nil.
+// recordTimes calls record with the distinct days of the given times. It does nothing if record is nil.
 func (record dayRecorder) recordTimes(ctx context.Context, times []table.Timestamp) error {
 	if record == nil {
 		return nil

@@ -51,7 +51,7 @@ func (r *retentionEnforcer) deleteBefore(ctx context.Context, cutoff time.Time) 
 }
 
 // flushExpired flushes the head, and drops the pending events that isDropped matches. It does nothing unless the head
-// holds expired data, or each retry of retention would produce a tiny block.
+// may hold expired data. Without that check, each retry of retention would write a tiny block.
 func (r *retentionEnforcer) flushExpired(ctx context.Context, isExpired, isDropped *rowfilter.Matcher) error {
 	if !r.head.MayContain(isExpired.TimeRange()) {
 		return nil

@@ -31,7 +31,8 @@ func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason stri
 	})
 }
 
-// rowEraser is a DB whose EraseRows is a step of a running erasure, and so adds no entry to the list of removals.
+// rowEraser wraps a DB to erase rows as one step of a larger erasure. Unlike DB.EraseRows, its EraseRows adds no entry
+// of its own to the journal's list of removals.
 type rowEraser struct {
 	*DB
 	recordDays dayRecorder

@@ -87,7 +87,8 @@ func (db *DB) countJournalFailures(task func(context.Context) error) func(contex
 
 // cleanUp deletes the tombstones, the exchanges and the scores that have expired as of the midnight that began today.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
-	// Ignore a failed purge of the journal. Only old tombstones must be purged, which tombstones.expire checks.
+	// Ignore a failure to delete old versions of journal objects. That deletion is required only for tombstones, and
+	// tombstones.expire repeats it for them.
 	_ = db.journal.PurgeVersions(ctx, "")
 	err := errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
 	if foldErr := db.losses.fold(ctx, today); foldErr != nil {

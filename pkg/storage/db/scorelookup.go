@@ -48,7 +48,8 @@ func (l *lookup) hasCorrelationID(x *table.Exchange) bool {
 	return x.CorrelationID == l.entry.Score.Exchange
 }
 
-// observeExact chooses x if the score names x's unique correlation ID, and reports whether an exchange is chosen.
+// observeExact makes x the score's exchange if the score names x's correlation ID, a sidecar generated that ID (so it
+// is unique), and x is not pending. It reports whether the lookup has found such an exact match.
 func (l *lookup) observeExact(x *table.Exchange) bool {
 	if x.Agent != "" && l.hasCorrelationID(x) && !x.IsPending {
 		l.exchange, l.isExact = x, true
@@ -56,7 +57,8 @@ func (l *lookup) observeExact(x *table.Exchange) bool {
 	return l.isExact
 }
 
-// observeNewest handles the newest exchange with the score's ID, and sets period to its day.
+// observeNewest takes x, the newest exchange with the score's ID, and sets l.period: the time range to search for other
+// exchanges with that ID. The range is usually x's day.
 func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
 	day := x.Time.Time().Truncate(24 * time.Hour)
 	l.period = period{since: day, until: day.AddDate(0, 0, 1)}
@@ -82,7 +84,8 @@ func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 // choose picks an exchange when one request passed several components, such as a transformer and its predictor. It
 // takes the outermost one that the sender may score. A match from another request makes the score ambiguous.
 func (l *lookup) choose(chain hop.Chain) {
-	// Wait while a match is pending: the exchanges of one request are linked by their durations, which need the response.
+	// Choose nothing while a matching exchange is incomplete. Telling whether exchanges belong to the same request needs
+	// their durations, which come with their responses.
 	if slices.ContainsFunc(l.matches, func(x *table.Exchange) bool { return x.IsPending }) {
 		return
 	}
@@ -112,7 +115,8 @@ func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since t
 		return lookups, err
 	}
 
-	// The first query stopped at each newest match. Read the rest of that match's day for exchanges with the same ID.
+	// So far, each lookup has found only the newest exchange with its score's ID. Now search the lookup's whole period,
+	// usually that exchange's day, for other exchanges with the same ID.
 	lookupsByPeriod := make(map[period][]*lookup)
 	for _, l := range lookups {
 		if !l.period.until.IsZero() && !l.isExact {
@@ -152,8 +156,8 @@ func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
 	return err
 }
 
-// readMatches reads the exchanges in filter, newest first, and calls observe for each lookup that may score one. It
-// stops once observe has reported every lookup as done.
+// readMatches reads the exchanges that match filter, newest first. It passes each exchange to observe, once for each
+// unfinished lookup whose score could belong to it. It stops once observe has reported every lookup as done.
 func (a *attacher) readMatches(
 	ctx context.Context, lookups []*lookup, filter table.Filter, observe func(*lookup, *table.Exchange) (isDone bool),
 ) error {

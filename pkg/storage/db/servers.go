@@ -37,8 +37,8 @@ type serverStatus struct {
 	Shard int `json:"shard"`
 	// Time is when the status was written.
 	Time time.Time `json:"time"`
-	// Owner names the volume, and Number counts the volume's statuses. The volume stores Number before the journal
-	// does, so a volume with a lower number was restored from a backup.
+	// Owner identifies the server's volume. Number increases with each status, and is saved on the volume before the
+	// status is published. So a volume whose number is lower than the published one was restored from a backup.
 	Owner  string `json:"owner"`
 	Number uint64 `json:"number"`
 	// FlushedUntil is the flush watermark: all older events that this server has received are in the bucket.
@@ -60,12 +60,14 @@ type serverTracker struct {
 
 	// importedUntil is the oldest flush watermark of the other servers at the last import, as a table.Timestamp.
 	importedUntil atomic.Int64
-	// listedNumbers is the sum of all servers' status counters at the last listing. A change invalidates that listing.
+	// listedNumbers is the sum of serverStatus.Number over all servers when the cached file listings were last dropped. A
+	// different sum means that a server has published a new status, so the listings may be outdated.
 	listedNumbers atomic.Uint64
 
 	// lock guards the remaining fields.
 	lock *semaphore.Weighted
-	// hasChecked is set after the check for lost volumes. previousNumber is this shard's status number back then.
+	// hasChecked is set once checkPredecessors has looked for lost volumes. previousNumber is the serverStatus.Number
+	// that it found in the journal for this shard.
 	hasChecked     bool
 	previousNumber uint64
 	published      serverStatus
@@ -122,7 +124,8 @@ func (s *serverTracker) checkPredecessors(ctx context.Context) error {
 	return nil
 }
 
-// recordLoss adds the days from a lost volume's flush watermark until a time to the list of removals.
+// recordLoss records in the journal which days may have lost events together with a server's volume: the days between
+// status.FlushedUntil and until.
 func (s *serverTracker) recordLoss(ctx context.Context, status serverStatus, until time.Time) error {
 	if status.IsDrained {
 		return nil
@@ -191,7 +194,8 @@ func (s *serverTracker) write(ctx context.Context, status serverStatus) (err err
 		return err
 	}
 	err = s.table.state.update(func(saved *state) {
-		// Continue from the journal's number if that is higher, as after a restore, or a later restore could go unnoticed.
+		// After a restore from a backup, the journal's status number is higher than the volume's. Continue from the higher
+		// one, because detecting the next restore requires numbers that never go back.
 		saved.StatusNumber = max(saved.StatusNumber, s.previousNumber) + 1
 		status.Owner, status.Number = saved.Owner, saved.StatusNumber
 	})

@@ -96,7 +96,8 @@ func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (
 	return nil, fmt.Errorf("the head keeps being flushed and merged: %w", table.ErrConflict)
 }
 
-// blockPartition describes a listed block. conversationIDs is nil unless the query names conversations.
+// blockPartition returns the partition through which a query reads the block f. conversationIDs is nil unless the query
+// selects specific conversations.
 func (s *source) blockPartition(
 	f file, listed fileList, conversationIDs []string, lookups []rowset.Lookup,
 ) query.Partition {
@@ -176,13 +177,14 @@ func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partit
 			release()
 			return nil, nil, err
 		}
-		// Do not hide that the file was deleted: the query's own read then fails too, and the query reopens the partition.
+		// Treat another team's file as empty if it is unreadable or has no match. If it was deleted, return its rows
+		// anyway: reading them then fails, which makes the query reopen the partition.
 		if isGone := errors.Is(err, table.ErrNotFound); !isGone && (err != nil || len(matched) == 0) {
 			return rowset.Rows{}, release, nil
 		}
 		return rows, release, nil
 	}
-	// Omit the cache key, or another team's query could get the empty result.
+	// Omit CacheKey. This partition can appear empty to this team, and no other team may get that result from the cache.
 	return query.Partition{Name: partition.Name, Times: partition.Times, Open: open, Download: partition.Download}
 }
 

@@ -40,14 +40,16 @@ type state struct {
 	StatusNumber uint64 `json:"status_number,omitempty"`
 	// Purges lists, sorted, the files whose old versions may still be in the bucket.
 	Purges []string `json:"purges,omitempty"`
-	// MergePurges lists, sorted, the files of recent merges. Unlike Purges, they wait for other engines' running queries.
+	// MergePurges lists, sorted, the recently merged files whose old versions must be deleted. Unlike for Purges, the
+	// deletion is delayed, so that running queries of other engines, such as Trino, can finish.
 	MergePurges []string `json:"merge_purges,omitempty"`
 	// UnsupportedPurges lists one example file for each reason why the bucket cannot purge at all.
 	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
 	Models            []table.Model `json:"models,omitempty"`
 	// UncompactedDays lists, sorted, the directories that may need a merge, such as "day=2026-12-21/".
 	UncompactedDays []string `json:"uncompacted_days,omitempty"`
-	// DaysWithoutBodies holds a digest of the listing of each day that body retention has found free of bodies.
+	// DaysWithoutBodies holds a hash of the file list of each day whose files were found to contain no bodies. Body
+	// retention skips such a day until its files change.
 	DaysWithoutBodies []string `json:"days_without_bodies,omitempty"`
 	// ErasedAttributes lists, sorted, the names of the metadata attributes by which exchanges were erased.
 	ErasedAttributes []string `json:"erased_attributes,omitempty"`

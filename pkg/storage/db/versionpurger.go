@@ -38,7 +38,8 @@ func (p *versionPurger) schedule(files []file) error {
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, objectNames(files)) })
 }
 
-// scheduleMerge is schedule for the files of a merge. The compactor purges them, unless their rows are removed.
+// scheduleMerge durably records that the old versions of a merge's files must be deleted. The compactor deletes them
+// after a grace period, unless an erasure or retention does so first.
 func (p *versionPurger) scheduleMerge(files []file) error {
 	return p.state.update(func(s *state) { s.MergePurges = sortedUnion(s.MergePurges, objectNames(files)) })
 }
@@ -96,7 +97,8 @@ func (p *versionPurger) scheduledFor(matcher *rowfilter.Matcher) []string {
 	})
 }
 
-// endGracePeriod makes the files of recent merges due for their purge, if they may hold expired rows.
+// endGracePeriod lets purgeDue delete the old versions of recently merged files that may hold expired rows. Such
+// versions are otherwise kept for a while, for running queries.
 func (p *versionPurger) endGracePeriod(isExpired *rowfilter.Matcher) error {
 	names := sortedDifference(p.scheduledFor(isExpired), p.state.get().Purges)
 	if len(names) == 0 {
@@ -105,7 +107,8 @@ func (p *versionPurger) endGracePeriod(isExpired *rowfilter.Matcher) error {
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
 }
 
-// purgeDue deletes the old versions of all scheduled files, except after recent merges. It needs the rewrite lock.
+// purgeDue deletes the old versions of the files that are scheduled for a purge. It skips recently merged files, which
+// running queries may still read. It needs the rewrite lock.
 func (p *versionPurger) purgeDue(ctx context.Context) error {
 	due := p.state.get().Purges
 	if len(due) == 0 {
@@ -119,11 +122,13 @@ func (p *versionPurger) purgeDue(ctx context.Context) error {
 	return err
 }
 
-// purgeNames deletes the old versions of scheduled files in some teams, and describes the failures. Failed files stay
-// scheduled. If the bucket cannot purge at all, only an example is kept and retried, so that the list stays short.
+// purgeNames deletes the old versions of the named files that belong to teams, and returns a message for each distinct
+// failure. A file that fails stays scheduled for a purge. If the bucket does not support purging, only one file for
+// each reason is kept and retried, so that state.json stays small.
 //
-// Purging a file between schedule and its change would unschedule it too early. So the caller must hold the rewrite
-// lock unless the files are gone, and the blocks of a running flush are left for a later call.
+// A file is scheduled before it is changed, and a purge between those two steps would miss the version that the change
+// leaves. So the caller must hold the rewrite lock, unless the files are already deleted. The blocks of a running flush
+// are left for a later call.
 //
 // grace keeps recent Iceberg snapshots for running queries: see [objstore.Catalog.PurgeVersionsAfter].
 func (p *versionPurger) purgeNames(

@@ -20,10 +20,11 @@ const ChunkBytes = 1 << 20
 type Chunked struct {
 	Bucket
 	Chunks *membudget.Cache
-	// Tails holds the chunk that Open fetches. A scan needs little else, and only briefly, so it fills only this small cache.
+	// Tails caches the last chunk of each object, which Open fetches. A scan of many files needs little more than these
+	// chunks, and only briefly, so a small separate cache keeps it from filling Chunks.
 	//
-	// With Tails, all readers of an object use the same chunks, and Open can succeed for a version that no longer exists,
-	// which only a query may accept. If Tails is nil, each reader downloads its own chunks, and drops them at Close.
+	// If Tails is set, all readers of an object share their chunks. Open can then succeed for a version that no longer
+	// exists, so set it only for queries. If Tails is nil, each reader downloads its own chunks, and drops them at Close.
 	Tails *membudget.Cache
 }
 
@@ -49,7 +50,8 @@ func (c Chunked) Open(ctx context.Context, object Object) (Reader, error) {
 	return r, nil
 }
 
-// chunkReader reads a remote object in cached chunks. They align with its end, so one holds the footer and the index.
+// chunkReader reads a remote object in cached chunks. Chunk boundaries are counted from the end of the object, so that
+// one download usually gets both the Parquet footer and the search index.
 type chunkReader struct {
 	bucket Chunked
 	object Object

@@ -46,8 +46,8 @@ var ErrMisplaced = errors.New("move the table's day= directories into requests/,
 // ListFunc lists objects like [Bucket.List], but from the table's root directory instead of requests/.
 type ListFunc func(ctx context.Context, prefix string) ([]Object, error)
 
-// CheckNoneMisplaced returns [ErrMisplaced] if a day= directory lies outside [RequestsName]. An owner must refuse even
-// a copy, because an erasure would leave the copy behind.
+// CheckNoneMisplaced returns [ErrMisplaced] if a day= directory lies outside [RequestsName]. It fails even if the files
+// were also copied into [RequestsName], because an erasure would miss the ones outside.
 func CheckNoneMisplaced(ctx context.Context, list ListFunc) error {
 	misplaced, err := list(ctx, "day=")
 	if err == nil && len(misplaced) > 0 {

@@ -63,8 +63,8 @@ type Bucket interface {
 	PurgeVersions(ctx context.Context, name string) error
 }
 
-// UnsupportedPurgeError is a lasting reason why [Bucket.PurgeVersions] fails, with the remedy. It names no file, so that
-// an erasure reports it only once. It matches errors.ErrUnsupported.
+// UnsupportedPurgeError is a permanent failure of [Bucket.PurgeVersions]. Its text gives the reason and the remedy, but
+// no file name, so that an erasure of many files reports it only once. It matches errors.ErrUnsupported.
 type UnsupportedPurgeError string
 
 func (e UnsupportedPurgeError) Error() string { return string(e) }
@@ -124,10 +124,11 @@ type Catalog interface {
 	Identifier(object Object) []string
 	// ListOutside returns the blocks that are stored outside the tables, where other engines cannot see them.
 	ListOutside(ctx context.Context) ([]Object, error)
-	// Diverted returns how many blocks were stored outside the tables because their table kept failing.
+	// Diverted returns how many blocks were stored outside the catalog because their Iceberg table kept failing.
 	Diverted() uint64
-	// PurgeVersionsAfter is [Bucket.PurgeVersions] for a name that has not changed for a grace period. It keeps the
-	// snapshots that were current within that period, so the queries that other engines have begun since can finish.
+	// PurgeVersionsAfter is like [Bucket.PurgeVersions], but keeps the Iceberg snapshots that were current within the
+	// last grace period, so that other engines' running queries can finish. The file must not have changed in that
+	// period.
 	PurgeVersionsAfter(ctx context.Context, name string, grace time.Duration) error
 }
 
@@ -165,7 +166,7 @@ func ValidateName(name string) error {
 	return nil
 }
 
-// WriteBytes returns a function that writes content, as [Bucket.Create] and [Upload] take one.
+// WriteBytes returns a write callback for [Bucket.Create] or [Upload] that writes content.
 func WriteBytes(content []byte) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := w.Write(content)

@@ -136,8 +136,8 @@ func (a aggregation[T]) mergePlan(ctx context.Context, p *plan, maxBytes int) (T
 	return sum.total, err
 }
 
-// withResult computes a partition's result and passes it to use. Until use returns, the result's size counts against
-// the semaphore unmerged.
+// withResult computes a partition's result and calls use with it. The semaphore unmerged limits the memory of all
+// results in flight: withResult acquires the result's estimated size from it until use returns.
 func (a aggregation[T]) withResult(
 	ctx context.Context, partition *Partition, matcher *rowfilter.Matcher, unmerged *semaphore.Weighted, use func(T) error,
 ) error {
@@ -177,7 +177,7 @@ type accumulator[T partial[T]] struct {
 
 	mu    sync.Mutex
 	total T
-	// spareBytes is how much more can be merged before the total must be measured again, which is slow.
+	// spareBytes is how many more bytes can be merged before total's size is checked again. Measuring the size is slow.
 	spareBytes int
 }
 

@@ -124,8 +124,9 @@ func (l *conversationLister) fillPage(ctx context.Context, m *merger) error {
 	}
 }
 
-// endsBefore reports whether the page is full before next. Conversations with equal keys stay on one page, because the
-// next page starts after that key. A hard limit guards against forged events.
+// endsBefore reports whether the page must end before the conversation whose latest turn is next. A full page still
+// takes conversations with the same key as its last one, because the next page starts after that key. Forged events
+// could all share a key, so a page always ends at twice table.MaxConversationsPerPage.
 func (l *conversationLister) endsBefore(next *table.Exchange) bool {
 	if len(l.latest) < l.query.Limit {
 		return false
@@ -160,7 +161,8 @@ func (l *conversationLister) nextCandidates(ctx context.Context, m *merger, want
 			return nil, err
 		}
 		if slices.Contains(exchanges, nil) {
-			// A partition is unreadable. Repeat the batch without it, to find its conversations by their other turns.
+			// A partition is unreadable. Retry the batch, which now skips that partition. Its conversations can still be
+			// found through their turns in other partitions.
 			continue
 		}
 
@@ -320,7 +322,8 @@ func (t *turnTotals) addModel(name string) {
 	t.Models = slices.Insert(kept, index, strings.Clone(name))
 }
 
-// addInput keeps the earliest input that is not empty. Partitions finish in any order, so the text decides a tie.
+// addInput keeps the earliest non-empty input. For equal times it keeps the text that sorts first, so that the result
+// does not depend on the order in which partitions are read.
 func (t *turnTotals) addInput(at table.Timestamp, input string) {
 	isEarlier := at < t.inputTime || at == t.inputTime && input < t.FirstInput
 	if input != "" && (t.FirstInput == "" || isEarlier) {
@@ -404,8 +407,8 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 	}
 
 	totals := make(map[int]*turnTotals)
-	// A corrupt file can skip a row in a scan although the row has just matched. Such a row is added to dummy totals,
-	// which are dropped.
+	// Point every row at a throwaway total first. In a corrupt file, the scan below can skip a row, which would otherwise
+	// be left with a nil pointer.
 	totalsByRow := slices.Repeat([]*turnTotals{{}}, len(rows))
 	err = rowset.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		index := l.indexByID[value.Text]
@@ -431,8 +434,8 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 	return slices.Collect(maps.Values(totals)), err
 }
 
-// readFirstInputs sets FirstInput in the totals of a partition. It reads the input of each conversation's first turn,
-// and later inputs only if that is empty, as after a warm-up. It reads none for a conversation of one turn.
+// readFirstInputs sets FirstInput in each conversation's totals for one partition. It reads the input of the first
+// turn, and reads later turns only if that input is empty, as in a warm-up request. It skips conversations of one turn.
 func (l *turnLookup) readFirstInputs(
 	ctx context.Context, set rowset.RowSet, rows rowset.Selection, totalsByRow []*turnTotals,
 ) error {

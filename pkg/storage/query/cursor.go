@@ -72,7 +72,8 @@ func (c *cursor) sortNext(ctx context.Context, order direction, rows rowset.Sele
 	return nil
 }
 
-// estimateCutoff estimates the time of the count-th row in an order. It returns false if there are at most count times.
+// estimateCutoff estimates from a sample which time would be at position count if times were sorted in the given order.
+// It returns false if len(times) <= count.
 func estimateCutoff(times []table.Timestamp, order direction, count int) (table.Timestamp, bool) {
 	const samplesUpToCutoff = 8
 

@@ -124,9 +124,10 @@ func readAndReserve(
 	return exchanges, nil
 }
 
-// needsRequest reports whether a chat turn's request body must be read for its snippets, because a tool result in it
-// may show the words best. That is needless only if this is the first matching turn, and all snippets are from its
-// input. Later turns in a loop of tool calls repeat the same input.
+// needsRequest reports whether a chat turn's request body must be read to build its search snippets, because the best
+// match may be in a tool result there. The body is skipped only for the first matching turn, and only if all its
+// snippets come from its input. Later turns always need the body, because in a loop of tool calls they all have the
+// same input.
 func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
 	isElsewhere := func(snippet table.Snippet) bool { return snippet.Place != "input" }
 	return x.ConversationID != "" && (turn.followsMatch || slices.ContainsFunc(snippets, isElsewhere))
@@ -167,8 +168,8 @@ func newMatchID(x *table.Exchange) matchID {
 	return matchID{turnID: newTurnID(x), namespace: x.Namespace, service: x.Service, component: x.Component}
 }
 
-// alignHits returns each match's hit at the index of the match, or the zero value. Matches that share an ID get
-// distinct hits.
+// alignHits reorders hits so that element i belongs to matches[i], or is zero if that match has no hit. Each hit is
+// used at most once, even if several matches share an ID.
 func alignHits(hits []table.Hit, matches []*table.Exchange) []table.Hit {
 	unassigned := make(map[matchID][]table.Hit)
 	for _, hit := range hits {

@@ -80,8 +80,8 @@ func newMerger(p *plan, order direction, after *table.Key) *merger {
 	return m
 }
 
-// peek returns up to count references from the front of the queue, and none only at its end. It returns fewer rather
-// than open more partitions, so that a search shows what it has found before it goes on.
+// peek returns references to the next matching rows, at most count. An empty result means that no rows are left. It
+// opens more partitions only if the queue is empty, so that a search can show its first results early.
 func (m *merger) peek(ctx context.Context, count int) ([]reference, error) {
 	for len(m.queue) == 0 && m.mustOpen() {
 		if err := m.openNext(ctx); err != nil {

@@ -27,8 +27,8 @@ const (
 	maxParallelScans = 16
 	// maxParallelReads is how many partitions a query reads texts or bodies from at once. Such pages take up to 16 MiB.
 	maxParallelReads = 4
-	// maxAttempts bounds how often a replaced partition is reopened in one snapshot, and in how many snapshots it may
-	// fail.
+	// maxAttempts limits the retries for a partition whose file is replaced during a query. It bounds both the reads
+	// within one snapshot, and the number of snapshots in which the partition may fail.
 	maxAttempts = 3
 )
 
@@ -214,14 +214,16 @@ func (p *Partition) openConversations(ctx context.Context, ids []string) (rowset
 		return p.open(ctx)
 	}
 	mayContain, err := p.MayContainConversations(ctx, ids)
-	// If the partition was replaced, the failed check proves nothing. Open then finds the partition's current rows.
+	// If MayContainConversations failed because the file was replaced, open the partition anyway, to get its current
+	// rows.
 	if mayContain || isReplaced(err) {
 		return p.open(ctx)
 	}
 	return rowset.Rows{}, func() {}, err
 }
 
-// selectByKey returns the rows for which keep accepts the result of comparing their key with bound.
+// selectByKey compares each row's key (time and correlation ID) with bound, and passes the result (-1, 0 or 1) to keep.
+// It returns the rows for which keep is true.
 func selectByKey(
 	ctx context.Context, partition *Partition, set rowset.RowSet, rows rowset.Selection,
 	bound table.Key, keep func(order int) bool,
@@ -246,7 +248,7 @@ func selectByKey(
 		return kept, err
 	}
 
-	// A scan skips NULL values, so each row starts with the order of an empty correlation ID.
+	// The scan below skips rows whose correlation ID is NULL, so preset each comparison result as if the ID were empty.
 	orders := slices.Repeat([]int{strings.Compare("", bound.CorrelationID)}, len(tied))
 	err = rowset.ScanIndexed(ctx, set, table.CorrelationIDColumn, tied, func(i int, value table.Value) {
 		orders[i] = strings.Compare(value.Text, bound.CorrelationID)

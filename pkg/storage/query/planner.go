@@ -27,8 +27,8 @@ const (
 	day = table.Timestamp(24 * time.Hour / time.Microsecond)
 )
 
-// planner divides the period of one query into windows (runs of days that are read from one snapshot), and makes a plan
-// for each. A row has one time, so it is in one window, whichever snapshot that is read from.
+// planner divides a query's period into windows of consecutive days, and makes a plan for each. Each window is read
+// from its own snapshot. That cannot duplicate a row, because the row's time falls into only one window.
 type planner struct {
 	executor *Executor
 	period   table.TimeRange
@@ -174,9 +174,10 @@ func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, 
 	}
 }
 
-// collect calls find for each partition that overlaps one of the periods, and returns all results in any order. A
-// partition that spans several of the planner's runs of days is passed once for each run, so find must apply the plan's
-// matcher. conversationIDs is nil unless find looks only for the turns of these conversations.
+// collect calls find for each partition that overlaps one of the periods, and returns all results in any order. The
+// days are read in windows, each with its own plan. A partition that spans several windows is passed once for each, so
+// find must apply the plan's matcher to avoid duplicates. conversationIDs is nil unless find looks only for the turns
+// of these conversations.
 func collect[T any](
 	ctx context.Context, p *planner, periods []table.TimeRange, conversationIDs []string,
 	find func(context.Context, *plan, *Partition) ([]T, error),
@@ -224,7 +225,8 @@ func (e *conflictError) Unwrap() error {
 	return table.ErrConflict
 }
 
-// conflictCounter distinguishes a busy table, which is worth a retry, from one partition that keeps failing.
+// conflictCounter counts how often partitions have changed under a query, to decide whether to retry. Conflicts on many
+// different partitions only mean a busy table, but repeated conflicts on one partition end the query.
 type conflictCounter struct {
 	byPartition map[string]int
 	total       int

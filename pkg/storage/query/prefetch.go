@@ -18,7 +18,7 @@ const (
 	maxPrefetchBytes = 8 << 20
 )
 
-// prefetcher hides the latency of a bucket from one plan. It is safe for concurrent use.
+// prefetcher downloads a plan's partitions before the query reads them. It is safe for concurrent use.
 type prefetcher struct {
 	// ctx is the query's context. A download outlives the step that starts it.
 	ctx    context.Context

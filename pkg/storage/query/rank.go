@@ -59,8 +59,9 @@ func newRanker(p *plan, sort table.Sort, ties direction, after *table.Position, 
 	return r
 }
 
-// peek returns up to count of the next rows in sort order, and refills the merger's queue if needed. It holds one row
-// back until the end, so that the caller can tell whether a batch ends between two rows with the same key.
+// peek returns up to count of the next rows in sort order, and refills the merger's queue if needed. While more rows
+// may follow, it omits the last queued row. The caller can thus always look one row ahead, to see whether its batch
+// ends between two rows with the same key.
 func (r *ranker) peek(ctx context.Context, m *merger, count int) ([]reference, error) {
 	if len(m.queue) <= 1 && !r.isExhausted {
 		rows, err := r.nextPass(ctx)
@@ -151,8 +152,8 @@ func (r *ranker) scanValues(
 
 // shortlist drops the rows that, by sort value and time alone, cannot be among the next r.passRows results.
 func (r *ranker) shortlist(rows []rankedRow) []rankedRow {
-	// r.after is the last row already returned. A row with the same sort value and time may have been returned too, so
-	// only the strictly later rows count toward r.passRows, the number of rows that one scan of the files selects.
+	// Collect the rows that sort strictly after r.after, where the previous scan ended. Rows that tie with r.after may
+	// already have been returned, so they are kept, but do not count toward the limit r.passRows.
 	var later []*rankedRow
 	if r.after != nil {
 		rows = slices.DeleteFunc(rows, func(row rankedRow) bool { return r.compareRoughly(&row, r.after) < 0 })

@@ -27,7 +27,8 @@ func newTurnID(x *table.Exchange) turnID {
 	return turnID{conversationID: x.ConversationID, key: x.Key()}
 }
 
-// dayID identifies one conversation on one UTC day. Within such a group, a search hides turns that only resend a match.
+// dayID identifies one conversation on one UTC day. Within this group, a search hides the turns that match only because
+// their requests repeat earlier turns.
 type dayID struct {
 	conversationID string
 	day            table.TimeRange
@@ -67,13 +68,14 @@ func foldTurns(turns []turn) {
 	}
 }
 
-// turnIndex caches which matching chat turns only repeat the search words in their history. The zero value is empty.
+// turnIndex caches, for each chat turn that matches a search, whether it matches only because its request repeats
+// earlier turns. The zero value is an empty cache.
 type turnIndex struct {
 	isLoaded map[dayID]bool
 	turns    map[turnID]turn
 }
 
-// get returns what is known about x as a turn, or the zero value if x belongs to no indexed conversation.
+// get returns the cached entry for the chat turn x, or the zero value if there is none.
 func (t *turnIndex) get(x *table.Exchange) turn {
 	return t.turns[newTurnID(x)]
 }
@@ -127,7 +129,7 @@ func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) erro
 
 type turnFinder struct {
 	ids []string
-	// matches holds all matches of the filter, or is nil if the turns must be searched for.
+	// matches holds all exchanges that match the query, if they are already known. If it is nil, the finder searches.
 	matches []*table.Exchange
 }
 

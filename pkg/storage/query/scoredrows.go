@@ -105,8 +105,8 @@ func (r *scoredRows) Read(
 	return exchanges, err
 }
 
-// clipExplanations replaces the explanations of one exchange beyond 1 MiB. Otherwise a sender could make the exchange
-// too large for a client to read, and so to erase.
+// clipExplanations keeps up to 1 MiB of explanations in one exchange's scores, and replaces the rest with "(omitted)".
+// Otherwise a sender could make the exchange too large for a client to read, which would also prevent its erasure.
 func clipExplanations(scores []table.Score) {
 	remaining := 1 << 20
 	for i, score := range scores {

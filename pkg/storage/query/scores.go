@@ -72,7 +72,8 @@ func (j *scoreJoin) addScores(ctx context.Context, requiresScore bool) error {
 			return err
 		}
 		if len(sources) > 0 && requiresScore {
-			// Prefetch scores only if the filter needs them. After compaction, the first source is usually the only one.
+			// Prefetch scores only if the filter needs them, and only their first partition. After compaction, there is
+			// usually just one.
 			partition.Download = joinDownloads(partition.Download, sources[0].Download)
 		}
 		if len(sources) > 0 || !requiresScore {
@@ -108,8 +109,8 @@ func (j *scoreJoin) findSources(ctx context.Context, exchanges Partition) ([]*sc
 		for _, s := range list {
 			isSource := s.Times.Overlaps(exchanges.Times) && !s.Tenant.excludes(exchanges.Tenant)
 			if isSource && s.CacheKey == "" {
-				// Check the times of the head's scores, not their range. One late score makes the range span weeks, and no
-				// result for those weeks could be cached.
+				// These scores are unflushed, so results that use them cannot be cached. Check each score's time, because one
+				// score for an old exchange can stretch s.Times over weeks, and would disable caching for all of them.
 				index, err := j.index(ctx, s)
 				if err := j.plan.handleFailure(s.Partition, j.skipUnreadable(err)); err != nil {
 					return nil, err

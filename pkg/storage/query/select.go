@@ -28,8 +28,8 @@ const (
 	maxBatchRows  = 16 << 10
 	batchGrowth   = 4
 	maxBatchBytes = 16 << 20
-	// maxBatchMemory ends a batch that takes far more than the recorded sizes of its bodies, as it does if the rows have
-	// many attributes.
+	// maxBatchMemory limits the actual memory of a batch of several rows. Batches are planned by the sizes of their
+	// bodies, but rows with many attributes can take far more.
 	maxBatchMemory = 4 * maxBatchBytes
 	// A sampled query uses smaller batches. Its rows share few Parquet pages, so larger ones would only cost memory.
 	maxSampleBatchRows  = 2 << 10
@@ -95,7 +95,8 @@ func (s *selector) run(ctx context.Context) error {
 	}
 }
 
-// yieldRemaining yields the exchanges after the last one returned. It takes one snapshot for each run of days.
+// yieldRemaining yields the exchanges after the last one returned. It reads them in windows of consecutive days, with
+// one snapshot per window.
 func (s *selector) yieldRemaining(ctx context.Context) error {
 	windows, err := s.remainingWindows(ctx)
 	if err != nil {
@@ -122,7 +123,8 @@ func (s *selector) yieldRemaining(ctx context.Context) error {
 		if hasStopped, err := s.yieldWindow(ctx, reader); hasStopped || i == len(windows)-1 {
 			return err
 		}
-		// A retry skips the finished windows. Otherwise each merge would restart a search that has no match yet.
+		// Remove the finished window from the query's period, so that a retry skips it. Otherwise each compaction would
+		// restart from the beginning a search that has found nothing yet.
 		remaining := table.TimeRange{Min: math.MinInt64, Max: window.Min - 1}
 		if s.query.OldestFirst {
 			remaining = table.TimeRange{Min: window.Max + 1, Max: math.MaxInt64}
@@ -139,7 +141,7 @@ func (s *selector) order() direction {
 	return newestFirst
 }
 
-// remainingWindows divides the unread period into one or more runs of days. A query with a sort gets a single run.
+// remainingWindows splits the unread period into windows of consecutive days. A query with a Sort gets one window.
 func (s *selector) remainingWindows(ctx context.Context) ([]table.TimeRange, error) {
 	period := s.planner.period
 	switch {
@@ -287,7 +289,7 @@ type batch struct {
 type batchReader struct {
 	projection table.Projection
 	plan       *plan
-	// end is the time of the newest row that the reader's files can hold, but not before the start of the searched days.
+	// end is the latest time that the reader's partitions cover, or the start of its time window if that is later.
 	end         table.Timestamp
 	ignorePurge func() bool
 
@@ -352,8 +354,8 @@ func (r *batchReader) release() {
 	}
 }
 
-// read returns the rows for as many of the first references as fit into a batch, and for at least one. The row of an
-// unreadable partition is nil.
+// read loads the rows that refs point to, from the first until the batch is full, and always at least one. A row from
+// an unreadable partition is nil.
 func (m *merger) read(ctx context.Context, refs []reference, projection table.Projection) ([]*table.Exchange, error) {
 	if projection != table.ShortColumns && len(refs) > 1 {
 		count, err := m.estimateBatchRows(ctx, refs)
@@ -371,7 +373,8 @@ func (m *merger) read(ctx context.Context, refs []reference, projection table.Pr
 	}
 }
 
-// readBatch reads the rows without estimating their size. Several rows can fail with [membudget.ErrScopeFull].
+// readBatch reads the rows without estimating their size first. It fails with [membudget.ErrScopeFull] if they need
+// more than maxBatchMemory, unless there is only one row.
 func (m *merger) readBatch(
 	ctx context.Context, refs []reference, projection table.Projection,
 ) ([]*table.Exchange, error) {

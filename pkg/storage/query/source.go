@@ -38,8 +38,8 @@ type Snapshot struct {
 	Release func()
 }
 
-// Tenant names a namespace and a team, in any form that is the same for exchanges and scores. TeamBy and Team are empty
-// if the rows were not divided by a team attribute.
+// Tenant identifies the namespace and team of a partition's rows. A [Source] may encode the names, as long as it does
+// so alike for exchanges and scores. TeamBy and Team are empty if the rows were not partitioned by a team attribute.
 type Tenant struct {
 	Namespace, TeamBy, Team string
 }

@@ -24,7 +24,7 @@ const (
 	LossMemory     LossReason = "memory"
 	LossEncoding   LossReason = "encoding"
 	LossIncomplete LossReason = "incomplete"
-	// LossOther stands for all unknown values of the attribute omitted, which a sender can choose freely.
+	// LossOther stands for any unknown value of an event's "omitted" attribute, which a sender can set freely.
 	LossOther LossReason = "other"
 	// LossStorage means that a row or a pending event became corrupt in the head, after it was acknowledged.
 	LossStorage LossReason = "storage"

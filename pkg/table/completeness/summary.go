@@ -34,15 +34,17 @@ const (
 	LimitNone ProofLimit = ""
 	// LimitStopped means that every known sidecar has sent its final report.
 	LimitStopped ProofLimit = "stopped"
-	// LimitRunning means that an agent's next report is not overdue yet.
+	// LimitRunning means that a sidecar seems to be still running, because its next report is not overdue yet.
 	LimitRunning ProofLimit = "running"
 	// LimitInFlight means that some recent events are absent, but may still arrive: see [Summary.InFlight].
 	LimitInFlight ProofLimit = "in_flight"
 	// LimitSilent means that an agent sent no final report. It was killed, or its events no longer arrive.
 	LimitSilent ProofLimit = "silent"
-	// LimitGap means that a gap spans midnight. It is counted on another day, but may belong to this one.
+	// LimitGap means that a gap in the sequence numbers spans midnight. The missing events are counted on another day,
+	// but may belong to this one.
 	LimitGap ProofLimit = "gap"
-	// LimitCorrupt means that a row was lost in storage whose service is unknown. It is counted without a service.
+	// LimitCorrupt means that a stored row was lost, and that it could belong to any service. The loss is counted in a
+	// summary without a service name.
 	LimitCorrupt ProofLimit = "corrupt"
 	// LimitDamaged means that a query could not read a file of the day.
 	LimitDamaged ProofLimit = "damaged"

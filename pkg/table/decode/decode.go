@@ -158,7 +158,7 @@ func addSearchLines(x *table.Exchange, lines []string) {
 	for i := range lines {
 		lines[i] = strings.ToValidUTF8(lines[i], "")
 		if size += len("\n") + len(lines[i]); size > table.MaxSearchTextBytes {
-			// Clip just above the limit, because a truncated search text is recognized by its length.
+			// Leave the text just over MaxSearchTextBytes long. An erasure detects truncation by that length.
 			lines[i] = strutil.Clip(lines[i], len(lines[i])-(size-table.MaxSearchTextBytes)+utf8.UTFMax)
 			lines = lines[:i+1]
 			break

@@ -60,8 +60,8 @@ func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
 	return counts, nil
 }
 
-// reportOtherSpelling reports rows that a filter on the attribute misses, but a filter on the column would find. For
-// example, userid=42 misses a row whose user_id came from its body.
+// reportOtherSpelling adds a warning to Result.Remains if erasing by a metadata attribute misses rows that the
+// corresponding column would match. For example, userid=42 misses a row whose user_id came from its body.
 func (w *walker) reportOtherSpelling(ctx context.Context, identity *table.Column) error {
 	given := w.request.Filter
 	given.Engine = table.EngineEmbedded

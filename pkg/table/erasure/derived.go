@@ -100,7 +100,8 @@ func (w *walker) followDerivedOfAllMatches(ctx context.Context) error {
 	return nil
 }
 
-// listOrigins returns the values of derived_from in all teams, from the erasure's period on.
+// listOrigins returns the distinct derived_from values of all teams' rows, starting clockMargin before the erasure's
+// period. isComplete is false if values may be missing, or if one is too long to use in a query.
 func (w *walker) listOrigins(ctx context.Context) (ids []string, isComplete bool, err error) {
 	query := table.AggregateQuery{GroupBy: []string{"derived_from"}, Limit: table.MaxGroups}
 	// Select the rows with any derived_from. This condition lets the index skip the files without such rows.

@@ -23,7 +23,8 @@ func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, dept
 	for _, x := range rows {
 		// Follow only the request that created a response. One with the ID in its path may read another user's response.
 		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !strings.Contains(x.Path, x.ResponseID)
-		// Search only where GETs are likely, or erasing a month of chats would rescan the later files for each batch.
+		// Search for GETs of the response only in an erasure by user or session, or for a call to the Responses API.
+		// Otherwise erasing a month of chats would rescan all newer files for each batch of rows.
 		isWorthSearch := w.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")
 		if isCreator && isWorthSearch && x.Method != "GET" {
 			creators[x.ResponseID] = append(creators[x.ResponseID], x)

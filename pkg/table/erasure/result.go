@@ -17,7 +17,7 @@ type Result struct {
 	// Exchanges is the number of deleted exchanges, and Files the number of their files that were rewritten or deleted.
 	Exchanges int `json:"exchanges"`
 	Files     int `json:"files"`
-	// Scores is the number of deleted scores. Each version counts, and so do those that were waiting.
+	// Scores is the number of deleted score versions, including scores that were not yet attached to an exchange.
 	Scores int `json:"scores,omitempty"`
 	// Remains describes the places where copies may still exist, such as locked object versions.
 	Remains []string `json:"remains,omitempty"`
@@ -32,15 +32,17 @@ type Result struct {
 	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
 	// rowfilter.Matcher.CountOpaqueBodies. Servers that share a catalog each count the bodies in it.
 	OpaqueBodies int `json:"opaque_bodies,omitempty"`
-	// CoversLateEvents is true if matching events from before the erasure are dropped for rowfilter.TombstoneLifetime.
+	// CoversLateEvents is true if the server will also drop matching events that predate the erasure but arrive after it.
+	// The server does so for rowfilter.TombstoneLifetime.
 	CoversLateEvents bool `json:"covers_late_events,omitempty"`
 	// KnowsAttributes is true if the filter names metadata attributes, and this or an earlier erasure matched by each of
 	// them. The caller then must not report the names as misspelled, even if no row with them is left.
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
 
-// IsComplete reports whether nothing of a match is known to remain, and the request accepts what could not be checked.
-// It decides both the exit status of sidenote erase, and the field complete in the list of erasures.
+// IsComplete reports whether the erasure fully succeeded: no data is known to remain, all files were readable, and the
+// request allows any unsearchable bodies and anonymous rows. The result decides the exit status of "sidenote erase",
+// and the field "complete" in the list of erasures.
 func (r *Result) IsComplete(request Request) bool {
 	hasLeftovers := len(r.Remains)+len(r.Kept)+len(r.Unreadable) > 0
 	hasOpaqueBodies := r.OpaqueBodies > 0 && !request.AllowsOpaqueBodies

@@ -35,7 +35,7 @@ type Table struct {
 
 // Preview says what an erasure would delete in addition to the matching exchanges.
 type Preview struct {
-	// Linked counts the exchanges that do not match, and would be erased too.
+	// Linked counts the exchanges that do not match the filter, but would be erased because they are linked to a match.
 	Linked int
 	// Scores counts the current scores of the matching exchanges, and ScoresWithText those that have the filter's text.
 	Scores, ScoresWithText int
@@ -79,7 +79,8 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 		err = w.walk(ctx)
 	}
 	if err == nil {
-		// A call without targets finishes the score deletions of an earlier erasure, whose exchanges may be gone.
+		// Passing no exchanges finishes any score deletions that an earlier erasure left incomplete. The exchanges of those
+		// scores may already be gone.
 		err = w.eraseScores(ctx, nil)
 	}
 	if err == nil {
@@ -130,8 +131,8 @@ func (w *walker) eraseRows(ctx context.Context, rows []*table.Exchange) error {
 	return nil
 }
 
-// Server is what [Table.Erase] needs from each table server. Its methods take the short columns of exchanges that the
-// caller has found, perhaps on another server, within [table.MaxScoreTargetBytes].
+// Server is what [Table.Erase] needs from each table server. The exchanges passed to its methods may come from another
+// server, and carry only [table.ShortColumns]. [table.MaxScoreTargetBytes] limits their total size per call.
 type Server interface {
 	table.Querier
 

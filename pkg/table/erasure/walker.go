@@ -95,7 +95,8 @@ func (w *walker) walk(ctx context.Context) error {
 	return w.keepDerivedInOtherTeams(ctx)
 }
 
-// follow erases all that depends on a batch of rows, which are depth links away from a match.
+// follow erases the scores and the linked rows of a batch of rows. depth is the number of links that were followed to
+// reach the batch: 0 for rows that match the erasure's filter.
 func (w *walker) follow(ctx context.Context, rows []*table.Exchange, depth int) error {
 	defer w.open(rows)()
 	if err := w.eraseScores(ctx, rows); err != nil {
@@ -163,11 +164,13 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 	if len(halves) == 0 {
 		return nil, nil
 	}
-	// Drop the outstanding events before searching for their rows, or an event could arrive between the two steps.
+	// First tell the servers to drop each missing request or response if it arrives, and then search for those already
+	// stored. In the opposite order, an event that arrived between the two steps would survive.
 	if err := w.dropOtherEvents(ctx, halves); err != nil {
 		return nil, err
 	}
-	// Query each server separately: two halves can share a key, and a merged query would deduplicate them.
+	// Query each server separately. An unpaired request and its response can have the same key on different servers, and
+	// a merged query would drop one as a duplicate.
 	set := split.NewSet(w.TeamBy, halves)
 	var others []*table.Exchange
 	for _, server := range w.Servers {
@@ -190,7 +193,8 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 		if err != nil {
 			return err
 		}
-		// Chains across all teams are only used to report kept rows, so another team cannot affect what is erased.
+		// Also look up the linked rows across all teams, but only to report rows that are not erased. Another team's rows
+		// must not affect what is erased.
 		wider := chains
 		if w.isConfined() {
 			if wider, err = hop.Find(ctx, w.Querier, some, nil); err != nil {

@@ -191,7 +191,8 @@ func (s *aggregateScan) splitByStep(ctx context.Context) ([]int64, error) {
 	step := 0
 	for i, micros := range times {
 		if t := table.Timestamp(micros); t < s.steps[step] || t >= s.steps[step+1] {
-			// Only a misnamed file contains a time outside all steps. Such a row counts in the nearest step.
+			// Find the step that contains t, or else the nearest step. A row can be outside all steps only if its file's name
+			// states the wrong time range.
 			step, _ = slices.BinarySearch(s.steps[1:len(s.steps)-1], t+1)
 		}
 		switch parent := s.groups[i]; {
@@ -274,8 +275,8 @@ func weigh(number, weight int64) table.Sum {
 	return table.Sum{Total: int64(product), Count: weight}
 }
 
-// observe computes the nth histogram of each group. It links the rows of each group, so that it can build one histogram
-// at a time.
+// observe computes each group's nth histogram, from the column name. It first chains each group's rows into a linked
+// list, so that one HistogramBuilder can serve all groups in turn.
 func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
 	const noRow = -1
 

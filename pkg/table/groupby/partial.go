@@ -29,8 +29,8 @@ const (
 
 // Partial is the [table.Aggregation] of some rows. An [Aggregator] creates it.
 //
-// It keeps the first groups in the order of their values. Values that are beyond the limit in some rows are also beyond
-// it in all rows, so partials give the same result in whichever order they are merged.
+// If there are more groups than the query's limit, it keeps those whose values sort first. A group dropped from one
+// partial would also be dropped from the full result, so partials can be merged in any order.
 type Partial struct {
 	limit int
 	// size counts the groups, with long keys counting extra. Excess groups are trimmed once it exceeds twice the limit.
@@ -52,7 +52,7 @@ type partialGroup struct {
 	isOther bool
 	// totals holds the group's counts, sums and histograms. It is nil until the first row is counted.
 	totals *table.Group
-	// index numbers the groups that one scan has counted, from 0. It is set together with totals.
+	// index is the group's position in aggregateScan.counted. It is set together with totals.
 	index int
 }
 
@@ -146,7 +146,8 @@ func (p *Partial) cut(values string) {
 			delete(p.groups, key)
 			p.size -= key.size()
 			p.other(key.start).add(group)
-			// A running scan may still point to this group. Overwriting it sets isOther, which redirects the scan.
+			// A running scan may still point to the deleted group. Copy the overflow group over it, so that the scan sees
+			// isOther and counts those rows as overflow.
 			*group = *p.other(key.start)
 		}
 	}

@@ -22,13 +22,14 @@ const (
 	maxRounds = 8
 	// maxFitsPerOrigin limits a row's candidate hops per service component, in case a client always sends the same ID.
 	maxFitsPerOrigin = 100
-	// batchRows bounds the IDs of one query, and so the period that it reads.
+	// batchRows is the number of rows whose IDs one query looks up. Fewer rows span less time, so the query reads less.
 	batchRows = 50
 )
 
-// Find returns the chain of each row. The rows need their short columns, and the other hops have only those. A chain
-// has up to 100 candidates of one origin for each hop. Find reads only what querier shows, so [table.Scoped] confines
-// it to some teams. Files that cannot be read are added to unreadable, unless that is nil.
+// Find returns a [Chain] for each row: the rows that all services logged for the same request. The given rows must
+// include [table.ShortColumns], and the rows found include only those columns. For each hop, Find considers up to 100
+// candidates per [Origin]. Pass a [table.Scoped] querier to confine the search to some teams. Files that cannot be read
+// are added to unreadable, unless that is nil.
 //
 // Each query is for 50 rows, and reads only their period. Memory grows with the number of rows.
 func Find(
@@ -102,7 +103,8 @@ func readFitting(
 				if !Fit(x, other) || Contains(known, other) {
 					continue
 				}
-				// Reserve half the limit for candidates that overlap x in time, or later retries could use it up.
+				// Reserve half of maxFitsPerOrigin for candidates that overlap x in time. Otherwise later retries with the same
+				// ID could crowd them out.
 				count := countOrigin(known, other)
 				if count < maxFitsPerOrigin/2 || count < maxFitsPerOrigin && isNested(x, other) {
 					fitting[NewRef(x)] = append(known, other)

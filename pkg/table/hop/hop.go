@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxSkew is how far the clocks of two hops may differ. A larger value would make more unrelated rows fit, such as the
-// cache hits of a gateway, which repeat a response ID.
+// maxSkew is how far the clocks of two services may differ. A larger value would link more unrelated rows, such as a
+// gateway's cache hits, which repeat an earlier response ID.
 const maxSkew = time.Second
 
 const (
@@ -145,8 +145,8 @@ func isSameResponse(a, b *table.Exchange) bool {
 	return a.ResponseID != "" && a.ResponseID == b.ResponseID && isTrusted
 }
 
-// isCutShort reports whether an inner hop may have kept working after x ended: x's response is pending or lost, or a
-// peer stopped waiting. After a disconnect, the status is absent, or is the stream's initial success.
+// isCutShort reports whether a downstream service may have kept working after x ended: x's response is pending or lost,
+// or x ended in a timeout or a disconnect. A disconnect shows as a failure without an HTTP error status.
 func isCutShort(x *table.Exchange) bool {
 	const minErrorStatus = 400
 	return x.Failed == nil || *x.Failed && (x.Status < minErrorStatus || slices.Contains(timeoutStatuses, x.Status))
@@ -180,8 +180,9 @@ func endTime(x *table.Exchange) time.Time {
 	return x.Time.Time().Add(time.Duration(min(*x.DurationMS, maxDuration.Milliseconds())) * time.Millisecond)
 }
 
-// compareDepth puts the outer hop first: a transformer before its predictor, a row that was cut short before a later
-// one, and otherwise the longer row. It returns 0 if a duration is unknown.
+// compareDepth orders two rows of one request so that the calling service comes first. A transformer precedes its
+// predictor, and a request that timed out or was abandoned precedes one that outlived it. Otherwise the row with the
+// longer duration comes first, and the result is 0 if either duration is unknown.
 func compareDepth(a, b *table.Exchange) int {
 	switch {
 	case isUpstreamTransformer(a, b):

@@ -22,8 +22,8 @@ const (
 	sampledRowsPerOrigin = 25
 )
 
-// Mix lists the conditions that exclude outer hops, so that a selection counts each request once. It is empty if no
-// request is known to be counted twice.
+// Mix lists filter conditions that keep a request from being counted twice if, for example, both a gateway and its
+// model logged it. The conditions exclude the upstream rows. A Mix is empty if no such duplicates are known.
 type Mix []table.Comparison
 
 // CountOrigins counts the matching rows by service and component. The keys leave Namespace empty.
@@ -52,7 +52,8 @@ func FindMix(
 	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
 	})
-	// Group the samples by the day of their service's last request, because a search scans the whole span of its rows.
+	// Group the sampled rows by the day of their service's last request, and call FindAmong once per day. Rows from
+	// distant days in one call would make it scan all the days in between.
 	samples := make(map[int64][]*table.Exchange)
 	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
 		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
@@ -116,7 +117,8 @@ func leaveOut(outer, inner *table.Exchange, counts map[Origin]int64) table.Compa
 			return table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
 		}
 	}
-	// All fields that differ are empty in the outer row, so select the inner row's value instead.
+	// The upstream row (outer) is empty in every field in which the rows differ, so != cannot exclude it. Require the
+	// downstream row's value instead.
 	return table.Comparison{Field: fields[0], Operator: table.Equal, Value: columnText(inner, fields[0])}
 }
 

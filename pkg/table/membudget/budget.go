@@ -18,9 +18,10 @@ SPDX-License-Identifier: Apache-2.0
 //     needs more than that is charged the maximum, and so runs alone.
 //   - An event that announces a large body leaves that eighth free too, because a sender may be able to invent teams.
 //   - Readers never get the last quarter of the budget, and new ones wait while an event needs more than that.
-//   - While background work waits, new events do too, as long as others hold more than an eighth. Large events
-//     hold up only large ones.
-//   - If all requests that hold memory would wait for each other, one is refused, but never the oldest. Pages go first.
+//   - While background work waits, new events wait too, as long as the events in progress hold more than an eighth of
+//     the budget. Memory held by large events counts only against other large events.
+//   - If all requests that hold memory would wait for each other, one is refused. Reads are refused before events, and
+//     requests that have begun to respond last. The oldest request of the highest priority is spared.
 //   - A client that is slow to read or to send is disconnected once another request has waited for its memory.
 //
 // Caches use what the requests leave free: see [Cache].
@@ -227,7 +228,8 @@ func (b *Budget) release(l *Lease) {
 func (b *Budget) dispatch() {
 	var passed []*Lease
 	for _, l := range slices.Clone(b.waiters) {
-		// New requests queue, so small requests cannot starve a large one. Holders skip the queue in order to finish.
+		// A request without memory queues behind older ones, so that small requests cannot starve a large one. A request
+		// that already holds memory skips the queue, so that it can finish and free that memory.
 		isQueued := !b.holders[l] && slices.ContainsFunc(passed, func(older *Lease) bool { return b.precedes(older, l) })
 		if isQueued || !b.grant(l) {
 			passed = append(passed, l)
@@ -251,7 +253,7 @@ func (b *Budget) precedes(older, l *Lease) bool {
 	return older.account.kind == Ingest && b.mayOverdraw(older)
 }
 
-// rivalBytes returns the memory held for incoming events. Large leases count only if l is large too.
+// rivalBytes returns the memory that incoming events hold. Events with large bodies count only if l.isLarge is set.
 func (b *Budget) rivalBytes(l *Lease) (bytes int64) {
 	for other := range b.holders {
 		isEvent := other.account.kind == Ingest && other.account != backgroundAccount
@@ -296,7 +298,8 @@ func (b *Budget) findDeadlock() *Lease {
 		return nil
 	}
 
-	// Choose the victim by lowest priority, then largest account, then newest lease. Spare the first, so that one ends.
+	// Fail the lease with the lowest priority. Break ties by the account that holds the most memory, then by the newest
+	// lease. Spare the oldest lease of the highest priority, so that at least one request can finish.
 	slices.SortStableFunc(stuck, func(x, y *Lease) int { return cmp.Compare(y.priority(), x.priority()) })
 	victim := stuck[len(stuck)-1]
 	for _, l := range slices.Backward(stuck[1:]) {

@@ -27,9 +27,8 @@ const RowCopies = 7
 // ErrScopeFull means that a reservation exceeds the limit of its [Scope].
 var ErrScopeFull = errors.New("the rows do not fit into one batch")
 
-// Lease is one request's part of a [Budget]. It holds the peak of its reservations until it is closed, because a
-// request goes on using what it has read, and should not have to wait again for its next batch. Close does nothing
-// if it is nil.
+// Lease is the memory that a [Budget] has granted to one request. It never shrinks until it is closed, because the
+// request keeps using what it has read, and should not wait again for its next batch. Closing a nil Lease does nothing.
 type Lease struct {
 	budget  *Budget
 	account account
@@ -157,7 +156,7 @@ func (s *Scope) ReserveAtLeast(ctx context.Context, bytes int64) error {
 	return s.Reserve(ctx, bytes-s.bytes.Load())
 }
 
-// Release ends the scope's reservations, also those that have failed. The request can reuse their memory.
+// Release lets the request reuse all bytes that the scope has reserved, including those counted by a failed Reserve.
 func (s *Scope) Release() {
 	if s != nil {
 		s.lease.reserved.Add(-s.bytes.Swap(0))

@@ -29,7 +29,7 @@ var (
 	randomIDPattern = regexp.MustCompile(`^[0-9a-f-]{16,}$`)
 )
 
-// isCoincidence reports whether a term that occurs in a value would be there by chance.
+// isCoincidence reports whether a match is probably accidental: a short term found in a random ID, such as a UUID.
 func isCoincidence(term *search.Term, column *table.Column, value string) bool {
 	isShort := len(term.String()) < minIDSearchBytes
 	return isShort && slices.Contains(randomIDColumns, column) && randomIDPattern.MatchString(value)
@@ -97,7 +97,8 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 	isReadable := func(text string) bool {
 		return !slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(text) })
 	}
-	// A binary tensor's string counts as searchable only without base64, which is not decoded there.
+	// isPlain reports whether a string in a binary tensor is fully searchable. A search does not decode base64 in
+	// tensors.
 	isPlain := func(text string) bool { return isReadable(text) && !search.HasBlob(text) }
 	isCutOff := func(v table.Value) bool { return len(v.Text) >= table.MaxSearchTextBytes }
 	cutOff, err := set.Match(ctx, table.MustColumn("search_text"), rows, isCutOff)

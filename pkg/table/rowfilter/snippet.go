@@ -52,8 +52,8 @@ func (s *Search) Snippets(x *table.Exchange) (snippets []table.Snippet, isComple
 	return snippets, false
 }
 
-// AddExcerpts adds snippets for the input and the output, if they contain a search word and lack a snippet. A list
-// always shows both columns, and a plain excerpt could miss the word.
+// AddExcerpts adds snippets for the input and the output, if they contain a search word and lack a snippet. Search
+// results always show both columns, and simply shortening their text could cut out the word.
 func (s *Search) AddExcerpts(snippets []table.Snippet, x *table.Exchange) []table.Snippet {
 	for _, column := range []*table.Column{inputColumn, outputColumn} {
 		if slices.ContainsFunc(snippets, func(snippet table.Snippet) bool { return snippet.Place == column.Name }) {

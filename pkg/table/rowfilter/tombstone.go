@@ -33,7 +33,8 @@ type Tombstone struct {
 	Identity []byte `json:"identity"`
 	// Conditions maps the name of each other field to the hash of its value.
 	Conditions map[string][]byte `json:"conditions,omitempty"`
-	// MinTime and MaxTime bound the erased period in Unix microseconds, inclusively. JSON dates could not express all.
+	// MinTime and MaxTime bound the erased period in Unix microseconds, inclusively. They are integers because a
+	// time.Time outside the years 0 to 9999 cannot be encoded as JSON.
 	MinTime   int64     `json:"min_time"`
 	MaxTime   int64     `json:"max_time"`
 	ExpiresAt time.Time `json:"expires_at"`
@@ -63,7 +64,7 @@ func (m *Matcher) IdentityColumn() *table.Column {
 	return nil
 }
 
-// firstName returns the first name in the filter that is a spelling of one of the fields, or the empty string.
+// firstName returns the first key of the filter's Where, in sorted order, whose canonicalName is in fields, or else "".
 func (m *Matcher) firstName(fields []string) string {
 	for _, name := range slices.Sorted(maps.Keys(m.filter.Where)) {
 		if slices.Contains(fields, canonicalName(table.ParseField(name))) {
@@ -109,7 +110,7 @@ func (t Tombstone) Covers(other Tombstone) bool {
 	return hasSameFilter && t.MinTime <= other.MinTime && other.MaxTime <= t.MaxTime
 }
 
-// matches checks the tombstone's period and conditions, but not its identity.
+// matches reports whether x is in the tombstone's period and meets t.Conditions. It does not check t.Identity.
 func (t Tombstone) matches(key []byte, x *table.Exchange) bool {
 	if int64(x.Time) < t.MinTime || int64(x.Time) > t.MaxTime {
 		return false

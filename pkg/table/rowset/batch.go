@@ -37,7 +37,7 @@ func ReadEach(
 	}
 	batchBytes := int64(minBatchBytes)
 	if !slices.Equal(rows, ascending) {
-		// Each batch can touch every page of the set, so keep the number of batches low.
+		// The rows are out of order, so each batch may have to decode every Parquet page. Aim for few batches.
 		const wantedBatches = 16
 		var totalBytes int64
 		for _, row := range ascending {

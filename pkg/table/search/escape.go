@@ -73,7 +73,8 @@ func readChar(text string, position, depth int) (r rune, next int, isValid bool)
 	return r, next, true
 }
 
-// readEscape decodes one level of escaping, whose own characters were escaped depth times. It does not join surrogates.
+// readEscape reads one character or JSON escape, such as \n, from a text that was then escaped depth more times. For
+// example, at depth 1 it reads \\n as a newline. It does not combine surrogate pairs.
 func readEscape(text string, position, depth int) (r rune, next int, isValid bool) {
 	r, next, isValid = readChar(text, position, depth)
 	if r != '\\' {

@@ -77,9 +77,9 @@ func (s stateSet) add(state int) {
 	s[state/64] |= 1 << (state % 64)
 }
 
-// phraseAutomaton is a nondeterministic automaton for one form of a phrase, which is simulated with the shift-and
-// algorithm. It has a state for each character of a word, followed by maxGapLength states for a gap. A state is active
-// if the text so far ends with the phrase up to there.
+// phraseAutomaton is a nondeterministic automaton that matches one Unicode normalization form of a phrase, using the
+// shift-and algorithm. It has one state per character of each word, and maxGapLength states between two words. A state
+// is active if the text read so far ends with the part of the phrase that leads to that state.
 type phraseAutomaton struct {
 	prefilter *prefilter
 	// longestWord is searched first to rule out most texts. It is set if the first word is too short to prefilter.
@@ -185,7 +185,7 @@ type phraseSearch struct {
 	states    []uint64
 	// lengths counts the uint64 elements in use in each state set, so that a step can skip the rest.
 	lengths [searchSlots]uint16
-	// lastActive is the last position that has active states.
+	// lastActive is the furthest offset in the text that a partial match has reached.
 	lastActive int
 }
 
@@ -239,7 +239,7 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 
 	slot := position % searchSlots
 	target := s.states[slot*len(a.gapStates):][:len(a.gapStates)]
-	// The bit that is shifted in lets a match begin with this character.
+	// Start shiftCarry with one bit set, so that a new match can begin at this character.
 	shiftCarry, gapCarry := uint64(1)<<(shift-1), uint64(0)
 	for i := range min(len(active)+1, len(target)) {
 		var current, allowed uint64
@@ -258,7 +258,8 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 			next |= current & a.gapStates[i]
 		}
 
-		// The gap between two words may end early. Use an addition's carry to activate its last state from any earlier one.
+		// The gap between two words may be shorter than maxGapLength, so any active gap state also activates the gap's last
+		// state. One addition does this: adding 0111 to the active bits 0010 carries into the last bit, 1000.
 		var sum uint64
 		gapBodies := a.gapStates[i] &^ a.gapEnds[i]
 		sum, gapCarry = bits.Add64(next&gapBodies, gapBodies, gapCarry)

@@ -60,8 +60,8 @@ func newPrefilter(words []string) *prefilter {
 	return f
 }
 
-// encodeVariants returns a pattern for the shortest case variants of a character, and one for the first two bytes of
-// the others.
+// encodeVariants returns two patterns for the case variants of a character. shortest matches the variants with the
+// shortest UTF-8 encoding, such as s and S. longer matches the first two bytes of the other variants, such as ß.
 func encodeVariants(variants []rune) (shortest, longer bytePattern) {
 	length := len(encodeChar(leastVariant(variants[0])))
 	shortest, longer = make(bytePattern, length), make(bytePattern, 2)
@@ -102,7 +102,7 @@ var gapBytes = func() string {
 	return string(allowed)
 }()
 
-// addUnicodeEscapes adds the beginnings of \uXXXX for the variants of a character, as it is and escaped again.
+// addUnicodeEscapes adds patterns that detect a character's case variants as \uXXXX escapes, or doubly escaped.
 func (f *prefilter) addUnicodeEscapes(variants []rune) {
 	digits := make(bytePattern, 4)
 	for _, variant := range variants {

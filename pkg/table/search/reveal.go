@@ -17,7 +17,7 @@ const (
 	// deepEscape is the beginning of \uXXXX in JSON that is nested in strings more than once, as in the result of a tool
 	// that quotes a document. A search reads only two levels of escapes.
 	deepEscape = `\\\u`
-	// escapedAmpersand is how the JSON encoders of Go, Java and .NET begin a character reference.
+	// escapedAmpersand is how the JSON encoders of Go, Java and .NET write "&", which begins HTML escapes like &eacute;.
 	escapedAmpersand = `\u0026`
 	// escapeStrideBytes is how many bytes decodeEscapes skips after finding an escape, before it looks for the next. It
 	// decodes the text around each escape that it finds, which includes the skipped bytes.
@@ -55,7 +55,8 @@ func hasBinaryBlob(text string) (isFound bool) {
 	return isFound
 }
 
-// decodeEscapes returns the decoded text around each escape, with a single level of JSON escapes.
+// decodeEscapes returns decoded excerpts around the percent escapes, HTML character references and deeply nested JSON
+// escapes in text. It reduces a nested escape such as \\\\u00e9 to \u00e9, which a search can match.
 func decodeEscapes(text string) []string {
 	var offsets []int
 	// Search for each escape marker separately, which is faster. For \u, look for the u, as code is full of backslashes.
@@ -134,7 +135,7 @@ func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
 		beforeLast, last = last, value
 
 		if isMultipart && strings.Contains(value, "\r\n\r\n") {
-			// The content of a part follows its quoted name and its other headers.
+			// In a multipart form, a part's content follows the blank line that ends its headers.
 			_, content, _ := strings.Cut(value, "\r\n\r\n")
 			key = beforeLast
 			value, _, _ = strings.Cut(content, "\r\n--")

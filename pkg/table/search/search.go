@@ -29,8 +29,8 @@ var termPattern = regexp.MustCompile(`(?s)["“„](.*?)(?:["”“](?:[\s\pZ]|$
 // safe for concurrent use.
 type Terms []*Term
 
-// Parse returns the distinct terms among up to 32 words and "quoted phrases", and one further phrase without quotes.
-// Each argument has at most 1000 characters, and may be empty. The error is meant for the user who typed them.
+// Parse compiles a search into distinct terms. words holds up to 32 words and "quoted phrases", and phrase is one more
+// phrase, without quotes. Each may be empty, and is limited to 1000 characters. The error is meant for the user.
 func Parse(words, phrase string) (Terms, error) {
 	texts, err := splitTerms(words)
 	if err != nil {
@@ -104,7 +104,7 @@ func (ts Terms) All() Set {
 	return 1<<len(ts) - 1
 }
 
-// AddOccurring returns a set with the terms that occur in a text added.
+// AddOccurring returns found plus the terms that occur in text.
 func (ts Terms) AddOccurring(found Set, text string) Set {
 	for i, term := range ts {
 		if found&(1<<i) == 0 && term.OccursIn(text) {

@@ -12,13 +12,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// excerptMarginBytes is the context that is stored on each side of a point where a search of the raw body cannot match.
-// Phrases up to this length are always found. Storing whole texts would duplicate a chat's history.
+// excerptMarginBytes is how much text an excerpt keeps on each side of an escape, or of a boundary between two message
+// parts. Phrases up to this length are always found. Storing whole texts instead would duplicate a chat's history.
 const excerptMarginBytes = 256
 
-// Supplement returns extra search text for a body: excerpts around the joints of texts that arrive in parts, and what
-// [Reveal] decodes. It skips a text equal to readable, which the caller stores anyway. The excerpts can share the
-// body's memory.
+// Supplement returns text that a search of the raw body would miss: what [Reveal] decodes, and excerpts that rejoin
+// text split over several strings, such as "Marisol" for ["Mar","isol"]. It skips a joined text equal to readable,
+// which the caller stores anyway. The excerpts can share the body's memory.
 func Supplement(body []byte, readable string) []string {
 	var lines []string
 	for _, split := range payload.SplitTexts(body) {
@@ -41,8 +41,8 @@ func Supplement(body []byte, readable string) []string {
 	return lines
 }
 
-// separateParts returns a split text with each part on its own line, because a part may end at a word boundary. seams
-// lists the offsets of the line breaks that make a difference to a search.
+// separateParts joins the parts of a message with line breaks, because parts may omit the space between two words.
+// seams lists the offsets of the line breaks that are not already next to white space.
 func separateParts(split payload.SplitText) (text string, seams []int) {
 	var separated strings.Builder
 	start := 0

@@ -168,8 +168,8 @@ func (v *Vocabulary) addWord(word []byte, maxBytes int) bool {
 }
 
 // readWordChar returns the unescaped, case-folded word character at a position, and the position after it. For any
-// other character it returns 0, and of an escape it then skips only the backslash. So `\nfoo` is indexed as NFOO, in
-// which both "foo" and "nfoo" occur.
+// other character it returns 0. If that character is escaped, only the backslash is skipped. So `\nfoo` is indexed as
+// NFOO, which a search for either "foo" or "nfoo" finds.
 func readWordChar(text string, position int) (char rune, next int) {
 	char, afterLiteral, _ := readChar(text, position, 0)
 	next = afterLiteral

@@ -99,7 +99,8 @@ func (s *Set) Contains(x *table.Exchange) bool {
 	if s.rows[key] != nil || IsHalf(x) {
 		return s.rows[key] != nil
 	}
-	// x is a joined row. Look for its request, which shares its time, or for any event with its sidecar's unique ID.
+	// x holds both a request and a response. Look for its request in the set, which has the same time as x. If our
+	// sidecar logged x, the correlation ID is unique, so a request or response with that ID matches at any time.
 	key.isRequest = true
 	return s.rows[key] != nil || x.Agent != "" && s.exchanges[key.exchangeKey]
 }
@@ -109,8 +110,8 @@ func (s *Set) Rows() []*table.Exchange {
 	return slices.SortedFunc(maps.Values(s.rows), func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) })
 }
 
-// Filter returns a filter that matches at least the elements and their other halves. It names the namespace and
-// the team if all elements share them. The set must not be empty.
+// Filter returns a filter that matches at least the rows in the set, and their separately stored requests or responses.
+// It names the namespace and the team if all rows share them. The set must not be empty.
 func (s *Set) Filter() table.Filter {
 	rows := s.Rows()
 	filter := table.Filter{

@@ -47,7 +47,7 @@ var (
 // Some events were lost.
 type Dataset []Record
 
-// Record is a row, or a pending event.
+// Record is one exchange of a [Dataset]. It is pending if the table should still wait for its request or response.
 type Record struct {
 	Exchange  *table.Exchange
 	IsPending bool
@@ -86,7 +86,7 @@ func (d Dataset) AppendTo(t *testing.T, appender interface {
 	}
 }
 
-// Rows returns the exchanges of the records, for an implementation that takes no events.
+// Rows returns the exchanges of the records, for a backend that is loaded with rows instead of events.
 func (d Dataset) Rows() (complete, pending rowset.Rows) {
 	for _, record := range d {
 		if record.IsPending {
@@ -135,8 +135,8 @@ func newDataset(seed uint64) Dataset {
 
 const (
 	days = 8
-	// slotsPerDay is the number of times that the exchanges of a day can have. It is small, to make ties, and to make
-	// conversations last for days.
+	// slotsPerDay is the number of distinct timestamps per day. It is small, so that many exchanges share a timestamp and
+	// conversations span several days.
 	slotsPerDay = 10
 )
 

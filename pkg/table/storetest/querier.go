@@ -182,7 +182,7 @@ func collect(results iter.Seq2[table.Hit, error]) ([]table.Hit, error) {
 	return hits, nil
 }
 
-// normalize removes what may differ from the dataset: a table can mark pending events, and have an empty map for nil.
+// normalize clears IsPending and replaces empty metadata with nil, because implementations may differ in both.
 func normalize(x *table.Exchange) {
 	x.IsPending = false
 	if len(x.Metadata) == 0 {
@@ -275,7 +275,8 @@ func (s *suite) tryConversations(query table.ConversationQuery) error {
 	return nil
 }
 
-// nextPage returns the first page of the conversations that no earlier page had, and the turns that it sums up.
+// nextPage returns the expected next page, given the conversations that remain after the earlier pages. For each
+// conversation on the page, it also returns the turns that count toward its totals.
 func nextPage(query table.ConversationQuery, remaining []model) (table.ConversationPage, []model) {
 	var page table.ConversationPage
 	for i, turns := range remaining {

@@ -82,8 +82,8 @@ func (s *suite) addEquality(filter *table.Filter, anchor *row) {
 	filter.Where[field] = []string{s.operand(field, anchor)}
 }
 
-// tryAlternatives calls try with a filter for each field, in which that field has two or three values, and
-// with each of the contentFilters.
+// tryAlternatives calls try once per field, with a filter that accepts any of two or three values for that field. It
+// then calls try with each filter from contentFilters.
 func (s *suite) tryAlternatives(try func(table.Filter) error) error {
 	fields := slices.Concat(orderedFields, attributeFields, scoreFields, []string{"id"})
 	if s.backend.View == nil {

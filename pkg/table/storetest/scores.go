@@ -47,7 +47,7 @@ func (g *generator) addScores() {
 	}
 }
 
-// ScoreRows returns the stored form of the scores, for an implementation that takes no events.
+// ScoreRows returns the scores as stored rows, for a backend that is loaded with rows instead of events.
 func (d Dataset) ScoreRows() rowset.Rows {
 	var rows rowset.Rows
 	for _, record := range d {
@@ -58,7 +58,7 @@ func (d Dataset) ScoreRows() rowset.Rows {
 	return rows
 }
 
-// setScores keeps the newest versions, and derives the number and the label of each field.
+// setScores stores the newest version of each score in r, and the mean value and newest label for each score name.
 func (r *row) setScores(versions []table.Score) {
 	byTime := func(a, b table.Score) int { return a.Time.Compare(b.Time) }
 	newest := make(map[string]table.Score)

@@ -37,7 +37,7 @@ type Feature string
 // FilterScope is the feature of restricting a query to some teams with [table.Filter.Scope].
 const FilterScope Feature = "Filter.Scope"
 
-// Backend describes an implementation.
+// Backend describes the table implementation under test.
 type Backend struct {
 	// Open returns the implementation with a dataset in it. If that is a [store.Erasable], its methods are tested too, and
 	// its clock must show [Now].
@@ -113,7 +113,8 @@ func (b Backend) supports(feature Feature) bool {
 	return !slices.Contains(b.Unsupported, feature)
 }
 
-// evaluate returns a check's error. For a feature declared unsupported, it instead requires the matching refusal.
+// evaluate turns the result of a feature's check into a test error. For a supported feature, it returns result as is. A
+// feature in b.Unsupported passes only if result is the error that rejects it, such as [errors.ErrUnsupported].
 func (b Backend) evaluate(feature Feature, result error) error {
 	refusal := errors.ErrUnsupported
 	if feature == FilterScope {

@@ -31,8 +31,9 @@ const maxBatchBytes = 1 << 20
 // Every server sends its copy of a shared row, so Aggregate reads the short columns of all matches. The union of several
 // servers does not support Conversations.
 //
-// Each server folds the resent turns that it has. Search is exact if one server has all turns of a conversation, and
-// the others only its first turns. Until then, it can show a turn that only resends the words, or count too few.
+// In a Search, each server omits the chat turns that match only in their repeated history, judging by its own rows. The
+// result is exact if one server has all turns of a conversation, and the others only its first turns. Until then, such
+// a turn can appear as a hit, or Hit.Resent can be too low.
 //
 // A shared exchange gets the scores of all servers that return it. But each server filters and sorts by the scores that
 // it has, so until a score is flushed, its exchange can also match or be listed as it was without it.

@@ -46,9 +46,9 @@ type Bucket struct {
 	name   string
 	prefix string
 
-	// parent is the directory of the table, which stores the owner and the journal.
+	// parent is the inference table's root directory, which holds the owner file and the journal.
 	parent *Bucket
-	// isNoneHidden caches, in the parent bucket, that queries miss no file in a misplaced day= directory.
+	// isNoneHidden is set on the parent bucket once checkNoneHidden has passed, so that the check is not repeated.
 	isNoneHidden atomic.Bool
 
 	// changeMu makes checking a version and replacing or deleting it one step.
@@ -117,7 +117,8 @@ func (b *Bucket) Path(object objstore.Object) string {
 	return b.prefix + object.Name
 }
 
-// checkNoneHidden fails if queries would miss files in day= directories outside requests/. It caches a success.
+// checkNoneHidden fails if a file in a day= directory outside requests/ has no copy inside requests/, where queries
+// look for it. Once the check has passed, it is not repeated.
 func (b *Bucket) checkNoneHidden(ctx context.Context) error {
 	if b.parent == nil || b.parent.isNoneHidden.Load() {
 		return nil
@@ -129,8 +130,8 @@ func (b *Bucket) checkNoneHidden(ctx context.Context) error {
 	return nil
 }
 
-// New returns the Bucket for a client that was opened for location. Unlike [Open], it provides only the objects,
-// and no scores, journal or owner.
+// New returns a Bucket that wraps client, which was opened for location. Unlike [Open], it does not provide a full
+// objstore.Storage, which also has a scores bucket, a journal and an owner file.
 func New(client *blob.Bucket, location *url.URL) *Bucket {
 	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix")}
 	b.client.Store(client)

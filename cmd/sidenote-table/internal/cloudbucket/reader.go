@@ -48,7 +48,8 @@ func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset in
 		return readError(err)
 	}
 	if err != nil {
-		// If a shorter object replaced this version, the range error differs between services, so compare the sizes.
+		// The read may have failed because a shorter object replaced this version. Each cloud reports an out-of-range read
+		// differently, so detect that case by comparing the sizes.
 		if current, err := b.stat(ctx, object.Name); err == nil && current.size != object.Size {
 			return replacedError(object.Name)
 		}

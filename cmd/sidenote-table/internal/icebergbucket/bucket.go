@@ -165,11 +165,12 @@ func (b *Bucket) Path(object objstore.Object) string {
 	return b.fallback.Path(object)
 }
 
-// List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be read is
-// listed as one object in each day that is asked for, and opening that returns a table.UnreadableError. So it fails
-// only the callers that need its rows.
+// List implements objstore.Bucket. The commits of other processes show within a minute. An unreadable table does not
+// fail the listing. It appears as one placeholder object per requested day, and opening a placeholder returns a
+// table.UnreadableError. So only the callers that need that table's rows fail.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
-	// List the fallback bucket first. A merge commits before it deletes there, so this order misses no block.
+	// List the fallback bucket before the catalog. A concurrent merge commits its result to the catalog before it deletes
+	// its inputs from the fallback bucket, so this order misses no rows.
 	inFallback, err := b.fallback.List(ctx, prefix)
 	if err != nil || !mayMatchBlocks(prefix) {
 		return inFallback, err
@@ -201,7 +202,8 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 	return slices.CompactFunc(objects, func(a, b objstore.Object) bool { return a.Name == b.Name }), nil
 }
 
-// ListDirectories implements objstore.Bucket. It returns all days between the bounds of each manifest.
+// ListDirectories implements objstore.Bucket. It returns a directory for every day in each Iceberg manifest's date
+// range, so some of the directories may be empty.
 func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
 	directories, err := b.fallback.ListDirectories(ctx, prefix)
 	if err != nil || !mayMatchBlocks(prefix) {
@@ -285,7 +287,7 @@ func (b *Bucket) readDataFile(
 	return err
 }
 
-// findCurrent asks the catalog for the data file of a name. The table is nil if it does not exist.
+// findCurrent reloads a block's Iceberg table and finds the block's data file. team is nil if there is no such table.
 func (b *Bucket) findCurrent(ctx context.Context, name block.Name) (team *teamTable, file dataFile, err error) {
 	if team, err = b.tables.loadIfExists(ctx, name.CatalogTable()); err != nil {
 		return nil, dataFile{}, err
@@ -308,7 +310,8 @@ func (s *Storage) TransferOwnership(ctx context.Context, from, to string) (strin
 	return s.outside.TransferOwnership(ctx, from, to)
 }
 
-// Journal implements objstore.Storage. It is in the fallback bucket, because analysts can read the catalog.
+// Journal implements objstore.Storage. The journal is kept in the fallback bucket, so that it is not exposed to the
+// analysts who can read the catalog.
 func (s *Storage) Journal() objstore.Journal {
 	return s.outside.Journal()
 }
@@ -359,7 +362,7 @@ func unavailable(err error) error {
 	return fmt.Errorf("%w: %w", table.ErrUnavailable, err)
 }
 
-// Identifier implements objstore.Catalog. It also names a table that this process cannot load.
+// Identifier implements objstore.Catalog. It identifies the object's Iceberg table even if that table cannot be loaded.
 func (b *Bucket) Identifier(object objstore.Object) []string {
 	if !isInCatalog(object.Version) && !strings.HasPrefix(object.Version, faultPrefix) {
 		return nil

@@ -252,7 +252,8 @@ func (b *Bucket) tryCommit(
 		if !errors.Is(commitErr, icebergtable.ErrCommitFailed) && after.snapshotID() == before.snapshotID() {
 			return nil, false, b.outcomeUnknown(before, commitErr)
 		}
-		// Keep the manifests that are in use: our snapshot may have been committed, and already expired.
+		// Delete the files written for this attempt, except for manifests that the table uses. The commit may have
+		// succeeded after all, and its snapshot may be missing only because it has already expired.
 		b.discard(ctx, before, slices.DeleteFunc(writer.written, after.hasManifest)...)
 		return after, false, nil
 	}

@@ -19,7 +19,8 @@ import (
 
 const (
 	secondsPerDay = 24 * 60 * 60
-	// maxManifestDays is the widest day range that is taken from a manifest's bounds. A wider manifest is read instead.
+	// maxManifestDays is the longest date range of a manifest that is enumerated day by day. If a manifest spans more
+	// days, its entries are read to find out which days have files.
 	maxManifestDays = 1000
 )
 
@@ -74,7 +75,7 @@ func (r dayRange) directory() string {
 	return block.NewCompactedName("", r.midnight(), "").Directory()
 }
 
-// split returns each day of the range, or allDays itself.
+// split divides the range into one-day ranges. The unbounded range allDays is returned undivided.
 func (r dayRange) split() []dayRange {
 	if r == allDays {
 		return []dayRange{allDays}

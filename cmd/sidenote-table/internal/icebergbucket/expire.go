@@ -102,8 +102,8 @@ func findExpired(ctx context.Context, before, after *teamTable) ([]string, error
 	return slices.Collect(maps.Keys(expired)), nil
 }
 
-// metadataFiles returns the locations of the manifest lists, the statistics, and the earlier metadata files if those
-// are to be deleted.
+// metadataFiles returns the locations of the table's manifest lists and statistics files. It includes the earlier
+// metadata files if the table is configured to delete them after commits.
 func (t *teamTable) metadataFiles() []string {
 	locations := t.statisticsFiles()
 	for _, snapshot := range t.Metadata().Snapshots() {

@@ -35,7 +35,8 @@ func faultObject(tableName string, day dayRange, fault error) objstore.Object {
 	return objstore.Object{Name: name.String(), Version: faultPrefix + cause}
 }
 
-// unlessReplaced returns table.ErrNotFound if the catalog no longer lists this version of a block, and else fault.
+// unlessReplaced chooses the error for a failed read of a block. It returns table.ErrNotFound if the catalog no longer
+// lists this version of the block. Otherwise it returns fault, the original error.
 func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version string, fault error) error {
 	_, current, err := b.findCurrent(ctx, name)
 	switch {
@@ -54,7 +55,8 @@ func (b *Bucket) Diverted() uint64 {
 }
 
 // divertIfIsolated stores the blocks of a flush in the fallback bucket if their table keeps failing while another one
-// works. Otherwise one team would keep the rows of all teams in the head. In a general outage it returns the cause.
+// works. Otherwise one team's broken table would hold up the flush for all teams. In a general outage, it returns
+// cause.
 func (b *Bucket) divertIfIsolated(ctx context.Context, tableName string, uploads []*upload, cause error) error {
 	if _, isCallersFault := table.AsUnreadable(cause); isCallersFault || ctx.Err() != nil {
 		return cause

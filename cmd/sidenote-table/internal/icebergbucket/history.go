@@ -19,9 +19,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// dropHistory removes deleted files' column bounds from the manifests. It then expires the snapshots without a tag or
-// branch that were not current within grace. It returns the reloaded table, and the ID of the snapshot that was current
-// when the grace period began.
+// dropHistory removes deleted files' minimum and maximum column values from the manifests. It then expires the
+// snapshots that were superseded at least grace ago, unless they have a tag or branch. It returns the reloaded table,
+// and the ID of the snapshot that was current when the grace period began.
 func (b *Bucket) dropHistory(
 	ctx context.Context, team *teamTable, grace time.Duration,
 ) (_ *teamTable, keptID int64, err error) {

@@ -31,7 +31,8 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 	if err != nil {
 		return append(errs, fmt.Errorf("cannot check old snapshots: %w", err))
 	}
-	// Skip other teams' tables. To recognize one, test a made-up file name that stands for all rows of the table.
+	// Skip the tables that the erasure cannot affect, such as other teams' tables. mayMatch takes only file names, so
+	// pass it a made-up name that stands for all rows of the table.
 	isIgnored := func(tableName string) bool {
 		return !mayMatch(block.NewCompactedName(tableName, time.Time{}, "").String())
 	}
@@ -79,8 +80,9 @@ func (b *Bucket) finishTablePurge(ctx context.Context, tableName string, mayMatc
 	return nil
 }
 
-// dropMatchingHistory expires a table's old snapshots only if they may retain matching data that the current snapshot
-// lacks. Otherwise the team keeps its time travel and tags. It returns the table's new state.
+// dropMatchingHistory expires a table's old snapshots only if they may still hold erased data: a removed file that
+// mayMatch accepts, or column bounds of any removed file. Otherwise it keeps the snapshots and their tags for time
+// travel queries. It returns the table's new state.
 func (b *Bucket) dropMatchingHistory(
 	ctx context.Context, team *teamTable, mayMatch func(name string) bool,
 ) (*teamTable, error) {
@@ -149,7 +151,7 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 	if err := cmp.Or(remainsErr, team.storage.PurgeMatching(ctx, prefix, isLeftover)); err != nil {
 		return err
 	}
-	// Only report old versions of the files still in use, because such a version may be needed to restore its file.
+	// For files still in use, report noncurrent versions instead of deleting them: one may be needed to restore the file.
 	return team.storage.CheckVersions(ctx, prefix, func(key string) bool {
 		return needed[key] && strings.HasSuffix(key, objstore.Extension)
 	})

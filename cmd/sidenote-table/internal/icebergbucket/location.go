@@ -21,7 +21,7 @@ import (
 // time of the upload in Unix nanoseconds before the extension.
 var uploadPattern = regexp.MustCompile(`^.*/(` + block.DayPrefix + `.+)\.([0-9]{1,19})\.parquet$`)
 
-// parseBlockName parses an object's name. It returns false for anything but a block, which the catalog does not store.
+// parseBlockName parses an object's name. It returns false if the object is not a block. The catalog holds only blocks.
 func parseBlockName(text string) (block.Name, bool) {
 	name, err := block.ParseName(text)
 	return name, err == nil
@@ -50,7 +50,7 @@ func (t *teamTable) uploadPrefix(name block.Name) (string, error) {
 	return provider.NewDataLocation(strings.TrimSuffix(name.String(), objstore.Extension) + "."), nil
 }
 
-// uploadLocation returns the location for an upload that begins at a time.
+// uploadLocation returns the location for a new upload of a block. The file name includes now in Unix nanoseconds.
 func (t *teamTable) uploadLocation(name block.Name, now time.Time) (string, error) {
 	prefix, err := t.uploadPrefix(name)
 	return prefix + strconv.FormatInt(now.UnixNano(), 10) + objstore.Extension, err

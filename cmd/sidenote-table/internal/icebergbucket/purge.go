@@ -21,8 +21,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// PurgeVersions implements objstore.Bucket. It expires all old snapshots of the name's table, so a query of another
-// engine that is already running may fail.
+// PurgeVersions implements objstore.Bucket. It expires all old snapshots of the object's Iceberg table, so a query that
+// is already running in another engine, such as Spark, may fail.
 func (b *Bucket) PurgeVersions(ctx context.Context, objectName string) error {
 	return b.PurgeVersionsAfter(ctx, objectName, 0)
 }
@@ -34,7 +34,8 @@ func (b *Bucket) PurgeVersionsAfter(ctx context.Context, objectName string, grac
 	if !isBlock {
 		return fallbackErr
 	}
-	// A failure takes precedence over errors.ErrUnsupported, after which the caller does not try again.
+	// If purging the Iceberg table really fails, return that error in preference to the fallback bucket's. The latter may
+	// be errors.ErrUnsupported, which would stop the caller from retrying.
 	err := b.purgeTable(ctx, name, grace)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return fmt.Errorf("%s: %w", name, err)
@@ -58,7 +59,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		return b.purgeDataFiles(ctx, team, name, current)
 	}
 
-	// Expire snapshots only if the table has changed since its last purge, because files are purged one by one.
+	// This function runs once per purged file, so skip expiring snapshots if the table is unchanged since its last purge.
 	keptID := team.snapshotID()
 	purged, _ := b.purgedMetadata.Load(team.name)
 	isPurged := purged == team.MetadataLocation()
@@ -67,7 +68,8 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		if team, keptID, err = b.dropHistory(ctx, team, grace); err != nil {
 			return err
 		}
-		// If no snapshot expired, skip the purge of metadata files. That saves a listing for each input of a merge.
+		// If no snapshot expired, skip the purge of metadata files. After blocks are merged, this saves one bucket listing
+		// for each replaced block.
 		isPurged = grace > 0 && team.MetadataLocation() == before
 	}
 
@@ -146,7 +148,7 @@ func (t *teamTable) removedFiles(ctx context.Context, old []icebergtable.Snapsho
 	return names, nil
 }
 
-// purgeDataFiles deletes the data files of a name that no snapshot refers to, and their noncurrent versions.
+// purgeDataFiles deletes the named block's data files that no snapshot refers to, and their noncurrent versions.
 func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block.Name, current dataFile) error {
 	prefix, err := team.uploadPrefix(name)
 	if err != nil {

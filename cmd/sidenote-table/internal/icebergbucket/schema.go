@@ -78,9 +78,9 @@ func newSchema(columns []*table.Column) *iceberg.Schema {
 }
 
 // initialSchema returns the leading fields of a schema that keep their IDs when a table is created. A catalog ignores
-// the IDs in the request and numbers the fields from 1, and catalogs differ in whether the key and the value of a map
-// come before the next column. So this ends at a gap, and after the first map. An update, which keeps IDs, adds the
-// rest.
+// the requested IDs and numbers the fields from 1, so the result stops at the first gap in the IDs. It also stops after
+// the first map, because catalogs differ in whether they number a map's key and value before the next column. The
+// remaining fields are added later by a schema update, which preserves IDs.
 func initialSchema(schema *iceberg.Schema) *iceberg.Schema {
 	var fields []iceberg.NestedField
 	for _, field := range schema.Fields() {
@@ -129,7 +129,7 @@ func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()
 
-	// Report this error only if the namespace is missing. The account may be allowed to create only tables.
+	// The account may be allowed to create only tables, so namespaceErr matters only if the namespace proves missing.
 	namespaceErr := b.catalog.CreateNamespace(ctx, b.tables.namespace, nil)
 
 	properties := maps.Clone(initialProperties)

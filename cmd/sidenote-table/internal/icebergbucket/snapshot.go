@@ -30,8 +30,8 @@ const (
 )
 
 // snapshotWriter writes the manifests and the manifest list of one snapshot, as https://iceberg.apache.org/spec/
-// defines them. A transaction of iceberg-go 0.7.0 reads all manifests of the table to remove one file. For a year with
-// one to ten files a day, that takes three to four times the CPU time.
+// defines them. It replaces the transactions of iceberg-go 0.7.0, which read all manifests of the table to remove one
+// file. On a table with a year of data and one to ten files a day, they take three to four times as much CPU time.
 type snapshotWriter struct {
 	team     *teamTable
 	snapshot icebergtable.Snapshot

@@ -20,9 +20,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Commit implements objstore.Catalog. Removed objects can be in the fallback bucket. They are deleted after the
-// commit, so the upload must supersede them. If the error matches table.ErrUnavailable, the commit may have taken
-// effect.
+// Commit implements objstore.Catalog. Objects of c.Removed that are in the fallback bucket are deleted only after the
+// commit, so the added block must supersede them (see [block.Superseded]). If the error matches table.ErrUnavailable,
+// the commit may have taken effect.
 func (b *Bucket) Commit(ctx context.Context, c objstore.Change) error {
 	var uploads []*upload
 	for _, added := range c.Added {
@@ -120,7 +120,8 @@ func (b *Bucket) merge(ctx context.Context, merged *upload, inputs []objstore.Ob
 			diverted = append(diverted, input)
 		}
 	}
-	// Use "replace" only if no input is from the fallback bucket. Incremental readers would skip such new rows.
+	// Rows from the fallback bucket are new to the Iceberg table. A commit that includes any must not use the "replace"
+	// operation, because incremental readers skip such commits.
 	if len(diverted) == len(inputs) {
 		c.operation = icebergtable.OpAppend
 	} else if len(diverted) > 0 {

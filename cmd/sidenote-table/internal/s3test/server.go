@@ -23,7 +23,7 @@ import (
 const (
 	// BucketName is the only bucket of a Server.
 	BucketName = "exchanges"
-	// Region is the region of that bucket.
+	// Region is the AWS region of the test server's bucket.
 	Region = "eu-central-1"
 	// RetainUntil is when the object lock ends, as Sidenote prints it.
 	RetainUntil = "2027-01-20 12:00:00 UTC"

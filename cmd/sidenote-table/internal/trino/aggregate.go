@@ -19,11 +19,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// Aggregate is [table.Querier.Aggregate] for some tables of exchanges and of scores. Each is an Iceberg identifier: the
-// levels of the namespace, and then the name. Only these tables are read, and they must exist. The filter must be UTF-8
-// without words, and the caller must have called [table.CheckNegations].
+// Aggregate runs [table.Querier.Aggregate] on the given tables of exchanges and scores, which must exist. No other
+// table is read. Each table is named by its Iceberg identifier: the namespace levels, and then the name. The filter
+// must be valid UTF-8 and contain no full-text search. The caller must have called [table.CheckNegations].
 //
-// It takes one statement, and a second for the groups beyond the limit.
+// Aggregate runs one SQL statement, and a second one to sum up any groups beyond query.Limit.
 func (c *Client) Aggregate(
 	ctx context.Context, query table.AggregateQuery, exchanges, scores [][]string,
 ) (table.Aggregation, error) {
@@ -41,7 +41,8 @@ func (c *Client) Aggregate(
 	size := 0
 	err = c.run(ctx, statement, func(rows *sql.Rows) (bool, error) {
 		group, err := scanGroup(ctx, rows, query)
-		// cutoff must become non-nil even without GroupBy, when group.Values is empty.
+		// Record the first group beyond the limit in cutoff. The copy must be non-nil even if group.Values is empty,
+		// because nil means that the limit was not exceeded.
 		if size += groupby.Size(&group); size > query.Limit {
 			cutoff = append([]string{}, group.Values...)
 		}

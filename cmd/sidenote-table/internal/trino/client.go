@@ -34,7 +34,8 @@ import (
 const (
 	maxConcurrentStatements = 4
 	maxAttempts             = 3
-	// statementTimeout bounds a statement, including its wait for a connection. Noticing a dead worker takes a minute.
+	// statementTimeout bounds a statement, including its wait for a connection. It must allow for the minute that Trino
+	// takes to notice a dead worker.
 	statementTimeout = objstore.MaxQueryDuration
 	// retryTimeout is how long a request is repeated while the coordinator cannot be reached.
 	retryTimeout = 3 * time.Second

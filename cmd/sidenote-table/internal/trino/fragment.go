@@ -81,10 +81,11 @@ func union(tables [][]string, readers ...fragment) (fragment, error) {
 	return fragment{text: "(" + strings.Join(slices.Compact(branches), "\nUNION ALL ") + ")"}, nil
 }
 
-// defineKeys returns a clause that adds expressions to a relation, and their names: the prefix and a number.
+// defineKeys returns a CROSS JOIN UNNEST clause that adds each expression to a relation as a column. It also returns
+// the column names, such as key0 and key1 for the prefix "key".
 //
-// Every key of a GROUP BY or a JOIN over a union must be defined like this. The optimizer cannot see through UNNEST, so
-// it scans all tables in one stage. Otherwise each table gets a stage, and Trino refuses more than 150.
+// Every key of a GROUP BY or a JOIN over a union must be defined like this. Trino's optimizer cannot see through
+// UNNEST, so it scans all tables in one stage. Otherwise each table gets a stage, and Trino refuses more than 150.
 func defineKeys(prefix template, expressions ...fragment) (clause fragment, names []fragment) {
 	var arrays []fragment
 	for i, expression := range expressions {

@@ -27,7 +27,8 @@ const scoreVersion = `CAST(ROW(
 	team ROW(attribute VARCHAR, name VARCHAR)
 ))`
 
-// currentScores is [scoring.Current] in SQL. It ignores versions whose team differs from the exchange's team.
+// currentScores is the SQL that selects the latest version of each score, like [scoring.Current]. It ignores versions
+// whose team differs from the exchange's team.
 const currentScores = `map_values(transform_values(
 	multimap_from_entries(transform(
 		filter(versions, v -> v.team.name = coalesce(element_at(?, v.team.attribute), '')),
@@ -51,8 +52,9 @@ func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment)
 		return build("(SELECT *, "+noScores+" AS scores FROM ?)", rows), err
 	}
 
-	// The team cannot be a join key, because each score row names its own team attribute. currentScores checks it later.
-	// Scores are grouped into one list per key, so the join never duplicates an exchange.
+	// Join scores to exchanges by time, correlation ID and namespace. currentScores checks the team afterwards, because
+	// the attribute that holds the team can differ between score rows. Scores are grouped into one list per join key, so
+	// the join never duplicates an exchange.
 	namespace := build("coalesce(?, '')", column(table.NamespaceColumn))
 	keys, keyNames := defineKeys("owner", column(table.TimeColumn), column(table.CorrelationIDColumn), namespace)
 	versions, err := listVersions(tables.scores, period, keys, join(", ", keyNames))

@@ -20,7 +20,8 @@ type tables struct {
 	exchanges, scores [][]string
 }
 
-// from returns the FROM relation with the columns that readers reference, joined with scores if the query needs them.
+// from returns the SQL for the FROM clause: the exchanges, joined with their scores if the query needs them. readers
+// are the other parts of the statement, which determine the columns to select.
 func (t tables) from(query table.AggregateQuery, readers ...fragment) (fragment, error) {
 	if !query.HasScores() && len(query.Filter.ScoreConditions()) == 0 {
 		return union(t.exchanges, readers...)
@@ -44,8 +45,9 @@ func metadataKeysStatement(filter table.Filter, tables tables) (fragment, error)
 		rows, names, condition, table.MaxGroups), err
 }
 
-// aggregateStatement returns the SQL for a valid query's first Limit+1 groups, in the form that [scanGroup] reads. If
-// cutoff is set, the SQL instead sums up the groups from those values on, for [table.Aggregation.Others].
+// aggregateStatement returns the SQL for a valid query's first Limit+1 groups, in the form that [scanGroup] reads.
+// cutoff, if set, holds the GroupBy values of the first group beyond the limit. The SQL then sums up that group and all
+// later groups instead, for [table.Aggregation.Others].
 func aggregateStatement(query table.AggregateQuery, tables tables, cutoff []string) (fragment, error) {
 	condition, err := filterCondition(query.Filter)
 	if err != nil {
@@ -121,7 +123,7 @@ func aggregates(query table.AggregateQuery) []fragment {
 	return list
 }
 
-// measure returns SQL for a row's value of a name in the query's Sums or Histograms. The value can be NULL.
+// measure returns SQL for a row's value of a field that is summed or put in a histogram. The value can be NULL.
 func measure(name string) fragment {
 	switch {
 	case table.IsScore(name):
@@ -138,7 +140,7 @@ func measure(name string) fragment {
 
 // histogram returns a [table.Histogram] as the text "MIN COUNT MIN COUNT …", which is cheap to decode.
 func histogram(value, weight fragment) fragment {
-	// The values in a bucket have their first six binary digits in common.
+	// Find each value's histogram bucket by keeping its six most significant bits. For example, 128 to 131 map to 128.
 	shift := build("CAST(greatest(length(to_base(?, 2)) - 6, 0) AS INTEGER)", value)
 	bucket := build("bitwise_left_shift(bitwise_right_shift(?, ?), ?)", value, shift, shift)
 	// Trino's histogram has no weights, so it counts the pairs of a bucket and a weight.

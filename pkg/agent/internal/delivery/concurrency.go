@@ -59,7 +59,8 @@ type concurrencyLimiter struct {
 	limit    int
 	maxLimit int
 
-	// wasOverloaded slows the growth of the limit. Overload responses set it, and a round below the limit clears it.
+	// wasOverloaded slows the growth of the concurrency limit. It is set after overload responses, and cleared after a
+	// measurement round in which the limit was not reached.
 	wasOverloaded bool
 	// baseLatency is a high estimate of the mean latency without queuing, or 0 before the first round.
 	baseLatency time.Duration
@@ -148,8 +149,9 @@ func (c *concurrencyLimiter) recordResult(now, attemptedAt time.Time, result sen
 	c.round = round{startedAt: now}
 }
 
-// adjustToOverload lowers the limit in proportion to the share of overload responses, and adds back its square root. If
-// a destination fails a fixed share of all attempts, the limit therefore settles at 4/share², rather than at 1.
+// adjustToOverload sets the concurrency limit to limit*(1-share/2) + sqrt(limit), where share is the fraction of
+// overload responses. The square root keeps a constant failure rate from driving the limit down to 1. The limit settles
+// at 4/share² instead: for example, at 16 if half of all attempts fail.
 func (c *concurrencyLimiter) adjustToOverload(share float64) {
 	limit := float64(c.limit)
 	newLimit := limit*(1-share/2) + math.Sqrt(limit)

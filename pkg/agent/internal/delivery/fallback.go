@@ -10,18 +10,20 @@ import "github.com/sidenote-dev/sidenote/pkg/agent/event"
 // serverErrorsBeforeFallback is the number of 5xx responses to one event after which structured mode is tried.
 const serverErrorsBeforeFallback = 3
 
-// structuredFallback is the state of an event's one request in structured mode to one destination.
+// structuredFallback tracks whether to resend an event in CloudEvents structured mode after binary mode has failed.
+// This is tried at most once per destination.
 //
 // Knative's NATS Broker stores each event as a JSON document. In binary mode, it answers 500 to data that it cannot
 // embed, such as JSON with NaN, or that escaping makes too large. It accepts the same data as data_base64.
 //
-// The request is part of the attempt that has just failed, as a redirect is. So the request needs no memory, retry or
-// concurrency of its own, and never waits in a queue for the end of an outage.
+// Like a redirect, the second request belongs to the same delivery attempt. So it needs no memory, retry or concurrency
+// of its own, and never waits in a queue for the end of an outage.
 type structuredFallback struct {
 	// serverErrors counts the 5xx responses in binary mode.
 	serverErrors int
-	// isAllowed is true if the attempt in flight may fall back. It is decided when the attempt starts, because a late
-	// 5xx response from an outage says nothing about the event.
+	// isAllowed is true if the attempt in flight may resend the event in structured mode after a 5xx. It is decided when
+	// the attempt starts: an attempt that began during an outage can fail after the outage, through no fault of the
+	// event.
 	isAllowed bool
 	isUsed    bool
 }

@@ -43,7 +43,8 @@ const (
 	outcomePermanentFailure
 )
 
-// outcome follows the Knative Eventing data plane contract (knative/specs, eventing/data-plane.md).
+// outcome classifies the status as delivered, retryable or permanently failed, according to the Knative Eventing data
+// plane contract (knative/specs, eventing/data-plane.md).
 func (r *sendResult) outcome() outcome {
 	switch r.status {
 	case http.StatusNotFound, http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:

@@ -40,7 +40,7 @@ type spooler struct {
 	backoffUntil time.Time
 }
 
-// run synchronizes periodically until stop is closed, and then once more to spill the remaining events.
+// run periodically moves events between memory and the spool. Once stop is closed, it saves the remaining events.
 func (s *spooler) run(stop <-chan struct{}) {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
@@ -143,7 +143,7 @@ func (s *spooler) restoreSegment() bool {
 	if reservation == nil {
 		return false
 	}
-	// memoryBytes is an upper bound. Release whatever is not split off for the records.
+	// Each loaded event takes its memory from this reservation, which is only an upper bound. Release what is left over.
 	defer reservation.Release()
 
 	records := s.spool.Read(segment)

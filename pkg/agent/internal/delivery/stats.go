@@ -12,8 +12,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
-// DurationBounds are the inclusive upper bounds of the buckets of a Histogram, in seconds. They reach from a sink on
-// the same node to an outage that a spool has bridged.
+// DurationBounds are the inclusive upper bounds of the buckets of a Histogram, in seconds. They cover delivery times
+// from a millisecond, for a sink on the same node, to an hour, for an event that was spooled during an outage.
 var DurationBounds = [...]float64{0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10, 60, 300, 3600}
 
 // Histogram counts durations.
@@ -33,8 +33,8 @@ func (h *Histogram) observe(duration time.Duration) {
 // sink with another URL, do not count.
 type SinkStatus struct {
 	egress.History
-	// Exchanges is History without the attempts to deliver reports. A Broker accepts a report that no Trigger matches,
-	// even while it fails for every other event.
+	// Exchanges is like History, but ignores report events, whose delivery can hide an outage. A Broker accepts a report
+	// that no Trigger matches, even while it fails for every other event.
 	Exchanges egress.History `json:"exchanges,omitzero"`
 	// Exists is true once the sink has answered with any status but 404, which is how Knative's ingress answers for a
 	// Broker that does not exist.

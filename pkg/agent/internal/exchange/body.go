@@ -85,7 +85,7 @@ func (b *bodyBuffer) tryGrow(minCapacity int64) bool {
 	}
 	newCapacity = memory.BufferCapacity(min(newCapacity, max(b.maxBytes, minCapacity)))
 
-	// Both buffers exist during the copy.
+	// Reserve memory for the old and the new buffer, because both exist while the data is copied.
 	if !b.reservation.ResizeWithHeadroom(oldCapacity + newCapacity) {
 		return false
 	}

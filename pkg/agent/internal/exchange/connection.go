@@ -24,8 +24,9 @@ var errPanic = errors.New("recovered from a panic")
 // into a queue. The connection's own goroutine passes them to a multiplex.Splitter, and records each exchange that the
 // Splitter finds as if it were an HTTP request.
 //
-// A connection is watched even while logging is off, because the settings can change, and frames cannot be read from
-// the middle. It has events of its own only to say that messages were not logged, or that a call failed before any.
+// A connection is parsed even while logging is off, because logging may be turned on later, and parsing cannot start
+// mid-stream. Events about the connection itself are sent only if some of its messages could not be logged, or if a
+// gRPC call failed before its first message.
 type connection struct {
 	recorder *Recorder
 	queue    *chunkQueue
@@ -35,7 +36,8 @@ type connection struct {
 	// request is the synthetic HTTP request for each exchange on the connection. contentType is used for each response.
 	request     *http.Request
 	contentType string
-	// response holds the status and headers of the server's response to opening. It is nil until they arrive.
+	// response holds the status and headers of the response to the connection's initial request. It is nil until
+	// they arrive.
 	response atomic.Pointer[responseHead]
 	// hasClientLeft is true once the client has closed its side.
 	hasClientLeft atomic.Bool
@@ -62,7 +64,7 @@ type responseHead struct {
 
 // connectionEnd says why no more chunks follow.
 type connectionEnd struct {
-	// err is set if the connection goes on, but cannot be watched.
+	// err is set if the connection is still open, but the sidecar can no longer follow its messages.
 	err    error
 	ending multiplex.Ending
 	// trailer has the status of a gRPC call that the server has ended, and is nil otherwise.
@@ -75,8 +77,8 @@ type connectionEnd struct {
 // newSplitterFunc returns the Splitter for the protocol of a connection.
 type newSplitterFunc func(multiplex.Observer, multiplex.Reservation) (*multiplex.Splitter, error)
 
-// newConnection returns a connection that is ready to watch. Its exchanges have the header of opening, with the given
-// content types and without compression.
+// newConnection returns a connection for the WebSocket handshake or gRPC call in opening. Each exchange on the
+// connection inherits that request's headers, but with the given content types and without Content-Encoding.
 func (r *Recorder) newConnection(
 	opening *http.Request, openedAt time.Time, requestType, responseType string,
 ) *connection {
@@ -137,7 +139,8 @@ func (c *connection) cancel() {
 	c.stop()
 }
 
-// stop records an end without a status: the server has closed a WebSocket, or the agent shuts down.
+// stop records that the connection ended without a gRPC status, because the server closed a WebSocket or the sidecar is
+// shutting down.
 func (c *connection) stop() {
 	c.onEnd(multiplex.Canceled, nil)
 }
@@ -233,7 +236,8 @@ func omittedReason(unsplitReason string) string {
 	return event.OmittedEncoding
 }
 
-// reportUnsplit sends events for the connection itself, which say that messages were not logged.
+// reportUnsplit logs the request that opened the connection, with reason in the unsplit attribute. This tells
+// subscribers that messages on the connection were not logged individually.
 func (c *connection) reportUnsplit(reason string) {
 	if c.unsplitReasons[reason] {
 		return

@@ -12,8 +12,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// tokenWatcher reads the beginning of a stream until its first token. Unlike responseDecoder, it must read each chunk
-// when that arrives. The zero value watches nothing.
+// tokenWatcher detects the first token of a streamed LLM response, to measure the time to first token. It must
+// therefore read each chunk on arrival, not in batches. The zero value watches nothing.
 type tokenWatcher struct {
 	detector *payload.TokenDetector
 	// decompressor is nil unless the response is compressed.

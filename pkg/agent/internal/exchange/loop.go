@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// maxHops is the longest chain of events that is logged during a loop.
+	// Once an event loop is detected, a request is not logged if it was caused by a chain of more than maxHops events.
 	maxHops = 2
-	// maxChainTokens is the number of agents that an event names, and so the longest loop that is detected.
+	// maxChainTokens limits the sidecars listed in an event's agentchain attribute. Longer loops are not detected.
 	maxChainTokens = 16
 	// tokenLength is the length of the random token that identifies an agent: 10 base32 characters, or 50 bits.
 	tokenLength = 10
@@ -34,9 +34,10 @@ var chainPattern = regexp.MustCompile(`^[A-Z2-7]{10}(,[A-Z2-7]{10})*$`)
 // loopDetector breaks event loops. A Trigger can route a model's events back to the same model, or route the events of
 // two models to each other.
 //
-// A client can forge the hop count, so that alone proves nothing. The proof of a loop is a request with this agent's
-// token, which only the receivers of its events know. The hop count then applies to all requests for a while. If it
-// applied only to those with the token, a loop would grow exponentially with the number of replicas.
+// A client can forge the hop count, so that alone proves nothing. The proof of a loop is a request with this sidecar's
+// random token, which only the receivers of its events know. For loopDuration afterwards, no request with more than
+// maxHops hops is logged. Skipping only the requests with the token would let a loop grow exponentially with the number
+// of replicas.
 //
 // It is safe for concurrent use.
 type loopDetector struct {

@@ -36,14 +36,14 @@ type chunk struct {
 // chunkQueue hands the chunks of both directions of a connection to one consumer, in batches. Producers never wait: a
 // chunk that does not fit the memory limit closes the queue. It is safe for concurrent use.
 type chunkQueue struct {
-	// Either of these tells the consumer to take the chunks.
+	// The consumer takes the queued chunks when the batchDue timer fires or the flushed channel is signaled.
 	batchDue *time.Timer
 	flushed  chan struct{}
 
 	// mu guards the fields below.
 	mu     sync.Mutex
 	chunks []chunk
-	// waitingBytes is the memory of chunks, and takenBytes the memory of the batch that the consumer has.
+	// waitingBytes is the memory of the queued chunks. takenBytes is the memory of the batch being processed.
 	waitingBytes, takenBytes int64
 	reservation              *memory.Reservation
 	// end says why the queue was closed. It is nil while the queue is open.

@@ -48,8 +48,8 @@ type Recorder struct {
 	config  atomic.Pointer[configSnapshot]
 	jobs    chan *eventJob
 	loops   *loopDetector
-	// retainedLimiter caps the part of limiter that connections hold even while they are idle. No delivery frees that
-	// memory, so it could otherwise keep every event from having a body.
+	// retainedLimiter caps how much of the event memory WebSockets and gRPC streams may keep while idle. Delivering
+	// events does not free that memory, so without a cap, idle connections could leave no room to capture any body.
 	retainedLimiter *memory.Limiter
 
 	omittedAttributes atomic.Uint64
@@ -277,8 +277,8 @@ func (c *configSnapshot) mayHaveRequestEvent(info *event.Exchange) bool {
 	return c.hasRequestEvent(info) || c.holdsRequest(info)
 }
 
-// eventsBytes returns the memory for the events of an exchange, without their bodies. The share of the response is
-// reserved in every mode, because it also bounds the number of open exchanges on a connection.
+// eventsBytes returns the memory to reserve for an exchange's events, without their bodies. It includes the response
+// event even if only requests are logged, so that the memory limit bounds the open exchanges on a connection.
 func (c *configSnapshot) eventsBytes(info *event.Exchange) int64 {
 	overhead := info.EventOverhead(&event.Body{})
 	if c.hasRequestEvent(info) {
@@ -429,7 +429,8 @@ func (r *Recorder) untrackConnection(c *connection) {
 	delete(r.connections, c)
 }
 
-// reserve accounts for the job's event as undelivered, and reports whether it fits. eventsReservation may be nil.
+// reserve reserves memory for the job's event, counts it toward the delivery backlog, and reports whether it fits. It
+// first draws on eventsReservation, the memory set aside when the exchange began, which may be nil.
 func (j *eventJob) reserve(eventsReservation *memory.Reservation) bool {
 	overhead := j.info.EventOverhead(j.body)
 	j.reservation.Take(eventsReservation, overhead)

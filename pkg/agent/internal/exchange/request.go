@@ -16,7 +16,7 @@ const detectionBytes = 4 << 10
 
 // requestScanner finds the model, the user and the session of a request that is not captured in full.
 type requestScanner struct {
-	// scanner is nil until the request stops fitting, and if there is no memory for it.
+	// scanner is created once the request can no longer be captured in full. It is nil if there is no memory for it.
 	scanner     *payload.RequestScanner
 	hasStarted  bool
 	reservation *memory.Reservation

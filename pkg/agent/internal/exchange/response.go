@@ -19,8 +19,8 @@ const (
 	// outcomeBytes is how much of a response is captured to detect its protocol and errors when bodies are not logged.
 	// It is large because some servers put the error after a copy of the input and their logs.
 	outcomeBytes = 64 << 10
-	// longStreamBytes is the size from which a stream is decoded as it arrives. A shorter one is decoded when its
-	// event is built. Waiting until the frames no longer fit would pause the stream while they are all decoded.
+	// longStreamBytes is the size from which a stream is decoded as it arrives. A shorter one is decoded when its event
+	// is built. Starting only when the capture buffer is full would stall the response while the whole buffer is decoded.
 	longStreamBytes = 16 << 10
 	// batchBytes is how much of a stream is decoded at a time. A model writes one frame per token, and decoding each
 	// one after its own wakeup, with cold CPU caches, takes several times as long.
@@ -29,16 +29,17 @@ const (
 	minPendingBytes = batchBytes + 1<<10
 )
 
-// responseDecoder decodes a long response as it arrives, so that its metadata and its merged form do not depend on
-// keeping its frames. A batch of chunks is decoded after the last one has been forwarded, before the next one is
-// read.
+// responseDecoder decodes a long response as it arrives. Its metadata and the merged JSON response are then available
+// even if the raw frames have to be discarded. Chunks are decoded in batches, after they have been forwarded to the
+// client and before the next chunk is read.
 type responseDecoder struct {
 	// stream is nil until decoding starts, and after it has stopped.
 	stream     *payload.Stream
 	hasStarted bool
 	// decompressor is nil unless the response is compressed.
 	decompressor *event.Decompressor
-	// isSpeculative is true until the first decompressed bytes have shown that the response is worth decoding.
+	// isSpeculative is true until a compressed response's first decompressed bytes have been checked. If they show that
+	// the response cannot contain metadata or an error, decoding stops.
 	isSpeculative bool
 	// pending is a copy of the chunks that have yet to be decoded.
 	pending []byte
@@ -148,7 +149,7 @@ func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	hasMetadata := x.info.Decoder().HasMetadata()
 	isTooLarge := hasMetadata && body.contentLength > body.maxBytes
 	if body.IsCompressed() {
-		// A decompressor can take more memory than the compressed frames, so it starts only when they do not fit.
+		// A decompressor can take more memory than the compressed body, so start one only if the body cannot be buffered.
 		return x.info.MayDecode(&body.Body, nil) && (isTooLarge || !body.makeRoom(len(chunk)))
 	}
 	start := body.Data
@@ -189,7 +190,8 @@ func (x *exchange) decodePendingLocked() {
 // reserveForDecoderLocked reserves the decoder's memory. If memory is short, it first discards the raw frames of this
 // and other streams, then the merged response, and finally stops the decoder.
 func (x *exchange) reserveForDecoderLocked() {
-	// Release frames before memory runs out. reclaimFrames has to wait for the streams that are busy at that moment.
+	// Discard this stream's raw frames as soon as memory is low. Freeing them only once it has run out is slower, because
+	// reclaimFrames then has to wait for each busy stream's lock.
 	if x.recorder.limiter.IsUnderPressure() {
 		x.releaseFramesLocked()
 	}
@@ -211,7 +213,7 @@ func (x *exchange) reserveForDecoderLocked() {
 	}
 }
 
-// releaseFramesLocked discards the frames of a stream that is being merged.
+// releaseFramesLocked frees a stream's raw frames if the decoder is building a merged response to log instead.
 func (x *exchange) releaseFramesLocked() {
 	x.mayHaveFrames.Store(false)
 	stream := x.responseDecoder.stream
@@ -258,8 +260,8 @@ func (x *exchange) finishDecompressingLocked() {
 	}
 }
 
-// reclaimFrames discards the frames of streams that are being merged until tryReserve succeeds, and reports whether it
-// did. Frames are about fifty times as large as their merged form, so one stream makes room for many answers.
+// reclaimFrames frees memory until tryReserve succeeds, and reports whether it did. It discards the raw frames of
+// streams that can be logged as one merged response instead, which is about fifty times smaller.
 //
 // It waits for the lock of each such stream. The caller may hold the lock of one exchange, provided that it has called
 // releaseFramesLocked on it. No one starts to wait for that exchange afterwards, so the waits cannot form a cycle.
@@ -287,7 +289,7 @@ func (r *Recorder) findInFlight(matches func(*exchange) bool) []*exchange {
 
 // releaseFrames locks the exchange and discards the raw frames of its response, if they are being merged.
 func (x *exchange) releaseFrames() {
-	// There is no need to wait for a stream that has released its frames in the meantime.
+	// Avoid waiting for the exchange's lock if its frames have already been discarded.
 	if !x.mayHaveFrames.Load() {
 		return
 	}

@@ -25,8 +25,8 @@ func sample(percent float64, key string) (sampled bool, rate int) {
 	return position < percent/100, int(100/percent + rounding)
 }
 
-// drawFractions returns two independent numbers that are uniform in [0, 1). Agents of different versions must agree on
-// the numbers for a key, so docs/reference/events.md specifies the hash.
+// drawFractions hashes key to two independent numbers that are uniform in [0, 1). They are random if key is empty.
+// Sidecars of different versions must agree on the numbers for a key, so docs/reference/events.md specifies the hash.
 func drawFractions(key string) (first, second float64) {
 	if key == "" {
 		return rand.Float64(), rand.Float64()

@@ -81,7 +81,8 @@ func (r *Recorder) IsShedding() bool {
 }
 
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
-// events fit in memory. An unsampled exchange is recorded even when dropped, to count it as lost only if it fails.
+// events fit in memory. If they do, it returns true even for a dropped exchange that is unsampled. Such an exchange
+// counts as lost only if it fails, so its outcome must still be observed.
 func (r *Recorder) shouldRecord(info *event.Exchange, mode agentconfig.Mode, hasMemory bool) bool {
 	if hasMemory && rand.Float64() < admittedShare(r.sender.Backlog()) {
 		r.shedWeights.passTo(info)
@@ -97,7 +98,8 @@ func (r *Recorder) shouldRecord(info *event.Exchange, mode agentconfig.Mode, has
 	return false
 }
 
-// recordShedExchange counts each of the two events as filtered or as shed.
+// recordShedExchange counts the request and response events of an exchange that is dropped under overload. An event
+// that the settings exclude anyway counts as filtered instead of lost.
 func (r *Recorder) recordShedExchange(info *event.Exchange, mode agentconfig.Mode) {
 	switch {
 	case mode == agentconfig.ModeResponse:

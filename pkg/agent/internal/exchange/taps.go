@@ -136,7 +136,8 @@ func (t recordingTransport) watchStreamInfer(request *http.Request) (*http.Respo
 type grpcRequestTap struct {
 	connection *connection
 	watcher    grpcWatcher
-	// hasWaitedEnough is true once the first message has ended, or has become too large to be logged.
+	// hasWaitedEnough is true once the first request message is complete, or too large to be logged. From then on, a
+	// failed call does not wait for more of the request body.
 	hasWaitedEnough atomic.Bool
 	// readErr is the error that has ended the body, or nil.
 	readErr atomic.Pointer[error]

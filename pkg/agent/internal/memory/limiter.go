@@ -50,8 +50,9 @@ func (l *Limiter) ReserveSpare() *Reservation {
 	return &Reservation{limiter: l, isSpare: true}
 }
 
-// OnShortage sets the function that releases spare reservations until tryReserve succeeds, and reports whether it did.
-// reclaim is called by whoever resizes another reservation, so it must not wait for that caller's locks.
+// OnShortage registers reclaim, which is called when a reservation does not fit. reclaim must release reservations from
+// ReserveSpare until tryReserve succeeds, and report whether it succeeded. It runs in the goroutine that needs the
+// memory, so it must not wait for a lock which that goroutine may hold.
 func (l *Limiter) OnShortage(reclaim func(tryReserve func() bool) bool) {
 	l.reclaim.Store(&reclaim)
 }
@@ -72,8 +73,8 @@ func (l *Limiter) FreeWithHeadroom() int64 {
 	return l.limit - l.limit/headroomDivisor - l.Committed()
 }
 
-// Backlog returns the fraction of the memory available to undelivered events that they use. It is 1 or more when no
-// further body fits.
+// Backlog returns the memory that undelivered events use, divided by the memory available to them. It is 1 or more when
+// no further body fits.
 //
 // The available memory is what open streams, connections and delivery attempts leave, but at least 1/8 of the limit.
 func (l *Limiter) Backlog() float64 {

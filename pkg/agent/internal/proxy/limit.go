@@ -25,7 +25,7 @@ const (
 	// container's limit once the connection is accepted.
 	socketBufferBytes = 128 << 10
 
-	// limitCheckInterval is how often the listener checks the limits while one of them is reached.
+	// limitCheckInterval is how often the listener retries while there are too many connections or waiting requests.
 	limitCheckInterval = 100 * time.Millisecond
 	// evictIdleAfter is how long a client connection must have had no request to be closed at the connection limit.
 	evictIdleAfter = time.Second

@@ -122,7 +122,8 @@ func (p *proxiedRequest) prepareResponse(response *http.Response) error {
 		p.writer.Header().Set("Connection", "close")
 	}
 	if p.inbound.ProtoMajor == 1 {
-		// Free a connection near the limit, but not with HTTP/2, whose client may already be sending more requests.
+		// Near the connection limit, close this connection after the response. That is safe only for HTTP/1, because an
+		// HTTP/2 client may already be sending more requests.
 		if p.proxy.nearConnLimit() {
 			p.writer.Header().Set("Connection", "close")
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
-// maxExtensions caps the number of extensions that count toward a record's memory size, so that the size of a
-// segment's records can be bounded before it is read. It is more than the agent's own extensions plus
-// metadata.MaxAttributes each for fixed values and for request headers.
+// maxExtensions caps how many CloudEvents extension attributes count toward a record's memory size, so that a segment's
+// memory can be bounded before it is read. It leaves room for the sidecar's built-in attributes, plus
+// metadata.MaxAttributes with fixed values, plus as many again from request headers.
 const maxExtensions = 96
 
 // Record is an event with its sequence number and the time of its creation.

@@ -25,7 +25,7 @@ var errChecksumMismatch = errors.New("corrupt segment: checksum mismatch")
 type Segment struct {
 	id         uint64
 	eventCount uint64
-	// reportCount is how many of the events are reports. It is 0 for a segment of an earlier process.
+	// reportCount counts the sidecar's own "report" events in the segment. It is 0 if an earlier process wrote the file.
 	reportCount uint64
 	// checksum is the CRC-32 (IEEE) of the whole file.
 	checksum uint32

@@ -47,7 +47,7 @@ type Stats struct {
 	Recovered uint64
 	// Unread is the number of events on disk that Read has not returned yet.
 	Unread uint64
-	// UnreadReports is the number of events in Unread that are known to be reports.
+	// UnreadReports counts the sidecar's own "report" events among Unread. It excludes events that Open recovered.
 	UnreadReports uint64
 	// Lost is the number of events that were dropped before they were read.
 	Lost uint64

@@ -99,7 +99,8 @@ func (m *Monitor) isConstant(
 		if err != nil || x.Metadata[name] == "" {
 			return false, err
 		}
-		// The value switched once if all of today's exchanges up to the last one with the old value carry the old value.
+		// x is today's last exchange with a different value of the attribute. The attribute changed only once if all of
+		// today's earlier exchanges carry the same value as x.
 		before := drift.Period{Since: today.Since, Until: x.Time.Time().Add(time.Microsecond)}
 		exceptions := before.Restrict(service.Filter).Without(field, x.Metadata[name])
 		count, err := table.Count(ctx, m.options.Querier, exceptions)

@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 )
 
-// The values of the label result.
+// These are the values of the "result" label of sidenote_table_drift_models.
 const (
 	resultCompared     = "compared"
 	resultPartial      = "partial"
@@ -48,7 +48,8 @@ var (
 		Labels: []string{"model_namespace", "service", "result"},
 	}
 
-	// ServiceMetrics lists these gauges for the generator of the metrics reference, because an empty table exports none.
+	// ServiceMetrics lists the per-service gauges for the documentation generator. It cannot discover them by scraping,
+	// because a server with an empty table exports none.
 	ServiceMetrics = []ServiceMetric{featuresMetric, modelsMetric}
 
 	featuresDesc = prometheus.NewDesc(featuresMetric.Name, featuresMetric.Help, featuresMetric.Labels, nil)
@@ -115,7 +116,7 @@ func classify(result *drift.Result, err error) string {
 	case result.Verdict == drift.TooFewRows:
 		return resultTooFewRows
 	case !result.VariationKnown:
-		// A short history takes precedence over partial, because the drift alert is suppressed for short_history.
+		// Report short_history even if the result is also partial, because the drift alert is suppressed for that label.
 		return resultShortHistory
 	case result.IsPartial:
 		return resultPartial

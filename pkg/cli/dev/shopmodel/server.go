@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// PromptWords is the time to the first token, as a number of generated words.
+	// PromptWords is the delay before the first token, as a multiple of [Server.WordTime].
 	PromptWords = 12
 	// bytesPerToken turns sizes into plausible token counts.
 	bytesPerToken = 4

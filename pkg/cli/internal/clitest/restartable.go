@@ -50,7 +50,7 @@ func (rt *RestartableTable) Restart(token string) {
 	rt.Serve(rt.Current.UIHandler(access.Guard{Token: token}))
 }
 
-// Reopen replaces the server. Its clients notice nothing until the next call of serve.
+// Reopen closes rt.Current, if any, and opens the table again. The port keeps its old handler until Serve is called.
 func (rt *RestartableTable) Reopen() {
 	if rt.Current != nil {
 		if err := rt.Current.Close(); err != nil {

@@ -111,7 +111,8 @@ func (SharedBucket) AcquireOwnership(_ context.Context, candidate string) (strin
 	return candidate, nil
 }
 
-// AddToolLoop stores four turns of a conversation. The second has a tool's result with a name, which the others resend.
+// AddToolLoop stores four turns of a conversation. In the second turn, a tool returns the name Erika Müller. The last
+// two turns resend that name in their history.
 func (tt *Table) AddToolLoop() {
 	tt.T.Helper()
 	history := `{"role":"user","content":"Who ordered it?"}`

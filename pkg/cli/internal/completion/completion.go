@@ -46,7 +46,8 @@ func flagCompletion(flag *pflag.Flag) cobra.CompletionFunc {
 	case flag.Name == "rate", flag.Name == "concurrency":
 		return completeWords("recorded")
 	case slices.Contains([]string{"file", "directory", "location", "key", "string", ""}, valueName):
-		// Keep the default completion. pflag reports "string" for an unnamed value, and "" for a boolean flag.
+		// Keep the default completion of file names. valueName is "string" if a string flag's help text does not name its
+		// value, and "" for a boolean flag.
 		return nil
 	default:
 		return cobra.NoFileCompletions

@@ -68,7 +68,8 @@ func (f *Flags) AddTo(command *cobra.Command) {
 func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 	terms := slices.Clone(args)
 	for i, arg := range args {
-		// The shell removes quotes. An argument with spaces was a phrase, or a whole search if it contains a condition.
+		// The shell strips quotes, so treat an argument with spaces as a quoted phrase. If it contains a condition, as in
+		// 'status=500 refund', treat it as a list of search terms instead.
 		conditions, _ := table.SplitSearch(arg)
 		hasLostQuotes := len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, `"“„`)
 		whole, _ := table.ParseComparison(arg)
@@ -97,7 +98,8 @@ func (f *Flags) ParseErasure(args []string) (table.Filter, error) {
 		if strings.TrimSpace(arg) == "" {
 			return table.Filter{}, fmt.Errorf("invalid argument %q: must not be blank", arg)
 		}
-		// Reject a condition mixed with words: the shell strips the quotes of user_id="Jane Doe", leaving the user Jane.
+		// Reject an argument that mixes a condition with search words. The shell strips the quotes of user_id="Jane Doe",
+		// which would then mean the condition user_id=Jane and the word Doe.
 		if conditions, words := table.SplitSearch(arg); len(conditions) > 0 && words != "" {
 			return table.Filter{}, fmt.Errorf("refusing to erase by %q, which can be read in several ways: "+
 				"give each condition with --where, and put a text that contains one in double quotes, as in '\"a=b c\"'", arg)
@@ -142,12 +144,12 @@ func ParseWhere(conditions []string) (url.Values, error) {
 	return parameters, nil
 }
 
-// ZoneNote returns the sentence by which a command names its time zone.
+// ZoneNote returns a sentence for a command's output, such as "Times are in Europe/Berlin."
 func ZoneNote(zone *time.Location) string {
 	return "Times are in " + cmp.Or(ZoneName(zone), time.Now().In(zone).Format("MST (-07:00)")) + "."
 }
 
-// ZoneName returns the IANA name of a time zone, or "" if the machine does not tell the name of its own.
+// ZoneName returns the IANA name of a time zone, or "" if the name is unknown, as it can be for the local zone.
 func ZoneName(zone *time.Location) string {
 	name := zone.String()
 	if name == "Local" { // TZ is not set.

@@ -31,7 +31,8 @@ const (
 	pageSize       = "500"
 )
 
-// podPath returns the path of the pods in a namespace, or of what the further segments name among them.
+// podPath returns the API path /api/v1/namespaces/NAMESPACE/pods, followed by segments such as a pod's name and
+// "portforward". An empty namespace means all namespaces.
 func podPath(namespace string, segments ...string) (string, error) {
 	all := append([]string{"pods"}, segments...)
 	if namespace != "" {

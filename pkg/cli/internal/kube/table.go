@@ -23,8 +23,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
-// tableSelector selects the pods of config/table and of charts/sidenote-table. It excludes the pods of models: their
-// authors choose their labels, and may have no right to the table. The controllers always set the last two labels.
+// tableSelector selects the pods of config/table and of charts/sidenote-table. It excludes pods with the labels that
+// Knative and KServe always set on models. Otherwise a model's author, who may have no access to the table, could label
+// a pod to pose as a table server.
 const tableSelector = "app.kubernetes.io/name=sidenote,app.kubernetes.io/component=table," +
 	"!serving.knative.dev/revision,!serving.kserve.io/inferenceservice"
 

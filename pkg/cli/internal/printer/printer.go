@@ -45,8 +45,8 @@ func NewText(out io.Writer, sort table.Sort) func(table.Hit) error {
 	}
 }
 
-// PrintWithHeading prints the description of an exchange.
-// On a terminal, its first line is bold, red for a failure, or yellow if messages were not logged one by one.
+// PrintWithHeading prints text, which describes the exchange x. On a terminal, the first line is red for a failure,
+// yellow for a WebSocket or gRPC stream whose messages were not logged one by one, and otherwise bold.
 func PrintWithHeading(out io.Writer, x *table.Exchange, text string) error {
 	style := terminal.Bold
 	switch {

@@ -98,7 +98,7 @@ func (t *ClusterTable) Announce(stderr io.Writer) {
 	fmt.Fprintln(stderr)
 }
 
-// ConnectAll returns all servers. It fails if one is unreachable, or if one that shares their catalog has no pod.
+// ConnectAll connects to all of the table's servers. It fails if one is unreachable, or if a shard has no pod.
 func (t *ClusterTable) ConnectAll(ctx context.Context) ([]*Server, error) {
 	if err := t.CheckServers(); err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ type Server struct {
 	// URL is the URL of the web UI, with its token. It is nil for a server in a cluster.
 	URL *url.URL
 
-	// groupSize is the number of servers that share its catalog, once identifyAll has asked.
+	// groupSize is the number of servers that share this server's catalog, including itself. identifyAll sets it.
 	groupSize int
 }
 
@@ -100,8 +100,8 @@ func Identify(ctx context.Context, server *Server) (table.ServerInfo, error) {
 	return info, nil
 }
 
-// missingShards describes the servers that share a catalog with one of the given ones, and are not among them. If two
-// servers have the same shard, they belong to two groups, and each other shard is needed twice too.
+// missingShards describes each shard that is absent from infos, such as shard 1 if only shards 0 and 2 of 3 are given.
+// If a shard occurs twice, the servers belong to two tables of that size, so every other shard must occur twice too.
 func missingShards(infos []table.ServerInfo) []string {
 	type shard struct{ index, of int }
 	given := make(map[shard]int)

@@ -68,7 +68,8 @@ func chooseSummaries(summaries []completeness.Summary) []completeness.Summary {
 		return cmp.Or(
 			completeness.Compare(a, b),
 			b.CountedUntil.Compare(a.CountedUntil),
-			// On a tie, prefer fewer missing events, because only one server may have received a late event yet.
+			// On a tie, prefer the summary with fewer missing events. Its server may have received a late event that the
+			// other servers do not know of yet.
 			cmp.Compare(a.Missing, b.Missing),
 		)
 	})
@@ -84,8 +85,8 @@ func chooseSummaries(summaries []completeness.Summary) []completeness.Summary {
 	return chosen
 }
 
-// addUnflushedFindings merges into chosen the problems that only the other server may know yet, such as lost bodies. It
-// takes the higher count instead of the sum, because after a flush all servers report the same problems.
+// addUnflushedFindings adds to chosen the problems in another server's summary, such as lost bodies. Until that server
+// flushes, only it knows of them. Afterwards all servers report them, so the higher count is used instead of the sum.
 func addUnflushedFindings(chosen *completeness.Summary, other completeness.Summary) {
 	chosen.Conflicts = max(chosen.Conflicts, other.Conflicts)
 	chosen.RequestsWhileOff = max(chosen.RequestsWhileOff, other.RequestsWhileOff)

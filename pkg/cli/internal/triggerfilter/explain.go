@@ -17,8 +17,8 @@ import (
 // Match is the result of a filter for a set of events. The values are ordered from Never to Always.
 type Match int
 
-// The values of Match. Never and Always are certain. Depends also stands for a contradiction or a tautology among
-// varying attributes, which is not detected.
+// The values of Match. Never and Always are certain, but Depends is conservative. For example, the filter statuscode =
+// 200 AND statuscode = 500 yields Depends if statuscode varies, although no event can match it.
 const (
 	Never Match = iota
 	Depends
@@ -106,7 +106,7 @@ func explainAny(operands []Explanation) Explanation {
 	return decidedBy(match, operands)
 }
 
-// decidedBy returns a match with the attributes of the operands that share it.
+// decidedBy returns an Explanation for match. It lists the attributes of each operand whose own result equals match.
 func decidedBy(match Match, operands []Explanation) Explanation {
 	explanation := Explanation{Match: match}
 	for _, operand := range operands {

@@ -236,15 +236,15 @@ const (
 	lineData
 	// lineError is a line of the form "error: {...}", which llama.cpp sent until late 2025.
 	lineError
-	// lineErrorEvent names an event "error". Its data can have any form.
+	// lineErrorEvent is the line "event: error". The data of such an event can have any form.
 	lineErrorEvent
 	lineJSON
 	lineRetry
-	// lineIgnored is a blank line, a comment, the ID of an event, or any other name.
+	// lineIgnored is a blank line, a comment, an "id:" line, or an "event:" line other than "event: error".
 	lineIgnored
 )
 
-// errorPrefix turns the data of a lineError into the usual error frame.
+// errorPrefix is used to rewrite a line "error: {...}" as the usual error frame, {"error":{...}}.
 const errorPrefix = `{"error":`
 
 // parseLine parses a line of server-sent events. data is empty unless the line is a frame.
@@ -312,7 +312,7 @@ func yieldEventData(text string, yield func(gjson.Result) bool) {
 			frame.Raw += `"` // It ends a truncated string.
 		}
 		if kind == lineError {
-			// The wrapper is not in the body. Shift Index so that offsets within the inner object stay correct.
+			// errorPrefix is not in the original body, so shift Index to keep the offsets within data correct.
 			frame.Raw = errorPrefix + data + "}"
 			frame.Index -= len(errorPrefix)
 		}

@@ -11,10 +11,10 @@ const Ellipsis = "..."
 const (
 	maxAbridgedDepth       = 32
 	maxAbridgedStringBytes = 256
-	// maxAbridgedLabelBytes limits a string on the first two levels, such as the ID of a user, with its escapes.
+	// maxAbridgedLabelBytes limits the escaped size of a string, such as a user ID, in the top two levels of the JSON.
 	maxAbridgedLabelBytes = 2 << 10
-	// maxAbridgedArrayBytes limits a nested array. maxAbridgedObjectBytes limits an object below the second level,
-	// and an array on the second level, such as the choices.
+	// Arrays and objects that exceed these sizes are emptied. Directly inside the root value, the limits are looser: an
+	// array, such as "choices", may reach maxAbridgedObjectBytes, and an object is never emptied. Nor is the root itself.
 	maxAbridgedArrayBytes  = 4 << 10
 	maxAbridgedObjectBytes = 32 << 10
 	// maxAbridgedBytes limits the result. A frame that exceeds it is lost.

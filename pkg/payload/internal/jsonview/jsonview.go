@@ -195,8 +195,8 @@ func (s *ValueScanner) Scan(text string) (n int, hasEnded bool) {
 	return len(text), false
 }
 
-// plainStringBytes returns how much of the rest of a string can be skipped: up to its next quote or line break, or the
-// backslash that escapes it. It never skips the last byte of text.
+// plainStringBytes returns how many bytes a scanner can skip in text, which begins inside a JSON string. It stops at
+// the first quote or line break, or else at the last byte. If that byte is escaped, it stops at the backslash.
 func plainStringBytes(text string) int {
 	end := strings.IndexByte(text, '"')
 	if end < 0 {

@@ -24,7 +24,7 @@ const (
 	MaxLabelBytes = 1 << 10
 )
 
-// Parse parses a view of data lazily.
+// Parse parses data lazily and without copying it, so the result aliases data.
 func Parse(data []byte) gjson.Result {
 	text := strings.TrimLeft(View(data), LeadingSpace)
 	value := gjson.Parse(text)
@@ -32,7 +32,8 @@ func Parse(data []byte) gjson.Result {
 	return value
 }
 
-// Terminated returns a copy of data with a quote appended. The quote ends a truncated string, and is otherwise ignored.
+// Terminated returns a copy of data with a double quote appended, so that gjson can read JSON that was truncated inside
+// a string. In any other JSON, the extra quote is ignored.
 func Terminated(data []byte) string {
 	return string(data) + `"`
 }

@@ -191,8 +191,8 @@ func findField(message []byte, number protowire.Number) []byte {
 	return fields.value
 }
 
-// fieldScanner reads the fields of a message. The value of a scalar is its encoding, so a repeated field reads the same
-// whether or not it is packed. The value of a truncated field is the available bytes.
+// fieldScanner iterates over the fields of a protobuf message. It leaves scalar values in their wire encoding, so
+// callers can decode packed and unpacked repeated fields alike. For a truncated field, value holds the available bytes.
 type fieldScanner struct {
 	rest   []byte
 	number protowire.Number

@@ -104,7 +104,8 @@ func JoinOutputs(body []byte) []Tensor {
 
 // joiner joins the pieces of one output.
 type joiner struct {
-	// tensor starts as the first piece. Further pieces append numbers to tensor, and BYTES elements to texts.
+	// tensor starts as the output in the first response, and accumulates the numbers from later responses. BYTES elements
+	// accumulate in texts instead.
 	tensor     Tensor
 	hasSeveral bool
 	texts      [][]byte

@@ -26,7 +26,7 @@ type Tensor struct {
 	Name, Datatype string
 	// Shape is truncated to 16 dimensions.
 	Shape []int64
-	// IsBinary reports that Values yields the elements. Otherwise they are in JSON.
+	// IsBinary is true if the elements are binary data, to be read with Values. Otherwise they are in the field JSON.
 	IsBinary bool
 	// JSON is the field "data": a list that is flat or nested by dimension.
 	JSON gjson.Result
@@ -59,8 +59,8 @@ func (t *Tensor) IsMalformed() bool {
 	return t.isTruncated || !hasWholeElements(t.Datatype, t.raw)
 }
 
-// SplitBinary returns the JSON of a body and the binary data after it. KServe's logger does not pass the header
-// with the length on, so the end of the JSON is searched if necessary.
+// SplitBinary splits a body into its JSON and the binary data after it. jsonBytes is the value of the header
+// Inference-Header-Content-Length. If it is 0, as in events from KServe's logger, the JSON is scanned to find its end.
 func SplitBinary(body []byte, jsonBytes int64) (header, data []byte) {
 	n := len(body)
 	if jsonBytes > 0 {

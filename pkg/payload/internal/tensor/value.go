@@ -29,7 +29,7 @@ const (
 // Value is an element of a binary tensor. Unlike an interface value, it needs no allocation.
 type Value struct {
 	Kind Kind
-	// Integer is the value of a Uint, the two's complement of an Int, and not 0 for a Bool that is true.
+	// Integer holds the value if Kind is Uint, Int (in two's complement) or Bool (nonzero means true).
 	Integer uint64
 	// Float is the value of a Float32 or a Float64.
 	Float float64

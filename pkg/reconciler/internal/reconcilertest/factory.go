@@ -87,12 +87,12 @@ func MakeFactory(ctor Ctor) reconcilertesting.Factory {
 
 type trackerKey struct{}
 
-// GetTracker returns the tracker of a row.
+// GetTracker returns the fake tracker that MakeFactory put into a test case's context.
 func GetTracker(ctx context.Context) *reconcilertesting.FakeTracker {
 	return ctx.Value(trackerKey{}).(*reconcilertesting.FakeTracker)
 }
 
-// GetListers returns the listers of a row.
+// GetListers returns the listers that MakeFactory put into a test case's context.
 func GetListers(ctx context.Context) Listers {
 	return addressable.Get(ctx).(Listers)
 }
@@ -113,7 +113,8 @@ func sortObjects(t *testing.T, objects []runtime.Object) (listers Listers, servi
 			sidenote = append(sidenote, object)
 		}
 
-		// Cache the row's own object where possible, because TableTest checks that it is not mutated.
+		// Trim the object as the real informer does. If that changes nothing, cache the test case's original instead of the
+		// copy, so that TableTest can detect a reconciler that mutates it.
 		if trimmed, _ := servicecache.Trim(object.DeepCopyObject()); !reflect.DeepEqual(trimmed, object) {
 			object = trimmed.(runtime.Object)
 		}

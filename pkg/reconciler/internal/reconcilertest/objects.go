@@ -75,7 +75,7 @@ func QueryWarning(sink string) apis.Condition {
 	}
 }
 
-// NewProblem returns the entry of a status for a problem that a condition reports with this message.
+// NewProblem returns the ProblemStatus that corresponds to a condition with the message "CAUSE; to fix: REMEDY".
 func NewProblem(conditionType apis.ConditionType, reason, message string) v1beta1.ProblemStatus {
 	cause, remedy, _ := strings.Cut(message, "; to fix: ")
 	return v1beta1.ProblemStatus{Type: conditionType, Reason: reason, Message: cause, Remedy: remedy}

@@ -48,7 +48,8 @@ func (q Query) version(objects []metav1.Object) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// input is a Query together with the version that this replica has cached.
+// input is a set of Kubernetes objects from which settings are built: the Query that selects them, and their version in
+// this replica's cache.
 type input struct {
 	query   Query
 	version string
@@ -124,7 +125,7 @@ type configWatcher struct {
 	loaded map[string]*atomic.Pointer[corev1.ConfigMap]
 }
 
-// Watch implements configmap.Watcher. It must not be called after inputs.
+// Watch implements configmap.Watcher. All calls must precede the first call of [configWatcher.inputs].
 func (w *configWatcher) Watch(name string, observers ...configmap.Observer) {
 	loaded := new(atomic.Pointer[corev1.ConfigMap])
 	if w.loaded == nil {

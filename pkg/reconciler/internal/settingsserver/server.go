@@ -101,7 +101,7 @@ type Server struct {
 	signers signerCache
 	// withheld counts the polls that got a 503 because the cached objects might have been stale.
 	withheld atomic.Int64
-	// dropped counts the connections that were closed at the limit.
+	// dropped counts the connections that were closed because too many were open (see maxConnections).
 	dropped atomic.Int64
 }
 

@@ -34,7 +34,8 @@ type signerCache struct {
 	issued time.Time
 }
 
-// get returns a signer under root. It replaces the signing key after rotationInterval, and when the root changes.
+// get returns a signer whose key is certified by the root key. It replaces the signing key after rotationInterval, and
+// when the root key changes.
 func (c *signerCache) get(root settingsroot.Root, now time.Time) (*agentconfig.Signer, error) {
 	if root.PrivateKey == nil {
 		return nil, cmp.Or(root.Err, errors.New("no root key"))
@@ -86,7 +87,8 @@ func (s *Server) registerMetrics() error {
 func (s *Server) FrozenServices(ctx context.Context) int64 {
 	services, _ := s.ServiceLister.List(labels.Everything()) // Listing from the cache does not fail.
 	if len(services) == 0 {
-		// The configuration may not have been loaded yet. Informers start after that.
+		// Do not read ConfigStore, which may not be loaded yet. Informers start after it has loaded, so reading it is safe
+		// once a Service is cached.
 		return 0
 	}
 

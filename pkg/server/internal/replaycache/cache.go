@@ -5,8 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package replaycache keeps the results of recent replays in memory, for the web UI.
 //
-// All replays, including the running ones, share one budget in bytes. When it is exceeded, the oldest replay loses
-// results, its mildest change first. A finished replay that has lost all of them is dropped next.
+// All replays, including the running ones, share one budget in bytes. When it is exceeded, results are evicted from the
+// oldest replay, starting with those that differ least from the recorded response. A finished replay with no results
+// left is dropped next.
 package replaycache
 
 import (

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// maxThreads bounds the histories that can alternate in a conversation, as when each sub-agent has its own.
+	// maxThreads limits the separate chat histories that are tracked in one conversation, such as one per sub-agent.
 	maxThreads = 8
 	// A turn is held back for its tool results until this many turns or bytes are queued. A result that arrives later is
 	// shown as input of the turn that carries it.
@@ -126,7 +126,8 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	if diff.relation == Edited && slices.EqualFunc(parent.question(), next.items, item.equal) {
 		turn.Relation, turn.Dropped = Restarts, 0
 	}
-	// Start a new thread if the instructions differ, as in a request for a title that repeats the first messages.
+	// A side request, such as one to generate a title, may repeat a chat's first messages under another system prompt.
+	// Start a new thread for such a request.
 	hasAnswers := diff.lastInput > 0
 	isAlike := turn.Relation == Edited || turn.Relation == Repeats && !slices.Equal(parent.tools, next.tools)
 	if isAlike && !hasAnswers && !parent.hasInstructions(next.instructions) {
@@ -163,8 +164,8 @@ func (b *Builder) findParent(next *thread) (*thread, difference) {
 	parent, best := &thread{}, difference{relation: Starts}
 	for _, candidate := range b.threads {
 		diff := compare(candidate, next.items)
-		// If a thread was already continued and the request lacks its answer, the request edits the later turn instead, as
-		// after a history compaction.
+		// Skip a candidate that a later turn has already continued, if the request does not resend the candidate's answer.
+		// Such a request edits the later turn's history instead, as when a client compacts it.
 		isOutdated := candidate.isContinued && len(diff.repeated) == 0
 		if diff.score > best.score && !isOutdated {
 			parent, best = candidate, diff
@@ -177,7 +178,8 @@ func (b *Builder) findParent(next *thread) (*thread, difference) {
 func (b *Builder) findStoredParent(next *thread) (*thread, difference) {
 	for _, candidate := range b.threads {
 		isSameState := candidate.isStateful && candidate.previousResponseID == next.previousResponseID
-		// Equal messages are a retry only after a failure, or with a previous response ID. Otherwise they are appended.
+		// A request with the same messages as the candidate is a retry only if the candidate failed, or if both name the
+		// same previous response. Otherwise the server appends the messages to its history again.
 		mayRepeat := next.previousResponseID != "" || candidate.hasFailed
 		switch {
 		case isSameState && mayRepeat && slices.EqualFunc(candidate.items, next.items, item.equal):

@@ -21,7 +21,7 @@ type inputBuilder struct {
 
 	// ownCalls are the tool calls of the latest assistant message in the input.
 	ownCalls pendingCalls
-	// resultBytes is the size of the results that went to earlier turns.
+	// resultBytes is the total size of the tool results that were attached to the calls of earlier turns.
 	resultBytes int
 	lastMessage int
 }
@@ -66,7 +66,8 @@ func (b *inputBuilder) build(items []item) {
 	b.turn.Input = separateInserted(b.turn.Input)
 }
 
-// separateInserted separates what the user wrote from context and from results. See [llm.SplitInserted].
+// separateInserted splits each user message into what the user wrote, and the context and tool results that the client
+// inserted. See [llm.SplitInserted].
 func separateInserted(input []Message) []Message {
 	var separated []Message
 	add := func(role string, kind Kind, text string) {
@@ -116,7 +117,8 @@ func (b *inputBuilder) resolve(result *Part, index int) bool {
 	if b.ownCalls.resolve(result, b.turn) {
 		return true
 	}
-	// A changed result in the middle of a history belongs to an older call, even if the ID or name is the same.
+	// In an edited history, a tool result before the assistant's last message answers an older call. Do not attach it to
+	// a pending call, even one with the same ID or tool name.
 	isOlder := b.diff.relation == Edited && index < b.diff.lastInput
 	if isOlder || !b.parent.calls.resolve(result, b.turn) {
 		return false
@@ -154,7 +156,7 @@ func (b *inputBuilder) nameResults(items []item) {
 	}
 }
 
-// pendingCalls are the calls that can get a result, in order.
+// pendingCalls lists, in order, the tool calls to which a result can still be attached.
 type pendingCalls []pendingCall
 
 type pendingCall struct {

@@ -36,7 +36,7 @@ type thread struct {
 	hasFailed  bool
 	// isContinued is true once a later turn has added to the history.
 	isContinued bool
-	// answer is what the next request is expected to repeat after the items.
+	// answer is the model's output since the last known request. The next request is expected to resend it as history.
 	answer []answerPart
 	calls  pendingCalls
 }
@@ -298,7 +298,8 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 	}
 }
 
-// cutNormalPrefix is [strings.CutPrefix] for a prefix that has lost its white space.
+// cutNormalPrefix is like [strings.CutPrefix], but skips white space in text, since [llm.NormalForm] has removed it
+// from prefix. It returns false if nothing follows the prefix.
 func cutNormalPrefix(text, prefix string) (rest string, isFound bool) {
 	for i, r := range text {
 		if prefix == "" {

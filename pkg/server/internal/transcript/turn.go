@@ -39,8 +39,8 @@ type Turn struct {
 	Output []Message `json:"output,omitempty"`
 	// Error is the message of an error in the response.
 	Error string `json:"error,omitempty"`
-	// ToolsMS is the time from the end of the response to the request with its results, in milliseconds. It is nil if
-	// there are no results, or if the end is unknown.
+	// ToolsMS is the time from the end of the response to the request that carries the results of its tool calls, in
+	// milliseconds. It is nil if no results arrived, or if the response's end time is unknown.
 	ToolsMS *int64 `json:"tools_ms,omitempty"`
 	// IsTruncated is true if a body exceeds the limits of package payload.
 	IsTruncated bool `json:"truncated,omitempty"`
@@ -67,7 +67,7 @@ const (
 	Continues Relation = "continues"
 	// Repeats is a request with the same messages as its parent: a retry, or a request for another answer.
 	Repeats Relation = "repeats"
-	// Restarts is a request with only the messages that precede its parent's first answer, as in a second run.
+	// Restarts is a request that starts its parent's chat over: it has only the messages before the model's first answer.
 	Restarts Relation = "restarts"
 	// Edited is a request that lacks a part of its parent's history: a branch, or a history that was compacted.
 	Edited Relation = "edited"
@@ -128,7 +128,7 @@ func newPart(part llm.Part) *Part {
 // Result is what a tool returned. Its text is empty if that was nothing, or only an image.
 type Result struct {
 	Text string `json:"text"`
-	// Turn is the number of the turn whose exchange has the result.
+	// Turn is the number of the turn that delivered this result, which is usually later than the turn with the call.
 	Turn int `json:"turn"`
 }
 

@@ -57,7 +57,8 @@ type chartSeries struct {
 	// Label is for the tooltip and the table. Legend is empty if the chart's name already names the series.
 	Label  string `json:"label"`
 	Legend string `json:"-"`
-	// Class is a CSS class. Group identifies the group, if any: with it, chart.js keeps the color from page to page.
+	// Class is a CSS class. Group is a hash of the series' group-by values, if it has any. chart.js uses Group to give
+	// the series the same color on every page.
 	Class string `json:"-"`
 	Group string `json:"-"`
 	// Values and Texts have an element for each step. They are nil and empty where the measure is unknown.
@@ -191,7 +192,7 @@ func (a *timeAxis) report(ctx context.Context, querier table.Querier, query usag
 	return usage.NewReport(ctx, struct{ table.Querier }{querier}, a.divide(query))
 }
 
-// totals returns the totals of each step of a report, for the rows that begin with the given values.
+// totals sums a report's rows for each time step. It includes only the rows whose group-by values start with values.
 func (a *timeAxis) totals(report *usage.Report, values ...string) []usage.Totals {
 	steps := make([]usage.Totals, len(a.Bounds)-1)
 	for _, row := range report.Rows {

@@ -106,7 +106,7 @@ func selectListed(ctx context.Context, querier table.Querier, query table.Query)
 
 // latestExchanges are the last maxComparedRequests exchanges of a filter.
 type latestExchanges struct {
-	// filter is narrowed to the time range of these exchanges. It can match others too, so check keys.
+	// filter is narrowed to the time range of the selected exchanges. It can also match exchanges that are not in keys.
 	filter  table.Filter
 	keys    map[table.Key]bool
 	count   int
@@ -153,8 +153,8 @@ func selectLatest(r *request) (latestExchanges, error) {
 	return latest, nil
 }
 
-// read yields the exchanges with all columns and their histories. It selects by key, because repeating the search in a
-// shorter period could match a turn that only resends the words.
+// read yields the selected exchanges with all columns, and with any server-side history inlined. It checks each against
+// l.keys, because in l.filter's narrower period a text search could also match a turn that only resends the words.
 func (l latestExchanges) read(
 	ctx context.Context, querier table.Querier, isOldestFirst bool,
 ) iter.Seq2[*table.Exchange, error] {

@@ -24,7 +24,7 @@ const (
 	// each call.
 	maxComparedCalls     = 100
 	maxComparedArguments = 50
-	// maxInputSteps bounds the latest tool calls and results of a request that a page shows, and maxStepBytes each.
+	// A page shows only a request's last maxInputSteps tool calls and results, each cut to maxStepBytes.
 	maxInputSteps = 20
 	maxStepBytes  = 4000
 	maxNameBytes  = 200
@@ -99,7 +99,7 @@ func newComparisonView(recorded, replayed *table.Exchange, d *markup.Differ) com
 	return view
 }
 
-// withoutTexts returns the columns that the heading of an output shows, so that a view does not keep the bodies.
+// withoutTexts copies only the status, model, latency and token counts of x, so that a view does not retain the bodies.
 func withoutTexts(x *table.Exchange) *table.Exchange {
 	if x == nil {
 		return nil

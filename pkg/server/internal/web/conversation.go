@@ -28,7 +28,8 @@ func conversationPath(id string) string {
 	return "/conversation/" + url.PathEscape(id)
 }
 
-// conversationURL leads to the conversation of an exchange, and says on which day to begin looking for its turns.
+// conversationURL returns the URL of a conversation's page. at is the time of one of its turns, and tells the page on
+// which day to start searching for the others.
 func conversationURL(filter urlFilter, id string, at time.Time) string {
 	return filter.url(conversationPath(id), dayParameter, at.UTC().Format(time.DateOnly))
 }
@@ -53,7 +54,8 @@ type conversationReader struct {
 	querier table.Querier
 	id      string
 	totals  table.Conversation
-	// day is the value of dayParameter, and period names the days that were searched. Both are empty for all days.
+	// day is the date in the URL (see dayParameter), and period describes the days around it that were searched for
+	// turns. Both are empty if the whole table was searched.
 	day, period string
 	// unreadable accumulates the files that any query had to skip.
 	unreadable table.UnreadableFiles
@@ -112,7 +114,8 @@ func openConversation(
 	return &conversationReader{querier: querier, id: id, totals: totals, unreadable: summary.Unreadable}, nil
 }
 
-// pageURL links to one page of the conversation. Even page 1 of several is named, or a search would jump to its match.
+// pageURL links to one page of the conversation. If there are several pages, even the URL of page 1 includes the page
+// number, because a URL without one opens the page with the first search match.
 func (c *conversationReader) pageURL(filter urlFilter, page int) string {
 	if c.totals.Turns <= turnsPerPage {
 		return filter.url(conversationPath(c.id), dayParameter, c.day)
@@ -120,7 +123,8 @@ func (c *conversationReader) pageURL(filter urlFilter, page int) string {
 	return filter.url(conversationPath(c.id), dayParameter, c.day, turnPageParameter, strconv.Itoa(page))
 }
 
-// query selects the exchanges in order. Its bounds skip most files, and keep the turns consistent with the totals.
+// query returns a query for the conversation's exchanges, oldest first. It covers only the time range of c.totals,
+// which skips most files and excludes turns that are newer than those totals.
 func (c *conversationReader) query(projection table.Projection) table.Query {
 	filter := table.Filter{
 		Where: map[string][]string{table.ConversationIDColumn.Name: {c.id}},
@@ -261,7 +265,8 @@ type conversationView struct {
 	Outline outline
 	Tokens  string
 	Owners  []ownerView
-	// Period names the days that were searched for turns, unless all were. AllDaysURL searches all.
+	// Period describes the days that were searched for turns, and is empty if the whole table was. AllDaysURL reloads the
+	// conversation with a search of the whole table.
 	Period, AllDaysURL string
 
 	Turns []*turnView
@@ -270,7 +275,7 @@ type conversationView struct {
 	ToolCalls int
 	ToolsMS   *int64
 	Timeline  []timelineSpan
-	// Related lists the requests of the same traces that began before the first turn.
+	// Related lists the other requests that share a trace with one of Turns, and began before the first of them.
 	Related      []relatedView
 	RelatedNotes []string
 	// MissesMatch is true if the page was opened from a search, and shows none of its words.

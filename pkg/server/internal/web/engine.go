@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// trinoTimeout replaces the timeout of a page if Trino answers, which takes seconds for each aggregation.
+// trinoTimeout is the timeout of a page whose queries run on Trino, which takes seconds for each aggregation.
 const trinoTimeout = 5 * time.Minute
 
 // chooseEngine decides whether Trino or the table server runs a page's queries, and sets filter.Engine. It returns a

@@ -59,7 +59,7 @@ type exchangeView struct {
 	// Chat and Rows show the exchange as messages or as a table. Each is nil unless its format is selected.
 	Chat *chatView
 	Rows *rowsView
-	// RowsProblem is why the request of a predictive model is not a table.
+	// RowsProblem says why the request to a predictive model cannot be shown as a table of features.
 	RowsProblem       rows.Problem
 	Request, Response bodyView
 	// ErrorMessage is extracted from a failed response, because a stack trace is hard to read as a JSON string.
@@ -77,7 +77,8 @@ type chatView struct {
 	// calls. Results are the tool results at the end of the request.
 	History, Steps, Results messages
 	LastStep                *message
-	// InputTitle and OutputTitle name the roles. Warning says what is wrong with the output despite its status.
+	// InputTitle and OutputTitle are headings, such as "User" and "Assistant". Warning describes a problem with the
+	// output that the HTTP status does not show.
 	InputTitle, OutputTitle, Warning string
 	IsTruncated                      bool
 }
@@ -240,7 +241,8 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	if request.Operation == payload.OperationChat {
 		view.InputTitle, view.OutputTitle = "User", "Assistant"
 	}
-	// Format the output first, because the texts share a size limit. Scroll to the match that the list showed.
+	// Format the output first, because all texts share one size limit. The page must still scroll to the search match
+	// that the request list showed, so HoldAnchor keeps matches in the other texts from becoming the scroll target.
 	marker := formatter.marker
 	place := marker.FirstPlace(x)
 	outputRole := llm.RoleAssistant

@@ -21,7 +21,8 @@ import (
 
 // The URL parameters for the baseline, which the UI calls the "usual" period.
 const (
-	// usualParameter selects one of the baselines below. The default is the first that contains a request.
+	// usualParameter selects the drift baseline: usualDays, usualEarlier or usualSplit. The default is the first of these
+	// whose period contains a request.
 	usualParameter = "_usual"
 	// usualDays uses the same hours on the preceding days as the baseline.
 	usualDays = "days"
@@ -163,14 +164,15 @@ func sampleTimes(ctx context.Context, querier table.Querier, filter table.Filter
 	return times, nil
 }
 
-// chooseSplit divides two or more ascending times at their longest pause, or in the middle if no pause stands out.
-// Whoever tries a model by hand sends one kind of traffic, stops, and sends another.
+// chooseSplit returns the time that divides two or more ascending request times into a baseline and a current period.
+// It splits at the longest pause, or in the middle if no pause stands out. That suits manual tests, in which a user
+// sends one kind of traffic, stops, and then sends another.
 func chooseSplit(times []time.Time) (_ time.Time, isAtPause bool) {
 	const (
-		// Each side gets at least 1/minSideDivisor of the requests, so a single test request is not a period.
+		// Each side of the split gets at least 1/minSideDivisor of the requests, so that a stray request is not a period.
 		minSideDivisor = 10
 		minPause       = time.Second
-		// A pause is this many times the median gap, which random arrivals rarely reach.
+		// A gap between requests is a pause only from this multiple of the median gap, which random traffic rarely reaches.
 		pauseFactor = 20
 	)
 

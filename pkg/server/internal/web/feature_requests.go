@@ -25,7 +25,8 @@ const (
 	// featureParameter or outputParameter names the column to show.
 	featureParameter = "_feature"
 	outputParameter  = "_output"
-	// binParameter selects a histogram bin by index. By default, the page lists the requests that caused the finding.
+	// binParameter is the URL parameter with the index of the histogram bin whose requests are listed. By default, the
+	// page lists the requests that caused the drift finding.
 	binParameter = "_bin"
 
 	maxFeatureRequests = 100
@@ -51,7 +52,7 @@ type featureView struct {
 	IsBin  bool
 
 	Requests []featureRequest
-	// Of the period's Exchanges, Sampled were examined, and Total of those matched.
+	// Exchanges counts the exchanges in the period, Sampled those that were examined, and Total the matches among them.
 	Total, Sampled, Exchanges int
 	Unreadable                unreadableView
 }

@@ -24,8 +24,8 @@ const (
 	aggregationTimeout = 20 * time.Second
 )
 
-// urlFilter is a filter together with its URL parameters. Links repeat the parameters as the user wrote them, except
-// for the range, which they repeat in a form that needs no time zone.
+// urlFilter is a filter together with its URL parameters. Links carry the parameters as the user wrote them, except
+// that the time range is rewritten to mean the same in every time zone.
 type urlFilter struct {
 	table.Filter
 	// parameters holds the URL parameters for the conditions and the sort order, but not for the time range.
@@ -112,7 +112,7 @@ func (f urlFilter) searchBox() string {
 	return table.JoinSearch(conditions, f.parameters.Get(table.SearchParameter))
 }
 
-// withoutConditions returns the filter for links that keep only the range.
+// withoutConditions returns a filter with only the time range of f, for links that drop the other conditions.
 func (f urlFilter) withoutConditions() urlFilter {
 	return urlFilter{period: f.period, page: "/"}
 }
@@ -131,7 +131,7 @@ func (f urlFilter) query(pairs ...string) url.Values {
 	return parameters
 }
 
-// url appends the filter's parameters to path. pairs override them, as in query.
+// url appends the filter's parameters to path. pairs alternates names and values that override those parameters.
 func (f urlFilter) url(path string, pairs ...string) string {
 	return strings.TrimSuffix(path+"?"+f.query(pairs...).Encode(), "?")
 }
@@ -153,7 +153,7 @@ func (f urlFilter) bounded(now time.Time) table.Filter {
 	return filter
 }
 
-// link is an entry of a menu, or a tag.
+// link is a hyperlink for a template, such as a menu entry. IsCurrent marks it as selected.
 type link struct {
 	Label, URL string
 	IsCurrent  bool
@@ -208,7 +208,7 @@ func fieldLabel(field string) string {
 	return field
 }
 
-// filterForm is the view of the search box, which holds the filter, and of the menus, which lead to an edited filter.
+// filterForm is the template data for the search box, which shows the filter as text, and for the menus that edit it.
 type filterForm struct {
 	Text   string
 	Fields []fieldMenu

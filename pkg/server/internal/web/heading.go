@@ -19,7 +19,7 @@ func firstInput(conversation table.Conversation) string {
 	return cmp.Or(conversation.FirstInput, conversation.Latest.Input)
 }
 
-// readHeading returns the first question, or both ends of a long one.
+// readHeading returns the conversation's title: the user's first question, with the middle cut out if it is long.
 func (c *conversationReader) readHeading(ctx context.Context) (string, error) {
 	const maxRunes = 150
 

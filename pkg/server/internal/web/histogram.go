@@ -28,7 +28,7 @@ const (
 	maxBarWidth  = 36.0
 	// minBinHeight keeps a rare value visible.
 	minBinHeight = 1.5
-	// characterWidth is a generous estimate for the font of the labels.
+	// characterWidth is a generous estimate of the width of one character of a label, in SVG units.
 	characterWidth = 6.0
 )
 

@@ -27,7 +27,7 @@ import (
 
 const (
 	rowsPerPage = 50
-	// maxRowTags bounds the metadata attributes of a row, each of which is a link that repeats the filter.
+	// maxRowTags limits the metadata attributes that a row shows, because each is a link whose URL has the whole filter.
 	maxRowTags = 20
 	// sessionTagRunes is how many trailing runes of a long session ID are shown. Many IDs begin with a timestamp.
 	sessionTagRunes = 6
@@ -46,8 +46,8 @@ const (
 // The URL parameters of the list, in addition to the filter.
 const (
 	pausedParameter = "_paused"
-	// beforeParameter and asOfParameter are the cursor of a [table.ConversationQuery]. While the user reads the first
-	// page, app.js sets only asOfParameter, so that no row moves.
+	// beforeParameter and asOfParameter set the pagination fields Before and AsOf of a [table.ConversationQuery]. While
+	// the user reads the first page, app.js sets only asOfParameter, so that new exchanges do not move the rows.
 	beforeParameter = "_before"
 	asOfParameter   = "_as_of"
 )
@@ -62,13 +62,13 @@ type listView struct {
 	// EmptyMessage explains why no row matches. It is "" if the whole table is empty.
 	EmptyMessage string
 	Unreadable   unreadableView
-	// SummedSince is the time from which the rows' totals count turns. It is zero if no earlier turns were left out.
+	// SummedSince is the time before which turns are left out of each conversation's totals, or zero if none are.
 	SummedSince time.Time
 
 	URL, ChartsURL, TotalURL, CompareURL string
 	// OlderURL is empty on the last page.
 	OlderURL string
-	// ToggleURL pauses a live list, and otherwise leads to the live list.
+	// ToggleURL is the link that pauses live updates if they are on, and turns them on otherwise.
 	ToggleURL        string
 	IsLive, IsPaused bool
 	PollIntervalMS   int64
@@ -96,7 +96,7 @@ type listRow struct {
 	// Tokens is the total token count, and TokenParts its breakdown, such as "12 in, 34 out".
 	Tokens, TokenParts string
 	Cost               string
-	// Service, Models and Tags are links that narrow the filter. Latest's model comes first.
+	// Service, Models and Tags are links that narrow the filter. In Models, the latest exchange's model comes first.
 	Service      link
 	Models, Tags []link
 	Scores       rowScores
@@ -391,7 +391,7 @@ func serviceLabel(x *table.Exchange) string {
 	return strings.TrimSuffix(hop.NewOrigin(x).Name(), "/predictor")
 }
 
-// finishWarning returns a word for an answer that has a successful status, although the model did not finish it.
+// finishWarning returns "cut off" or "refused" if the finish reason shows that the answer is incomplete, or else "".
 func finishWarning(x *table.Exchange) string {
 	for reason := range strings.SplitSeq(strings.ToLower(x.FinishReason), ",") {
 		switch {

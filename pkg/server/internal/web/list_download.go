@@ -90,7 +90,8 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("read a temporary file: %w", err)
 	}
 
-	// Put the counts into the file name, the only place where a download can show that it is incomplete.
+	// If requests were left out, say so in the file name, as in "-90-of-100". A download has no other place for a
+	// warning.
 	name := chosen.FileName
 	if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(summary.Exchanges) + "-of"
@@ -106,7 +107,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// selectDownload returns the first rows of the list, with the columns of an export's query.
+// selectDownload yields the listed requests for a download, up to its row limit, with the columns that query selects.
 func (s *Server) selectDownload(
 	ctx context.Context, r *request, query table.Query, chosen downloadFormat,
 ) iter.Seq2[*table.Exchange, error] {
@@ -114,7 +115,8 @@ func (s *Server) selectDownload(
 		return table.Exchanges(s.searchMostExpensive(ctx, r, query))
 	}
 	query.Sort, query.OldestFirst, query.Limit = r.filter.sort, false, maxDownloadRows
-	// Merging turns into chats needs newest-first order. Keep the user's sort only if it decides which rows fit.
+	// The format "chats" merges the turns of a conversation, which needs newest-first order. Keep the user's sort order
+	// only if the matches may exceed maxDownloadRows, because the order then decides which rows are exported.
 	if chosen.Name == "chats" && r.filter.isSorted() {
 		if total, err := table.Count(ctx, r.querier, query.Filter); err == nil && total.Exchanges <= maxDownloadRows {
 			query.Sort = table.Sort{}
@@ -123,7 +125,7 @@ func (s *Server) selectDownload(
 	return r.querier.Select(ctx, query)
 }
 
-// limitBytes ends the rows with an error once they and the file that is made of them exceed maxExportBytes.
+// limitBytes passes rows through, but yields an error once the bytes read plus the size of file exceed maxExportBytes.
 func limitBytes(rows iter.Seq2[*table.Exchange, error], file *os.File) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		var read int64

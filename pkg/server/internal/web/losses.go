@@ -27,7 +27,8 @@ type lossesView struct {
 	// Service is the service that the page is filtered to, or empty for all services.
 	Service   string
 	Summaries []completeness.Summary
-	// VolumeDays lists the days whose events may have been lost with a storage volume, even for unlisted services.
+	// VolumeDays lists the days whose events may have been lost with a storage volume. Such a loss can also affect
+	// services that are not in Summaries.
 	VolumeDays            []string
 	ModelsURL, AllTimeURL string
 }
@@ -120,7 +121,8 @@ func (s *Server) lostBodies(r *request) []link {
 func summarizeLosses(summaries []completeness.Summary, zone *time.Location) string {
 	const timeFormat = "2 Jan 15:04:05"
 
-	// Check each summary before merging, because Merge keeps only the earliest ProofLimit, which may be harmless.
+	// If some summaries need attention, merge only those. Merge keeps only the earliest reason why completeness is
+	// unproven (ProofLimit), so a harmless reason could hide a serious one.
 	needsAttention := slices.ContainsFunc(summaries, completeness.Summary.NeedsAttention)
 	var total completeness.Summary
 	for _, summary := range summaries {

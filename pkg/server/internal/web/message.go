@@ -82,8 +82,8 @@ func (f *messageFormatter) format(role, text string) message {
 	return newMessage(role, strutil.Truncate(text, remaining), &f.markdown, f.marker)
 }
 
-// formatRequest fills in the messages around the input: the history before it, and the steps and results after it. It
-// leaves out the tool definitions, and the input itself unless the request has more in that message.
+// formatRequest sets view's History from the messages before the user's input, and its Steps, LastStep and Results from
+// those after it. It omits the tool definitions. It also omits the input's message, unless that contains more text.
 func (f *messageFormatter) formatRequest(view *chatView, all []llm.Message, input string) {
 	end := len(all)
 	for end > 0 && all[end-1].Role == llm.RoleTool {

@@ -60,7 +60,8 @@ type modelLine struct {
 	FailureRate, Cancelled, Latency, Cost string
 	// RequestBars and FailureBars are SVG paths.
 	RequestBars, FailureBars string
-	// Failing and Abandoned link to failed and cancelled requests. Their labels are empty unless there are too many.
+	// Failing and Abandoned link to the failed and the cancelled requests. Each has a label only if such requests are
+	// frequent enough to count as an outage. See [usage.Component.Failing].
 	Failing, Abandoned link
 }
 

@@ -79,7 +79,7 @@ func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period
 		if !isVisible[tenantKey{componentKey{key, check.Service.Component}, check.Service.Team}] {
 			continue
 		}
-		// A custom path does not reveal a predictive model, but a drift check proves that the model has features.
+		// A drift check proves that the model has input features, even if its URL path is not a known prediction path.
 		found.hasFeatures[key] = true
 		if check.Drifted > 0 && period.Until.After(check.Period.Since) {
 			found.drifted[key] = append(found.drifted[key], check)

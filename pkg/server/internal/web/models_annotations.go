@@ -19,8 +19,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A row does not say whether an attribute comes from an annotation or from a client's header. So the annotations of a
-// service are the attributes on which its last annotationRequests agree, within annotationWindow of the last request.
+// A row does not say whether an attribute comes from an annotation or from a client's header. So an attribute counts as
+// an annotation if it has the same value in all of a service's latest requests. At most annotationRequests requests are
+// compared, from the annotationWindow before the service's last request.
 const (
 	annotationRequests = 10
 	annotationWindow   = time.Hour
@@ -32,7 +33,7 @@ const (
 type annotationSample struct {
 	attributes map[string]string
 	requests   int
-	// since and until bound the service's annotationWindow.
+	// since and until bound the period to sample: the annotationWindow that ends with the service's last request.
 	since, until table.Timestamp
 }
 
@@ -69,7 +70,7 @@ func sampleAnnotations(
 	}
 	start, cursor := table.NewTimestamp(period.Since), table.NewTimestamp(period.Until)
 	if period.Engine == table.EngineTrino {
-		// Trino handles long periods, but this query reads the files directly, so limit it to the last day.
+		// The period is long enough to need Trino, but the queries below read the files directly. Read only its last day.
 		start = max(start, table.NewTimestamp(period.Until.Add(-day)))
 	}
 	for {

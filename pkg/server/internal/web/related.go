@@ -53,7 +53,7 @@ func newRelatedView(x *table.Exchange, filter urlFilter) relatedView {
 	return relatedView{Exchange: x, Label: table.Excerpt(label), URL: filter.url(exchangePath(x.Key()))}
 }
 
-// filterAround selects the exchanges with a value in a field, from relatedMargin before a period until as long after.
+// filterAround selects the exchanges with field=value, from relatedMargin before first to relatedMargin after last.
 func filterAround(field, value string, first, last table.Timestamp) table.Filter {
 	return table.Filter{
 		Where: map[string][]string{field: {value}},
@@ -152,7 +152,8 @@ type contextView struct {
 	Turn, Period         string
 	PreviousURL, NextURL string
 
-	// Hops lists each component that logged this request, outermost first. It is empty if only one did.
+	// Hops lists each component that logged this request, such as a transformer and its predictor, outermost first. It is
+	// empty if only one did. HopCandidates lists exchanges that may be further hops.
 	Hops, HopCandidates []relatedView
 
 	TraceURL string
@@ -160,7 +161,7 @@ type contextView struct {
 	Trace          []relatedView
 	IsTracePartial bool
 
-	// Error says why part of the context could not be loaded.
+	// Error says why some of the related requests could not be loaded.
 	Error      string
 	Unreadable unreadableView
 }

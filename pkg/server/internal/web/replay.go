@@ -25,7 +25,7 @@ const (
 	// afterResultParameter is the key of the last result on the previous page.
 	afterResultParameter = "_after"
 
-	// These pages are short, because each row costs a query.
+	// The lists of replays and of their results have few rows per page, because each row costs a query.
 	replaysPerPage = 25
 	resultsPerPage = 25
 
@@ -104,7 +104,7 @@ type replayMetric struct {
 
 type metricBar struct {
 	Label, Value string
-	// Percent is relative to the greater of the two values.
+	// Percent is the length of the bar, relative to the greater of the recorded and the replayed value.
 	Percent float64
 }
 

@@ -22,7 +22,7 @@ func resendPath(key table.Key) string {
 
 type resendFormView struct {
 	ExchangeURL, DownloadURL string
-	// ConversationURL leads to the form for all requests of the conversation. It is empty if there is none.
+	// ConversationURL links to the form that replays the whole conversation. It is empty if the request belongs to none.
 	ConversationURL string
 	// SkipReason says why the request cannot be replayed. If it is set, the page shows no form.
 	SkipReason string
@@ -114,7 +114,8 @@ func (s *operatorServer) handleResend(w http.ResponseWriter, r *request) error {
 		return err
 	}
 
-	// The exchange is read while the replay is being saved, so that the cache notices an erasure in between.
+	// Read the exchange lazily, after the replay cache has registered the replay. If it were read earlier, the cache
+	// could miss a concurrent erasure and keep erased data.
 	var key table.Key
 	exchanges := func(yield func(*table.Exchange, error) bool) {
 		x, err := submittedExchange(r)

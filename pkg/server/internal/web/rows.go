@@ -25,7 +25,7 @@ const (
 	maxTableFeatures = 50
 	maxTableOutputs  = 20
 	maxCellBytes     = 200
-	// maxTableCells bounds the values of a body, all of which are parsed to show the first rows.
+	// maxTableCells limits the values that are parsed from a body. Showing even the first rows requires parsing them all.
 	maxTableCells = 100_000
 )
 
@@ -37,7 +37,7 @@ type rowsView struct {
 	Rows    []rowView
 	// OutputsProblem says why the outputs cannot be shown, and NamesProblem why the feature names were not applied.
 	OutputsProblem, NamesProblem rows.Problem
-	// Omitted lists the first columns that cannot be read.
+	// Omitted lists up to maxTableFeatures outputs and features that are not shown because they cannot be read.
 	Omitted []rows.Omission
 	// LacksNames reports that the features are only numbered.
 	LacksNames bool

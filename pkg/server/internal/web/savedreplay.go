@@ -135,7 +135,7 @@ func (s *savedReplay) URL() string {
 	return replayPath(s.Name)
 }
 
-// Dropped is the number of results that the report counts, and that did not fit in memory.
+// Dropped returns how many of the replay's results were discarded for lack of memory. The report still counts them.
 func (s *savedReplay) Dropped() int {
 	return max(s.Report.Requests-len(s.cached.Entries("")), 0)
 }
@@ -195,7 +195,7 @@ func (s *savedReplay) original(ctx context.Context, key table.Key, columns table
 	return nil, nil
 }
 
-// resultSummary says in a few words what became of a request.
+// resultSummary briefly describes the outcome of replaying one request.
 type resultSummary struct {
 	// Label and its CSS Class make up a badge.
 	Label, Class string

@@ -67,8 +67,8 @@ type Options struct {
 	Notice string
 	// Refusal optionally says why the table refuses all events. It returns "" if the table does not.
 	Refusal func() string
-	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
-	// it runs in a pod, where localhost is the table server itself.
+	// AllowLoopback lets users replay requests to localhost. Set it only if the UI requires a token. A UI without a token
+	// runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
 	// Budget limits the memory of concurrent page requests. If it is nil, there is no limit.
 	Budget *membudget.Budget

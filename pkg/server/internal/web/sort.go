@@ -133,7 +133,7 @@ func (s *Server) searchMostExpensive(ctx context.Context, r *request, query tabl
 	}
 }
 
-// describeSortValue returns the value that a row is sorted by, or "" if every row shows that anyway.
+// describeSortValue formats the value that a row is sorted by. It returns "" if the list already displays that value.
 func describeSortValue(sort table.Sort, x *table.Exchange) string {
 	if slices.Contains([]string{"", table.TimeColumn.Name, "duration_ms", table.TotalTokens, costSort.By}, sort.By) {
 		return ""
@@ -154,8 +154,9 @@ func newUsageHeader(filter urlFilter, label, firstOrder string) sortHeader {
 	return header
 }
 
-// orderUsageRows returns the indexes of the rows in the order of orderParameter. Rows without a value come last. An
-// order that names no column changes nothing, because a link keeps it when the columns change.
+// orderUsageRows returns the indexes of the rows, sorted by the column whose label is order. A leading "-" sorts in
+// descending order. Rows without a value come last. An unknown label leaves the order unchanged, because links keep
+// orderParameter even if they lead to a table with other columns.
 func orderUsageRows(rows []usage.Row, groupLabel string, columns []usage.Measure, order string) []int {
 	label, isDescending := strings.CutPrefix(order, "-")
 	sign := 1

@@ -72,7 +72,8 @@ func findCaller(turns []*turnView, subAgent *table.Exchange) *turnView {
 	return turns[len(turns)-1]
 }
 
-// readCaller returns the link from a sub-agent to its line on the page of its caller, or nil if there is no such page.
+// readCaller returns a link to where the parent conversation's page lists this sub-agent's conversation. It returns nil
+// if there is no parent, or if the parent is missing or unreadable.
 func (c *conversationReader) readCaller(ctx context.Context, filter urlFilter) (*link, error) {
 	id := c.totals.Latest.ParentConversationID
 	if id == "" {

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// placeholderModel stands for the name of another model.
+	// placeholderModel is a dummy model name, used where the user has not yet chosen a model to replay against.
 	placeholderModel = "OTHER-MODEL"
 	// allowedPathField is the form field that allows replaying a path not known to be inference, like the flag --path.
 	allowedPathField = "allowed_path"

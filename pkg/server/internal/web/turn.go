@@ -48,7 +48,7 @@ type turnView struct {
 	Tools        []transcript.Tool
 	ToolsTitle   string
 
-	// Earlier is the beginning of a long input, which is folded.
+	// If the input has many parts, Earlier holds the first ones, which the page collapses, and Input holds the rest.
 	Earlier, Input, Output []partView
 	IsEarlierOpen          bool
 	Error                  message
@@ -67,7 +67,7 @@ type turnView struct {
 
 // partView is one part of a message. Only one of Text, Folded and Call is set.
 type partView struct {
-	// Role labels a text, unless it is what the user asks or the model answers.
+	// Role is the label that is shown with the text. It is empty for the user's question and the model's answer.
 	Role   string
 	IsUser bool
 	Text   message
@@ -86,7 +86,7 @@ type callView struct {
 type foldedText struct {
 	Title string
 	HTML  template.HTML
-	// Preview and Size stand for a long text while it is folded. They are empty for a short one.
+	// Preview and Size are shown in place of a long text while it is collapsed. They are empty for a short text.
 	Preview, Size string
 	IsOpen        bool
 }
@@ -120,7 +120,8 @@ func (f *turnFormatter) isFull() bool {
 	return f.turns >= f.limits.turns
 }
 
-// isOpening reports whether a turn is the first, apart from a warm-up. Its settings are then not shown as changed.
+// isOpening reports whether a turn has no parent, or follows a warm-up (a request that asks for no output). The system
+// prompt and tools of such a turn are not labeled as changed.
 func (f *turnFormatter) isOpening(turn *transcript.Turn) bool {
 	return turn.Parent == 0 || turn.Parent == f.warmUp
 }

@@ -34,12 +34,12 @@ const (
 	// byParameter lists the fields to group by, separated by commas.
 	byParameter      = "_by"
 	measureParameter = "_measure"
-	// compareParameter compares the values of the last field: "true" for all, or two as OLD,NEW. Revisions are always
-	// compared.
+	// compareParameter requests a comparison between the values of the last group-by field. It is "true" for all values,
+	// or "OLD,NEW" for two. If that field is revision, the page compares them even without this parameter.
 	compareParameter = "_compare"
 	// orderParameter is the label of the column that orders the table. A minus sign puts the largest value first.
 	orderParameter = "_order"
-	// stepParameter divides the rows of a download by time.
+	// stepParameter is the time interval, such as a day or a month, that each row of a CSV download covers.
 	stepParameter = "_step"
 )
 
@@ -97,7 +97,7 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 		name += "-rows-removed"
 	}
 	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
-	// Without a byte order mark, Excel does not read the file as UTF-8. WriteCSV reports a broken connection.
+	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, WriteCSV fails too and is logged.
 	_, _ = w.Write([]byte("\uFEFF"))
 	if err := report.WriteCSV(w); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
@@ -144,12 +144,13 @@ type usageRow struct {
 	Cells  []string
 }
 
-// comparisonSummary holds the worst pairs of a comparison.
+// comparisonSummary shows a comparison of groups, such as Revisions. It keeps the baseline-candidate pairs with the
+// worst results.
 type comparisonSummary struct {
 	Pairs        []compare.Pair
 	OmittedPairs int
 	Notes        []string
-	// Values names the two compared values, if the user has chosen them.
+	// Values is "OLD,NEW" if the user chose two values of the group-by field to compare, and is otherwise empty.
 	Values string
 }
 
@@ -231,7 +232,7 @@ func newGroupings(filter urlFilter, by []string, teamField string, attributes []
 	return links
 }
 
-// queryUsage fills the parts of a view that need a report.
+// queryUsage runs the usage query, and fills view with its results.
 func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) error {
 	if len(query.By) == 0 {
 		return table.Invalidf("missing field in %s: name a column or an attribute, such as model", byParameter)
@@ -309,7 +310,8 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	return nil
 }
 
-// addUsageTable lists the first rows of a report, which is in the order of the chart.
+// addUsageTable adds a table of up to maxUsageRows groups to view. report.Rows must be in the order of the chart's
+// series, because a row's index selects its color.
 func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter urlFilter) {
 	columns := s.usageColumns(report)
 	cells := func(totals usage.Totals) (texts []string) {

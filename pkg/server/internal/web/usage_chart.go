@@ -38,7 +38,8 @@ type usageChart struct {
 type revisionMark struct {
 	link `json:"-"`
 	Time time.Time `json:"-"`
-	// At is the position of the marker on the time axis, and Number its label. Nearby marks share both.
+	// At is the mark's position on the time axis, and Number is its label. Marks that are close together get the same
+	// position and number.
 	At     time.Time `json:"at"`
 	Number int       `json:"number"`
 }
@@ -140,7 +141,8 @@ func (c *usageChart) markRevisions(r *request, report *usage.Report) error {
 		return nil
 	}
 
-	// The report shows when each Revision began only if the filter selects nothing but times and whole Revisions.
+	// The report's start time for each Revision can shorten the search for its first request. That time is reliable only
+	// if the filter has no conditions except on the time and on the fields that identify a Revision.
 	conditions := report.Filter.Values()
 	for _, name := range append([]string{table.SinceParameter, table.UntilParameter}, usage.RevisionFields...) {
 		conditions.Del(name)

@@ -11,7 +11,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 )
 
-// groupSize ranks groups by a summed measure, or else by requests. A rate or a latency would favor tiny groups.
+// groupSize returns the number by which a group is ranked: the measure if it is a sum, such as tokens, or else the
+// request count. Ranking by a rate or a latency would favor tiny groups.
 func groupSize(m usage.Measure, totals usage.Totals) float64 {
 	if !m.IsSum {
 		return float64(totals.Requests)

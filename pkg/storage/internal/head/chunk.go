@@ -44,7 +44,8 @@ func (c *chunk) isFull() bool {
 	return c.size >= chunkBytes
 }
 
-// chunkData holds the short columns of a run of records in memory. It lacks the records added after it was loaded.
+// chunkData is the cached copy of a group of records (a chunk), without their texts and bodies. It lacks the records
+// that were added to the chunk after the copy was loaded.
 type chunkData struct {
 	size    int
 	records []cachedRecord
@@ -103,7 +104,8 @@ func (c *chunkData) sizeBytes() int64 {
 	return int64(c.size + recordBytes*len(c.records))
 }
 
-// readChunk returns the short columns of the run of records that includes a location, from the cache if possible.
+// readChunk returns the group of records that includes the record at the given location, without their texts and
+// bodies. It uses the cache if possible.
 func readChunk(cache *membudget.Cache, at location) (*chunkData, error) {
 	cached, _ := cache.Get(at.chunk)
 	if data, isCached := cached.(*chunkData); isCached && int(at.index) < len(data.records) {
@@ -125,7 +127,7 @@ func (h *Head) evictChunks(s *segment) {
 	}
 }
 
-// shortColumnReader reads one short column of many records.
+// shortColumnReader reads one short column (any column but a text or a body) from many records.
 type shortColumnReader struct {
 	cache  *membudget.Cache
 	column *table.Column

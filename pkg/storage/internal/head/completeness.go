@@ -103,7 +103,7 @@ func (s *sequenceIndex) snapshot() (*sequenceSnapshot, error) {
 	return snapshot, nil
 }
 
-// forEachSender visits at least the senders whose last event is not before a time, in no particular order.
+// forEachSender visits, in any order, each sender with an event at or after since. It may also visit older senders.
 func (s *sequenceSnapshot) forEachSender(since table.Timestamp, visit func(*sender) error) error {
 	visitHistory := func(id table.Digest, history senderHistory) error {
 		visitArrived := func(first, last uint64, visitor arrivalVisitor) { s.visitArrived(id, first, last, visitor) }
@@ -126,7 +126,8 @@ func (s *sequenceSnapshot) forEachSender(since table.Timestamp, visit func(*send
 	})
 }
 
-// visitArrived visits a sender's arrived numbers in a range. It skips absent pages, because a forged range can be huge.
+// visitArrived calls visit for each sequence number from first to last that has arrived from a sender. It iterates over
+// the stored data instead of the whole range, because a forged sequence number can make the range huge.
 func (s *sequenceSnapshot) visitArrived(id table.Digest, first, last uint64, visit arrivalVisitor) {
 	visitPage := func(number uint64, p *page) {
 		for i := range uint64(pageLength) {

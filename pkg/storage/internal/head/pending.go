@@ -41,7 +41,7 @@ func anyEvent(pendingEvent) bool {
 }
 
 // ExpirePending times out the pending events that arrived outside the interval (before, after]: each becomes a row. The
-// upper bound catches events that arrived while the clock was ahead. Equal times expire all events.
+// upper bound catches events that arrived while the clock was ahead. If before equals after, all events time out.
 func (h *Head) ExpirePending(before, after time.Time) error {
 	var due []keyedEvent
 	err := h.update(func() error {
@@ -65,7 +65,7 @@ func (h *Head) ExpirePending(before, after time.Time) error {
 
 // expireExcess enforces Options.MaxPending. It expires many events at once, because finding the oldest is slow.
 func (h *Head) expireExcess() error {
-	// Let only one append do this, or hundreds would each hold a list of all pending events.
+	// Let only one append at a time enforce MaxPending. Otherwise hundreds could each build a list of all pending events.
 	if !h.excessMu.TryLock() {
 		return nil
 	}

@@ -92,8 +92,8 @@ func (h *Head) pendingRows() *RowSet {
 // RowSet is a [rowset.RowSet] of the rows of one segment, or of the pending events. Reading a corrupt record returns a
 // [table.UnreadableError]. Later snapshots omit that record, and list it as unreadable.
 type RowSet struct {
-	// ID is the segment's UUIDv7, with the checksum of these rows: see block.WithChecksum. It is zero for the pending
-	// events.
+	// ID is the segment's UUIDv7, with a checksum of the segment's rows embedded by block.WithChecksum. It is zero in the
+	// RowSet that holds the pending events.
 	ID uuid.UUID
 	// TimeRange includes the time of every row.
 	TimeRange table.TimeRange

@@ -40,8 +40,9 @@ func (s *sender) countGaps(after, upTo uint64) uint64 {
 	return gaps
 }
 
-// lastBelow returns the highest sequence number of a day that arrived and was assigned before watermark, or 0. Absent
-// lower numbers count as missing. All events with higher numbers were sent after sentAt.
+// lastBelow returns the highest sequence number among a day's received events that the sidecar numbered before
+// watermark, or 0 if there is none. Lower numbers that have not arrived count as missing. All events with higher
+// numbers were sent after sentAt.
 func (s *sender) lastBelow(day senderDay, watermark time.Time) (highest uint64, sentAt time.Time) {
 	if day.Last.Time().Add(maxUploadTime).Before(watermark) {
 		return day.Highest, day.Last.Time()
@@ -106,7 +107,8 @@ func (v *summaries) finish(lost map[table.Digest]lostRow) []completeness.Summary
 		summary.CountedUntil = slices.MinFunc([]time.Time{v.watermark, end}, time.Time.Compare)
 		if v.othersWatermark.Before(v.now) && v.othersWatermark.Before(end) {
 			summary.AddProof(v.othersWatermark, completeness.LimitOtherServers)
-			// On a tie, give the other servers as the reason: they may hold an unflushed event from that very instant.
+			// Limit says why the count is certain only up to ProvenUntil. If both a running sidecar and the other servers
+			// limit it to the same instant, name the servers: they may hold an unflushed event from that instant.
 			if summary.Limit == completeness.LimitRunning && summary.ProvenUntil.Equal(v.othersWatermark) {
 				summary.Limit = completeness.LimitOtherServers
 			}
@@ -156,7 +158,7 @@ func (v *summaries) addLostRows(lost map[table.Digest]lostRow) {
 }
 
 func (v *summaries) addSender(s *sender) {
-	// The reports count cumulatively, so each day gets the increase over the previous days.
+	// A sidecar reports a running total of the requests served while logging was off. Each day gets only the increase.
 	var requestsWhileOff uint64
 	for _, day := range s.Days {
 		summary := v.at(s, day.First.Time())
@@ -207,7 +209,8 @@ func (v *summaries) addStart(s *sender) uint64 {
 	return gaps
 }
 
-// addGaps counts a day's gaps above the sequence numbers that earlier days have accounted for.
+// addGaps adds a sender's absent sequence numbers to a day's summary, as either missing or still in flight. It skips
+// the numbers up to counted, which are already accounted for.
 func (v *summaries) addGaps(s *sender, day senderDay, counted uint64) {
 	summary := v.at(s, day.First.Time())
 	if summary.Day.Before(v.since) {
@@ -243,10 +246,12 @@ func (v *summaries) gapLimit(s *sender, day senderDay) completeness.ProofLimit {
 	return completeness.LimitGap
 }
 
-// addMidnight marks a day as complete up to midnight, unless a gap lies between that day and the sender's next day.
+// addMidnight marks a day's count of missing events as certain up to midnight, unless sequence numbers are absent
+// between that day and the next day on which the sender sent events.
 func (v *summaries) addMidnight(s *sender, day, nextDay senderDay, counted uint64) {
 	date := startOfDay(day.First.Time())
-	// A stream whose messages were not logged, if reported just after midnight, may have been open on this day too.
+	// An unsplit stream is a WebSocket or gRPC stream whose messages were not logged one by one. If one was reported just
+	// after midnight, it may have been open before midnight, so flag the earlier day too.
 	if nextDay.FirstUnsplit != 0 && nextDay.FirstUnsplit.Time().Before(date.Add(oneDay+silenceTimeout)) {
 		v.at(s, date).Unsplit = true
 	}
@@ -280,8 +285,8 @@ func (v *summaries) addTail(s *sender) {
 	}
 }
 
-// addLostStart marks as uncertain the earlier days on which an agent's first events may have been lost. Each minute's
-// report takes a sequence number. So if number 10 is the first to arrive, the agent had run for at most 10 minutes.
+// addLostStart marks as uncertain the earlier days on which a sidecar's first events may have been lost. A sidecar
+// sends a numbered report every minute. So if number 10 is the first to arrive, it had run for at most 10 minutes.
 func (v *summaries) addLostStart(start lostStart) {
 	if start.time.Before(v.since) {
 		return

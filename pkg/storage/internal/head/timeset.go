@@ -57,8 +57,8 @@ func (s *timeSet) store(tx *bolt.Tx) (err error) {
 	return nil
 }
 
-// expire deletes the keys whose time is before a cutoff. If end is not nil, it searches the checkpoint only up to that
-// key.
+// expire deletes the keys whose time is before cutoff. A non-nil end limits the scan of the bbolt file to the keys that
+// sort before end.
 func (s *timeSet) expire(cutoff table.Timestamp, end []byte) error {
 	maps.DeleteFunc(s.overlay, func(_ string, change timeChange) bool {
 		return !change.isDeleted && change.time < cutoff

@@ -161,7 +161,7 @@ func (s *Set) account(e *entryState, bytes int64) {
 
 // Add stores one or more entries of one sender, and returns once they are durable. If the set is full, it evicts the
 // oldest entries of the largest sender, but only those whose exchanges have been searched for. If nothing can be
-// evicted and the caller has used up its reserve, the error matches [table.ErrBusy].
+// evicted, the error matches [table.ErrBusy], unless [Options.MaxBytes] lets this sender exceed the limit.
 func (s *Set) Add(entries []*Entry) error {
 	var added batch
 	for _, entry := range entries {
@@ -307,7 +307,8 @@ func (s *Set) All() []*Entry {
 	return s.take(func(*entryState) bool { return true })
 }
 
-// TakeNew returns the entries that have arrived since the last call, or whose ID a new exchange carries.
+// TakeNew returns the scores that were added since the last call, and the scores for which an exchange with a matching
+// ID has arrived since then. It omits ambiguous scores.
 func (s *Set) TakeNew() []*Entry {
 	return s.take(func(e *entryState) bool {
 		wasNew := e.isNew
@@ -340,8 +341,8 @@ func (s *Set) take(isTaken func(*entryState) bool) []*Entry {
 	return taken
 }
 
-// Record stores the results of a lookup, and removes the attached entries. [table.ScoreWaiting] means that the whole
-// table was searched.
+// Record stores the results of a search for the scores' exchanges, and removes the scores that were attached. Pass
+// [table.ScoreWaiting] for a score only after searching the whole table for its exchange.
 func (s *Set) Record(states map[*Entry]table.ScoreState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// WriteBytes returns the argument of Create and Replace that writes content.
+// WriteBytes returns a write callback for a bucket's Create or Replace that writes content.
 func WriteBytes(content []byte) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := w.Write(content)

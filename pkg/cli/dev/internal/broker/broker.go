@@ -46,7 +46,8 @@ type Trigger struct {
 	// Deliver passes an event to the subscriber and returns its reply, or nil. Calls for one Trigger are sequential.
 	// After an error the event is counted as lost and is not retried.
 	Deliver func(context.Context, *cloudevents.Event) (*cloudevents.Event, error)
-	// SkipsEchoes leaves out the replies that have the source, the ID and the type of the event that they answer.
+	// SkipsEchoes keeps this Trigger from receiving echoes. An echo is a subscriber's reply with the same source, ID and
+	// type as the event that it answers.
 	SkipsEchoes bool
 	// OnLoop, if set, is called once if the subscriber's replies keep leading back to this Trigger, directly or through
 	// others. replyType is the type of such a reply. It must not call the Broker.

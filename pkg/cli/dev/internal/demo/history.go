@@ -27,7 +27,8 @@ import (
 const (
 	day  = 24 * time.Hour
 	week = 7 * day
-	// The canary and the broken feature began this long ago. The feature is broken all of today, in any time zone.
+	// canaryAge is how long ago the canary rollout began. driftAge is how long ago the fraud model's distance feature
+	// became 0. It exceeds a day, so that the drift covers all of today in any time zone.
 	canaryAge = 3 * day
 	driftAge  = 26 * time.Hour
 
@@ -36,7 +37,8 @@ const (
 	canaryFailureRate = 0.15
 	canarySlowdown    = 2
 
-	// gatewayAge is the age of the request that is logged twice. It is over a day, to keep the 24-hour totals exact.
+	// gatewayAge is the age of the request that both the gateway and its model log. It exceeds a day, so that the totals
+	// of the last 24 hours count no request twice.
 	gatewayAge  = 2 * day
 	gatewayTime = 40 * time.Millisecond
 
@@ -45,7 +47,8 @@ const (
 
 	// chatAge is the age of the chat with follow-up questions. It is recent, so that the web UI's first page shows it.
 	chatAge = 9 * time.Minute
-	// stopAge is the age of the cancelled answer. It is over a day, so that the last 24 hours lack no token counts.
+	// stopAge is the age of the answer that a user cancelled, which has no token counts. It exceeds a day, so that the
+	// token totals of the last 24 hours are complete.
 	stopAge = gatewayAge - time.Minute
 )
 
@@ -216,8 +219,8 @@ func (r *recorder) beginExchange(service Service) {
 	r.correlationID = fmt.Sprintf("demo-%04x", len(r.Events)/2)
 }
 
-// addGatewayHop records the latest exchange as a gateway in front of its model saw it. The ID in the response links the
-// two hops.
+// addGatewayHop records the latest exchange a second time, as logged by a gateway in front of the model. Both copies
+// have the same ID in their response body, which lets the table link them.
 func (r *recorder) addGatewayHop() {
 	request, response := r.Events[len(r.Events)-2], r.Events[len(r.Events)-1]
 	r.beginExchange(gateway)
@@ -231,7 +234,8 @@ func (r *recorder) addGatewayHop() {
 	}
 }
 
-// addStoppedAnswer records a stream whose reader pressed "stop", as a sidecar merges it.
+// addStoppedAnswer records a streamed answer that the user cancelled midway. Its body is a single JSON message, because
+// a sidecar merges the chunks of a stream.
 func (r *recorder) addStoppedAnswer() {
 	const (
 		question = `{"model":%q,"user":"23","stream":true,"messages":[{"role":"user","content":"Advertise: pink vase"}]}`

@@ -68,8 +68,8 @@ func (s Sidecars) post(ctx context.Context, service Service, path string, body [
 	return io.ReadAll(response.Body)
 }
 
-// Replay sends the assistant's latest requests, which include the wrong refund, to the careful model on a model server.
-// It saves the results on the table server, as "sidenote replay" does.
+// Replay resends the assistant service's latest requests, which include the wrong refund, to [shopmodel.Careful] on
+// modelServer. It saves the results on the table server, as "sidenote replay" does.
 func Replay(ctx context.Context, tableServer *api.Client, modelServer *url.URL) error {
 	const requests = 20
 

@@ -44,7 +44,7 @@ type shop struct {
 	// post sends a request to a service, and returns the body of its successful response.
 	post   func(ctx context.Context, service Service, path string, body []byte) ([]byte, error)
 	random *rand.Rand
-	// pause passes the time in which a visitor reads an answer, and types a follow-up question.
+	// pause simulates the time that a visitor takes to read an answer and type a follow-up question.
 	pause func()
 	// user is the ID of the current visitor.
 	user string
@@ -152,7 +152,8 @@ func (s *shop) chat(ctx context.Context, service Service, question string, tools
 
 // checkPayments sends a batch of standardized features to the fraud model.
 func (s *shop) checkPayments(ctx context.Context, count int) error {
-	// Round to quarters, so that few distinct predictions exist, and a search for 4990 matches none by chance.
+	// Round to multiples of 0.25, so that few distinct predictions exist. The demo tells users to search for the price
+	// 4990, which must not match the digits of a prediction by chance.
 	feature := func() float64 { return math.Floor(4*s.random.NormFloat64()+0.5) / 4 }
 	instances := make([][]float64, count)
 	for i := range instances {

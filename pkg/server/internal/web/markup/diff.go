@@ -24,7 +24,7 @@ type DiffSpan struct {
 // Differ diffs several texts within one size limit and one time limit, so compare the most important text first.
 type Differ struct {
 	RemainingBytes int
-	// IsTruncated is set when a text does not fit.
+	// IsTruncated is set once any text has been cut to fit a size limit.
 	IsTruncated bool
 	// deadline is the time after which diffs become coarser.
 	deadline time.Time
@@ -43,7 +43,7 @@ func (d *Differ) Take(text string, maxBytes int) string {
 	return strings.Clone(strutil.Truncate(text, maxBytes)) // The text may be part of a large body.
 }
 
-// Compare compares two texts word by word. Each gets at most a third of the remaining bytes.
+// Compare diffs two texts word by word. It first cuts each text to a third of d.RemainingBytes.
 func (d *Differ) Compare(before, after string) []DiffSpan {
 	// The diff library compares runes, so each word is mapped to a rune. This limit keeps those runes below the surrogate
 	// range.
@@ -102,7 +102,7 @@ func DiffWords(before, after string, timeout time.Duration) []DiffSpan {
 	return spans
 }
 
-// SplitSpans returns the two texts of a comparison. Either is nil if it is empty.
+// SplitSpans splits a diff into the spans of the old text and the spans of the new text. An empty text yields nil.
 func SplitSpans(spans []DiffSpan) (before, after []DiffSpan) {
 	for _, span := range spans {
 		if span.Equal != "" || span.Deleted != "" {

@@ -100,8 +100,8 @@ var markupLine = regexp.MustCompile(`^\s*(?:` + strings.Join([]string{
 	`[-:|\s]*-[-:|\s]+|(?:\*{3,}|\* \* \*)\s*`,                        // a rule, or the line below a table's head
 }, "|") + `)$`)
 
-// hidesOnlyMarkup reports whether a document shows all of its source except for markup. Markdown drops a row's surplus
-// cells, the numbers of a list that does not count up, the signs of a diff, and more.
+// hidesOnlyMarkup reports whether rendering document would show all of source except for Markdown syntax. Rendering can
+// lose content, such as a table row's surplus cells, out-of-sequence list numbers, or the + and - signs of a diff.
 func hidesOnlyMarkup(document ast.Node, source []byte) bool {
 	hidden := bytes.Clone(source)
 	_ = ast.Walk(document, func(node ast.Node, isEntering bool) (ast.WalkStatus, error) {
@@ -122,7 +122,7 @@ func hidesOnlyMarkup(document ast.Node, source []byte) bool {
 	return true
 }
 
-// shownSegments returns the pieces of the source that a node itself shows, and not its children.
+// shownSegments returns the ranges of source that are visible when node is rendered, not counting its child nodes.
 func shownSegments(node ast.Node, source []byte) []text.Segment {
 	switch node := node.(type) {
 	case *ast.Text:
@@ -261,7 +261,7 @@ func (headingTransformer) Transform(document *ast.Document, _ text.Reader, _ par
 	})
 }
 
-// boldText matches strong emphasis at the start of a word, and so neither 2**3**4, a/**/b/** nor a redacted text.
+// boldText matches **bold** text that starts a word. It does not match 2**3**4, a/**/b/** or a redaction's asterisks.
 var boldText = regexp.MustCompile(`(^|[\s(])\*\*([^\s*/](?:[^*]*[^\s*])?)\*\*`)
 
 // WithoutBold removes Markdown's ** from an excerpt, which cannot be parsed because it is cut and has lost its lines.

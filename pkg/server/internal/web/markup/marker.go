@@ -86,8 +86,8 @@ func (m *Marker) MarkText(text string) template.HTML {
 	return MarkRanges(text, ranges, isFirst)
 }
 
-// MarkHTML marks the words in the text nodes of rendered Markdown, which has < and > only as the ends of tags. It
-// misses a phrase that spans elements.
+// MarkHTML highlights the search words in the text nodes of rendered Markdown. It relies on < and > occurring only as
+// tag delimiters, and misses a phrase that spans elements.
 func (m *Marker) MarkHTML(rendered template.HTML) template.HTML {
 	if m == nil {
 		return rendered

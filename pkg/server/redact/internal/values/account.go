@@ -13,7 +13,7 @@ var cardShapes = []string{
 	"9999-9999-9999-9999-999", "9999-9999-9999-9999", "9999-999999-99999", "9999-9999-9999-999", "9999-999999-9999",
 }
 
-// issuers lists the ranges of leading digits, and the usual length, of the large networks (ISO/IEC 7812).
+// issuers lists the leading digits and the usual card number length of the large payment networks (ISO/IEC 7812).
 var issuers = []struct {
 	from, to string
 	length   int

@@ -117,7 +117,7 @@ func findIPv4(text string, i int) (start, end int) {
 	if isLonger || octets[0] == 0 || octets[0] == 127 || octets[0] == 255 {
 		return 0, 0
 	}
-	// Versions, section numbers and OIDs start with small numbers, but only one address in 500 does.
+	// Small numbers, as in 1.2.3.4, suggest a version, a section number or an OID. Only one IP address in 500 has them.
 	isSmall := octets[0] != 10 && octets[0] < 100 && octets[1] < 10 && min(octets[0], octets[2]) < 10
 	isMajor := octets == [4]int{octets[0]}
 	isProduct := before == '/' && isUpper(at(text, skipBack(text, i-1, isLetter)))

@@ -30,11 +30,11 @@ type phoneNumber struct {
 	digits, groups, dots int
 	// firstGroup and longestGroup are the lengths of the first and the longest group of digits.
 	firstGroup, longestGroup int
-	// separator precedes the last group.
+	// separator is the character, such as '-', before the last group of digits that was read.
 	separator byte
 }
 
-// findPhone returns the longest run of groups at i that is a phone number, with its extension.
+// findPhone returns the range of the longest phone number that starts at text[i], including any extension.
 func findPhone(text string, i int) (start, end int) {
 	if !isDigit(text[i]) && isAlnum(at(text, i-1)) && !isEscape(text, i-2) {
 		return 0, 0

@@ -88,7 +88,8 @@ func tokenEnd(text string, i int, class func(byte) bool, minLength int) int {
 	return skipBack(text, skip(text, i, class), func(b byte) bool { return b == '.' })
 }
 
-// findJWT finds a signed token (RFC 7519) by the dot at i between two JSON objects, which start with eyJ in base64.
+// findJWT finds a JSON Web Token (RFC 7519) in which text[i] is the dot between the header and the payload. Both are
+// JSON objects, so both start with eyJ in base64.
 func findJWT(text string, i int) (start, end int) {
 	if !strings.HasPrefix(text[i:], ".eyJ") {
 		return 0, 0

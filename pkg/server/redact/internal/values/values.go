@@ -128,14 +128,15 @@ func parsePattern(flag string) (pattern, error) {
 	return pattern{regexp: re, placeholder: "<" + name + ">"}, nil
 }
 
-// Find returns the values in text, which need not be valid UTF-8, in order. Values that overlap become one match, with
-// the placeholder of the first.
+// Find returns the sensitive values in text, in order. The text need not be valid UTF-8. Values that overlap become one
+// match, with the placeholder of the first.
 //
-// The kinds take time in proportion to the text. Find allocates only if it finds something. A text with 131,072 values
-// or more is one match as a whole.
+// The built-in rules run in linear time. Find allocates only if it finds something. If it finds 131,072 values or more,
+// it returns the whole text as one match.
 func (f *Finder) Find(text string) []Match {
 	found := f.appendKinds(f.findPatterns(text), text, 0)
-	// Search again between the matches: a number next to another value first looks like part of an identifier.
+	// Search the gaps between the matches again. The first pass can miss a number that touches another match, because the
+	// two together look like one identifier.
 	for round, known := 1, 0; len(found) > known; round++ {
 		if len(found) >= maxMatches {
 			return []Match{{0, len(text), found[0].Placeholder}}
