@@ -84,8 +84,8 @@ var auxiliarySuffixes = []string{
 	":countTokens", ":computeTokens", "/utils/token_counter", // Gemini and LiteLLM
 }
 
-// IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Unlike
-// [Routes], such a call contains a user's text, and so is logged.
+// IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Such a call is
+// not inference, but is still logged, because it contains a user's text.
 func IsAuxiliary(requestPath string) bool {
 	// An inference path can end with a model's name, and a model may be called "tokenize".
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }

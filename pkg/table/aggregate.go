@@ -40,8 +40,9 @@ type AggregateQuery struct {
 	Step Step
 	// TimeZone is the IANA name of the zone in which steps begin, such as Europe/Berlin. Empty means UTC.
 	TimeZone string
-	// Sums names up to 16 integer or boolean columns to sum, or [MissingTokens]. Histograms names up to 4. True counts as
-	// 1, and a negative value as 0. Sums also accepts score.NAME, whose total is signed and in units of [ScoreScale].
+	// Sums and Histograms name the integer or boolean columns to sum (at most 16) and to build histograms of (at most
+	// 4). True counts as 1, and a negative value as 0. Sums also accepts [MissingTokens] and score.NAME. A score's
+	// total can be negative, and is in units of [ScoreScale].
 	Sums, Histograms []string
 	// IsWeighted counts each exchange as often as its sampled_rate says, and at least once.
 	IsWeighted bool

@@ -37,7 +37,7 @@ type Event struct {
 	// ShedEvents counts the earlier events that the sidecar dropped under overload. The sampling weight of this event's
 	// exchange was raised to make up for them.
 	ShedEvents uint64
-	// IsUnpaired is true if the sender logs only the request or only the response, so no second event will follow.
+	// IsUnpaired is true if the sender says that the exchange has no other event, as when it logs only responses.
 	IsUnpaired bool
 	// Exchange holds the columns that this event supplies. A report supplies only the identity of its sender.
 	Exchange Exchange

@@ -244,7 +244,8 @@ func (f Filter) TextConditions() []Comparison {
 
 var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
 
-// resolveDay rewrites today, "yesterday 14:00", "2026-12-21 14:00" and 14:00 in one of timeLayouts.
+// resolveDay converts a time such as "today", "yesterday 14:00", "2026-12-21 14:00" or "14:00" to a form that one of
+// timeLayouts can parse.
 func resolveDay(text string, now time.Time) string {
 	day, clock, _ := strings.Cut(text, " ")
 	if isClock(text) {

@@ -106,7 +106,7 @@ func (c Comparison) ScoreNumber() (float64, bool) {
 	return math.Round(number * ScoreScale), err == nil && !math.IsNaN(number)
 }
 
-// ScoreConditions returns the conditions on scores, with Where written as comparisons.
+// ScoreConditions returns the conditions on scores from both f.Where and f.Comparisons.
 func (f Filter) ScoreConditions() []Comparison {
 	return slices.DeleteFunc(f.Conditions(), func(c Comparison) bool { return !IsScore(c.Field) })
 }

@@ -31,7 +31,7 @@ type silence struct {
 	quiet, busy string
 	// lastRequest is the time of the quiet side's last request.
 	lastRequest time.Time
-	// laterRequests counts the busy side's logged requests after lastRequest.
+	// laterRequests counts the requests after lastRequest on the side (baseline or candidate) that kept logging.
 	laterRequests int
 }
 

@@ -28,7 +28,7 @@ type Exporter struct {
 	Prices *usage.Prices
 }
 
-// Write calls the method of a format, which must be chats, csv, evals or rows. Only rows has options.
+// Write writes the export to out. format must be "chats", "csv", "evals" or "rows". options applies only to "rows".
 func (e *Exporter) Write(ctx context.Context, format string, out *os.File, options RowOptions) (*Summary, error) {
 	switch format {
 	case "chats":

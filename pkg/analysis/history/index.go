@@ -21,7 +21,8 @@ const (
 	// lookBack is how far back to search for a referenced response. It matches how long OpenAI keeps responses.
 	lookBack = 30 * day
 
-	// The index is emptied between two requests if it exceeds maxIndexBytes. One request can fill it to twice that.
+	// maxIndexBytes is the size above which the index is emptied before the next request's history is resolved. While
+	// one request is being resolved, the index can grow to about twice this size.
 	maxIndexBytes = 64 << 20
 	// maxIndexAge bounds how long a running command can use a text that has been erased from the table.
 	maxIndexAge = time.Minute

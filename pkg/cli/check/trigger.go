@@ -25,8 +25,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxDetailedModels is the most models for which a non-matching Trigger is shown with each model's attributes. With
-// more models, only the filter is shown, so that the lines merge into one.
+// maxDetailedModels limits the output about a Trigger that does not match. Up to this many models, the output explains
+// the mismatch for each model. With more, it shows only the Trigger's filter, in one line for all models.
 const maxDetailedModels = 3
 
 // triggerGrace is how long a Trigger may take to become ready after a change. Eventing's controllers limit their rate,

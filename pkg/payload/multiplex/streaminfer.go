@@ -102,8 +102,8 @@ func (p *streamInferPairer) onResponse(m Message) error {
 	return nil
 }
 
-// observeOrder infers from a response whether its model answers requests in order. It ignores a final error, which both
-// ordinary and decoupled Triton models send.
+// observeOrder infers from a response whether its model answers requests in order. It ignores an error that ends a
+// request, because ordered and unordered ("decoupled") Triton models both send those.
 func (p *streamInferPairer) observeOrder(response tensor.StreamResponse) error {
 	if response.Error != "" && !response.MayContinue {
 		return nil

@@ -29,7 +29,7 @@ const (
 	maxCompactionInterval = 5 * time.Minute
 	// quietFlushes is how many flush intervals a past day must go without a flush before all its blocks are merged.
 	quietFlushes = 2
-	// maxUnpurged limits how many merged files may wait for the deletion of their old versions, because each save of
+	// maxUnpurged limits how many merge inputs may wait for the deletion of their old versions, because each save of
 	// state.json lists them all. At the limit, the versions are deleted without the usual grace period for running
 	// queries. That happens, for example, when the files of over 120 teams are merged at once.
 	maxUnpurged = 2048

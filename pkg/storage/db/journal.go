@@ -76,7 +76,8 @@ func (j *journal) checkFormat() error {
 	return nil
 }
 
-// recheckFormat lets the server accept events again once the object in a newer format was deleted or replaced.
+// recheckFormat rereads the journal object, if any, whose format was too new for this server and made it refuse events.
+// If that object has been deleted or is now readable, the server accepts events again.
 func (j *journal) recheckFormat(ctx context.Context) error {
 	newer := j.newer.Load()
 	if newer == nil {

@@ -30,8 +30,9 @@ type view struct {
 	restoredSegments []uuid.UUID
 }
 
-// findCopied returns the head's segments that another copy of the volume has flushed: a block carries the segment's ID
-// with another checksum. It skips a segment that has already dropped the flushed rows.
+// findCopied returns the head's segments that a server on another copy of this volume has already flushed, as happens
+// after a snapshot is restored. Such a segment has a block whose segment ID differs only in its checksum. Segments that
+// have already discarded the flushed rows are left out.
 func (v *view) findCopied(blocks fileList) []uuid.UUID {
 	var copied []uuid.UUID
 	for _, rows := range v.head.Segments {

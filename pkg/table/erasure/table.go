@@ -146,9 +146,9 @@ type Server interface {
 	// erased: until then, a server may cache rows that another server flushes and then erases.
 	PurgeCaches(ctx context.Context) error
 
-	// FindScores yields each score version in the filter's period that contains the filter's text, as a scoring.Row
-	// without the explanation. A score that awaits its exchange gets the time 0. It yields only [table.ErrNotFound] if the
-	// server has never stored a score.
+	// FindScores searches all versions of the scores, using the filter's period and text. It yields each match as a
+	// scoring.Row without its explanation. The time is 0 if the score is not yet attached to an exchange. If the server
+	// has never stored a score, it yields only [table.ErrNotFound].
 	FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error]
 	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
 	EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (Result, error)

@@ -36,7 +36,8 @@ type walker struct {
 	matcher *rowfilter.Matcher
 	// team is the namespace and team part of the request's filter. Links are followed only to rows that match it.
 	team table.Filter
-	// origins queues the rows for which other teams' replays and judgments must still be looked up.
+	// origins queues the rows covered by an erasure within one team. Other teams' rows that derive from them, such as
+	// replays and calls of an LLM judge, are looked up later, and reported but not erased.
 	origins []*table.Exchange
 	// isLarge is set if the matches fill more than one batch.
 	isLarge bool

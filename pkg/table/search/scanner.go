@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// compareBytes is how much of two texts is compared at a time. A shorter text is not worth remembering.
+	// compareBytes is the chunk size for finding the prefix that a text shares with an earlier one, which need not be
+	// searched again. A text shorter than this is always searched in full.
 	compareBytes = 1 << 10
 	// unescapedLetters are the ASCII letters that occur in no JSON escape: all but the hexadecimal digits, n, r, t and u.
 	unescapedLetters = "ghijklmopqsvwxyzGHIJKLMNOPQRSTUVWXYZ"

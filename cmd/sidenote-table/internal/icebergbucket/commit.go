@@ -97,8 +97,8 @@ func (b *Bucket) apply(ctx context.Context, team *teamTable, c change) (err erro
 	return b.commit(ctx, team, c)
 }
 
-// resolve checks how much of a change the table already contains. It marks the uploads that are committed or whose
-// names are taken, and returns the data files that are still to be removed.
+// resolve checks how much of a change the table already contains. It marks each upload that is already committed, or
+// whose block name another file has taken. It returns the data files that the change must still remove.
 func (b *Bucket) resolve(ctx context.Context, team *teamTable, c change) (_ *teamTable, removed []dataFile, err error) {
 	team, err = b.tables.read(ctx, team, func(team *teamTable) error {
 		removed = nil

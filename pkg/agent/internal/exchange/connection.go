@@ -139,8 +139,8 @@ func (c *connection) cancel() {
 	c.stop()
 }
 
-// stop records that the connection ended without a gRPC status, because the server closed a WebSocket or the sidecar is
-// shutting down.
+// stop records that the connection ended without a gRPC status, because the client left, the server closed a WebSocket,
+// or the sidecar is shutting down.
 func (c *connection) stop() {
 	c.onEnd(multiplex.Canceled, nil)
 }
