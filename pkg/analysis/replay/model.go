@@ -94,20 +94,9 @@ func isServiceHost(host, name, namespace string) bool {
 func isSameEndpoint(a, b *url.URL) bool {
 	areLoopback := egress.IsLoopback(normalizedHost(a)) && egress.IsLoopback(normalizedHost(b))
 	isSameHost := areLoopback || normalizedHost(a) == normalizedHost(b)
-	return isSameHost && effectivePort(a) == effectivePort(b)
+	return isSameHost && egress.Port(a) == egress.Port(b)
 }
 
 func normalizedHost(u *url.URL) string {
 	return strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
-}
-
-func effectivePort(u *url.URL) string {
-	switch {
-	case u.Port() != "":
-		return u.Port()
-	case u.Scheme == "https":
-		return "443"
-	default:
-		return "80"
-	}
 }

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 const (
@@ -62,14 +64,7 @@ func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport 
 
 // DialAddress returns the host:port of an http or https URL.
 func DialAddress(target *url.URL) string {
-	switch {
-	case target.Port() != "":
-		return target.Host
-	case target.Scheme == "https":
-		return net.JoinHostPort(target.Hostname(), "443")
-	default:
-		return net.JoinHostPort(target.Hostname(), "80")
-	}
+	return net.JoinHostPort(target.Hostname(), egress.Port(target))
 }
 
 // newHTTPTransport returns a transport with no protocol enabled yet. It ignores HTTP_PROXY, because the model server
