@@ -173,7 +173,7 @@ func createLongFiles(t *testing.T, bucket objstore.Bucket, count int) {
 	check(t, writeRows(rowset.Rows{row})(&content))
 	for i := range count {
 		name := fmt.Sprintf("day=2026-12-21/%d.parquet", i)
-		check(t, bucket.Create(t.Context(), name, objstoretest.WriteBytes(content.Bytes())))
+		check(t, bucket.Create(t.Context(), name, objstore.WriteBytes(content.Bytes())))
 	}
 }
 

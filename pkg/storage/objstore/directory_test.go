@@ -118,7 +118,7 @@ func TestDirectoryReplaceAdvancesModTime(t *testing.T) {
 	create(t, bucket, name, "old")
 	future := time.Now().Add(time.Hour)
 	must(t, os.Chtimes(filepath.Join(root, "requests", name), future, future))
-	must(t, bucket.Replace(t.Context(), objstoretest.MustFind(t, bucket, name), objstoretest.WriteBytes([]byte("new"))))
+	must(t, bucket.Replace(t.Context(), objstoretest.MustFind(t, bucket, name), objstore.WriteBytes([]byte("new"))))
 
 	info, err := os.Stat(filepath.Join(root, "requests", name))
 	must(t, err)
@@ -164,7 +164,7 @@ func TestDirectoryRemovesInterruptedWrites(t *testing.T) {
 			return b.Delete(t.Context(), objstore.Object{Name: name})
 		},
 		"Create": func(t *testing.T, b objstore.Bucket) error {
-			return b.Create(t.Context(), name, objstoretest.WriteBytes(nil))
+			return b.Create(t.Context(), name, objstore.WriteBytes(nil))
 		},
 	}
 	for method, call := range tests {
@@ -208,7 +208,7 @@ func (c change) prepare(t *testing.T) (*fsynctest.Syncer, func() error) {
 	if c.withSibling {
 		create(t, bucket, sibling, "other")
 	}
-	write := objstoretest.WriteBytes([]byte(c.after))
+	write := objstore.WriteBytes([]byte(c.after))
 	if c.before == "" {
 		return syncer, func() error { return bucket.Create(t.Context(), name, write) }
 	}
@@ -283,7 +283,7 @@ func recoveredContent(t *testing.T, image string) string {
 
 func create(t *testing.T, bucket objstore.Bucket, name, content string) objstore.Object {
 	t.Helper()
-	must(t, bucket.Create(t.Context(), name, objstoretest.WriteBytes([]byte(content))))
+	must(t, bucket.Create(t.Context(), name, objstore.WriteBytes([]byte(content))))
 	return objstoretest.MustFind(t, bucket, name)
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
@@ -43,7 +43,7 @@ func BenchmarkErase(b *testing.B) {
 			bucket := openBucket(b, server.URL())
 			for i := range files {
 				name := fmt.Sprintf("%s%s/%d.parquet", block.DayPrefix, rowTime.Format(time.DateOnly), i)
-				must(b, bucket.Create(b.Context(), name, objstoretest.WriteBytes(content.Bytes())))
+				must(b, bucket.Create(b.Context(), name, objstore.WriteBytes(content.Bytes())))
 			}
 			database := openTable(b, b.TempDir(), bucket)
 			addRows(b, database, "first")

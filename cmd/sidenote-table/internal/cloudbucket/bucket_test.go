@@ -84,7 +84,7 @@ func TestListHasAllPages(t *testing.T) {
 	const count = 1001
 	bucket := openBucket(t, "mem://")
 	for n := range count {
-		must(t, bucket.Create(t.Context(), fmt.Sprintf("day=2026-12-21/%d.parquet", n), objstoretest.WriteBytes(nil)))
+		must(t, bucket.Create(t.Context(), fmt.Sprintf("day=2026-12-21/%d.parquet", n), objstore.WriteBytes(nil)))
 	}
 	if objects, err := bucket.List(t.Context(), "day="); len(objects) != count || err != nil {
 		t.Errorf("got %d objects, %v, want %d", len(objects), err, count)
@@ -125,7 +125,7 @@ func TestDownloadChecksTheVersion(t *testing.T) {
 		if err := bucket.(objstore.Remote).Download(t.Context(), object, 1, content); string(content) != "ld" || err != nil {
 			t.Errorf("%s: got %q, %v, want ld", url, content, err)
 		}
-		must(t, bucket.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("new"))))
+		must(t, bucket.Replace(t.Context(), object, objstore.WriteBytes([]byte("new"))))
 		if err := bucket.(objstore.Remote).Download(t.Context(), object, 1, content); !errors.Is(err, table.ErrNotFound) {
 			t.Errorf("%s: got error %v for a replaced version, want ErrNotFound", url, err)
 		}
@@ -140,12 +140,12 @@ func TestReplaceLosesRaceWithAnotherServer(t *testing.T) {
 	upload := server.Requests.Load() + 2
 	server.OnRequest.Store(new(func() {
 		if server.Requests.Load() == upload {
-			if err := second.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("second"))); err != nil {
+			if err := second.Replace(t.Context(), object, objstore.WriteBytes([]byte("second"))); err != nil {
 				t.Error(err)
 			}
 		}
 	}))
-	err := first.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("first")))
+	err := first.Replace(t.Context(), object, objstore.WriteBytes([]byte("first")))
 	content := server.Objects(name)["requests/"+name]
 	if !errors.Is(err, table.ErrConflict) || string(content) != "second" {
 		t.Errorf("got error %v and the content %q, want ErrConflict and the second server's", err, content)
@@ -158,7 +158,7 @@ func TestReadBeyondShorterReplacement(t *testing.T) {
 	reader, err := bucket.Open(t.Context(), object)
 	must(t, err)
 	defer reader.Close()
-	must(t, bucket.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("short"))))
+	must(t, bucket.Replace(t.Context(), object, objstore.WriteBytes([]byte("short"))))
 	if _, err := reader.ReadAt(make([]byte, 1), reader.Size()-1); !errors.Is(err, table.ErrNotFound) {
 		t.Errorf("got error %v, want ErrNotFound", err)
 	}
@@ -173,7 +173,7 @@ func TestOutageIsUnavailable(t *testing.T) {
 	must(t, err)
 	defer reader.Close()
 
-	write := objstoretest.WriteBytes([]byte("new"))
+	write := objstore.WriteBytes([]byte("new"))
 	errs := map[string]error{"upload": bucket.Create(t.Context(), "day=2026-12-21/b.parquet", func(w io.Writer) error {
 		server.Down.Store(true)
 		return write(w)
@@ -201,7 +201,7 @@ func TestPurgeVersions(t *testing.T) {
 	server.EnableVersioning()
 	bucket := openBucket(t, server.URL()+"&prefix=sidenote/")
 	replace := func(object objstore.Object, content string) objstore.Object {
-		must(t, bucket.Replace(t.Context(), object, objstoretest.WriteBytes([]byte(content))))
+		must(t, bucket.Replace(t.Context(), object, objstore.WriteBytes([]byte(content))))
 		return objstoretest.MustFind(t, bucket, object.Name)
 	}
 	object := replace(replace(create(t, bucket, name, []byte("first")), "second"), "third")
@@ -266,7 +266,7 @@ func openBucket(t testing.TB, url string) objstore.Storage {
 
 func create(t *testing.T, bucket objstore.Bucket, name string, content []byte) objstore.Object {
 	t.Helper()
-	must(t, bucket.Create(t.Context(), name, objstoretest.WriteBytes(content)))
+	must(t, bucket.Create(t.Context(), name, objstore.WriteBytes(content)))
 	return objstoretest.MustFind(t, bucket, name)
 }
 

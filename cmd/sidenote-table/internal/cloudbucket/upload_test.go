@@ -15,7 +15,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 )
 
 func TestAddUploadsInParallel(t *testing.T) {
@@ -23,7 +22,7 @@ func TestAddUploadsInParallel(t *testing.T) {
 	uploads := make([]objstore.Upload, 40)
 	for n := range uploads {
 		content := []byte{byte(n)}
-		write := objstoretest.WriteBytes(content)
+		write := objstore.WriteBytes(content)
 		uploads[n] = objstore.Upload{Name: fmt.Sprint(n, ".parquet"), Content: content, Write: write}
 	}
 	server.AwaitParallel(16)

@@ -321,7 +321,7 @@ func blockContent(t testing.TB, requests ...string) []byte {
 
 func writeBlock(t testing.TB, requests ...string) func(io.Writer) error {
 	t.Helper()
-	return objstoretest.WriteBytes(blockContent(t, requests...))
+	return objstore.WriteBytes(blockContent(t, requests...))
 }
 
 func create(t testing.TB, bucket objstore.Bucket, n int, requests ...string) objstore.Object {

@@ -13,14 +13,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// WriteBytes returns a write callback for a bucket's Create or Replace that writes content.
-func WriteBytes(content []byte) func(io.Writer) error {
-	return func(w io.Writer) error {
-		_, err := w.Write(content)
-		return err
-	}
-}
-
 // MustFind returns the current version of a name, and fails the test if there is none.
 func MustFind(t testing.TB, bucket objstore.Bucket, name string) objstore.Object {
 	t.Helper()

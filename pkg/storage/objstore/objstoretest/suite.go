@@ -293,7 +293,7 @@ func (f *fixture) content(label string) []byte {
 }
 
 func (f *fixture) write(label string) func(io.Writer) error {
-	return WriteBytes(f.content(label))
+	return objstore.WriteBytes(f.content(label))
 }
 
 func (f *fixture) create(name, label string) objstore.Object {
