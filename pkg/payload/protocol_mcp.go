@@ -107,7 +107,7 @@ func (m mcp) observe(frame gjson.Result, s *summary) {
 
 func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
 	params := jsonview.ParseCopy(body.Data).Get("params")
-	p.TraceID, p.SpanID = parseTraceParent(params.Get("_meta.traceparent").Str)
+	p.TraceID, p.SpanID = ParseTraceParent(params.Get("_meta.traceparent").Str)
 	if p.ToolName != "" {
 		p.addMessage(llm.RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
 	}
@@ -115,8 +115,8 @@ func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
 
 var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]([0-9a-f])`)
 
-// parseTraceParent returns the IDs in a W3C traceparent, or none if that is invalid. Only a sampled trace has a spanID.
-func parseTraceParent(value string) (traceID, spanID string) {
+// ParseTraceParent returns the IDs in a W3C traceparent, or none if that is invalid. Only a sampled trace has a spanID.
+func ParseTraceParent(value string) (traceID, spanID string) {
 	match := traceParent.FindStringSubmatch(value)
 	if match == nil || strings.Trim(match[1], "0") == "" {
 		return "", ""

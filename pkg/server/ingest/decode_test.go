@@ -285,6 +285,10 @@ func TestIdentityComesFromTheBodyIfNoAttributeHasIt(t *testing.T) {
 			path: "/mcp", request: mcpCall("01"), want: identity{traceID: otherTraceID},
 			attributes: []string{"traceparent", "00-" + otherTraceID + "-" + spanID + "-00"},
 		},
+		"trace ID of all zeros": {
+			path: chatPath, request: `{}`,
+			attributes: []string{"traceparent", "00-00000000000000000000000000000000-0000000000000000-00"},
+		},
 		"traceparent dropped by the Broker": {
 			path: chatPath, request: `{}`, want: identity{traceID: traceID, spanID: spanID},
 			attributes: []string{"clienttraceparent", "00-" + traceID + "-" + spanID + "-01"},

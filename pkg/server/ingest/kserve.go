@@ -106,7 +106,7 @@ func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy strin
 		case name == metadata.DerivedFromHeader && metadata.IsValidEventID(value):
 			x.DerivedFrom = value
 		case name == "Traceparent" && metadata.IsValidTraceParent(value):
-			x.TraceID, x.SpanID = parseTraceParent(value)
+			x.TraceID, x.SpanID = payload.ParseTraceParent(value)
 		case key != teamBy && !isTaken:
 			x.Metadata[key] = value
 		}
