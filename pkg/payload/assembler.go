@@ -98,8 +98,7 @@ func (a *assembler) add(f fragment, limit int) *fragment {
 	return &a.fragments[len(a.fragments)-1]
 }
 
-// join returns the fragment that is being assembled at f's position. If there is none, it adds f as a fragment that
-// later calls of join can extend.
+// join returns the fragment being assembled at f's position. If there is none, it adds f for later calls to extend.
 func (a *assembler) join(f fragment, limit int) *fragment {
 	if i, isOpen := a.open[f.position]; isOpen {
 		return &a.fragments[i]

@@ -21,8 +21,7 @@ import (
 const (
 	// maxMergedItems limits an array whose items later frames extend, because finding an item takes a linear search.
 	maxMergedItems = 1000
-	// nodeBytes is an upper bound on the memory of one node, including its entry in its parent. mapBytes is an upper
-	// bound on the memory of a small map.
+	// nodeBytes bounds the memory of one node, including its entry in its parent. mapBytes bounds a small map's memory.
 	nodeBytes = 192
 	mapBytes  = 320
 	// maxOverheadBytes limits the memory of a merger's tree nodes, not counting the text in them.

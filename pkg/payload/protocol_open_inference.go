@@ -278,8 +278,7 @@ func (m *inferenceMessage) describe(body Body, p *Payload) {
 	}
 }
 
-// readableElements returns a tensor's first elements for display. It returns up to maxTensorElements+1, so that the
-// caller can tell whether the tensor exceeds the limit.
+// readableElements returns up to maxTensorElements+1 leading elements for display. The extra one reveals truncation.
 func readableElements(t tensor.Tensor) []any {
 	data := []any{}
 	if !t.IsBinary {

@@ -149,8 +149,7 @@ func observeResponseObject(response gjson.Result, s *summary) {
 
 func (openAIResponses) mergeRule(string) mergeRule { return mergeWhole }
 
-// merge adds finished output items and the final response to m. It skips delta events, because the finished items
-// contain the same content.
+// merge adds finished output items and the final response to m. It skips delta events, which the finished items repeat.
 func (openAIResponses) merge(frame gjson.Result, m *merger) {
 	switch eventType := frame.Get("type").Str; {
 	case eventType == "response.output_item.done":

@@ -120,8 +120,7 @@ func (s shape) isResponseCreate() bool {
 // predictive models have fields with these names too.
 func (s shape) requestAPI() (llmProtocol, Operation) {
 	hasModel := s["model"].Type == gjson.String
-	// Accept "messages":[] if the request names a model, because jsonview.Abridger empties the long lists of a large
-	// body.
+	// Accept "messages":[] if the request names a model, because jsonview.Abridger empties a large body's long lists.
 	hasMessages := s.first("messages").Get("role").Exists() || hasModel && s["messages"].Raw == "[]"
 	hasInput := hasModel && s.has("input")
 	switch {

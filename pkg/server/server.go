@@ -84,8 +84,7 @@ type Options struct {
 	TeamBy string
 	// Redact says what is redacted before anything is written, besides credentials.
 	Redact redact.Options
-	// Authenticator and Routes restrict who may send events for which namespaces. Routes is used only if Authenticator is
-	// nil.
+	// Authenticator and Routes restrict who may send each namespace's events. Routes applies only if Authenticator is nil.
 	Authenticator *ingest.Authenticator
 	Routes        *ingest.Routes
 	// OTLPEndpoint is the URL that receives a span for each exchange.

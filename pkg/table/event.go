@@ -63,8 +63,7 @@ const MaxSearchTextBytes = MaxEventBytes
 
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
 const (
-	// OmittedSize means that a body was too large. Unlike with the other reasons, another delivery of the same event may
-	// still include the body.
+	// OmittedSize means that a body was too large. Only with this reason may a redelivery of the event include the body.
 	OmittedSize = "size"
 	// OmittedMedia means that the body is stored, but with placeholders for its long runs of base64.
 	OmittedMedia = "media"

@@ -244,8 +244,7 @@ func (f Filter) TextConditions() []Comparison {
 
 var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
 
-// resolveDay converts a time such as "today", "yesterday 14:00", "2026-12-21 14:00" or "14:00" to a form that one of
-// timeLayouts can parse.
+// resolveDay converts a time such as "today", "yesterday 14:00", "2026-12-21 14:00" or "14:00" to one of timeLayouts.
 func resolveDay(text string, now time.Time) string {
 	day, clock, _ := strings.Cut(text, " ")
 	if isClock(text) {

@@ -94,8 +94,7 @@ func toShortUTF8(text string) string {
 // characters are removed, because the one that ends their effect may be cut off.
 func Excerpt(text string) string {
 	const maxRunes = 300
-	// Process only this many bytes at each end of a long text. They usually fill the excerpt, even after white space is
-	// collapsed.
+	// Scan only this many bytes at each end of a text. They usually fill the excerpt, even with white space collapsed.
 	const maxScannedBytes = 4 * maxRunes
 
 	if len(text) > 2*maxScannedBytes {

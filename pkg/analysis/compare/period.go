@@ -75,8 +75,7 @@ func (c *Comparison) queryEnd() time.Time {
 	return cmp.Or(c.Report.Filter.Until, c.now)
 }
 
-// findSpans looks up the times of each side's first and last request. It skips a side whose times are already known,
-// such as a baseline that several candidates share.
+// findSpans looks up the times of each side's first and last request, unless they are known, as for a shared baseline.
 func (c *Comparison) findSpans(ctx context.Context, querier table.Querier, sides ...*Side) (err error) {
 	for _, side := range sides {
 		if !side.lastRequest.IsZero() {
@@ -108,8 +107,7 @@ func (c *Comparison) readSamples(
 	field := usage.GroupField(c.Field)
 	filter := pair.Baseline.Filter.With(field, "")
 	for _, side := range []Side{pair.Baseline, pair.Candidate} {
-		// Select only the sides that have requests. A side may be empty because the user's filter excludes it, and adding
-		// its value here would override that filter.
+		// Select only the sides that have requests. Adding an empty side could override a user's filter that excludes it.
 		if side.whole.Logged > 0 {
 			filter.Where[field] = append(filter.Where[field], side.Value)
 		}

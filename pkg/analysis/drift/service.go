@@ -167,8 +167,7 @@ type serviceFinder struct {
 	unreadable  table.UnreadableFiles
 }
 
-// quota limits a search for services: how many groups of exchanges it may examine, and how many services it may find.
-// Both limits apply to the serviceFinder's running totals.
+// quota limits how many groups of exchanges a serviceFinder may examine in total, and how many services it may find.
 type quota struct {
 	groups, services int
 }

@@ -172,8 +172,7 @@ func (a answer) evalTarget() string {
 	return cmp.Or(strings.Join(calls, "\n"), "(no recorded answer: "+a.skipReason+")")
 }
 
-// evalMessages returns the system prompt and the history. Each tool call gets an ID, which Inspect AI and promptfoo
-// need.
+// evalMessages returns the system prompt and history. Each tool call gets an ID, which Inspect AI and promptfoo need.
 func (d *dialogue) evalMessages() []lineMessage {
 	var messages []lineMessage
 	instructions, turns := d.splitInstructions()

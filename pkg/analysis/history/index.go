@@ -54,8 +54,7 @@ type loadKey struct {
 	ofItems      bool
 }
 
-// refresh empties the index if it is too old or too large. It then indexes the exchanges that
-// [Resolver.ResolveNewestFirst] has buffered.
+// refresh empties the index if it is too old or large, then indexes what [Resolver.ResolveNewestFirst] has buffered.
 func (ix *index) refresh() {
 	if time.Since(ix.created) > maxIndexAge || ix.bytes > maxIndexBytes {
 		ix.entries, ix.loaded, ix.searched = map[indexKey][]*entry{}, map[loadKey]bool{}, map[indexKey]bool{}

@@ -21,8 +21,7 @@ import (
 )
 
 const (
-	// maxHistoryBytes bounds the history of one request. It also stops the lookup if responses refer to each other in a
-	// cycle.
+	// maxHistoryBytes bounds one request's history. It also stops the lookup if responses refer to each other in a cycle.
 	maxHistoryBytes = 16 << 20
 	// readAheadBytes bounds the exchanges that ResolveNewestFirst holds back.
 	readAheadBytes = 16 << 20

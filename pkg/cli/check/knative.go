@@ -204,8 +204,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 	m.Settings = config.SettingsFor(revision, dynamic)
 }
 
-// checkObserved returns a result if the controller is down, or has not processed the object's latest generation.
-// Otherwise it returns nil.
+// checkObserved returns nil unless the controller is down, or has not processed the object's latest generation.
 func (m *managedModel) checkObserved(s *Snapshot, object *metav1.ObjectMeta, status *ObjectStatus) []Result {
 	if s.isDown(m.controller) {
 		return []Result{blockedBy(StepController)}

@@ -98,8 +98,7 @@ func (m *podModel) countPods(count int) string {
 	return fmt.Sprintf("%d of %s", count, strutil.Count(len(m.pods), "pod"))
 }
 
-// checkStuck reports the first pod that cannot start. The result is a failure, or only a warning if another pod with
-// the sidecar is ready.
+// checkStuck fails for the first pod that cannot start, or only warns if another pod with the sidecar is ready.
 func checkStuck(pods []*corev1.Pod, agents []*Agent) []Result {
 	for _, pod := range pods {
 		statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)

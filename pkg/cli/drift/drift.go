@@ -182,8 +182,7 @@ func (o *driftOptions) parsePeriods(filter table.Filter, now time.Time) (drift.Q
 	if !baseline.Since.Before(baseline.Until) {
 		return drift.Query{}, errors.New("invalid --reference-since: must be before --reference-until, or else before --since")
 	}
-	// Allow the two periods to overlap slightly. With --since 1h --reference-until 1h, the two flags are converted to
-	// times at slightly different moments.
+	// Allow the periods to overlap slightly. The flags --since 1h and --reference-until 1h are evaluated moments apart.
 	const tolerance = time.Second
 	if baseline.Until.Sub(current.Since) > tolerance && current.Until.Sub(baseline.Since) > tolerance {
 		return drift.Query{}, errors.New("invalid --reference-until: the two windows must not overlap")

@@ -73,9 +73,8 @@ func (s *SettingsStore) Current() Settings { return s.current }
 // OmitPayloads turns off payloads until the next valid dynamic settings.
 func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
 
-// Update applies polled dynamic settings, and reports whether they took effect. Empty or invalid settings leave the
-// current ones in effect, and "{}" selects the defaults. Repeating the previous input is a no-op, so each error is
-// returned once.
+// Update applies polled dynamic settings, and reports whether they took effect. Empty or invalid settings keep the
+// current ones, and "{}" selects the defaults. Repeating the previous input is a no-op, so each error is returned once.
 //
 // An unknown field gives an error, but does not invalidate the known fields. In hand-written settings, an unknown field
 // also turns off payloads (see Config.SettingsFor), even if the settings are rejected.

@@ -34,8 +34,7 @@ func (m Message) Digest() [sha256.Size]byte {
 	return sha256.Sum256([]byte(strings.Join(lines, "\n")))
 }
 
-// NormalForm returns a canonical form of a part, which stays the same if a client reformats the part and resends it. It
-// is for comparison only.
+// NormalForm returns a part's canonical form, which a client's reformatting does not change. It is for comparison only.
 //
 // A text loses its white space, and an assistant's text also its reasoning: "<think>Easy.</think> An eel." becomes
 // "Aneel.". A tool call becomes name(arguments), with normalized key order, escapes and number notation. Numbers are

@@ -48,8 +48,7 @@ func (p *streamInferPairer) onRequest(m Message) error {
 	modelHash := hash(request.Model)
 	hasDefinedEnd := request.BoolParameter(finalResponseParameter)
 
-	// Responses that match no request are collected in an exchange of their own. End that exchange now, so that it does
-	// not also receive the responses to this new request.
+	// End the exchange that collects unmatched responses, so that it does not also receive this new request's responses.
 	if x := p.lanes.oldest(id); x != nil && x.hasNoRequest {
 		p.lanes.end(x, Finished)
 	}

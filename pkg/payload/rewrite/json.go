@@ -45,8 +45,7 @@ type walker struct {
 	structure func() []payload.Span
 	// isStream reports that the strings at the same path in each frame are the pieces of one text.
 	isStream bool
-	// parts identifies the JSON strings that are pieces of a longer text. It maps a string's offset in the body to the
-	// longer text's key in splitTexts.
+	// parts maps the body offset of each JSON string that is a piece of a longer text to that text's key in splitTexts.
 	parts      map[int]place
 	splitTexts map[place]*splitText
 }
@@ -241,8 +240,7 @@ func (w *walker) extendPath(pathHash uint64, key string, index int) uint64 {
 
 // outline summarizes the fields of an object that describe their siblings, such as labels and column names.
 type outline struct {
-	// label is the name that the object gives to its data, such as "ssn" in {"name":"ssn","data":[1,2]} or
-	// {"key":"ssn","value":1}.
+	// label is the object's name for its data, such as "ssn" in {"name":"ssn","data":[1,2]} or {"key":"ssn","value":1}.
 	label string
 	// columns marks the sensitive entries of the object's column names: {"columns":["age","ssn"],"data":[[41,1]]}.
 	columns  columns

@@ -36,8 +36,7 @@ func (b *recordBuilder) startRow() {
 	}
 }
 
-// grow reports whether adding moreRows and moreColumns would keep the table within MaxColumns and b.maxCells. If not,
-// it sets b.isTooLarge.
+// grow reports whether moreRows and moreColumns fit within MaxColumns and b.maxCells. If not, it sets b.isTooLarge.
 func (b *recordBuilder) grow(moreRows, moreColumns int) bool {
 	height := len(b.rowStarts) + moreRows
 	width := len(b.columns) + moreColumns
@@ -74,8 +73,7 @@ func (b *recordBuilder) setList(name string, cells []Cell) {
 	}
 }
 
-// findOrAddColumn returns the position of c, adding the column if it is new. If that would exceed a size limit, it sets
-// b.isTooLarge and returns 0.
+// findOrAddColumn returns c's position, adding c if it is new. Past a size limit, it sets b.isTooLarge and returns 0.
 func (b *recordBuilder) findOrAddColumn(c column) int {
 	if b.nextPosition < len(b.columns) && b.columns[b.nextPosition] == c {
 		return b.nextPosition

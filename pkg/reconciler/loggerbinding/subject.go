@@ -105,8 +105,7 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 		result.mismatch = mismatch
 		switch {
 		case ptr.BoolValue(revision.LatestRevision):
-			// Leave result.message as it is. This traffic target follows the latest Revision, so it leaves the old one by
-			// itself once the new one is ready.
+			// Keep result.message. This traffic target follows the latest Revision, so it moves once the new one is ready.
 		case ptr.Int64Value(revision.Percent) == 0:
 			result.message = "only the tag " + revision.Tag + " reaches the old Revision, so removing the tag is enough"
 		default:

@@ -46,8 +46,7 @@ func (n sensitiveNames) findValues(text string) iter.Seq[payload.Span] {
 	}
 }
 
-// endIn reports whether a sensitive name ends within the last identifier of text. For example, the name card_number
-// ends in the last word of "my card number".
+// endIn reports whether a sensitive name ends in text's last identifier, as card_number does in "my card number".
 func (n sensitiveNames) endIn(text string) bool {
 	text = strings.TrimRight(text, aroundName)
 	before := strings.TrimRightFunc(text, func(r rune) bool { return r == '_' || r == '-' || !isSeparator(r) })

@@ -255,8 +255,7 @@ func (c *cursor) skipPages(row int) (offset int64, err error) {
 	return c.offsets.Offset(page), err
 }
 
-// reservePage waits until it can reserve the memory to decode a page. offset is the page's position in the file, or 0
-// if that is unknown.
+// reservePage waits to reserve memory to decode a page. offset is the page's position in the file, or 0 if unknown.
 func (c *cursor) reservePage(offset int64) error {
 	const (
 		// smallChunkBytes is the column chunk size below which a page's header is not read just to learn the page's size.

@@ -160,8 +160,7 @@ func (w *Writer) closeWithIndex() error {
 	if err := w.file.Close(); err != nil {
 		return err
 	}
-	// tail holds what Close has just written. It begins with the end of the last row group, which parquet-go had
-	// buffered.
+	// tail holds what Close just wrote. It begins with the end of the last row group, which parquet-go had buffered.
 	rowGroupEnd := tail.Next(tail.Len() - int(w.file.File().Size()-indexOffset))
 	trailer := tail.Bytes()[tail.Len()-trailerBytes:]
 	pageIndexes := tail.Next(tail.Len() - trailerBytes - int(binary.LittleEndian.Uint32(trailer)))

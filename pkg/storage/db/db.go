@@ -306,8 +306,7 @@ func (db *DB) erase(
 // eraseMatches erases the matching rows, and the matching events that arrive later.
 func (db *DB) eraseMatches(ctx context.Context, target eraseTarget) (result erasure.Result, err error) {
 	err = db.rewriteExchanges(ctx, func() error {
-		// If another server ran this erasure first, importing its tombstone drops rows from this head. Count them as
-		// erased.
+		// If another server ran the erasure first, importing its tombstone drops rows from this head. Count them as erased.
 		var dropped []table.Timestamp
 		err := db.exchanges.lock.betweenFlushes(ctx, func() (err error) {
 			dropped, err = db.importErasures(ctx)

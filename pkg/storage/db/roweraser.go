@@ -31,8 +31,7 @@ func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason stri
 	})
 }
 
-// rowEraser wraps a DB to erase rows as one step of a larger erasure. Unlike DB.EraseRows, its EraseRows adds no entry
-// of its own to the journal's list of removals.
+// rowEraser erases rows within a larger erasure. Unlike DB, it adds no entry to the journal's list of removals.
 type rowEraser struct {
 	*DB
 	recordDays dayRecorder

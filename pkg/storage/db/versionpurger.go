@@ -126,9 +126,8 @@ func (p *versionPurger) purgeDue(ctx context.Context) error {
 // failure. A file that fails stays scheduled for a purge. If the bucket does not support purging, only one file for
 // each reason is kept and retried, so that state.json stays small.
 //
-// A file is scheduled before it is changed, and a purge between those two steps would miss the version that the change
-// leaves. So the caller must hold the rewrite lock, unless the files are already deleted. The blocks of a running flush
-// are left for a later call.
+// A file is scheduled before it is changed, and a purge in between would miss the resulting old version. So the caller
+// must hold the rewrite lock, unless the files are already deleted. The blocks of a running flush await a later call.
 //
 // grace keeps recent Iceberg snapshots for running queries: see [objstore.Catalog.PurgeVersionsAfter].
 func (p *versionPurger) purgeNames(

@@ -126,9 +126,8 @@ type Catalog interface {
 	ListOutside(ctx context.Context) ([]Object, error)
 	// Diverted returns how many blocks were stored outside the catalog because their Iceberg table kept failing.
 	Diverted() uint64
-	// PurgeVersionsAfter is like [Bucket.PurgeVersions], but keeps the Iceberg snapshots that were current within the
-	// last grace period, so that other engines' running queries can finish. The file must not have changed in that
-	// period.
+	// PurgeVersionsAfter is like [Bucket.PurgeVersions], but keeps the Iceberg snapshots that were current within the last
+	// grace period, to let other engines' running queries finish. The file must not have changed in that period.
 	PurgeVersionsAfter(ctx context.Context, name string, grace time.Duration) error
 }
 

@@ -161,8 +161,7 @@ func (l *conversationLister) nextCandidates(ctx context.Context, m *merger, want
 			return nil, err
 		}
 		if slices.Contains(exchanges, nil) {
-			// A partition is unreadable. Retry the batch, which now skips that partition. Its conversations can still be
-			// found through their turns in other partitions.
+			// Retry the batch without the unreadable partition. Its conversations can still be found in other partitions.
 			continue
 		}
 

@@ -124,10 +124,9 @@ func readAndReserve(
 	return exchanges, nil
 }
 
-// needsRequest reports whether a chat turn's request body must be read to build its search snippets, because the best
-// match may be in a tool result there. The body is skipped only for the first matching turn, and only if all its
-// snippets come from its input. Later turns always need the body, because in a loop of tool calls they all have the
-// same input.
+// needsRequest reports whether a chat turn's request body must be read for its search snippets, because the best match
+// may be in a tool result there. The body is skipped only for the first matching turn, and only if all its snippets
+// come from its input. Later turns always need the body, because in a loop of tool calls they share the same input.
 func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
 	isElsewhere := func(snippet table.Snippet) bool { return snippet.Place != "input" }
 	return x.ConversationID != "" && (turn.followsMatch || slices.ContainsFunc(snippets, isElsewhere))

@@ -214,8 +214,7 @@ func (p *Partition) openConversations(ctx context.Context, ids []string) (rowset
 		return p.open(ctx)
 	}
 	mayContain, err := p.MayContainConversations(ctx, ids)
-	// If MayContainConversations failed because the file was replaced, open the partition anyway, to get its current
-	// rows.
+	// If MayContainConversations failed because the file was replaced, open the partition anyway for its current rows.
 	if mayContain || isReplaced(err) {
 		return p.open(ctx)
 	}

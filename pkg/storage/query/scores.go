@@ -72,8 +72,7 @@ func (j *scoreJoin) addScores(ctx context.Context, requiresScore bool) error {
 			return err
 		}
 		if len(sources) > 0 && requiresScore {
-			// Prefetch scores only if the filter needs them, and only their first partition. After compaction, there is
-			// usually just one.
+			// Prefetch scores only if the filter needs them, and only their first partition. Compaction usually leaves just one.
 			partition.Download = joinDownloads(partition.Download, sources[0].Download)
 		}
 		if len(sources) > 0 || !requiresScore {

@@ -95,8 +95,7 @@ func (s *selector) run(ctx context.Context) error {
 	}
 }
 
-// yieldRemaining yields the exchanges after the last one returned. It reads them in windows of consecutive days, with
-// one snapshot per window.
+// yieldRemaining yields the exchanges after the last one returned, with one snapshot per window of consecutive days.
 func (s *selector) yieldRemaining(ctx context.Context) error {
 	windows, err := s.remainingWindows(ctx)
 	if err != nil {

@@ -43,8 +43,7 @@ const (
 	// LimitGap means that a gap in the sequence numbers spans midnight. The missing events are counted on another day,
 	// but may belong to this one.
 	LimitGap ProofLimit = "gap"
-	// LimitCorrupt means that a stored row was lost, and that it could belong to any service. The loss is counted in a
-	// summary without a service name.
+	// LimitCorrupt means that a stored row of an unknown service was lost. A summary without a service name counts it.
 	LimitCorrupt ProofLimit = "corrupt"
 	// LimitDamaged means that a query could not read a file of the day.
 	LimitDamaged ProofLimit = "damaged"

@@ -79,8 +79,7 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 		err = w.walk(ctx)
 	}
 	if err == nil {
-		// Passing no exchanges finishes any score deletions that an earlier erasure left incomplete. The exchanges of those
-		// scores may already be gone.
+		// Passing no exchanges finishes an earlier erasure's score deletions, even if the scores' exchanges are gone.
 		err = w.eraseScores(ctx, nil)
 	}
 	if err == nil {

@@ -194,8 +194,7 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 		if err != nil {
 			return err
 		}
-		// Also look up the linked rows across all teams, but only to report rows that are not erased. Another team's rows
-		// must not affect what is erased.
+		// Also look up other teams' linked rows, but only to report them as not erased. They must not affect what is erased.
 		wider := chains
 		if w.isConfined() {
 			if wider, err = hop.Find(ctx, w.Querier, some, nil); err != nil {

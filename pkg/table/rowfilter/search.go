@@ -97,8 +97,7 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 	isReadable := func(text string) bool {
 		return !slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(text) })
 	}
-	// isPlain reports whether a string in a binary tensor is fully searchable. A search does not decode base64 in
-	// tensors.
+	// isPlain reports whether a binary tensor's string is fully searchable. Searches do not decode base64 in tensors.
 	isPlain := func(text string) bool { return isReadable(text) && !search.HasBlob(text) }
 	isCutOff := func(v table.Value) bool { return len(v.Text) >= table.MaxSearchTextBytes }
 	cutOff, err := set.Match(ctx, table.MustColumn("search_text"), rows, isCutOff)

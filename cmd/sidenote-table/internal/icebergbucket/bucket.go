@@ -202,8 +202,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 	return slices.CompactFunc(objects, func(a, b objstore.Object) bool { return a.Name == b.Name }), nil
 }
 
-// ListDirectories implements objstore.Bucket. It returns a directory for every day in each Iceberg manifest's date
-// range, so some of the directories may be empty.
+// ListDirectories implements objstore.Bucket. It lists every day in each Iceberg manifest's range, even empty days.
 func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
 	directories, err := b.fallback.ListDirectories(ctx, prefix)
 	if err != nil || !mayMatchBlocks(prefix) {
@@ -310,8 +309,7 @@ func (s *Storage) TransferOwnership(ctx context.Context, from, to string) (strin
 	return s.outside.TransferOwnership(ctx, from, to)
 }
 
-// Journal implements objstore.Storage. The journal is kept in the fallback bucket, so that it is not exposed to the
-// analysts who can read the catalog.
+// Journal implements objstore.Storage. The fallback bucket holds the journal, hidden from the catalog's readers.
 func (s *Storage) Journal() objstore.Journal {
 	return s.outside.Journal()
 }

@@ -54,9 +54,8 @@ func (b *Bucket) Diverted() uint64 {
 	return b.diverted.Load()
 }
 
-// divertIfIsolated stores the blocks of a flush in the fallback bucket if their table keeps failing while another one
-// works. Otherwise one team's broken table would hold up the flush for all teams. In a general outage, it returns
-// cause.
+// divertIfIsolated stores a flush's blocks in the fallback bucket if their table keeps failing while another works.
+// Otherwise one team's broken table would stall the flush for all teams. In a general outage, it returns cause.
 func (b *Bucket) divertIfIsolated(ctx context.Context, tableName string, uploads []*upload, cause error) error {
 	if _, isCallersFault := table.AsUnreadable(cause); isCallersFault || ctx.Err() != nil {
 		return cause

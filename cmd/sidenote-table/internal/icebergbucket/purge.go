@@ -68,8 +68,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		if team, keptID, err = b.dropHistory(ctx, team, grace); err != nil {
 			return err
 		}
-		// If no snapshot expired, skip the purge of metadata files. After blocks are merged, this saves one bucket listing
-		// for each replaced block.
+		// If no snapshot expired, skip the metadata purge. After a merge, this saves one bucket listing per replaced block.
 		isPurged = grace > 0 && team.MetadataLocation() == before
 	}
 

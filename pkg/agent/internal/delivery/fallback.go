@@ -21,9 +21,8 @@ const serverErrorsBeforeFallback = 3
 type structuredFallback struct {
 	// serverErrors counts the 5xx responses in binary mode.
 	serverErrors int
-	// isAllowed is true if the attempt in flight may resend the event in structured mode after a 5xx. It is decided when
-	// the attempt starts: an attempt that began during an outage can fail after the outage, through no fault of the
-	// event.
+	// isAllowed is true if the attempt in flight may resend the event in structured mode after a 5xx. It is set when the
+	// attempt starts: an attempt that began during an outage can fail after the outage, through no fault of the event.
 	isAllowed bool
 	isUsed    bool
 }

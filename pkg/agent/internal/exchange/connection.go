@@ -36,8 +36,7 @@ type connection struct {
 	// request is the synthetic HTTP request for each exchange on the connection. contentType is used for each response.
 	request     *http.Request
 	contentType string
-	// response holds the status and headers of the response to the connection's initial request. It is nil until
-	// they arrive.
+	// response holds the status and headers of the response to the connection's initial request, or nil until they arrive.
 	response atomic.Pointer[responseHead]
 	// hasClientLeft is true once the client has closed its side.
 	hasClientLeft atomic.Bool

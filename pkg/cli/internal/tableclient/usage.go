@@ -68,8 +68,7 @@ func chooseSummaries(summaries []completeness.Summary) []completeness.Summary {
 		return cmp.Or(
 			completeness.Compare(a, b),
 			b.CountedUntil.Compare(a.CountedUntil),
-			// On a tie, prefer the summary with fewer missing events. Its server may have received a late event that the
-			// other servers do not know of yet.
+			// On a tie, prefer the summary with fewer missing events. Its server may be the only one to know of a late event.
 			cmp.Compare(a.Missing, b.Missing),
 		)
 	})

@@ -5,9 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package replaycache keeps the results of recent replays in memory, for the web UI.
 //
-// All replays, including the running ones, share one budget in bytes. When it is exceeded, results are evicted from the
-// oldest replay, starting with those that differ least from the recorded response. A finished replay with no results
-// left is dropped next.
+// All replays, including running ones, share one byte budget. If it is exceeded, results are evicted from the oldest
+// replay, starting with those closest to the recorded response. A finished replay without results is dropped next.
 package replaycache
 
 import (

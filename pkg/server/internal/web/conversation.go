@@ -28,8 +28,7 @@ func conversationPath(id string) string {
 	return "/conversation/" + url.PathEscape(id)
 }
 
-// conversationURL returns the URL of a conversation's page. at is the time of one of its turns, and tells the page on
-// which day to start searching for the others.
+// conversationURL returns the URL of a conversation's page. at is one turn's time, where the search for others starts.
 func conversationURL(filter urlFilter, id string, at time.Time) string {
 	return filter.url(conversationPath(id), dayParameter, at.UTC().Format(time.DateOnly))
 }

@@ -90,8 +90,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("read a temporary file: %w", err)
 	}
 
-	// If requests were left out, say so in the file name, as in "-90-of-100". A download has no other place for a
-	// warning.
+	// If requests were left out, say so in the file name, as in "-90-of-100". A download has nowhere else to warn.
 	name := chosen.FileName
 	if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(summary.Exchanges) + "-of"

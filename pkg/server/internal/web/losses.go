@@ -27,8 +27,7 @@ type lossesView struct {
 	// Service is the service that the page is filtered to, or empty for all services.
 	Service   string
 	Summaries []completeness.Summary
-	// VolumeDays lists the days whose events may have been lost with a storage volume. Such a loss can also affect
-	// services that are not in Summaries.
+	// VolumeDays lists the days whose events may have been lost with a storage volume, even for services not in Summaries.
 	VolumeDays            []string
 	ModelsURL, AllTimeURL string
 }

@@ -38,8 +38,7 @@ type usageChart struct {
 type revisionMark struct {
 	link `json:"-"`
 	Time time.Time `json:"-"`
-	// At is the mark's position on the time axis, and Number is its label. Marks that are close together get the same
-	// position and number.
+	// At is the mark's position on the time axis, and Number is its label. Nearby marks share a position and number.
 	At     time.Time `json:"at"`
 	Number int       `json:"number"`
 }

@@ -307,8 +307,7 @@ func (s *Set) All() []*Entry {
 	return s.take(func(*entryState) bool { return true })
 }
 
-// TakeNew returns the scores that were added since the last call, and the scores for which an exchange with a matching
-// ID has arrived since then. It omits ambiguous scores.
+// TakeNew returns the unambiguous scores that were added, or whose ID matched a new exchange, since the last call.
 func (s *Set) TakeNew() []*Entry {
 	return s.take(func(e *entryState) bool {
 		wasNew := e.isNew
