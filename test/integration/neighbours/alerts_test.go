@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -82,7 +83,13 @@ func TestAlertsOnMissingEvents(t *testing.T) {
 			}
 		}
 	}
-	sendDueEvents()
+	// The backdated events are overdue when they arrive. Until the first server has flushed them, the second one
+	// rightly takes their sidecar for silent.
+	isHeard := regexp.MustCompile(`sidenote_table_silent_agents\{.*service="lossy"\} 0\n`)
+	agenttest.Eventually(t, "the second server to know the first one's events", func() bool {
+		sendDueEvents()
+		return isHeard.MatchString(getWithRetry(t, "http://"+addresses[1]+"/metrics"))
+	})
 
 	query := startPrometheusWithRules(t, prometheus, fmt.Sprintf(alertsConfigFormat, addresses[0], addresses[1]))
 	agenttest.EventuallyWithin(t, 5*time.Minute, "two firing alerts", func() bool {
