@@ -114,10 +114,14 @@ var tritonCalls = map[string]tritonCall{
 		},
 		wantClosed: []string{"decoupled : SLOW (pairing)"},
 	},
-	"both, pipelined with IDs, the final flag and deflate": {
-		Requests:    []tritonRequest{decoupled("1", "a|slow|b", 4), ordinary("2", compressible), decoupled("3", "c|d", 3)},
+	"decoupled, pipelined with IDs, the final flag and deflate": {
+		Requests: []tritonRequest{
+			decoupled("1", "a|slow|b", 4), decoupled("2", compressible, 2), decoupled("3", "c|d", 3),
+		},
 		IsPipelined: true, AsksForFinal: true, Compression: "deflate",
-		wantOpen: []string{"decoupled a|slow|b: ASLOWB", compressibleRow, "decoupled c|d: CD"},
+		wantOpen: []string{
+			"decoupled a|slow|b: ASLOWB", strings.Replace(compressibleRow, "ordinary", "decoupled", 1), "decoupled c|d: CD",
+		},
 	},
 	"triton_grpc_error": {
 		Requests: []tritonRequest{ordinary("1", "a"), decoupled("2", "b|slow|fail", 3)},
