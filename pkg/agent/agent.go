@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
@@ -110,7 +111,9 @@ type Agent struct {
 	ready atomic.Bool
 	// lacksKeyPair is true while the agent waits for its first valid certificate and key.
 	lacksKeyPair atomic.Bool
-	// preStopped signals watchPreStop that preStop was called.
+	// readinessDials lets concurrent probes share one connection to the model server.
+	readinessDials singleflight.Group
+	// preStopped signals watchPreStop that PreStop was called.
 	preStopped chan struct{}
 	// draining is closed by Drain.
 	draining  chan struct{}
@@ -138,27 +141,12 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		PollInterval:    env.PollInterval,
 		DrainTimeout:    env.DrainTimeout,
 	})
-	proxyConfig := proxy.Config{
-		Target:        config.Target,
-		WrapTransport: eventCapture.Transport,
-		MaxRequests:   min(requestLimitForMemory(eventCapture.Status().MemoryLimit), maxModelConns),
-		MaxConns:      maxClientConns,
-		IsProbe:       func(r *http.Request) bool { return exchange.IsProbe(r, config.ProbePath) },
-	}
-	if env.ExternalTarget != nil {
-		proxyConfig.VerifyTLS = true
-		proxyConfig.WrapTransport = func(next http.RoundTripper) http.RoundTripper {
-			return eventCapture.Transport(env.ExternalTarget(next))
-		}
-	}
-
 	servingStopped, stopServing := context.WithCancel(context.Background())
-	return &Agent{
+	agent := &Agent{
 		config:   config,
 		env:      env,
 		logger:   env.Logger,
 		capture:  eventCapture,
-		proxy:    proxy.New(proxyConfig, env.Logger),
 		keyPair:  &keyPair{dir: config.TLSDir, logger: env.Logger},
 		draining: make(chan struct{}),
 
@@ -166,6 +154,23 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		servingStopped: servingStopped,
 		stopServing:    stopServing,
 	}
+
+	proxyConfig := proxy.Config{
+		Target:        config.Target,
+		WrapTransport: eventCapture.Transport,
+		MaxRequests:   min(requestLimitForMemory(eventCapture.Status().MemoryLimit), maxModelConns),
+		MaxConns:      maxClientConns,
+		IsProbe:       func(r *http.Request) bool { return exchange.IsProbe(r, config.ProbePath) },
+		CheckReady:    agent.CheckReady,
+	}
+	if env.ExternalTarget != nil {
+		proxyConfig.VerifyTLS = true
+		proxyConfig.WrapTransport = func(next http.RoundTripper) http.RoundTripper {
+			return eventCapture.Transport(env.ExternalTarget(next))
+		}
+	}
+	agent.proxy = proxy.New(proxyConfig, env.Logger)
+	return agent
 }
 
 // requestLimitForMemory returns how many in-flight requests fit within GOMEMLIMIT after subtracting the memory for
@@ -194,7 +199,7 @@ func (a *Agent) Run(ctx context.Context) error {
 
 	adminCtx, stopAdmin := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAdmin()
-	background.Go(func() { admin.Serve(adminCtx, adminListener, a.Status, a.preStop, a.logger) })
+	background.Go(func() { admin.Serve(adminCtx, adminListener, a, a.logger) })
 	background.Go(func() { a.watchPreStop(adminCtx) })
 
 	captureCtx, stopCapture := context.WithCancel(context.WithoutCancel(ctx))
@@ -272,12 +277,12 @@ func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) (id
 	return idleFor, nil
 }
 
-// preStop signals that the pod is terminating, so that keep-alives are disabled. It returns immediately.
+// PreStop signals that the pod is terminating, so that keep-alives are disabled. It returns immediately.
 //
 // A Service keeps routing an open connection to the same pod. Clients are connected to the sidecar, so their
 // connections stay open when the model server stops, and each would fail a request. SIGTERM comes too late to prevent
 // this: a native sidecar gets it only after the model server has exited.
-func (a *Agent) preStop() {
+func (a *Agent) PreStop() {
 	// Behind queue-proxy, do nothing: it drains its own clients, and could not reconnect to another pod.
 	isBehindQueueProxy := a.env.Revision != "" || a.config.ListensOnLoopback()
 	if isBehindQueueProxy {
@@ -289,7 +294,7 @@ func (a *Agent) preStop() {
 	}
 }
 
-// watchPreStop disables keep-alives for preStopPeriod after each call of preStop, until ctx is done.
+// watchPreStop disables keep-alives for preStopPeriod after each call of PreStop, until ctx is done.
 func (a *Agent) watchPreStop(ctx context.Context) {
 	for {
 		select {
@@ -307,7 +312,7 @@ func (a *Agent) watchPreStop(ctx context.Context) {
 // Drain starts a graceful shutdown and returns immediately. The agent keeps serving until requests stop arriving, then
 // delivers the remaining events, and then Run returns.
 func (a *Agent) Drain() {
-	a.preStop()
+	a.PreStop()
 	a.drainOnce.Do(func() { close(a.draining) })
 }
 
@@ -328,6 +333,25 @@ func (a *Agent) Status() admin.Status {
 	status.OpenRequests = int64(openRequests)
 	status.RequestLimit = int64(a.proxy.MaxInFlight())
 	return status
+}
+
+// CheckReady returns an error until the agent has opened its port, and afterwards whenever the model server accepts no
+// connection. It is the sidecar's stand-in for a TCP probe of the model server, so it needs no request slot.
+func (a *Agent) CheckReady() error {
+	switch {
+	case a.lacksKeyPair.Load():
+		return errors.New("waiting for a valid certificate and key in --tls-dir")
+	case !a.ready.Load():
+		return errors.New("waiting for the model server at " + a.config.Target.Host)
+	case a.env.ExternalTarget != nil:
+		return nil
+	}
+
+	_, err, _ := a.readinessDials.Do("", func() (any, error) { return nil, a.dialModel(context.Background()) })
+	if err != nil {
+		return fmt.Errorf("connect to the model server: %w", err)
+	}
+	return nil
 }
 
 // listenForRequests opens the proxy port, with TLS if it is configured.

@@ -111,3 +111,46 @@ func TestImitatedProbesAreLimited(t *testing.T) {
 		t.Errorf("got %d requests at the model server, want %d", got, want)
 	}
 }
+
+// probeStatuses returns the status codes of /readyz, and of the network probe that KServe gives its agent.
+func probeStatuses(h *agenttest.Harness) [2]int {
+	readyz, _ := h.AdminGet("/readyz")
+	response, _ := h.Do(http.MethodGet, "/", http.Header{"K-Network-Probe": {"queue"}}, nil)
+	return [2]int{readyz, response.StatusCode}
+}
+
+func TestReadinessFollowsRestartingModel(t *testing.T) {
+	address, _ := reservePort(t)
+	model := agenttest.ServeAt(t, address, agenttest.Predictor())
+	h := newHarness(t, agenttest.WithArgs("--target=http://"+address))
+	h.Post(predictPath, "{}")
+
+	steps := []struct {
+		name   string
+		action func()
+		want   int
+	}{
+		{name: "running", action: func() {}, want: http.StatusOK},
+		{name: "exited", action: model.Close, want: http.StatusServiceUnavailable},
+		{name: "back", action: func() { agenttest.ServeAt(t, address, agenttest.Predictor()) }, want: http.StatusOK},
+	}
+	for _, step := range steps {
+		step.action()
+		if got := probeStatuses(h); got != [2]int{step.want, step.want} {
+			t.Errorf("model %s: got statuses %v, want %d for both probes", step.name, got, step.want)
+		}
+		if status, _ := h.AdminGet("/healthz"); status != http.StatusOK {
+			t.Errorf("model %s: got status %d for /healthz, want 200", step.name, status)
+		}
+	}
+}
+
+// So many requests wait that the proxy port accepts no further connection.
+func TestReadyzPassesWhileRequestsQueueUp(t *testing.T) {
+	h, _ := newBusyHarness(t)
+	startHangingRequests(t, h, 3*busyRequestLimit, "client")
+
+	if status, body := h.AdminGet("/readyz"); status != http.StatusOK {
+		t.Errorf("got %d %q, want 200", status, body)
+	}
+}

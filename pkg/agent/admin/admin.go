@@ -45,7 +45,8 @@ type Status struct {
 	Time time.Time `json:"time,omitzero"`
 	// Revision is the Knative Revision of the pod, or empty.
 	Revision string `json:"revision"`
-	// Ready is true once the model server has accepted a connection and the agent has opened its proxy port.
+	// Ready is true once the model server has accepted a connection and the agent has opened its proxy port. Unlike
+	// /readyz, the field stays true if the model server exits later.
 	Ready bool `json:"ready"`
 	// LacksCertificate is true while the agent is not ready because it has not yet found a valid certificate and key.
 	LacksCertificate bool `json:"lacksCertificate,omitempty"`
@@ -129,11 +130,20 @@ func (s SettingsStatus) failedPolls() uint64 {
 	return s.Polls.ConsecutiveErrors
 }
 
-// Serve serves /healthz, /readyz, /metrics, /status and /prestop on listener until ctx is done. getStatus and preStop
-// must be safe for concurrent use. Any pod can request /prestop, so preStop must be harmless in a running pod.
-func Serve(ctx context.Context, listener net.Listener, getStatus func() Status, preStop func(), logger *zap.Logger) {
-	serve(ctx, listener, getStatus, logger, func(getStatus func() Status) http.Handler {
-		return newHandler(getStatus, preStop)
+// Sidecar is what the admin port reports on and controls. Its methods must be safe for concurrent use.
+type Sidecar interface {
+	Status() Status
+	// CheckReady returns why a request would fail at the moment, or nil. Any pod can read the error.
+	CheckReady() error
+	// PreStop signals that the pod is terminating. Any pod can request /prestop, so the call must be harmless in a
+	// running pod.
+	PreStop()
+}
+
+// Serve serves /healthz, /readyz, /metrics, /status and /prestop on listener until ctx is done.
+func Serve(ctx context.Context, listener net.Listener, sidecar Sidecar, logger *zap.Logger) {
+	serve(ctx, listener, sidecar.Status, logger, func(getStatus func() Status) http.Handler {
+		return newHandler(sidecar, getStatus)
 	})
 }
 
@@ -179,19 +189,16 @@ func serve(
 	}
 }
 
-func newHandler(getStatus func() Status, preStop func()) http.Handler {
+func newHandler(sidecar Sidecar, getStatus func() Status) http.Handler {
 	mux := newStatusMux(getStatus)
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		switch status := getStatus(); {
-		case status.LacksCertificate:
-			http.Error(w, "waiting for a valid certificate and key in --tls-dir", http.StatusServiceUnavailable)
-		case !status.Ready:
-			http.Error(w, "waiting for the model server at "+status.Model, http.StatusServiceUnavailable)
+		if err := sidecar.CheckReady(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})
 	// A lifecycle hook can only send a GET.
-	mux.HandleFunc("GET /prestop", func(http.ResponseWriter, *http.Request) { preStop() })
+	mux.HandleFunc("GET /prestop", func(http.ResponseWriter, *http.Request) { sidecar.PreStop() })
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		writeMetrics(w, getStatus())

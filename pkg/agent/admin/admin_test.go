@@ -7,6 +7,7 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"encoding/json"
 	"io"
 	"net"
@@ -26,6 +27,20 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
+// fakeSidecar is a sidecar whose readiness is the field Ready of its status.
+type fakeSidecar func() admin.Status
+
+func (f fakeSidecar) Status() admin.Status { return f() }
+
+func (fakeSidecar) PreStop() {}
+
+func (f fakeSidecar) CheckReady() error {
+	if status := f(); !status.Ready {
+		return errors.New("waiting for the model server at " + status.Model)
+	}
+	return nil
+}
+
 // startServer runs an admin server until the test finishes and returns its address.
 func startServer(t *testing.T, getStatus func() admin.Status, logOptions ...zap.Option) string {
 	t.Helper()
@@ -38,7 +53,7 @@ func startServer(t *testing.T, getStatus func() admin.Status, logOptions ...zap.
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		admin.Serve(ctx, listener, getStatus, func() {}, zaptest.NewLogger(t).WithOptions(logOptions...))
+		admin.Serve(ctx, listener, fakeSidecar(getStatus), zaptest.NewLogger(t).WithOptions(logOptions...))
 	}()
 	t.Cleanup(func() {
 		cancel()

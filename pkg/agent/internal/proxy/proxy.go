@@ -49,6 +49,8 @@ type Proxy struct {
 	target *url.URL
 	logger *zap.Logger
 
+	checkReady func() error
+
 	// transport connects to the model server, through Config.WrapTransport.
 	transport http.RoundTripper
 
@@ -85,6 +87,8 @@ type Config struct {
 	MaxConns    int
 	// IsProbe recognizes health probes. A few of them may exceed MaxRequests, so that a busy pod stays ready.
 	IsProbe func(*http.Request) bool
+	// CheckReady decides the response to a network probe: 503 for an error, and otherwise 200.
+	CheckReady func() error
 }
 
 // New returns a proxy that is ready to Serve.
@@ -98,6 +102,7 @@ func New(config Config, logger *zap.Logger) *Proxy {
 		probeSlots:     make(chan struct{}, maxProbes),
 		connSlots:      make(chan struct{}, config.MaxConns),
 		isProbe:        config.IsProbe,
+		checkReady:     config.CheckReady,
 		cancelRequests: cancelRequests,
 	}
 
@@ -149,8 +154,11 @@ func (p *Proxy) Serve(listener net.Listener) error {
 // ServeHTTP responds to network probes itself and forwards all other requests to the model server.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get(probeHeaderName) == probeHeaderValue {
-		// KServe configures this request as the kubelet's probe of its agent. The proxy port opens only after the model
-		// server is up, so there is nothing else to check.
+		// KServe configures this request as the kubelet's probe of its agent.
+		if err := p.checkReady(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
 		_, _ = io.WriteString(w, probeHeaderValue)
 		return
 	}
