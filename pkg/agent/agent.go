@@ -40,8 +40,8 @@ const (
 	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy
 	// might still forward a request.
 	quietPeriod = 500 * time.Millisecond
-	// If other hosts can connect to the agent's port, quietPeriod is replaced by directQuietPeriod outside a pod,
-	// queueProxyQuietPeriod on Knative, and podQuietPeriod in any other pod.
+	// If other hosts can connect to the agent's port and the control plane did not inject the agent, quietPeriod is
+	// replaced by directQuietPeriod outside a pod, queueProxyQuietPeriod on Knative, and podQuietPeriod in any other pod.
 	directQuietPeriod = 5 * time.Second
 	// podQuietPeriod is the quiet period in a pod, whose clients keep sending requests until they learn that it is
 	// terminating. It is shorter than the default grace period, so that the final report is sent before SIGKILL.
@@ -162,6 +162,8 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		MaxConns:      maxClientConns,
 		IsProbe:       func(r *http.Request) bool { return exchange.IsProbe(r, config.ProbePath) },
 		CheckReady:    agent.CheckReady,
+		// An injected sidecar must not expose a model server that listens only on loopback.
+		KeepLocalAddress: config.HasController(),
 	}
 	if env.ExternalTarget != nil {
 		proxyConfig.VerifyTLS = true
@@ -433,7 +435,6 @@ func (a *Agent) dialModel(ctx context.Context) error {
 // returns the start of the final period without requests.
 func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 	if a.config.ListensOnLoopback() {
-		// A short wait is enough, because Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
 		return a.waitForQuietPeriod(ctx, quietPeriod)
 	}
 
@@ -446,10 +447,14 @@ func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 		a.waitForModelExit(ctx)
 	}()
 
-	// Keep serving until requests stop arriving. An agent that KServe injects lacks a preStop hook, so it can get
-	// SIGTERM long before the model server does. The model server keeps the pod alive anyway.
+	// Keep serving until requests stop arriving.
 	switch {
+	case a.config.HasController():
+		// The sidecar is in a Knative template, so a preStop hook has delayed SIGTERM until queue-proxy was drained.
+		return a.waitForQuietPeriod(ctx, quietPeriod)
 	case a.env.Revision != "":
+		// An agent that KServe injects lacks that hook, so it can get SIGTERM long before the model server does. The
+		// model server keeps the pod alive anyway.
 		return a.waitForQuietPeriod(ctx, queueProxyQuietPeriod)
 	case a.env.InPod:
 		return a.waitForQuietPeriod(ctx, podQuietPeriod)

@@ -41,8 +41,8 @@ const (
 type Config struct {
 	// Target is the URL of the model server, without a path. An https URL must have a loopback IP address as its host.
 	Target *url.URL
-	// Listen is the IP address that Port binds to. The default is the loopback address, because queue-proxy is
-	// normally the only client. Empty means all interfaces.
+	// Listen is the IP address that Port binds to. The default is the loopback address. Empty means all
+	// interfaces.
 	Listen string
 	// Port is the port that proxies requests to the model server. 0 picks a free port.
 	Port int
@@ -112,7 +112,8 @@ func (c *Config) ListensOnLoopback() bool {
 	return c.Listen == "localhost" || net.ParseIP(c.Listen).IsLoopback()
 }
 
-// HasController reports whether a controller writes the arguments and the dynamic settings. Otherwise a person does.
+// HasController reports whether the control plane has injected the agent into a Knative Service, and so writes the
+// arguments and the dynamic settings. Otherwise a person or KServe does.
 func (c *Config) HasController() bool {
 	return c.SettingsURL != "" && !strings.HasPrefix(c.SettingsURL, "file:")
 }

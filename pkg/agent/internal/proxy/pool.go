@@ -28,8 +28,7 @@ func allowsReuse(response *http.Response) bool {
 // a connection to the next request before the caller has seen the end of the response.
 type connPool struct {
 	// dialer only opens connections. Its own pool is not used.
-	dialer          *http.Transport
-	scheme, address string
+	dialer *http.Transport
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -41,6 +40,8 @@ type connPool struct {
 
 type idleConn struct {
 	*http.ClientConn
+	// host is the URL's host for which the connection was opened. One server can have several addresses.
+	host  string
 	since time.Time
 }
 
@@ -55,9 +56,10 @@ func (p *connPool) RoundTrip(r *http.Request) (response *http.Response, err erro
 		}
 	}()
 
-	conn, found := p.takeIdle()
+	host := r.URL.Host
+	conn, found := p.takeIdle(host)
 	if !found {
-		if conn, err = p.dialer.NewClientConn(r.Context(), p.scheme, p.address); err != nil {
+		if conn, err = p.dialer.NewClientConn(r.Context(), r.URL.Scheme, DialAddress(r.URL)); err != nil {
 			return nil, err
 		}
 	}
@@ -68,18 +70,21 @@ func (p *connPool) RoundTrip(r *http.Request) (response *http.Response, err erro
 	case response.StatusCode == http.StatusSwitchingProtocols:
 		// After an upgrade, the caller owns the connection through response.Body, so it never returns to the pool.
 	case allowsReuse(response):
-		response.Body = &connBody{ReadCloser: response.Body, release: func() { p.put(conn) }}
+		response.Body = &connBody{ReadCloser: response.Body, release: func() { p.put(conn, host) }}
 	default:
 		response.Body = &connBody{ReadCloser: response.Body, release: func() { conn.Close() }}
 	}
 	return response, err
 }
 
-// takeIdle removes and returns the open connection that was used last.
-func (p *connPool) takeIdle() (conn *http.ClientConn, found bool) {
+// takeIdle removes and returns the open connection to host that was used last.
+func (p *connPool) takeIdle(host string) (conn *http.ClientConn, found bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for last := len(p.idle) - 1; last >= 0 && !p.idle[last].isExpired(); last-- {
+		if p.idle[last].host != host {
+			continue
+		}
 		conn = p.idle[last].ClientConn
 		p.idle = slices.Delete(p.idle, last, last+1)
 		if conn.Err() == nil {
@@ -90,14 +95,14 @@ func (p *connPool) takeIdle() (conn *http.ClientConn, found bool) {
 }
 
 // put keeps a connection for the next request, unless its last exchange is unfinished or has closed it.
-func (p *connPool) put(conn *http.ClientConn) {
+func (p *connPool) put(conn *http.ClientConn, host string) {
 	if conn.Available() == 0 {
 		conn.Close()
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.idle = append(p.idle, idleConn{ClientConn: conn, since: time.Now()})
+	p.idle = append(p.idle, idleConn{ClientConn: conn, host: host, since: time.Now()})
 	p.scheduleCleanupLocked()
 }
 

@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 const (
@@ -49,7 +51,8 @@ type Proxy struct {
 	target *url.URL
 	logger *zap.Logger
 
-	checkReady func() error
+	keepLocalAddress bool
+	checkReady       func() error
 
 	// transport connects to the model server, through Config.WrapTransport.
 	transport http.RoundTripper
@@ -77,6 +80,9 @@ type Proxy struct {
 type Config struct {
 	// Target has the scheme and host of the model server.
 	Target *url.URL
+	// KeepLocalAddress forwards a request to the IP address that it arrived at, with the port of Target. For example, a
+	// request to 10.1.2.3:9081 goes to 10.1.2.3:8080, which a model server refuses if it listens only on 127.0.0.1.
+	KeepLocalAddress bool
 	// VerifyTLS verifies the certificate of an https Target. A model server in the same pod may have one that is valid
 	// only for the pod's name, not for the loopback address.
 	VerifyTLS bool
@@ -102,8 +108,10 @@ func New(config Config, logger *zap.Logger) *Proxy {
 		probeSlots:     make(chan struct{}, maxProbes),
 		connSlots:      make(chan struct{}, config.MaxConns),
 		isProbe:        config.IsProbe,
-		checkReady:     config.CheckReady,
 		cancelRequests: cancelRequests,
+
+		keepLocalAddress: config.KeepLocalAddress,
+		checkReady:       config.CheckReady,
 	}
 
 	// IdleTimeout is deliberately unset. If the proxy closed an idle connection, a request that the client was sending
@@ -172,6 +180,15 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	request := &proxiedRequest{proxy: p, writer: &responseWriter{ResponseWriter: w}, inbound: r}
 	request.forward()
+}
+
+// upstreamHost returns the host and port to which a request is forwarded. See Config.KeepLocalAddress.
+func (p *Proxy) upstreamHost(r *http.Request) string {
+	local, isTCP := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	if !p.keepLocalAddress || !isTCP {
+		return p.target.Host
+	}
+	return net.JoinHostPort(local.AddrPort().Addr().Unmap().String(), egress.Port(p.target))
 }
 
 // DisableKeepAlives makes clients reconnect until ctx is done, so that a Service can send them to another pod. Every

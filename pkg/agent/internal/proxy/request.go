@@ -79,7 +79,7 @@ func (p *proxiedRequest) forward() {
 // to the model server to validate what the client sent.
 func (p *proxiedRequest) rewriteRequest(r *httputil.ProxyRequest) {
 	r.Out.URL.Scheme = p.proxy.target.Scheme
-	r.Out.URL.Host = p.proxy.target.Host
+	r.Out.URL.Host = p.proxy.upstreamHost(r.In)
 	r.Out.Host = r.In.Host
 
 	r.Out.URL.RawQuery = r.In.URL.RawQuery

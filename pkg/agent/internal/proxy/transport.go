@@ -56,7 +56,7 @@ func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport 
 		http2.Protocols.SetUnencryptedHTTP2(true)
 	}
 	return &upstreamTransport{
-		http1:  &connPool{dialer: http1, scheme: config.Target.Scheme, address: DialAddress(config.Target)},
+		http1:  &connPool{dialer: http1},
 		http2:  http2,
 		logger: logger,
 	}
