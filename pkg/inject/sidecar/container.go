@@ -32,6 +32,9 @@ const (
 	// tokenLifetimeSeconds is the Kubernetes default. The kubelet rotates a token at 80% of its lifetime.
 	tokenLifetimeSeconds = 3600
 
+	// nonRootUID is the user of the agent's image.
+	nonRootUID = 65532
+
 	// portEnvName is the environment variable that holds the port that a model must listen on. Knative Serving sets it
 	// on the container that declares a port, and rejects that container if the user has set the variable.
 	portEnvName = "PORT"
@@ -69,11 +72,7 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 
 	undeclarePort(model, modelPort)
 	resolveProbePorts(pod.Containers, model, modelPort)
-	readinessProbe := moveReadinessProbe(model, modelPort)
-	if !a.MultiContainerProbing {
-		// Without multi-container-probing, Knative allows probes only on the serving container, which is now the sidecar.
-		removeProbes(model)
-	}
+	readinessProbe, startupProbe := moveProbes(model, modelPort, a.MultiContainerProbing)
 
 	agentConfig, _ := a.effectiveConfig() // CheckInjectable reports the error.
 	container := corev1.Container{
@@ -82,12 +81,15 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 		Env:                      runtimeEnv(agentConfig.Resources),
 		Ports:                    []corev1.ContainerPort{{Name: modelPort.Name, ContainerPort: v1beta1.AgentPort}},
 		Resources:                *agentConfig.Resources.DeepCopy(),
-		SecurityContext:          restrictedSecurityContext(),
+		SecurityContext:          restrictedSecurityContext(pod.SecurityContext),
 		ReadinessProbe:           readinessProbe,
+		StartupProbe:             startupProbe,
 		TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
 	}
 
 	flags := a.baseFlags()
+	// Knative names the serving container's port user-port, and PodMonitors reach the model by that name.
+	flags.Listen = ""
 	modelAddress := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(modelPort.ContainerPort)))
 	flags.Target = &url.URL{Scheme: "http", Host: modelAddress}
 	flags.ProbePath = forwardedProbePath(readinessProbe)
@@ -175,8 +177,14 @@ func runtimeEnv(resources corev1.ResourceRequirements) []corev1.EnvVar {
 
 // restrictedSecurityContext satisfies the "restricted" Pod Security Standard, regardless of the user's containers. It
 // leaves the UID to the pod, the image or the platform, because OpenShift rejects UIDs outside the namespace's range.
-func restrictedSecurityContext() *corev1.SecurityContext {
+// The exception is a pod that runs as root, in which the kubelet would not start the container. pod may be nil.
+func restrictedSecurityContext(pod *corev1.PodSecurityContext) *corev1.SecurityContext {
+	var runAsUser *int64
+	if pod != nil && pod.RunAsUser != nil && *pod.RunAsUser == 0 {
+		runAsUser = ptr.Int64(nonRootUID)
+	}
 	return &corev1.SecurityContext{
+		RunAsUser:                runAsUser,
 		AllowPrivilegeEscalation: ptr.Bool(false),
 		ReadOnlyRootFilesystem:   ptr.Bool(true),
 		RunAsNonRoot:             ptr.Bool(true),

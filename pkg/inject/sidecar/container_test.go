@@ -71,6 +71,10 @@ func TestAgentBecomesServingContainer(t *testing.T) {
 				t.Errorf("got target %s, want %s", got, wantTarget)
 			}
 
+			if got := parseAgentArgs(t, stored).Listen; got != "" {
+				t.Errorf("got listen address %s, want all interfaces, because the agent's port is named user-port", got)
+			}
+
 			model := modelContainer(template)
 			if len(model.Ports) > 0 {
 				t.Errorf("got model ports %v, want none", model.Ports)

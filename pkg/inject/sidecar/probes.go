@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar
 
 import (
+	"cmp"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,6 +15,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
+
+// maxStartupSeconds is how long the agent may take to open its admin port. It is Knative's default progress deadline.
+const maxStartupSeconds = 600
 
 // DisabledProbes describes, in alphabetical order, the probes that injection removed from the model container because
 // Knative Serving's multi-container-probing feature is disabled. It returns nil if the user accepted their removal
@@ -43,42 +47,95 @@ func DisabledProbes(template *Template) []string {
 	return probes
 }
 
-// moveReadinessProbe removes the model's readiness probe and returns it for use on the agent container. queue-proxy
-// runs the serving container's readiness probe, so a probe of the model's port is redirected to pass through the agent.
+// moveProbes returns the readiness and startup probes of the agent container, and removes from the model the probes
+// that it cannot keep. The startup probe may be nil.
 //
-// It returns nil if the model has no readiness probe, or if it is an exec probe, which can only run in the model
-// container. queue-proxy then falls back to a TCP check. Liveness and startup probes never move, because their purpose
-// is to make the kubelet restart the model.
-func moveReadinessProbe(model *corev1.Container, modelPort corev1.ContainerPort) *corev1.Probe {
-	probe := model.ReadinessProbe
-	if probe == nil || probe.Exec != nil {
+// queue-proxy runs the serving container's readiness probe, so that probe moves to the agent. Exec, liveness and
+// startup probes cannot move. Knative allows them on the model only with multi-container-probing.
+func moveProbes(
+	model *corev1.Container, modelPort corev1.ContainerPort, multiContainerProbing bool,
+) (readiness, startup *corev1.Probe) {
+	readiness = cmp.Or(model.ReadinessProbe.DeepCopy(), new(corev1.Probe))
+	switch {
+	case readiness.Exec == nil:
+		model.ReadinessProbe = nil
+	case multiContainerProbing:
+		// Knative's activator waits for the kubelet only if the serving container has an exec probe, or any container has
+		// a startup probe (getOrCreateRevisionWatcher in Knative 1.23). Otherwise it sends requests once the model listens.
+		startup = &corev1.Probe{
+			ProbeHandler:     adminProbeHandler("/healthz"),
+			PeriodSeconds:    1,
+			FailureThreshold: maxStartupSeconds,
+		}
+	default:
+		// The exec probe is dropped, so Knative's default takes its place.
+		readiness = &corev1.Probe{SuccessThreshold: 1}
+	}
+	redirectToAgent(readiness, modelPort)
+
+	if !multiContainerProbing {
+		model.LivenessProbe = nil
+		model.ReadinessProbe = nil
+		model.StartupProbe = nil
+	}
+	return readiness, startup
+}
+
+// redirectToAgent makes a probe of the model's port cover the agent too. HTTP and gRPC probes pass through the agent.
+// For any other, queue-proxy would only connect to the agent's port, which stays open while the model restarts. Such a
+// probe requests /readyz instead, for which the agent connects to the model.
+func redirectToAgent(probe *corev1.Probe, modelPort corev1.ContainerPort) {
+	switch {
+	case probe.HTTPGet != nil:
+		if probe.HTTPGet.Port.IntVal == modelPort.ContainerPort {
+			probe.HTTPGet.Port = intstr.FromInt32(v1beta1.AgentPort)
+		}
+	case probe.GRPC != nil:
+		if probe.GRPC.Port == modelPort.ContainerPort {
+			probe.GRPC.Port = v1beta1.AgentPort
+		}
+	case probe.TCPSocket == nil || probe.TCPSocket.Port.IntVal == modelPort.ContainerPort:
+		probe.ProbeHandler = adminProbeHandler("/readyz")
+	}
+}
+
+// redirectToModel is the inverse of redirectToAgent. It returns the model's probe for a probe of the agent container.
+// original is the model's probe before injection, or nil. It supplies what redirectToAgent has replaced.
+func redirectToModel(agentProbe, original *corev1.Probe) *corev1.Probe {
+	probe := agentProbe.DeepCopy()
+	if probe == nil {
 		return nil
 	}
-	model.ReadinessProbe = nil
+	original = cmp.Or(original.DeepCopy(), new(corev1.Probe))
 
-	port := httpOrTCPPort(probe)
-	switch {
-	case port != nil && port.IntVal == modelPort.ContainerPort:
-		*port = intstr.FromInt32(v1beta1.AgentPort)
-	case probe.GRPC != nil && probe.GRPC.Port == modelPort.ContainerPort:
-		probe.GRPC.Port = v1beta1.AgentPort
+	// Knative gives a probe without a port the model's port, also after that port has changed.
+	var modelPort intstr.IntOrString
+	if port := httpOrTCPPort(original); port != nil {
+		modelPort = *port
+	}
+	if probe.HTTPGet != nil && probe.HTTPGet.Port.IntVal == v1beta1.AgentAdminPort {
+		probe.ProbeHandler = corev1.ProbeHandler{TCPSocket: cmp.Or(original.TCPSocket, new(corev1.TCPSocketAction))}
+	}
+	if port := httpOrTCPPort(probe); port != nil && port.IntVal == v1beta1.AgentPort {
+		*port = modelPort
+	}
+	if probe.GRPC != nil && probe.GRPC.Port == v1beta1.AgentPort {
+		probe.GRPC.Port = cmp.Or(original.GRPC, new(corev1.GRPCAction)).Port
 	}
 	return probe
 }
 
+func adminProbeHandler(path string) corev1.ProbeHandler {
+	return corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: path, Port: intstr.FromInt32(v1beta1.AgentAdminPort)}}
+}
+
 // forwardedProbePath returns the path that queue-proxy requests for an HTTP probe of the agent's port. It is empty for
-// any other probe, and for nil.
+// any other probe.
 func forwardedProbePath(probe *corev1.Probe) string {
-	if probe == nil || probe.HTTPGet == nil || probe.HTTPGet.Port.IntVal != v1beta1.AgentPort {
+	if probe.HTTPGet == nil || probe.HTTPGet.Port.IntVal != v1beta1.AgentPort {
 		return ""
 	}
 	return "/" + strings.TrimPrefix(probe.HTTPGet.Path, "/")
-}
-
-func removeProbes(container *corev1.Container) {
-	container.LivenessProbe = nil
-	container.ReadinessProbe = nil
-	container.StartupProbe = nil
 }
 
 // resolveProbePorts replaces named and defaulted probe ports with numbers. Names and defaults stop resolving to the

@@ -41,9 +41,11 @@ spec:
 		`httpGet: {path: /r}`:              `httpGet: {path: /r, port: 9081}`,
 		`httpGet: {path: /r, port: http1}`: `httpGet: {path: /r, port: 9081}`,
 		`httpGet: {path: /r, port: 8081}`:  `httpGet: {path: /r, port: 8081}`,
-		`tcpSocket: {port: 8000}`:          `tcpSocket: {port: 9081}`,
+		`tcpSocket: {port: 8000}`:          `httpGet: {path: /readyz, port: 9082}`,
 		`grpc: {port: 8000}`:               `grpc: {port: 9081}`,
-		`exec: {command: ["true"]}`:        `tcpSocket: {}`,
+		`exec: {command: ["true"]}`:        `httpGet: {path: /readyz, port: 9082}`,
+		`tcpSocket: {}`:                    `httpGet: {path: /readyz, port: 9082}`,
+		`tcpSocket: {port: 8081}`:          `tcpSocket: {port: 8081}`,
 	}
 	for _, multiContainerProbing := range []string{"enabled", "disabled"} {
 		cluster := newTestCluster(t, "agent", map[string]string{"multi-container-probing": multiContainerProbing})
