@@ -96,6 +96,10 @@ rules:
 - apiGroups: ["bindings.sidenote.dev"]
   resources: ["loggerbindings", "clusterloggerbindings"]
   verbs: ["list", "watch"]
+# To find the digest of the model's image when the kn CLI pins the sidecar's.
+- apiGroups: ["serving.knative.dev"]
+  resources: ["revisions"]
+  verbs: ["get"]
 # The sidecar is injected only if its resources fit the namespace's LimitRanges and ResourceQuotas.
 - apiGroups: [""]
   resources: ["limitranges", "resourcequotas"]

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"knative.dev/pkg/apis"
+	kubeclient "knative.dev/pkg/client/injection/kube/client"
 	namespaceinformer "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace"
 	"knative.dev/pkg/configmap"
 	"knative.dev/pkg/controller"
@@ -41,6 +42,7 @@ import (
 	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/resourcequota/fake"
 	_ "knative.dev/pkg/injection/clients/namespacedkube/informers/core/v1/secret/fake"
 	_ "knative.dev/pkg/system/testing"
+	_ "knative.dev/serving/pkg/client/injection/client/fake"
 )
 
 // fakeAPIServer runs mutating admission as the API server does: first Knative Serving's defaulting, then the injection
@@ -49,10 +51,20 @@ type fakeAPIServer struct {
 	t       *testing.T
 	ctx     context.Context
 	webhook *controller.Impl
+	// warnings are from the latest response.
+	warnings []string
 }
 
 // newFakeAPIServer returns a server on which the namespace team-a has opted in to bindings.
 func newFakeAPIServer(t *testing.T, agentImage string, loggerBindings ...*v1alpha1.LoggerBinding) *fakeAPIServer {
+	t.Helper()
+	return newFakeAPIServerWithFeatures(t, nil, agentImage, loggerBindings...)
+}
+
+// newFakeAPIServerWithFeatures also takes the data of Knative Serving's ConfigMap config-features.
+func newFakeAPIServerWithFeatures(
+	t *testing.T, features map[string]string, agentImage string, loggerBindings ...*v1alpha1.LoggerBinding,
+) *fakeAPIServer {
 	t.Helper()
 	ctx, _ := reconcilertesting.SetupFakeContext(t, func(ctx context.Context) context.Context {
 		return knativewebhook.WithOptions(ctx, knativewebhook.Options{ServiceName: "webhook", SecretName: SecretName})
@@ -60,6 +72,11 @@ func newFakeAPIServer(t *testing.T, agentImage string, loggerBindings ...*v1alph
 	ctx, cancel := context.WithCancel(ctx)
 	t.Cleanup(cancel)
 
+	configMap := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "config-features"}, Data: features}
+	configMaps := kubeclient.Get(ctx).CoreV1().ConfigMaps("knative-serving")
+	if _, err := configMaps.Create(ctx, configMap, metav1.CreateOptions{}); err != nil {
+		t.Fatalf("create config-features: %v", err)
+	}
 	for _, b := range loggerBindings {
 		if err := loggerbindinginformer.Get(ctx).Informer().GetIndexer().Add(b); err != nil {
 			t.Fatalf("add LoggerBinding: %v", err)
@@ -122,6 +139,7 @@ func (s *fakeAPIServer) callWebhook(request *admissionv1.AdmissionRequest) *admi
 func (s *fakeAPIServer) mustAdmit(request *admissionv1.AdmissionRequest) *unstructured.Unstructured {
 	s.t.Helper()
 	response := s.callWebhook(request)
+	s.warnings = response.Warnings
 	if !response.Allowed {
 		s.t.Fatalf("got rejection %+v, want the request to be allowed", response.Result)
 	}

@@ -6,13 +6,16 @@ SPDX-License-Identifier: Apache-2.0
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/json"
 	"knative.dev/pkg/apis"
 	"knative.dev/pkg/apis/duck"
@@ -23,9 +26,12 @@ import (
 	"knative.dev/pkg/system"
 	"knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+	servingv1client "knative.dev/serving/pkg/client/clientset/versioned/typed/serving/v1"
+	servingclient "knative.dev/serving/pkg/client/injection/client"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
@@ -39,6 +45,10 @@ const (
 	injectionWebhookName = "webhook.sidenote.dev"
 	// injectionWebhookPath must match the path in the MutatingWebhookConfiguration.
 	injectionWebhookPath = "/services"
+
+	// getRevisionTimeout is shorter than the timeoutSeconds of the MutatingWebhookConfiguration, after which the API server
+	// would reject the update.
+	getRevisionTimeout = 1500 * time.Millisecond
 )
 
 // NewInjectionController creates the mutating webhook that injects the agent sidecar into the Knative Services that a
@@ -50,6 +60,7 @@ func NewInjectionController(ctx context.Context, watcher configmap.Watcher) *con
 	injector := &sidecarInjector{
 		caBundleReconciler: newCABundleReconciler(ctx, injectionWebhookName),
 		bindingResolver:    binding.NewResolver(ctx),
+		revisions:          servingclient.Get(ctx).ServingV1(),
 		loadClusterConfig:  configStore.Load,
 		servingConfigStore: knativeconfig.NewServingStore(ctx),
 		rootStore:          settingsroot.NewStore(ctx, func() {}),
@@ -62,6 +73,7 @@ func NewInjectionController(ctx context.Context, watcher configmap.Watcher) *con
 type sidecarInjector struct {
 	*caBundleReconciler
 	bindingResolver    binding.Resolver
+	revisions          servingv1client.RevisionsGetter
 	loadClusterConfig  func() *config.Config
 	servingConfigStore pkgreconciler.ConfigStore
 	rootStore          pkgreconciler.ConfigStore
@@ -77,7 +89,9 @@ func (*sidecarInjector) Path() string {
 func (s *sidecarInjector) Admit(
 	ctx context.Context, request *admissionv1.AdmissionRequest,
 ) *admissionv1.AdmissionResponse {
-	patch, err := s.createPatch(request)
+	admission := &serviceAdmission{sidecarInjector: s, request: request}
+	patch, err := admission.createPatch(ctx)
+	response := &admissionv1.AdmissionResponse{Allowed: true, Warnings: admission.warnings}
 	switch {
 	case err != nil && isFromController(request):
 		status := apierrors.NewForbidden(servingv1.Resource("services"), request.Name, err).Status()
@@ -86,23 +100,27 @@ func (s *sidecarInjector) Admit(
 	case err != nil:
 		logging.FromContext(ctx).Errorw("Failed to mutate Knative Service, admitting it unchanged",
 			"namespace", request.Namespace, "name", request.Name, "error", err)
-		return &admissionv1.AdmissionResponse{Allowed: true}
+		response.Warnings = []string{fmt.Sprintf("%s%v; to fix: deploy it again", sidecar.NotLoggedWarning, err)}
 
-	case len(patch) == 0:
-		return &admissionv1.AdmissionResponse{Allowed: true}
-
-	default:
-		return &admissionv1.AdmissionResponse{
-			Allowed:   true,
-			Patch:     patch,
-			PatchType: new(admissionv1.PatchTypeJSONPatch),
-		}
+	case len(patch) > 0:
+		response.Patch = patch
+		response.PatchType = new(admissionv1.PatchTypeJSONPatch)
 	}
+	return response
+}
+
+// serviceAdmission is the state of one admission request for a Knative Service.
+type serviceAdmission struct {
+	*sidecarInjector
+	request *admissionv1.AdmissionRequest
+	// warnings are printed by clients such as kubectl and kn.
+	warnings []string
 }
 
 // createPatch returns the JSON patch that turns the submitted template into the one to store, or nil if no change is
 // needed.
-func (s *sidecarInjector) createPatch(request *admissionv1.AdmissionRequest) ([]byte, error) {
+func (s *serviceAdmission) createPatch(ctx context.Context) ([]byte, error) {
+	request := s.request
 	isCreateOrUpdate := request.Operation == admissionv1.Create || request.Operation == admissionv1.Update
 	if !isCreateOrUpdate || request.SubResource != "" {
 		return nil, nil
@@ -132,7 +150,7 @@ func (s *sidecarInjector) createPatch(request *admissionv1.AdmissionRequest) ([]
 	if err := json.Unmarshal(request.Object.Raw, &mutated); err != nil {
 		return nil, fmt.Errorf("decode object: %w", err)
 	}
-	if err := s.mutate(request, oldService, service, mutated); err != nil {
+	if err := s.mutate(ctx, oldService, service, mutated); err != nil {
 		return nil, err
 	}
 
@@ -148,8 +166,8 @@ func (s *sidecarInjector) createPatch(request *admissionv1.AdmissionRequest) ([]
 
 // mutate sets the template to store, both in service and in rawService, which is the same object as generic JSON.
 // oldService is nil for a create request.
-func (s *sidecarInjector) mutate(
-	request *admissionv1.AdmissionRequest, oldService, service *servingv1.Service, rawService map[string]any,
+func (s *serviceAdmission) mutate(
+	ctx context.Context, oldService, service *servingv1.Service, rawService map[string]any,
 ) error {
 	rawSpec, ok := rawService["spec"].(map[string]any)
 	if !ok {
@@ -159,10 +177,10 @@ func (s *sidecarInjector) mutate(
 
 	var template *sidecar.Template
 	var err error
-	if isFromController(request) {
-		template, err = s.rolloutTemplate(request, oldService, service, rawSpec)
+	if isFromController(s.request) {
+		template, err = s.rolloutTemplate(ctx, oldService, service, rawSpec)
 	} else {
-		template, err = s.desiredTemplate(oldService, service)
+		template, err = s.desiredTemplate(ctx, oldService, service)
 	}
 	if err != nil {
 		return err
@@ -182,27 +200,47 @@ func (s *sidecarInjector) mutate(
 
 // desiredTemplate returns the template to store for a Knative Service. oldService is nil if there is no previous
 // template to preserve.
-func (s *sidecarInjector) desiredTemplate(oldService, service *servingv1.Service) (*sidecar.Template, error) {
-	ctx := apis.WithinParent(s.servingConfigStore.ToContext(context.Background()), service.ObjectMeta)
-
+func (s *serviceAdmission) desiredTemplate(
+	ctx context.Context, oldService, service *servingv1.Service,
+) (*sidecar.Template, error) {
+	incoming := service.Spec.Template.DeepCopy()
 	var oldTemplate *sidecar.Template
 	if oldService != nil {
 		oldTemplate = &oldService.Spec.Template
+		getRevision := func() (*servingv1.Revision, error) { return s.getLatestRevision(ctx, oldService) }
+		if warning := sidecar.RepinImage(oldTemplate, incoming, getRevision); warning != "" {
+			s.warnings = append(s.warnings, warning)
+		}
 	}
 
+	ctx = apis.WithinParent(s.servingConfigStore.ToContext(ctx), service.ObjectMeta)
 	var agentErr error
-	selectAgent := func(userTemplate *sidecar.Template) *sidecar.Agent {
-		agent, err := s.desiredAgent(ctx, service, userTemplate)
-		agentErr = err
+	selectAgent := func(userTemplate *sidecar.Template) (agent *sidecar.Agent) {
+		agent, agentErr = s.desiredAgent(ctx, service, userTemplate)
 		return agent
 	}
-	template := sidecar.Admit(ctx, oldTemplate, &service.Spec.Template, selectAgent)
+	template := sidecar.Admit(ctx, oldTemplate, incoming, selectAgent)
 	return template, agentErr
 }
 
+// getLatestRevision returns the Revision from which kn takes the digest of a Knative Service's image.
+func (s *serviceAdmission) getLatestRevision(
+	ctx context.Context, service *servingv1.Service,
+) (*servingv1.Revision, error) {
+	ctx, cancel := context.WithTimeout(ctx, getRevisionTimeout)
+	defer cancel()
+	name := cmp.Or(service.Spec.Template.Name, service.Status.LatestCreatedRevisionName)
+	revision, err := s.revisions.Revisions(service.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("get Revision %q: %w", name, err)
+	}
+	return revision, nil
+}
+
 // desiredAgent returns the agent to inject into userTemplate, or nil if no binding applies or injection is not
-// possible. If injection is not possible, the controller reports the reason in the status of the binding.
-func (s *sidecarInjector) desiredAgent(
+// possible. If injection is not possible, it warns the client, and the controller reports the same reason in the
+// status of the binding.
+func (s *serviceAdmission) desiredAgent(
 	ctx context.Context, service *servingv1.Service, userTemplate *sidecar.Template,
 ) (*sidecar.Agent, error) {
 	// Resolve the binding against the user's template, because KServe puts the metadata for events there.
@@ -213,12 +251,17 @@ func (s *sidecarInjector) desiredAgent(
 	if err != nil {
 		return nil, fmt.Errorf("resolve binding: %w", err)
 	}
-	if match == nil || match.IsOwnSink(userService) {
+	if match == nil {
+		return nil, nil
+	}
+	if match.IsOwnSink(userService) {
+		s.warnings = append(s.warnings, sidecar.NotLoggedWarning+"the sink "+v1beta1.SinkLoopMessage)
 		return nil, nil
 	}
 
 	agent := match.DesiredAgent(s.rootStore.ToContext(ctx), s.loadClusterConfig())
-	if sidecar.CheckInjectable(ctx, userTemplate, agent) != nil {
+	if err := sidecar.CheckInjectable(ctx, userTemplate, agent); err != nil {
+		s.warnings = append(s.warnings, sidecar.NotLoggedWarning+err.Error())
 		return nil, nil
 	}
 	return agent, nil
@@ -230,13 +273,13 @@ func (s *sidecarInjector) desiredAgent(
 // The submitted template is discarded: service and rawSpec are both reset to the stored template. The only use of the
 // submitted template is to check that it has the same injection record as the result. The controller's credentials
 // therefore cannot be used to change a model.
-func (s *sidecarInjector) rolloutTemplate(
-	request *admissionv1.AdmissionRequest, oldService, service *servingv1.Service, rawSpec map[string]any,
+func (s *serviceAdmission) rolloutTemplate(
+	ctx context.Context, oldService, service *servingv1.Service, rawSpec map[string]any,
 ) (*sidecar.Template, error) {
 	var rawOldService struct {
 		Spec map[string]any `json:"spec"`
 	}
-	if err := json.Unmarshal(request.OldObject.Raw, &rawOldService); err != nil {
+	if err := json.Unmarshal(s.request.OldObject.Raw, &rawOldService); err != nil {
 		return nil, fmt.Errorf("decode old object: %w", err)
 	}
 
@@ -246,7 +289,7 @@ func (s *sidecarInjector) rolloutTemplate(
 
 	// Pass no old object: desiredTemplate would see an unchanged template, and would keep it without injecting the
 	// agent.
-	template, err := s.desiredTemplate(nil, service)
+	template, err := s.desiredTemplate(ctx, nil, service)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	admissionv1 "k8s.io/api/admission/v1"
@@ -113,6 +114,55 @@ func TestAdmitInjectsAgent(t *testing.T) {
 
 	assertEqualObjects(t, "dry run result", server.dryRun(nil, newPredictor(t)), stored)
 	assertEqualObjects(t, "reinvocation result", server.create(stored), stored)
+}
+
+func TestAdmitWarnsOfServiceWithoutSidecar(t *testing.T) {
+	tests := map[string]struct {
+		// from is replaced with to in the JSON encoding of the service.
+		from, to     string
+		bindingPatch string
+		want         []string
+	}{
+		"liveness probe": {
+			from: `"name":"kserve-container"`,
+			to:   `"name":"model","livenessProbe":{"tcpSocket":{}}`,
+			want: []string{"livenessProbe of container model", "multi-container-probing: enabled", "without-probes"},
+		},
+		"reserved port": {from: "8080", to: "9081", want: []string{"port 9081", "use a different port"}},
+		"own sink": {
+			from:         "model:v1",
+			to:           "model:v2",
+			bindingPatch: "status: {sink: {url: http://iris-predictor.team-a}}",
+			want:         []string{"this service itself", "use another sink"},
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			server := newFakeAPIServer(t, "agent:v1", newBinding(test.bindingPatch))
+			stored := server.create(newPredictor(t))
+			service := replaceInJSON(t, newPredictor(t), test.from, test.to)
+
+			server.create(service)
+			assertOneWarning(t, server.warnings, test.want...)
+			server.update(stored, service)
+			assertOneWarning(t, server.warnings, test.want...)
+
+			service.SetLabels(nil)
+			server.create(service)
+			if len(server.warnings) > 0 {
+				t.Errorf("service that no binding selects: got warnings %q, want none", server.warnings)
+			}
+		})
+	}
+}
+
+func assertOneWarning(t *testing.T, warnings []string, substrings ...string) {
+	t.Helper()
+	for _, want := range substrings {
+		if len(warnings) != 1 || !strings.Contains(warnings[0], want) {
+			t.Errorf("got warnings %q, want one that contains %q", warnings, want)
+		}
+	}
 }
 
 // The name is not known yet at admission. The agent must be injected anyway: injecting it later would create a second

@@ -87,7 +87,8 @@ func Inject(userTemplate *Template, agent *Agent) *Template {
 }
 
 // ReplaceUserTemplate returns userTemplate with the agent, the agent's volumes and the injection record copied
-// unchanged from stored. If stored has no agent, it is equivalent to Inject(userTemplate, nil).
+// from stored. Only the agent's port and readiness probe come from userTemplate, because they stand for the model's.
+// If stored has no agent, it is equivalent to Inject(userTemplate, nil).
 func ReplaceUserTemplate(stored, userTemplate *Template) *Template {
 	record := GetInjectionRecord(stored)
 	if record == nil || record.Agent == nil {
@@ -108,7 +109,11 @@ func ReplaceUserTemplate(stored, userTemplate *Template) *Template {
 		return template
 	}
 
-	*findAgentContainer(template) = *findAgentContainer(stored).DeepCopy()
+	placeholder := findAgentContainer(template)
+	agent := findAgentContainer(stored).DeepCopy()
+	agent.Ports = placeholder.Ports
+	agent.ReadinessProbe = placeholder.ReadinessProbe
+	*placeholder = *agent
 	userVolumes := exclude(template.Spec.Volumes, isAgentVolume)
 	template.Spec.Volumes = append(userVolumes, filter(stored.Spec.Volumes, isAgentVolume)...)
 	return template

@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -20,12 +19,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
+// knUpdateAnnotationKey is the template annotation in which the kn CLI records the time of its last update.
+const knUpdateAnnotationKey = "client.knative.dev/updateTimestamp"
+
 // ExtractUserTemplate is the inverse of Inject: it returns the user's template for an incoming template. stored is the
 // template that incoming replaces, or nil. ctx must carry Knative Serving's configuration.
 //
 // Most clients submit the user's template itself. Others read the stored template, which includes the agent, modify it
-// and write it back. In that case, a three-way merge applies the client's edits to the recorded user's template. Edits
-// to the agent container, which other mutating webhooks also make, are discarded.
+// and write it back. In that case, a three-way merge applies the client's edits to the recorded user's template. The
+// agent container shows the model's port and readiness probe, so edits of those apply to the model. Its other edits,
+// which other mutating webhooks also make, are discarded.
 func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Template {
 	record := parseRecord(incoming)
 	if record == nil && stored != nil {
@@ -135,18 +138,112 @@ func (m templateMerge) mergeContainer(index int, name string) *corev1.Container 
 		return nil
 	}
 
-	result := applyEdits(original, base, findContainer(m.incoming, name))
+	target := original.DeepCopy()
+	if model, _ := ServingContainer(m.original.Spec.Containers); original == model {
+		m.applyAgentEdits(target, base)
+	}
+	incoming := findContainer(m.incoming, name).DeepCopy()
+	m.applyHiddenEdits(target, base, incoming)
+
+	result, err := patchContainer(target, base, incoming)
+	if err != nil {
+		// The edits cannot be applied as a patch, so they are discarded.
+		result = target
+	}
 	if !hasPortEnv(original) {
 		// Remove the $PORT variable that Inject added. The next injection derives it from the declared port again.
 		result.Env = exclude(result.Env, isPortEnv)
 	}
-	agent := findAgentContainer(m.base)
-	if agent != nil && imageRepository(result.Image) == imageRepository(agent.Image) {
-		// Restore the user's image. The kn CLI overwrites the first container's image with the serving container's image,
-		// and after injection the serving container is the sidecar.
-		result.Image = original.Image
-	}
 	return result
+}
+
+// applyAgentEdits applies the edits of the agent container's port and readiness probe to model. injectedModel is the
+// model container as the client saw it.
+func (m templateMerge) applyAgentEdits(model, injectedModel *corev1.Container) {
+	base := findAgentContainer(m.base)
+	incoming := findAgentContainer(m.incoming)
+	if base == nil || incoming == nil {
+		return
+	}
+
+	if !equality.Semantic.DeepEqual(base.Ports, incoming.Ports) {
+		_, modelPort := ServingContainer(m.original.Spec.Containers)
+		model.Ports = slices.Clone(incoming.Ports)
+		for i := range model.Ports {
+			if model.Ports[i].ContainerPort == v1beta1.AgentPort {
+				model.Ports[i].ContainerPort = modelPort.ContainerPort
+			}
+		}
+	}
+
+	// Compare the probes in the model's terms, because an earlier version of Sidenote redirected them differently.
+	baseProbe := redirectToModel(base.ReadinessProbe, model.ReadinessProbe)
+	incomingProbe := redirectToModel(incoming.ReadinessProbe, model.ReadinessProbe)
+	isProbeMoved := injectedModel.ReadinessProbe == nil
+	if isProbeMoved && !equality.Semantic.DeepEqual(baseProbe, incomingProbe) {
+		model.ReadinessProbe = incomingProbe
+	}
+}
+
+// applyHiddenEdits handles the port and the probes that a client sets although base does not show them, because Inject
+// removed them. A patch would mix the new values with the original ones, so the new values move from incoming to target.
+func (m templateMerge) applyHiddenEdits(target, base, incoming *corev1.Container) {
+	if len(base.Ports) == 0 && len(incoming.Ports) > 0 {
+		target.Ports = incoming.Ports
+		incoming.Ports = nil
+
+		// Knative Serving has given the container its default handler, because it now declares a port.
+		probe := incoming.ReadinessProbe
+		if base.ReadinessProbe == nil && probe.TCPSocket != nil && *probe.TCPSocket == (corev1.TCPSocketAction{}) {
+			probe.TCPSocket = nil
+		}
+	}
+
+	// kn sets single fields of a probe. Other clients, such as func, replace the whole probe.
+	updatedAt := m.incoming.Annotations[knUpdateAnnotationKey]
+	isFromKn := updatedAt != "" && updatedAt != m.base.Annotations[knUpdateAnnotationKey]
+	targetProbes := probeFields(target)
+	baseProbes := probeFields(base)
+	for i, probe := range probeFields(incoming) {
+		if *baseProbes[i] != nil || *probe == nil {
+			continue
+		}
+		isPartial := isFromKn || (*probe).ProbeHandler == corev1.ProbeHandler{}
+		if isPartial && *targetProbes[i] != nil {
+			updateProbe(*targetProbes[i], *probe)
+		} else {
+			*targetProbes[i] = *probe
+		}
+		*probe = nil
+	}
+}
+
+// probeFields returns pointers to the three fields in which a container has a probe.
+func probeFields(container *corev1.Container) []**corev1.Probe {
+	return []**corev1.Probe{&container.LivenessProbe, &container.ReadinessProbe, &container.StartupProbe}
+}
+
+// updateProbe copies the fields that update sets to probe. Knative Serving has already added its defaults to update,
+// so a default value counts as unset.
+func updateProbe(probe, update *corev1.Probe) {
+	defaults := corev1.Probe{SuccessThreshold: 1}
+	if update.PeriodSeconds != 0 {
+		defaults.FailureThreshold = 3
+		defaults.TimeoutSeconds = 1
+	}
+	set := func(field *int32, value, defaultValue int32) {
+		if *field == 0 || (value != 0 && value != defaultValue) {
+			*field = value
+		}
+	}
+	set(&probe.InitialDelaySeconds, update.InitialDelaySeconds, 0)
+	set(&probe.PeriodSeconds, update.PeriodSeconds, 0)
+	set(&probe.TimeoutSeconds, update.TimeoutSeconds, defaults.TimeoutSeconds)
+	set(&probe.SuccessThreshold, update.SuccessThreshold, defaults.SuccessThreshold)
+	set(&probe.FailureThreshold, update.FailureThreshold, defaults.FailureThreshold)
+	if update.ProbeHandler != (corev1.ProbeHandler{}) {
+		probe.ProbeHandler = update.ProbeHandler
+	}
 }
 
 // wasRenamed reports whether there is an original container at index whose name is no longer in use.
@@ -155,38 +252,12 @@ func (m templateMerge) wasRenamed(index int) bool {
 	return index < len(containers) && findContainer(m.incoming, containers[index].Name) == nil
 }
 
-// applyEdits returns a copy of original with the changes from base to incoming applied. If they cannot be applied as
-// a patch, they are discarded.
-func applyEdits(original, base, incoming *corev1.Container) *corev1.Container {
-	target := original.DeepCopy()
-	if equality.Semantic.DeepEqual(base, incoming) {
-		return target
-	}
-
-	// The client never saw the ports and probes that Inject removed. If the client sets a port or a probe, replace the
-	// original value instead of merging into it.
-	if len(base.Ports) == 0 && len(incoming.Ports) > 0 {
-		target.Ports = nil
-	}
-	if base.LivenessProbe == nil && incoming.LivenessProbe != nil {
-		target.LivenessProbe = nil
-	}
-	if base.ReadinessProbe == nil && incoming.ReadinessProbe != nil {
-		target.ReadinessProbe = nil
-	}
-	if base.StartupProbe == nil && incoming.StartupProbe != nil {
-		target.StartupProbe = nil
-	}
-
-	result, err := patchContainer(target, base, incoming)
-	if err != nil {
-		return target
-	}
-	return result
-}
-
 // patchContainer computes the strategic merge patch from base to incoming, and returns target with the patch applied.
 func patchContainer(target, base, incoming *corev1.Container) (*corev1.Container, error) {
+	if equality.Semantic.DeepEqual(base, incoming) {
+		return target, nil
+	}
+
 	// Kubernetes API types always marshal.
 	targetJSON, _ := json.Marshal(target)
 	baseJSON, _ := json.Marshal(base)
@@ -206,14 +277,4 @@ func patchContainer(target, base, incoming *corev1.Container) (*corev1.Container
 		return nil, fmt.Errorf("unmarshal patched container: %w", err)
 	}
 	return result, nil
-}
-
-// imageRepository returns an image reference without its tag and digest.
-func imageRepository(image string) string {
-	image, _, _ = strings.Cut(image, "@")
-	// A colon before the last slash separates the registry's port, not a tag.
-	if colon := strings.LastIndex(image, ":"); colon > strings.LastIndex(image, "/") {
-		return image[:colon]
-	}
-	return image
 }

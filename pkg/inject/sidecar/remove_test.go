@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar_test
 
 import (
-	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -18,30 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
-// "kn service update" without --image pins the first container to the image digest of the serving container, which is
-// the agent.
-func TestExtractUserTemplateRestoresModelImageAfterKnUpdate(t *testing.T) {
-	cluster := newTestCluster(t, "registry.example:5000/agent:v1", nil)
-	service := cluster.newService(t,
-		`{spec: {containers: [{image: "registry.example:5000/model:v1", ports: [{containerPort: 9000}]}]}}`)
-	loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
-	stored := cluster.mustInject(t, service, &v1beta1.LoggerSpec{})
-	newEnv := corev1.EnvVar{Name: "A", Value: "b"}
-
-	incoming := stored.DeepCopy()
-	model := &incoming.Spec.Template.Spec.Containers[0]
-	model.Image = "registry.example:5000/agent@sha256:" + strings.Repeat("0", 64)
-	model.Env = append(model.Env, newEnv)
-
-	want := service.DeepCopy()
-	want.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{newEnv}
-	cluster.setDefaults(want)
-
-	got := cluster.removeAgent(want, cluster.admit(stored, incoming, &loggedService))
-	assertTemplate(t, "user's template", &want.Spec.Template, got)
-}
-
-// Sidenote owns the agent container and the model's $PORT variable.
+// Sidenote owns the model's $PORT variable, and the agent container except for its port and readiness probe.
 func TestEditsToInjectedFieldsAreDiscarded(t *testing.T) {
 	cluster := newTestCluster(t, "agent:v1", nil)
 	service := cluster.newService(t,

@@ -30,6 +30,10 @@ var kserveAgentAnnotations = []string{
 // because Knative Serving and other webhooks add annotations to Revisions and pods.
 const maxAnnotationBytes = validation.TotalAnnotationSizeLimitB - 16<<10
 
+// NotLoggedWarning begins the admission warning for a template that should have the agent and does not get it. The
+// reason and the remedy follow.
+const NotLoggedWarning = "Sidenote will not log the new Revision: "
+
 // CheckInjectable returns an error if the agent cannot be injected into the user's template. The error is meant for
 // the user and includes the remedy. The checks include Knative Serving's own validation, so ctx must carry Serving's
 // configuration.
@@ -55,7 +59,7 @@ func CheckInjectable(ctx context.Context, userTemplate *Template, agent *Agent) 
 	if _, err := agent.effectiveConfig(); err != nil {
 		return err
 	}
-	if err := checkDisabledProbes(template); err != nil {
+	if err := CheckProbes(template); err != nil {
 		return err
 	}
 	if err := ValidateInjected(ctx, template); err != nil {
@@ -117,14 +121,15 @@ func checkNameConflict(userTemplate *Template) error {
 	return nil
 }
 
-func checkDisabledProbes(template *Template) error {
+// CheckProbes returns an error if injection has removed probes from a template without the user's consent.
+func CheckProbes(template *Template) error {
 	probes := DisabledProbes(template)
 	if len(probes) == 0 {
 		return nil
 	}
 	return fmt.Errorf("with the sidecar injected, Knative Serving rejects the %s; to fix: "+
-		"set multi-container-probing: enabled in its ConfigMap config-features, "+
-		`or annotate the template with %s: "true" to run without these probes`,
+		"set multi-container-probing: enabled in its ConfigMap config-features, which restarts all Knative pods, "+
+		`or add the annotation %s: "true" to the template or InferenceService to run without these probes`,
 		strings.Join(probes, " and the "), bindings.WithoutProbesAnnotationKey)
 }
 
