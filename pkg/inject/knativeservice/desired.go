@@ -90,13 +90,17 @@ func DesiredService(
 }
 
 // checkServingAcceptsAgent returns an error if Knative Serving accepts the user's template by itself, but rejects it
-// with the agent injected.
+// with the agent injected, or accepts it only without some of the model's probes.
 func checkServingAcceptsAgent(ctx context.Context, userTemplate *sidecar.Template, agent *sidecar.Agent) error {
 	agentCanBeAtFault := agent != nil && sidecar.ValidateInjected(ctx, userTemplate) == nil
 	if !agentCanBeAtFault {
 		return nil
 	}
-	return sidecar.ValidateInjected(ctx, sidecar.Inject(userTemplate, agent))
+	template := sidecar.Inject(userTemplate, agent)
+	if err := sidecar.CheckProbes(template); err != nil {
+		return err
+	}
+	return sidecar.ValidateInjected(ctx, template)
 }
 
 // needsNewTemplate reports whether the current template must be rebuilt, given its injection record, which may be nil.

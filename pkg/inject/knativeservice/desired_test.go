@@ -8,6 +8,7 @@ package knativeservice
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -231,6 +232,10 @@ func TestExternalChangesAreReverted(t *testing.T) {
 			change:        func(template *sidecar.Template) { template.Spec.Containers[0].Image = "mirror/model" },
 			wantCondition: v1beta1.AgentCurrent,
 		},
+		"probe changed on the sidecar": {
+			change:        func(template *sidecar.Template) { template.Spec.Containers[1].ReadinessProbe.SuccessThreshold = 2 },
+			wantCondition: v1beta1.AgentCurrent,
+		},
 		"agent removed": {
 			change: func(template *sidecar.Template) {
 				isAgent := func(c corev1.Container) bool { return c.Name == v1beta1.AgentContainerName }
@@ -241,7 +246,7 @@ func TestExternalChangesAreReverted(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			isvc := fixture.InferenceService()
+			isvc := fixture.InferenceService(fixture.Model("image: model, readinessProbe: {tcpSocket: {}, successThreshold: 1}"))
 			problems := make(v1beta1.Problems)
 			service := reconcile(t.Context(), isvc, nil, problems)
 			originalTemplate := service.Spec.Template.DeepCopy()
@@ -321,5 +326,64 @@ func TestModelIsServedWhenAgentIsRejected(t *testing.T) {
 				t.Errorf("got problems %v, want one for %s", problems, test.wantCondition)
 			}
 		})
+	}
+}
+
+func TestProbeIsDroppedOnlyWithAnnotation(t *testing.T) {
+	withProbe := fixture.Model("image: model, livenessProbe: {httpGet: {path: /live}}")
+	tests := map[string]struct {
+		features             map[string]string
+		patch                string
+		wantAgent, wantProbe bool
+	}{
+		"default": {wantProbe: true},
+		"multi-container-probing": {
+			features:  map[string]string{"multi-container-probing": "enabled"},
+			wantAgent: true,
+			wantProbe: true,
+		},
+		"without-probes": {patch: fixture.Annotations(`bindings.sidenote.dev/without-probes: "true"`), wantAgent: true},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			ctx := withNewAgentImage(contextWithFeatures(t, test.features))
+			isvc := fixture.InferenceService(withProbe, test.patch)
+			problems := make(v1beta1.Problems)
+
+			template := &reconcile(ctx, isvc, nil, problems).Spec.Template
+
+			hasProbe := template.Spec.Containers[0].LivenessProbe != nil
+			if hasAgent := sidecar.HasAgent(template); hasAgent != test.wantAgent || hasProbe != test.wantProbe {
+				t.Errorf("got sidecar %t and probe %t, want %t and %t", hasAgent, hasProbe, test.wantAgent, test.wantProbe)
+			}
+			reports := map[string]any{
+				"LoggerReady": problems[v1beta1.LoggerReady],
+				"admission":   Validate(ctx, isvc).Filter(apis.WarningLevel),
+			}
+			for source, report := range reports {
+				if namesFeature := strings.Contains(fmt.Sprint(report), "multi-container-probing"); namesFeature == test.wantAgent {
+					t.Errorf("%s: got %v, want the remedy only without a sidecar", source, report)
+				}
+			}
+		})
+	}
+}
+
+// An earlier version dropped probes without the annotation, and moved the default probe to the sidecar's port.
+func TestUpgradeKeepsTemplateWithDroppedProbe(t *testing.T) {
+	ctx := withNewAgentImage(t.Context())
+	isvc := fixture.InferenceService(fixture.Model("image: model, readinessProbe: {exec: {command: [a]}, periodSeconds: 2}"))
+	component := NewComponent(isvc, v1beta1.PredictorComponent)
+	agent := component.LoggedService().DesiredAgent(ctx, config.FromContext(ctx))
+
+	service := reconcile(ctx, isvc, nil, make(v1beta1.Problems))
+	service.Spec.Template = *sidecar.Inject(MakeTemplate(component), agent)
+	service.Spec.Template.Spec.Containers[1].ReadinessProbe = nil
+	service.SetDefaults(apis.WithinCreate(ctx))
+	service.Generation++
+
+	got := reconcile(ctx, isvc, service, make(v1beta1.Problems))
+	if !equality.Semantic.DeepEqual(got.Spec.Template, service.Spec.Template) {
+		t.Errorf("got template %+v, want it unchanged", got.Spec.Template)
 	}
 }

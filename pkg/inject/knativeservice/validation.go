@@ -14,7 +14,9 @@ import (
 	"knative.dev/serving/pkg/apis/autoscaling"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
 // Remedies that are added to Knative Serving's validation errors.
@@ -35,7 +37,7 @@ var scalingFieldByAnnotation = map[string]string{
 
 // Validate runs Knative Serving's own validation on the Knative Services that an InferenceService would create, and
 // returns the errors with the field paths of the InferenceService. ctx must carry Serving's config-features and
-// config-defaults. Validate is a v1beta1.ChildValidation.
+// config-defaults. It warns of each logger whose sidecar cannot be injected. Validate is a v1beta1.ChildValidation.
 func Validate(ctx context.Context, isvc *v1beta1.InferenceService) *apis.FieldError {
 	isvc = isvc.DeepCopy()
 	isvc.SetDefaults(ctx)
@@ -55,6 +57,15 @@ func Validate(ctx context.Context, isvc *v1beta1.InferenceService) *apis.FieldEr
 		service := component.makeService(nil, MakeTemplate(component), allTrafficToLatest())
 		service.SetDefaults(servingCtx)
 		errs = errs.Also(component.translateErrors(service.Validate(servingCtx)))
+
+		if component.Spec.Logger == nil {
+			continue
+		}
+		agent := sidecar.LoggedService{Logger: component.Spec.Logger}.DesiredAgent(ctx, config.FromContextOrDefaults(ctx))
+		if err := checkServingAcceptsAgent(servingCtx, MakeTemplate(component), agent); err != nil {
+			warning := apis.ErrGeneric(sidecar.NotLoggedWarning+err.Error(), componentType.Path()+".logger")
+			errs = errs.Also(warning.At(apis.WarningLevel))
+		}
 	}
 	return errs
 }
