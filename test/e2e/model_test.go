@@ -39,6 +39,11 @@ var (
 	servingGroupVersion = schema.GroupVersion{Group: "serving.knative.dev", Version: "v1"}
 	knativeServiceGVR   = servingGroupVersion.WithResource("services")
 	revisionGVR         = servingGroupVersion.WithResource("revisions")
+	loggerBindingGVR    = schema.GroupVersionResource{
+		Group:    "bindings.sidenote.dev",
+		Version:  "v1alpha1",
+		Resource: "loggerbindings",
+	}
 	inferenceServiceGVR = schema.GroupVersionResource{
 		Group:    "serving.kubeflow.org",
 		Version:  "v1beta1",

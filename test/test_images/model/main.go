@@ -10,6 +10,7 @@ SPDX-License-Identifier: Apache-2.0
 // Environment variables control startup:
 //
 //	PORT                port to listen on (default 8080)
+//	MODEL_HOST          IP address to listen on (default all interfaces)
 //	MODEL_LISTEN_DELAY  duration to wait before listening, to simulate slow imports
 //	MODEL_LOAD_DELAY    duration to stay unready after that, to simulate loading large weights
 //	MODEL_DIR           directory that must not be empty, to verify that a storage initializer ran
@@ -24,6 +25,9 @@ SPDX-License-Identifier: Apache-2.0
 //
 // The environment variable MODEL_RESPONSE_DELAY is the default of X-Model-Delay for REST, to simulate a slow Revision.
 //
+// POST /fault/exit exits at once. POST /fault/unready fails /v2/health/ready for 40 seconds, and POST /fault/dead fails
+// /v2/health/live for good. With the argument "ready", the program is an exec probe of /v2/health/ready.
+//
 // On SIGTERM the server waits for in-flight requests, without a timeout.
 package main
 
@@ -36,11 +40,15 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 )
 
 func main() {
+	if slices.Equal(os.Args[1:], []string{"ready"}) {
+		os.Exit(probeReadiness())
+	}
 	logger := slog.New(slog.NewJSONHandler(os.Stdout, nil))
 
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -63,7 +71,7 @@ func run(ctx context.Context, logger *slog.Logger) error {
 	if err := sleep(ctx, os.Getenv("MODEL_LISTEN_DELAY")); err != nil {
 		return fmt.Errorf("wait for MODEL_LISTEN_DELAY: %w", err)
 	}
-	listener, err := net.Listen("tcp", ":"+cmp.Or(os.Getenv("PORT"), "8080"))
+	listener, err := net.Listen("tcp", net.JoinHostPort(os.Getenv("MODEL_HOST"), port()))
 	if err != nil {
 		return err
 	}
@@ -90,6 +98,23 @@ func run(ctx context.Context, logger *slog.Logger) error {
 	}
 	// No timeout is needed: the kubelet kills the process after the pod's termination grace period.
 	return server.Shutdown(context.Background())
+}
+
+func port() string {
+	return cmp.Or(os.Getenv("PORT"), "8080")
+}
+
+// probeReadiness returns the exit status of an exec probe.
+func probeReadiness() int {
+	response, err := http.Get("http://127.0.0.1:" + port() + readinessPath) //nolint:noctx // The kubelet has a timeout.
+	if err != nil {
+		return 1
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return 1
+	}
+	return 0
 }
 
 // sleep parses a duration such as "10s" and waits that long, or until ctx is done. An empty string means zero.

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -37,6 +38,8 @@ const (
 
 const (
 	livenessPath   = "/v2/health/live"
+	readinessPath  = "/v2/health/ready"
+	unreadyPeriod  = 40 * time.Second
 	loadingMessage = "the model is loading"
 	// chatCompletion is the answer to every chat. The sample judge takes it for a verdict.
 	chatCompletion = `{"object": "chat.completion", "choices": [{"index": 0, "finish_reason": "stop",
@@ -46,6 +49,8 @@ const (
 // model serves REST and gRPC. It reports itself as unavailable until markLoaded is called.
 type model struct {
 	loaded       atomic.Bool
+	unready      atomic.Bool
+	dead         atomic.Bool
 	restHandler  http.Handler
 	grpcServer   *grpc.Server
 	healthServer *health.Server
@@ -58,6 +63,15 @@ func newModel() *model {
 		_, _ = io.WriteString(w, chatCompletion)
 	})
 	m := &model{restHandler: mux, healthServer: health.NewServer()}
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "model_up 1\n")
+	})
+	mux.HandleFunc("POST /fault/exit", func(http.ResponseWriter, *http.Request) { os.Exit(1) })
+	mux.HandleFunc("POST /fault/dead", func(http.ResponseWriter, *http.Request) { m.dead.Store(true) })
+	mux.HandleFunc("POST /fault/unready", func(http.ResponseWriter, *http.Request) {
+		m.unready.Store(true)
+		time.AfterFunc(unreadyPeriod, func() { m.unready.Store(false) })
+	})
 	m.healthServer.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
 	m.grpcServer = grpc.NewServer(grpc.UnknownServiceHandler(m.echoGRPC))
 	healthpb.RegisterHealthServer(m.grpcServer, m.healthServer)
@@ -76,6 +90,8 @@ func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.grpcServer.ServeHTTP(w, r)
 	case !m.loaded.Load() && r.URL.Path != livenessPath:
 		http.Error(w, loadingMessage, http.StatusServiceUnavailable)
+	case m.unready.Load() && r.URL.Path == readinessPath, m.dead.Load() && r.URL.Path == livenessPath:
+		http.Error(w, "the probe fails on request", http.StatusServiceUnavailable)
 	default:
 		m.serveREST(w, r)
 	}
