@@ -54,8 +54,9 @@ spec:
       annotations:
         summary: Event delivery from {{ $labels.namespace }}/{{ $labels.service }} is failing.
         description: >-
-          The sink has not accepted any events for {{ $value | humanizeDuration }}. Events are buffered, and
-          exchanges are shed once the sidecar's memory or spool is nearly full.
+          The sink has not accepted any events for {{ $value | humanizeDuration }}: it is down, or refuses the
+          sidecar with 401 or 403. Events are buffered, and exchanges are shed once the sidecar's memory or
+          spool is nearly full.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfailing
     - alert: SidenoteControlPlaneDown
       # Only components that were seen in the last day count, because not every cluster runs all of
@@ -217,8 +218,8 @@ spec:
           watermark are not counted, and raise no alert.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablewatermarkstalled
     - alert: SidenoteTableRefusingEvents
-      # Senders do not retry these, so each one is lost. Some can be refused before the first scrape, so a new counter
-      # counts in full.
+      # A Trigger does not retry these, so each one may be lost. Some can be refused before the first scrape, so a new
+      # counter counts in full.
       expr: |
         sum by (namespace, server, reason) (
             (

@@ -115,7 +115,6 @@ func TestStatusFollowsDynamicSettings(t *testing.T) {
 		t.Errorf("got %+v, want the arguments and a poll with status 404", got)
 	}
 	h.Post(predictPath, "{}")
-	h.WaitIdle()
 	waitForStatus(t, h, "the first sink fails", isSinkFailing)
 
 	server.setSettings("mode: request\nmetadata: {team: a, owner: ''}\nsink: {url: '" + agenttest.NewSink(t).URL + "'}")
@@ -145,7 +144,7 @@ func TestStatusTellsExchangesFromReports(t *testing.T) {
 	server := newFakeSettingsServer(t)
 	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
 	h.Sink.SetResponder(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusForbidden)
+		w.WriteHeader(http.StatusBadRequest)
 	})
 	h.Post(predictPath, "{}")
 	waitForStatus(t, h, "both events are rejected", func(s admin.Status) bool { return s.Sink.ConsecutiveErrors >= 2 })

@@ -102,6 +102,35 @@ func TestDrainDoesNotWaitForUnresolvedSink(t *testing.T) {
 	})
 }
 
+// Only the drain timeout applies, and not the five minutes for a sink that is down.
+func TestDrainDoesNotWaitForSinkThatNeverAdmitted(t *testing.T) {
+	sink := agenttest.NewSink(t, agenttest.WithResponder(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	config := agentconfig.Default()
+	config.Settings.Sink.URL = sink.URL
+	core, logs := observer.New(zap.WarnLevel)
+	c := capture.New(config, nil, capture.Environment{Logger: zap.New(core), DrainTimeout: time.Millisecond})
+	go c.Run(t.Context())
+
+	client := http.Client{Transport: c.Transport(http.DefaultTransport)}
+	response, err := client.Post(agenttest.Serve(t, agenttest.Predictor()).URL, "application/json", strings.NewReader("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	agenttest.ReadAll(t, response)
+	response.Body.Close()
+	agenttest.Eventually(t, "the log names the refusal", func() bool {
+		return logs.FilterField(zap.Int("status", http.StatusForbidden)).Len() > 0
+	})
+
+	go c.Drain()
+
+	agenttest.Eventually(t, "both events and the final report are lost", func() bool {
+		return c.Status().Events.Lost["shutdown"] == 3
+	})
+}
+
 // A new Broker drops events until its Triggers are connected.
 func TestBacklogWaitsForNewSink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

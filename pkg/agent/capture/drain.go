@@ -28,12 +28,13 @@ const (
 // pendingEvents is what a shutdown has left to deliver.
 type pendingEvents struct {
 	exchangeEvents, reports uint64
-	// sinkExists is true once the sink has answered with any status but 404.
-	sinkExists bool
+	// wasAdmitted is true once the sink has answered with any status but 401, 403 and 404.
+	wasAdmitted bool
 }
 
 // drainPolicy decides when a shutdown stops waiting for the sink. Waiting may tie up a GPU, so the deadline is extended
-// only while the sink exists and events other than reports are pending. The policy does not read the clock.
+// only if the sink has admitted this sidecar, and only while events other than reports are pending. The policy does not
+// read the clock.
 type drainPolicy struct {
 	deadline    time.Time
 	maxDeadline time.Time
@@ -48,7 +49,7 @@ func (p *drainPolicy) isDone(now time.Time, pending pendingEvents) bool {
 	if extended.After(p.maxDeadline) {
 		extended = p.maxDeadline
 	}
-	isWorthWaiting := pending.exchangeEvents > 0 && pending.sinkExists
+	isWorthWaiting := pending.exchangeEvents > 0 && pending.wasAdmitted
 	if isWorthWaiting && extended.After(p.deadline) {
 		p.deadline = extended
 	}
@@ -70,7 +71,7 @@ func (c *Capture) waitForDelivery(ctx context.Context, deadline time.Time) {
 		pending := pendingEvents{
 			exchangeEvents: stats.Pending - stats.PendingReports,
 			reports:        stats.PendingReports,
-			sinkExists:     sink.Exists,
+			wasAdmitted:    sink.HasAdmitted,
 		}
 		if policy.isDone(now, pending) {
 			return true

@@ -12,9 +12,9 @@ import (
 
 func TestDrainPolicy(t *testing.T) {
 	var (
-		nothing       = pendingEvents{sinkExists: true}
-		onlyReport    = pendingEvents{reports: 1, sinkExists: true}
-		exchanges     = pendingEvents{exchangeEvents: 2, reports: 1, sinkExists: true}
+		nothing       = pendingEvents{wasAdmitted: true}
+		onlyReport    = pendingEvents{reports: 1, wasAdmitted: true}
+		exchanges     = pendingEvents{exchangeEvents: 2, reports: 1, wasAdmitted: true}
 		noSinkAtFirst = pendingEvents{exchangeEvents: 2, reports: 1}
 	)
 	tests := []struct {

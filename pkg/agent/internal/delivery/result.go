@@ -33,6 +33,8 @@ type sendResult struct {
 	panicked bool
 	// usedFallback is true if the attempt included a second request, in structured mode.
 	usedFallback bool
+	// canDeadLetter is true if a dead letter sink can take the event. The scheduler sets it.
+	canDeadLetter bool
 }
 
 type outcome int
@@ -44,7 +46,8 @@ const (
 )
 
 // outcome classifies the status as delivered, retryable or permanently failed, according to the Knative Eventing data
-// plane contract (knative/specs, eventing/data-plane.md).
+// plane contract (knative/specs, eventing/data-plane.md). Unlike that contract, it retries a refusal of the sender if the
+// event would otherwise be lost, because a wrong policy is usually corrected within minutes.
 func (r *sendResult) outcome() outcome {
 	switch r.status {
 	case http.StatusNotFound, http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
@@ -54,11 +57,16 @@ func (r *sendResult) outcome() outcome {
 	switch {
 	case r.status >= 200 && r.status <= 299:
 		return outcomeDelivered
-	case r.status < 100, r.status >= 500:
+	case r.status < 100, r.status >= 500, r.refusesSender() && !r.canDeadLetter:
 		return outcomeRetryable
 	default:
 		return outcomePermanentFailure
 	}
+}
+
+// refusesSender reports whether the response is about who sent the event, and not about the event.
+func (r *sendResult) refusesSender() bool {
+	return r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
 }
 
 // isServerError reports whether the response is a 5xx without Retry-After, which the event itself may have caused.
@@ -77,9 +85,9 @@ func (r *sendResult) isOverload() bool {
 	}
 }
 
-// provesDestination reports whether the result shows that the destination exists.
-func (r *sendResult) provesDestination() bool {
-	return r.status != statusNoResponse && r.status != http.StatusNotFound
+// provesAdmission reports whether the result shows that the destination exists and admits the sender.
+func (r *sendResult) provesAdmission() bool {
+	return r.status != statusNoResponse && r.status != http.StatusNotFound && !r.refusesSender()
 }
 
 func (r *sendResult) recordIn(history *egress.History, now time.Time) {

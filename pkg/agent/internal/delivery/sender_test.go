@@ -29,7 +29,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
-// The expected outcomes come from the Knative Eventing data plane contract.
+// The expected outcomes come from the Knative Eventing data plane contract, except for 401 and 403.
 func TestResponseStatusHandling(t *testing.T) {
 	type counters struct{ sent, rejected, retried uint64 }
 	tests := []struct {
@@ -37,10 +37,10 @@ func TestResponseStatusHandling(t *testing.T) {
 		want     counters
 	}{
 		{statuses: []int{200, 202, 204, 299}, want: counters{sent: 1}},
-		{statuses: []int{301, 307, 400, 401, 403, 418}, want: counters{rejected: 1}},
+		{statuses: []int{301, 307, 400, 418}, want: counters{rejected: 1}},
 		// The event is sent again without its data, which is not a retry.
 		{statuses: []int{413}, want: counters{sent: 1}},
-		{statuses: []int{404, 408, 409, 429, 500, 503, 599}, want: counters{sent: 1, retried: 1}},
+		{statuses: []int{401, 403, 404, 408, 409, 429, 500, 503, 599}, want: counters{sent: 1, retried: 1}},
 	}
 
 	sink := newFakeSink(t, httptest.NewServer)

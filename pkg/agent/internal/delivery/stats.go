@@ -36,9 +36,9 @@ type SinkStatus struct {
 	// Exchanges is like History, but ignores report events, whose delivery can hide an outage. A Broker accepts a report
 	// that no Trigger matches, even while it fails for every other event.
 	Exchanges egress.History `json:"exchanges,omitzero"`
-	// Exists is true once the sink has answered with any status but 404, which is how Knative's ingress answers for a
-	// Broker that does not exist.
-	Exists bool `json:"-"`
+	// HasAdmitted is true once the sink has answered with any status but 401, 403 and 404. Knative's ingress answers
+	// with 404 for a Broker that does not exist.
+	HasAdmitted bool `json:"-"`
 	// WaitingSeconds is the age of the oldest attempt in flight, or 0 if there is none. It reveals a sink that hangs
 	// before the attempt times out.
 	WaitingSeconds float64 `json:"waitingSeconds"`
