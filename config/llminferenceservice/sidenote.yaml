@@ -24,9 +24,7 @@ spec:
         restartPolicy: Always
         args:
           - --listen=
-          # With disaggregated prefill, Sidenote listens on 8001, behind llm-d's routing sidecar.
-          # .Spec is the model's own spec, so a model that inherits prefill must also set prefill: {}.
-          - --port={{ if .Spec.Prefill }}8001{{ else }}8000{{ end }}
+          - --port=8000
           - --target={{ if .GlobalConfig.EnableTLS }}https{{ else }}http{{ end }}://127.0.0.1:8002
           - --tls-dir={{ if .GlobalConfig.EnableTLS }}/var/run/kserve/tls{{ end }}
           - --sink=http://broker-ingress.knative-eventing.svc.cluster.local/{{ .ObjectMeta.Namespace }}/default

@@ -82,8 +82,14 @@ spec: {prefill: {replicas: 1}}
 		{
 			model:       "inherits-prefill",
 			brokenSpec:  "baseRefs: [{name: sidenote}, {name: disaggregated}]",
-			remedy:      "prefill: {}",
-			wantFailure: "both need port 8000",
+			remedy:      "baseRefs: [{name: sidenote}, {name: sidenote-disaggregated}, {name: disaggregated}]",
+			wantFailure: "not in front of llm-d's routing sidecar",
+		},
+		{
+			model:       "swapped-configs",
+			brokenSpec:  "baseRefs: [{name: sidenote-disaggregated}, {name: sidenote}], prefill: {replicas: 1}",
+			remedy:      "baseRefs: [{name: sidenote}, {name: sidenote-disaggregated}]",
+			wantFailure: "both need port 8002",
 		},
 	}
 	for _, tc := range tests {

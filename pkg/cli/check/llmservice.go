@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -29,14 +30,19 @@ const (
 	llmConfigName  = "sidenote"
 	llmSettingsKey = "settings"
 	llmSettingsURL = "file:///etc/sidenote/settings"
+	// llmDisaggregatedConfigName is the LLMInferenceServiceConfig that moves llm-d's routing sidecar behind the agent.
+	llmDisaggregatedConfigName = "sidenote-disaggregated"
 )
 
-// KServe's built-in LLMInferenceServiceConfigs use these container names and this port.
+// KServe's built-in LLMInferenceServiceConfigs use these names.
 const (
 	vllmContainer    = "main"
 	routingContainer = "llm-d-routing-sidecar"
-	llmServingPort   = 8000
+	vllmArgsVariable = "VLLM_ADDITIONAL_ARGS"
 )
+
+// portFlag matches the flag that sets the port of vLLM and of llm-d's routing sidecar.
+var portFlag = regexp.MustCompile(`--port[= ](\d+)`)
 
 // configMapGrace is how long the kubelet and then the agent may take to notice that a ConfigMap has changed.
 const configMapGrace = 150 * time.Second
@@ -236,7 +242,7 @@ func (m *llmModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	if s.Pods.Err != nil {
 		return []Result{unread(s.Pods.Err).conclude()}
 	}
-	if results := firstFinding(s, m.checkPort, m.checkPods, m.checkProxy); results != nil {
+	if results := firstFinding(s, m.checkOrder, m.checkPods, m.checkProxy); results != nil {
 		return results
 	}
 
@@ -244,7 +250,7 @@ func (m *llmModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	if !m.isDisaggregated() {
 		return append(results, okf("runs in front of vLLM"))
 	}
-	results = append(results, okf("runs in the decode pods, behind llm-d's routing sidecar"))
+	results = append(results, okf("runs in the decode pods, in front of llm-d's routing sidecar"))
 	if m.service != nil && m.condition("SchedulerWorkloadReady") == nil {
 		results = append(results,
 			warningf("without a scheduler, KServe's Service also sends requests to the prefill pods, "+
@@ -258,20 +264,67 @@ func (m *llmModel) isDisaggregated() bool {
 	return m.spec != nil && hasContainer(m.spec, routingContainer)
 }
 
-// checkPort reports a port conflict between Sidenote's sidecar and llm-d's routing sidecar. It occurs if the model
-// inherits spec.prefill from another config, because Sidenote's config sees only the model's own spec.
-func (m *llmModel) checkPort(s *Snapshot) []Result {
-	if !m.isDisaggregated() || m.config.Port != llmServingPort {
+// checkOrder checks that requests to a new decode pod pass the agent, then llm-d's routing sidecar, and then reach
+// vLLM.
+func (m *llmModel) checkOrder(*Snapshot) []Result {
+	if !m.isDisaggregated() {
 		return nil
 	}
-	return []Result{
-		failuref("Sidenote's sidecar and llm-d's routing sidecar both need port %d", llmServingPort).
-			withRemedy("The config finds prefill only in the model's own spec. An empty one is enough:\n"+
-				`kubectl -n %s patch llmisvc %s --type=merge -p '{"spec":{"prefill":{}}}'`, s.Namespace, workloadName),
+
+	port := m.config.Target.Port()
+	switch {
+	case isRoutingMisplaced(m.spec):
+		return []Result{
+			failuref("the sidecar is not in front of llm-d's routing sidecar").
+				withRemedy("Add {name: %s} to spec.baseRefs, right after %s. If the model sets args of the "+
+					"container %s, add --port=%s to them.",
+					llmDisaggregatedConfigName, llmConfigName, routingContainer, port),
+		}
+	case listenPort(m.spec, vllmContainer) == port:
+		return []Result{
+			failuref("vLLM and llm-d's routing sidecar both need port %s", port).
+				withRemedy("Put %s right after %s in spec.baseRefs, and pass no --port to the container %s.",
+					llmDisaggregatedConfigName, llmConfigName, vllmContainer),
+		}
+	default:
+		return nil
 	}
 }
 
-// checkPods decides whether there are pods, whether they start, and whether all have the agent.
+// isRoutingMisplaced reports whether a pod has both sidecars, but the agent does not forward to llm-d's.
+func isRoutingMisplaced(spec *corev1.PodSpec) bool {
+	agent := findContainer(spec, sidecarContainer)
+	if agent == nil || !hasContainer(spec, routingContainer) {
+		return false
+	}
+	config, _ := agentconfig.Parse(agent.Args) // checkSettings reports the errors.
+	return listenPort(spec, routingContainer) != config.Target.Port()
+}
+
+// listenPort returns the value of a container's last --port flag, which overrides the earlier ones, or "".
+func listenPort(spec *corev1.PodSpec, containerName string) string {
+	container := findContainer(spec, containerName)
+	if container == nil {
+		return ""
+	}
+
+	// KServe's script passes the variable to vLLM between its own flags and the container's args.
+	words := slices.Clone(container.Command)
+	for _, variable := range container.Env {
+		if variable.Name == vllmArgsVariable {
+			words = append(words, variable.Value)
+		}
+	}
+	words = append(words, container.Args...)
+
+	flags := portFlag.FindAllStringSubmatch(strings.Join(words, " "), -1)
+	if len(flags) == 0 {
+		return ""
+	}
+	return flags[len(flags)-1][1]
+}
+
+// checkPods decides whether there are pods, whether they start, and whether the agent is the first hop in all.
 func (m *llmModel) checkPods(s *Snapshot) []Result {
 	if len(m.pods) == 0 {
 		return []Result{m.explainNoPods(s)}
@@ -280,8 +333,18 @@ func (m *llmModel) checkPods(s *Snapshot) []Result {
 	if results := checkStuck(m.pods, m.Agents); hasFailure(results) {
 		return results
 	}
-	return m.checkInjected(fmt.Sprintf("Wait for the new pods. They may need the GPUs of the old ones:\n"+
-		"kubectl -n %s get pods -l %s=%s", s.Namespace, nameLabelKey, workloadName))
+
+	remedy := fmt.Sprintf("Wait for the new pods. They may need the GPUs of the old ones:\n"+
+		"kubectl -n %s get pods -l %s=%s", s.Namespace, nameLabelKey, workloadName)
+	for _, pod := range m.pods {
+		if isRoutingMisplaced(&pod.Spec) {
+			return []Result{
+				failuref("the sidecar is not in front of llm-d's routing sidecar in pod %s", pod.Name).
+					withRemedy("%s", remedy),
+			}
+		}
+	}
+	return m.checkInjected(remedy)
 }
 
 func (m *llmModel) explainNoPods(s *Snapshot) Result {
@@ -320,12 +383,14 @@ func (m *llmModel) checkProxy(*Snapshot) []Result {
 			unasked = agent.Err
 		case agent.Status.Ready:
 			isServing = true
+		case hasContainer(&agent.Pod.Spec, routingContainer):
+			// vLLM keeps its port in a decode pod, so its readiness says nothing about the sidecar.
 		default:
 			port := m.config.Target.Port()
 			return []Result{
 				failuref("vLLM has not moved to port %s, so requests bypass the sidecar", port).
-					withRemedy("The model overrides both args and VLLM_ADDITIONAL_ARGS of the container %s. "+
-						"Add --port=%s to one of them.", vllmContainer, port),
+					withRemedy("The model overrides both args and %s of the container %s. "+
+						"Add --port=%s to one of them.", vllmArgsVariable, vllmContainer, port),
 			}
 		}
 	}

@@ -57,19 +57,20 @@ func renderPod(t *testing.T, opts renderOptions) *corev1.PodSpec {
 	service := decodeYAML[v1alpha2.LLMInferenceService](t, []byte(`
 metadata: {name: my-llm, namespace: `+serviceNamespace+`, uid: "1", annotations: {team: 'risk\EU'}}
 spec: `+opts.spec))
-	sidenoteConfig := decodeYAML[v1alpha2.LLMInferenceServiceConfig](t,
-		readFile(t, "../../../config/llminferenceservice/sidenote.yaml"))
-	sidenoteConfig.Namespace = kserveNamespace
+	sidenoteConfigs := loadConfigs(t, "../../../config/llminferenceservice/*.yaml")
 
 	kserveDir := downloadKServe(t, opts.kserveVersion)
 	kserveConfig := loadKServeConfig(t, kserveDir, opts.enableTLS)
 	cluster := fake.NewClientBuilder().
 		WithScheme(newScheme(t)).
 		WithStatusSubresource(service).
-		WithObjects(service, kserveConfig, sidenoteConfig).
-		WithObjects(loadPresets(t, kserveDir)...).
+		WithObjects(service, kserveConfig).
+		WithObjects(sidenoteConfigs...).
+		WithObjects(loadConfigs(t, kserveDir+"/config/llmisvcconfig/config-*.yaml")...).
 		Build()
-	assertConfigAdmitted(t, cluster, sidenoteConfig)
+	for _, config := range sidenoteConfigs {
+		assertConfigAdmitted(t, cluster, config.(*v1alpha2.LLMInferenceServiceConfig))
+	}
 
 	reconciler := llmisvc.LLMISVCReconciler{
 		Client:        cluster,
@@ -131,17 +132,21 @@ func loadKServeConfig(t *testing.T, kserveDir string, enableTLS bool) *corev1.Co
 	return config
 }
 
-// loadPresets returns the LLMInferenceServiceConfigs that KServe ships.
-func loadPresets(t *testing.T, kserveDir string) []client.Object {
+// loadConfigs returns the LLMInferenceServiceConfigs in the files that match pattern, placed in KServe's namespace.
+func loadConfigs(t *testing.T, pattern string) []client.Object {
 	t.Helper()
-	files, _ := filepath.Glob(kserveDir + "/config/llmisvcconfig/config-*.yaml")
-	var presets []client.Object
-	for _, file := range files {
-		preset := decodeYAML[v1alpha2.LLMInferenceServiceConfig](t, readFile(t, file))
-		preset.Namespace = kserveNamespace
-		presets = append(presets, preset)
+	files, _ := filepath.Glob(pattern)
+	if len(files) == 0 {
+		t.Fatalf("no file matches %s", pattern)
 	}
-	return presets
+
+	var configs []client.Object
+	for _, file := range files {
+		config := decodeYAML[v1alpha2.LLMInferenceServiceConfig](t, readFile(t, file))
+		config.Namespace = kserveNamespace
+		configs = append(configs, config)
+	}
+	return configs
 }
 
 // assertConfigAdmitted validates an LLMInferenceServiceConfig as KServe's webhook does.

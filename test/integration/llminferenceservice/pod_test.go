@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -26,8 +27,14 @@ import (
 )
 
 const (
-	agentContainerName = "sidenote-agent"
-	vllmContainerName  = "main"
+	agentContainerName   = "sidenote-agent"
+	routingContainerName = "llm-d-routing-sidecar"
+	vllmContainerName    = "main"
+
+	// servingPort is the pod's port that KServe's Service and gateway send requests to.
+	servingPort = "8000"
+
+	chatRequest = `{"model": "my-llm", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}`
 
 	// hangTimeout only stops a test that hangs. It must allow for vLLM starting on a CPU.
 	hangTimeout = 15 * time.Minute
@@ -45,17 +52,17 @@ type podTestCase struct {
 	// extraSpec has additional fields of the LLMInferenceService's spec, in YAML flow style.
 	extraSpec string
 	enableTLS bool
-	// servingPort is the pod's port that the gateway, or llm-d's routing sidecar, sends requests to.
-	servingPort string
-	// bypassesAgent is set if vLLM itself listens on servingPort. The model then serves, but there are no events.
+	// isDisaggregated adds prefill and the config that it requires.
+	isDisaggregated bool
+	// bypassesAgent is set if another container listens on servingPort. The model then serves, but there are no events.
 	bypassesAgent bool
 	// realVLLMWith is the KServe version for which the real vLLM runs. It takes minutes to start, so all other
 	// combinations use fakevllm.
 	realVLLMWith string
 }
 
-// TestPodSendsEvents runs the agent and vLLM containers of KServe's pods as local processes, and verifies the events of
-// a chat completion.
+// TestPodSendsEvents runs the containers of KServe's pods as local processes, and verifies the events of chat
+// completions.
 func TestPodSendsEvents(t *testing.T) {
 	binDir := t.TempDir()
 	for _, packageDir := range []string{"../../../cmd/agent", "fakevllm"} {
@@ -66,60 +73,73 @@ func TestPodSendsEvents(t *testing.T) {
 	}
 
 	const additionalArgsEnv = "env: [{name: VLLM_ADDITIONAL_ARGS, value: --max-model-len=4096}]"
+	const dataParallel = "parallelism: {data: 2, dataLocal: 1}, worker: {containers: []}"
+	const routingArgs = "initContainers: [{name: llm-d-routing-sidecar, args: [--zap-log-level=debug]}]"
 	tests := []podTestCase{
 		{
-			name:        "single node",
-			servingPort: "8000",
+			name: "single node",
 		},
 		{
-			name:        "prefill and decode",
-			extraSpec:   "prefill: {}",
-			servingPort: "8001",
+			name:      "data parallel",
+			extraSpec: dataParallel,
 		},
 		{
-			name:        "data parallel",
-			extraSpec:   "parallelism: {data: 2, dataLocal: 1}, worker: {containers: []}",
-			servingPort: "8000",
+			name:      "user sets args",
+			extraSpec: "template: {containers: [{name: main, args: [--max-model-len=4096]}]}",
 		},
 		{
-			name:        "user sets args",
-			extraSpec:   "template: {containers: [{name: main, args: [--max-model-len=4096]}]}",
-			servingPort: "8000",
-		},
-		{
-			name:        "user sets VLLM_ADDITIONAL_ARGS",
-			extraSpec:   "template: {containers: [{name: main, " + additionalArgsEnv + "}]}",
-			servingPort: "8000",
+			name:      "user sets VLLM_ADDITIONAL_ARGS",
+			extraSpec: "template: {containers: [{name: main, " + additionalArgsEnv + "}]}",
 		},
 		{
 			// This overrides both places in which sidenote.yaml moves vLLM to another port.
 			name:          "user sets args and VLLM_ADDITIONAL_ARGS",
 			extraSpec:     "template: {containers: [{name: main, args: [--seed=1], " + additionalArgsEnv + "}]}",
-			servingPort:   "8000",
 			bypassesAgent: true,
 		},
 		{
-			name:        "prefill and decode with TLS",
-			extraSpec:   "prefill: {}",
-			enableTLS:   true,
-			servingPort: "8001",
+			name:      "TLS",
+			enableTLS: true,
 		},
 		{
-			name:        "TLS",
-			enableTLS:   true,
-			servingPort: "8000",
+			name:            "disaggregated",
+			isDisaggregated: true,
+		},
+		{
+			name:            "disaggregated with TLS",
+			isDisaggregated: true,
+			enableTLS:       true,
+		},
+		{
+			name:            "disaggregated and data parallel",
+			isDisaggregated: true,
+			extraSpec:       dataParallel,
+		},
+		{
+			name:            "disaggregated and user sets args",
+			isDisaggregated: true,
+			extraSpec:       "template: {containers: [{name: main, args: [--seed=1]}]}",
+		},
+		{
+			name:            "disaggregated and user sets VLLM_ADDITIONAL_ARGS",
+			isDisaggregated: true,
+			extraSpec:       "template: {containers: [{name: main, " + additionalArgsEnv + "}]}",
+		},
+		{
+			name:            "disaggregated and user sets the routing sidecar's args",
+			isDisaggregated: true,
+			extraSpec:       "template: {containers: [{name: main}], " + routingArgs + "}",
+			bypassesAgent:   true,
 		},
 		{
 			name:         "CPU",
 			extraSpec:    cpuTemplate,
-			servingPort:  "8000",
 			realVLLMWith: "v0.19.0",
 		},
 		{
 			name:         "CPU with TLS",
 			extraSpec:    cpuTemplate,
 			enableTLS:    true,
-			servingPort:  "8000",
 			realVLLMWith: "v0.20.0",
 		},
 	}
@@ -140,7 +160,12 @@ func runPodTest(t *testing.T, tc podTestCase, kserveVersion, binDir string) {
 	dir := t.TempDir()
 	installVLLMCommand(t, dir, binDir, tc.realVLLMWith == kserveVersion)
 
-	spec := "baseRefs: [{name: sidenote}], model: {uri: hf://my-org/my-llm, name: my-llm}"
+	spec := "model: {uri: hf://my-org/my-llm, name: my-llm}"
+	if tc.isDisaggregated {
+		spec += ", baseRefs: [{name: sidenote}, {name: sidenote-disaggregated}], prefill: {}"
+	} else {
+		spec += ", baseRefs: [{name: sidenote}]"
+	}
 	if tc.extraSpec != "" {
 		spec += ", " + tc.extraSpec
 	}
@@ -151,19 +176,33 @@ func runPodTest(t *testing.T, tc podTestCase, kserveVersion, binDir string) {
 		certDir:       dir,
 	})
 	podSpec, localPorts := adaptToLocalhost(t, podSpec, dir, broker.URL)
-	startContainers(t, podSpec, dir, filepath.Join(binDir, "agent"))
+	// Native sidecars stop in reverse order. An agent that is stopped before its target waits for further requests,
+	// which would use up the pod's grace period.
+	if first := podSpec.InitContainers[0].Name; first != agentContainerName {
+		t.Errorf("got %s as the first init container, want %s", first, agentContainerName)
+	}
+	stopPod := startContainers(t, podSpec, dir, binDir)
+	waitUntilReady(t, podSpec)
 
 	scheme := "http"
 	if tc.enableTLS {
 		scheme = "https"
 	}
-	baseURL := scheme + "://127.0.0.1:" + localPorts[tc.servingPort]
-	sendRequest(t, http.MethodGet, baseURL+"/health", "")
-	sendRequest(t, http.MethodGet, baseURL+"/metrics", "")
-	sendRequest(t, http.MethodPost, baseURL+"/v1/chat/completions",
-		`{"model": "my-llm", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}`)
+	baseURL := scheme + "://127.0.0.1:" + localPorts[servingPort]
+	sendRequest(t, request{method: http.MethodGet, url: baseURL + "/metrics"}, http.StatusOK)
 
-	want := []string{`request my-llm team-a risk\EU`, `response my-llm team-a risk\EU 1`}
+	chat := request{method: http.MethodPost, url: baseURL + "/v1/chat/completions", body: chatRequest}
+	const requestEvent = `request my-llm team-a risk\EU ` + chatRequest
+	want := []string{requestEvent, `response my-llm team-a risk\EU 1`}
+	if tc.isDisaggregated {
+		chat.prefiller = startPrefiller(t, tc.enableTLS, http.StatusInternalServerError)
+		sendRequest(t, chat, http.StatusInternalServerError)
+		want = append([]string{`failure my-llm team-a risk\EU`, requestEvent}, want...)
+
+		chat.prefiller = startPrefiller(t, tc.enableTLS, http.StatusOK)
+	}
+	sendRequest(t, chat, http.StatusOK)
+
 	if tc.bypassesAgent {
 		want = nil
 		waitFor(t, "the agent to log that it is waiting for the model", func() bool {
@@ -171,9 +210,37 @@ func runPodTest(t *testing.T, tc podTestCase, kserveVersion, binDir string) {
 			return strings.Contains(string(agentLog), "waiting for the model server")
 		})
 	}
-	waitFor(t, "events", func() bool { return len(sink.summaries()) >= len(want) })
+	stopPod() // The agent delivers all its events before it exits.
 	if got := sink.summaries(); !slices.Equal(got, want) {
 		t.Errorf("got events %q, want %q", got, want)
+	}
+}
+
+// startPrefiller starts a stand-in for a prefill pod that responds with status, and returns its address.
+func startPrefiller(t *testing.T, enableTLS bool, status int) string {
+	t.Helper()
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+	}))
+	if enableTLS {
+		server.StartTLS()
+	} else {
+		server.Start()
+	}
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+// waitUntilReady waits until the readiness probe of each container has passed.
+func waitUntilReady(t *testing.T, podSpec *corev1.PodSpec) {
+	t.Helper()
+	for _, container := range slices.Concat(podSpec.InitContainers, podSpec.Containers) {
+		if container.ReadinessProbe == nil {
+			continue
+		}
+		probe := container.ReadinessProbe.HTTPGet
+		url := fmt.Sprintf("%s://127.0.0.1:%d%s", probe.Scheme, probe.Port.IntValue(), probe.Path)
+		sendRequest(t, request{method: http.MethodGet, url: url}, http.StatusOK)
 	}
 }
 
@@ -215,15 +282,19 @@ func freePort(t *testing.T) string {
 	return port
 }
 
-// startContainers starts the pod's agent and vLLM containers as local processes, and ignores its other containers. dir
-// must contain the vllm command.
-func startContainers(t *testing.T, podSpec *corev1.PodSpec, dir, agentBinary string) {
+// startContainers starts the pod's sidecars and vLLM as local processes, and ignores its other containers. dir must
+// contain the vllm command. stopPod stops them one by one in reverse order, as the kubelet does.
+func startContainers(t *testing.T, podSpec *corev1.PodSpec, dir, binDir string) (stopPod func()) {
 	t.Helper()
+	var stops []func()
 	for _, container := range slices.Concat(podSpec.InitContainers, podSpec.Containers) {
 		var cmd *exec.Cmd
 		switch container.Name {
 		case agentContainerName:
-			cmd = exec.Command(agentBinary, append(container.Args, "--admin-port=0")...)
+			cmd = exec.Command(filepath.Join(binDir, "agent"), append(container.Args, "--admin-port=0")...)
+		case routingContainerName:
+			args := slices.Concat([]string{"--host=127.0.0.1"}, container.Command[1:], container.Args)
+			cmd = exec.Command(filepath.Join(binDir, "fakevllm"), args...)
 		case vllmContainerName:
 			argv := slices.Concat(container.Command, container.Args)
 			cmd = exec.Command(argv[0], argv[1:]...)
@@ -234,7 +305,12 @@ func startContainers(t *testing.T, podSpec *corev1.PodSpec, dir, agentBinary str
 		default:
 			continue
 		}
-		startProcess(t, cmd, containerLogPath(dir, container.Name))
+		stops = append(stops, startProcess(t, cmd, containerLogPath(dir, container.Name)))
+	}
+	return func() {
+		for _, stop := range slices.Backward(stops) {
+			stop()
+		}
 	}
 }
 
@@ -242,8 +318,8 @@ func containerLogPath(dir, containerName string) string {
 	return filepath.Join(dir, containerName+".log")
 }
 
-// startProcess starts cmd with its output in logPath, and stops it after the test.
-func startProcess(t *testing.T, cmd *exec.Cmd, logPath string) {
+// startProcess starts cmd with its output in logPath, and stops it after the test unless stop was called.
+func startProcess(t *testing.T, cmd *exec.Cmd, logPath string) (stop func()) {
 	t.Helper()
 	logFile, err := os.Create(logPath)
 	if err != nil {
@@ -255,14 +331,18 @@ func startProcess(t *testing.T, cmd *exec.Cmd, logPath string) {
 		t.Fatalf("start %s: %v", cmd.Path, err)
 	}
 
-	t.Cleanup(func() {
+	stop = sync.OnceFunc(func() {
 		// SIGTERM lets vLLM shut down its workers.
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
+	})
+	t.Cleanup(func() {
+		stop()
 		if t.Failed() {
 			t.Logf("%s:\n%s", filepath.Base(logPath), readFile(t, logPath))
 		}
 	})
+	return stop
 }
 
 // recordingSink is an event sink that records a summary of every event except reports.
@@ -276,41 +356,58 @@ func (s *recordingSink) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	if kind == "report" {
 		return
 	}
+	detail := r.Header.Get("Ce-Genaioutputtokens")
+	if kind == "request" {
+		body, _ := io.ReadAll(r.Body) // A truncated body fails the comparison.
+		detail = string(body)
+	}
 	summary := fmt.Sprintf("%s %s %s %s %s", kind, r.Header.Get("Ce-Source"), r.Header.Get("Ce-Namespace"),
-		r.Header.Get("Ce-Team"), r.Header.Get("Ce-Genaioutputtokens"))
+		r.Header.Get("Ce-Team"), detail)
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.events = append(s.events, strings.TrimSpace(summary))
 }
 
-// summaries returns "<kind> <source> <namespace> <team> [<output tokens>]" for each event, sorted.
+// summaries returns "<kind> <source> <namespace> <team> [<request body or output tokens>]" for each event, sorted.
 func (s *recordingSink) summaries() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(slices.Values(s.events))
 }
 
-// sendRequest retries a request until the server responds. The status must be 200.
-func sendRequest(t *testing.T, method, url, body string) {
+type request struct {
+	method, url, body string
+	// prefiller is the address of the prefill pod that llm-d's scheduler has chosen, if any.
+	prefiller string
+}
+
+// sendRequest retries a request until the server responds.
+func sendRequest(t *testing.T, r request, wantStatus int) {
 	t.Helper()
 	client := http.Client{
 		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true},
 	}
-	waitFor(t, "a response to "+method+" "+url, func() bool {
-		req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
+	waitFor(t, "a response to "+r.method+" "+r.url, func() bool {
+		req, err := http.NewRequestWithContext(t.Context(), r.method, r.url, strings.NewReader(r.body))
 		if err != nil {
 			t.Fatal(err)
 		}
 		req.Header.Set("Content-Type", "application/json")
+		if r.prefiller != "" {
+			req.Header.Set("X-Prefiller-Host-Port", r.prefiller)
+		}
 
 		resp, err := client.Do(req)
 		if err != nil {
 			return false
 		}
 		defer resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s %s: got status %s, want 200", method, url, resp.Status)
+		if _, err := io.Copy(io.Discard, resp.Body); err != nil {
+			t.Fatalf("%s %s: read the response: %v", r.method, r.url, err)
+		}
+		if resp.StatusCode != wantStatus {
+			t.Fatalf("%s %s: got status %s, want %d", r.method, r.url, resp.Status, wantStatus)
 		}
 		return true
 	})

@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 // Fakevllm stands in for the two programs in the pods of an LLMInferenceService. It accepts vLLM's command line, and
 // serves fixed responses for health, metrics and chat completions. With --vllm-port it acts as llm-d's routing sidecar
-// instead, and forwards each request to that port.
+// instead.
 package main
 
 import (
@@ -13,8 +13,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -40,8 +38,15 @@ func run(args []string) error {
 	flags := parseFlags(args)
 	// The routing sidecar answers health checks itself, too.
 	http.HandleFunc("/health", func(http.ResponseWriter, *http.Request) {})
+	certFile, keyFile := flags["--ssl-certfile"], flags["--ssl-keyfile"]
 	if port := flags["--vllm-port"]; port != "" {
-		http.Handle("/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "127.0.0.1:" + port}))
+		// KServe enables TLS for the routing sidecar's port and for its upstreams together.
+		scheme := "http"
+		if certDir := flags["--cert-path"]; certDir != "" {
+			scheme = "https"
+			certFile, keyFile = certDir+"/tls.crt", certDir+"/tls.key"
+		}
+		http.Handle("/", newRouter(scheme, port))
 	} else {
 		http.HandleFunc("/metrics", func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = io.WriteString(w, "vllm:num_requests_running 0\n")
@@ -53,13 +58,13 @@ func run(args []string) error {
 	}
 
 	address := net.JoinHostPort(flags["--host"], flags["--port"])
-	if certFile := flags["--ssl-certfile"]; certFile != "" {
-		return http.ListenAndServeTLS(address, certFile, flags["--ssl-keyfile"], nil)
+	if certFile != "" {
+		return http.ListenAndServeTLS(address, certFile, keyFile, nil)
 	}
 	return http.ListenAndServe(address, nil)
 }
 
-// parseFlags parses "--name=value" and "--name value". As in vLLM, the last occurrence of a flag wins.
+// parseFlags parses "--name=value" and "--name value". As in both programs, the last occurrence of a flag wins.
 func parseFlags(args []string) map[string]string {
 	flags := make(map[string]string)
 	for i, arg := range args {
