@@ -131,6 +131,52 @@ func TestDrainDoesNotWaitForSinkThatNeverAdmitted(t *testing.T) {
 	})
 }
 
+// A mesh's proxy may start after the agent. A file that appears late stands for the controller behind that proxy.
+func TestFirstPollIsRepeated(t *testing.T) {
+	tests := map[string]struct {
+		delay    time.Duration
+		settings string
+		// wantApplied is whether bodies are omitted 250 ms after the settings have appeared.
+		wantApplied bool
+	}{
+		"late":             {delay: 2100 * time.Millisecond, settings: "payload: None", wantApplied: true},
+		"late and invalid": {delay: 9 * time.Second, settings: "mode: [", wantApplied: true},
+		"too late":         {delay: 11 * time.Second, settings: "payload: None"},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				path := filepath.Join(t.TempDir(), "settings")
+				config := agentconfig.Default()
+				config.SettingsURL = "file://" + path
+				c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop()})
+				start := time.Now()
+				go c.Run(t.Context())
+				defer c.Drain()
+
+				<-c.SettingsSynced()
+				if waited := time.Since(start); waited != 0 {
+					t.Errorf("requests waited for %v on the fake clock, want no wait", waited)
+				}
+				time.Sleep(test.delay)
+				synctest.Wait()
+				if got := c.Status().Settings.Polls.ConsecutiveErrors; got != 1 {
+					t.Errorf("got %d failed polls, want the repetitions to count as one", got)
+				}
+
+				if err := os.WriteFile(path, []byte(test.settings), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(250 * time.Millisecond)
+				synctest.Wait()
+				if got := c.Status().Settings.Payload; (got == agentconfig.PayloadNone) != test.wantApplied {
+					t.Errorf("got payload %s, want None: %t", got, test.wantApplied)
+				}
+			})
+		})
+	}
+}
+
 // A new Broker drops events until its Triggers are connected.
 func TestBacklogWaitsForNewSink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
