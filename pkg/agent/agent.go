@@ -434,7 +434,8 @@ func (a *Agent) dialModel(ctx context.Context) error {
 // serveLastRequests blocks for as long as a request may still be forwarded to the agent, or until ctx is done. It
 // returns the start of the final period without requests.
 func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
-	if a.config.ListensOnLoopback() {
+	if a.config.HasController() || a.config.ListensOnLoopback() {
+		// A short wait is enough, because Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
 		return a.waitForQuietPeriod(ctx, quietPeriod)
 	}
 
@@ -447,14 +448,10 @@ func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 		a.waitForModelExit(ctx)
 	}()
 
-	// Keep serving until requests stop arriving.
+	// Keep serving until requests stop arriving. An agent that KServe injects lacks a preStop hook, so it can get
+	// SIGTERM long before the model server does. The model server keeps the pod alive anyway.
 	switch {
-	case a.config.HasController():
-		// The sidecar is in a Knative template, so a preStop hook has delayed SIGTERM until queue-proxy was drained.
-		return a.waitForQuietPeriod(ctx, quietPeriod)
 	case a.env.Revision != "":
-		// An agent that KServe injects lacks that hook, so it can get SIGTERM long before the model server does. The
-		// model server keeps the pod alive anyway.
 		return a.waitForQuietPeriod(ctx, queueProxyQuietPeriod)
 	case a.env.InPod:
 		return a.waitForQuietPeriod(ctx, podQuietPeriod)
