@@ -369,7 +369,7 @@ func TestAgentResourcesRespectLimitRange(t *testing.T) {
 
 // Knative Serving allows a liveness probe on a model behind the agent only with the multi-container-probing feature,
 // and that feature can be disabled later.
-func TestDisabledProbeIsReported(t *testing.T) {
+func TestProbeThatCostsLoggingIsReported(t *testing.T) {
 	c := newClusterWithISVC(t, Model("image: model:v1, livenessProbe: {tcpSocket: {}}"))
 	c.servingConfig.Features.MultiContainerProbing = servingconfig.Enabled
 	c.convergeUntilReady(predictorName)
@@ -381,7 +381,7 @@ func TestDisabledProbeIsReported(t *testing.T) {
 
 	c.updateISVC(Model("image: model:v2, livenessProbe: {tcpSocket: {}}"))
 	c.convergeUntilReady(predictorName)
-	c.assertCondition(isvcName, v1beta1.LoggerValid, "False/Ignored", "livenessProbe", "kfserving-container")
+	c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoAgent", "livenessProbe", "multi-container-probing")
 	c.assertCondition(isvcName, apis.ConditionReady, "True")
 }
 

@@ -46,8 +46,7 @@ const (
 	// injectionWebhookPath must match the path in the MutatingWebhookConfiguration.
 	injectionWebhookPath = "/services"
 
-	// getRevisionTimeout is shorter than the timeoutSeconds of the MutatingWebhookConfiguration, after which the API server
-	// would reject the update.
+	// getRevisionTimeout is half of the webhook's timeout, after which the API server would reject the update.
 	getRevisionTimeout = 1500 * time.Millisecond
 )
 
@@ -261,7 +260,10 @@ func (s *serviceAdmission) desiredAgent(
 
 	agent := match.DesiredAgent(s.rootStore.ToContext(ctx), s.loadClusterConfig())
 	if err := sidecar.CheckInjectable(ctx, userTemplate, agent); err != nil {
-		s.warnings = append(s.warnings, sidecar.NotLoggedWarning+err.Error())
+		// Knative Serving will reject a template that is invalid by itself, so do not blame the sidecar for that.
+		if sidecar.ValidateInjected(ctx, userTemplate) == nil {
+			s.warnings = append(s.warnings, sidecar.NotLoggedWarning+err.Error())
+		}
 		return nil, nil
 	}
 	return agent, nil

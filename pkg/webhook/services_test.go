@@ -156,6 +156,15 @@ func TestAdmitWarnsOfServiceWithoutSidecar(t *testing.T) {
 	}
 }
 
+// Knative Serving rejects such a service with its own message.
+func TestAdmitDoesNotWarnOfInvalidService(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding())
+	server.create(replaceInJSON(t, newPredictor(t), "model:v1", "?"))
+	if len(server.warnings) > 0 {
+		t.Errorf("got warnings %q, want none", server.warnings)
+	}
+}
+
 func assertOneWarning(t *testing.T, warnings []string, substrings ...string) {
 	t.Helper()
 	for _, want := range substrings {

@@ -69,6 +69,7 @@ func TestTwinUpdates(t *testing.T) {
 		{name: "kn --image by digest", action: kn(setImage("registry.example/model@" + digest("2")))},
 		{name: "kn --image by tag", action: kn(setImage("registry.example/model:v2"))},
 		{name: "kn --image from the sidecar's repository", action: kn(setImage("registry.example/agent@" + digest("2")))},
+		{name: "kn --env before Serving has seen a new sidecar", action: withOlderSidecar(kn(setEnv))},
 		{name: "kn --port", model: httpProbe, action: kn(setPort(8080))},
 		{name: "kn --port replaces a named port", model: httpProbe + ", " + h2cPort, action: kn(setPort(7000))},
 		{name: "kn --port with the default probe", action: kn(setPort(7000))},
@@ -93,6 +94,15 @@ func TestTwinUpdates(t *testing.T) {
 		{name: "kubectl edit of the probe's period", model: httpProbe, action: edit(setReadiness("periodSeconds: 7"))},
 		{name: "kubectl edit of the default probe's period", action: edit(setReadiness("periodSeconds: 7"))},
 		{name: "kubectl edit of the probe's handler", action: edit(setReadiness("httpGet: {path: /up}"))},
+		{
+			name: "kubectl edit of the default probe's path",
+			action: edit(func(c *corev1.Container) {
+				if c.ReadinessProbe.HTTPGet == nil {
+					setReadiness("httpGet: {}")(c)
+				}
+				c.ReadinessProbe.HTTPGet.Path = "/up"
+			}),
+		},
 		{name: "kubectl edit to another port's probe", model: httpProbe, action: edit(setReadiness("tcpSocket: {port: 7}"))},
 		{name: "kubectl edit that removes the probe", model: httpProbe, action: edit(removeReadiness)},
 		{
@@ -231,7 +241,13 @@ func (w *twin) submit(service *servingv1.Service) {
 	w.stored = w.fromUnstructured(w.update(w.toUnstructured(w.stored), w.toUnstructured(service)))
 }
 
+// toUnstructured also sets the default of Knative Serving's CRD, as the API server does for each object that it decodes.
 func (w *twin) toUnstructured(service *servingv1.Service) *unstructured.Unstructured {
+	for _, container := range service.Spec.Template.Spec.Containers {
+		for i := range container.Ports {
+			container.Ports[i].Protocol = corev1.ProtocolTCP
+		}
+	}
 	object, err := runtime.DefaultUnstructuredConverter.ToUnstructured(service)
 	if err != nil {
 		w.t.Fatal(err)
@@ -279,6 +295,17 @@ func edit(change func(*corev1.Container)) func(*twin, *servingv1.Service) {
 	return func(_ *twin, service *servingv1.Service) {
 		container, _ := sidecar.ServingContainer(service.Spec.Template.Spec.Containers)
 		change(container)
+	}
+}
+
+// withOlderSidecar runs an action while the latest Revision still has an earlier image of the sidecar.
+func withOlderSidecar(action func(*twin, *servingv1.Service)) func(*twin, *servingv1.Service) {
+	return func(w *twin, service *servingv1.Service) {
+		for i := 1; i < len(service.Spec.Template.Spec.Containers); i++ {
+			w.stored.Spec.Template.Spec.Containers[i].Image = "registry.example/agent@" + digest("3")
+			service.Spec.Template.Spec.Containers[i].Image = "registry.example/agent@" + digest("3")
+		}
+		action(w, service)
 	}
 }
 
@@ -447,7 +474,7 @@ func TestTemplateWithEarlierProbeCreatesNoRevision(t *testing.T) {
 	w := newTwin(newFakeAPIServer(t, "registry.example/agent:v1", newBinding()), twinRow{}, true)
 	userTemplate := sidecar.GetInjectionRecord(&w.stored.Spec.Template).Template
 	edit(setReadiness("tcpSocket: {port: 9081}"))(w, w.stored)
-	want := w.stored.DeepCopy()
+	want := w.fromUnstructured(w.toUnstructured(w.stored))
 
 	w.apply(func(*twin, *servingv1.Service) {})
 	w.apply(func(_ *twin, service *servingv1.Service) { service.Spec.Template = userTemplate })

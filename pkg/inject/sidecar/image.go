@@ -30,20 +30,22 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 	}
 
 	revision, err := getRevision()
-	agentDigest := findDigest(revision, agent.Name, agent.Image)
-	isPinned := first.Image == agentDigest
-	if agentDigest == "" {
-		isPinned = imageRepository(first.Image) == imageRepository(agent.Image)
+	isPinned := imageRepository(first.Image) == imageRepository(agent.Image)
+	if _, agentDigest := findImage(revision, agent.Name); agentDigest != "" {
+		isPinned = first.Image == agentDigest
 	}
 	if !isPinned {
 		return ""
 	}
 
-	if digest := findDigest(revision, storedFirst.Name, storedFirst.Image); digest != "" {
+	if image, digest := findImage(revision, storedFirst.Name); image == storedFirst.Image && digest != "" {
 		first.Image = digest
 		return ""
 	}
 	first.Image = storedFirst.Image
+	if hasDigest(first.Image) {
+		return ""
+	}
 	reason := "the latest Revision has no digest for it"
 	if err != nil {
 		reason = err.Error()
@@ -52,22 +54,23 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 		"give the image by its digest", first.Image, reason)
 }
 
-// findDigest returns the reference by digest under which a Revision runs an image in the named container, or "" if that
-// is unknown. revision may be nil.
-func findDigest(revision *servingv1.Revision, containerName, image string) string {
-	if revision != nil {
-		for i, status := range revision.Status.ContainerStatuses {
-			containers := revision.Spec.Containers
-			isMatch := status.Name == containerName && i < len(containers) && containers[i].Image == image
-			if isMatch && status.ImageDigest != "" {
-				return status.ImageDigest
-			}
+// findImage returns the image of a Revision's container, and the reference by digest to which Knative Serving has
+// resolved it. Either is empty if it is unknown. revision may be nil.
+func findImage(revision *servingv1.Revision, containerName string) (image, digest string) {
+	if revision == nil {
+		return "", ""
+	}
+	for _, container := range revision.Spec.Containers {
+		if container.Name == containerName {
+			image = container.Image
 		}
 	}
-	if hasDigest(image) {
-		return image
+	for _, status := range revision.Status.ContainerStatuses {
+		if status.Name == containerName {
+			digest = status.ImageDigest
+		}
 	}
-	return ""
+	return image, digest
 }
 
 func hasDigest(image string) bool {

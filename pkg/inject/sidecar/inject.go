@@ -161,8 +161,8 @@ func lacksToken(mountedAudience string, destination *agentconfig.Destination) bo
 	return destination != nil && destination.Audience != "" && destination.Audience != mountedAudience
 }
 
-// ReportProblems adds a problem for the result of FindMismatch, for an outdated image, and for each probe of the model
-// that injection disabled. The template must have an injection record with an agent.
+// ReportProblems adds a problem for the result of FindMismatch, and for an outdated image. The template must have an
+// injection record with an agent.
 func ReportProblems(template *Template, desired *Agent, problems v1beta1.Problems) {
 	current := GetInjectionRecord(template).Agent
 	if mismatch := FindMismatch("the template", current, desired); mismatch != nil {
@@ -171,12 +171,6 @@ func ReportProblems(template *Template, desired *Agent, problems v1beta1.Problem
 	if !current.InQueueProxy && current.Image != desired.Image {
 		problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonBehind,
 			"the template has an outdated sidecar image: it is updated with the next Revision")
-	}
-
-	for _, probe := range DisabledProbes(template) {
-		message := fmt.Sprintf("the template has a probe that is disabled while the sidecar is injected (%s); "+
-			"to fix: set multi-container-probing: enabled in Knative Serving's ConfigMap config-features", probe)
-		problems.Add(v1beta1.LoggerValid, "Ignored", message)
 	}
 }
 

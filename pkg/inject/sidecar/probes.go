@@ -16,13 +16,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// maxStartupSeconds is how long the agent may take to open its admin port. It is Knative's default progress deadline.
-const maxStartupSeconds = 600
+const (
+	// readinessPath is where the agent's admin port says whether the model accepts connections.
+	readinessPath = "/readyz"
+	// maxStartupSeconds is how long the agent may take to open its admin port. It is Knative's default progress deadline.
+	maxStartupSeconds = 600
+)
 
-// DisabledProbes describes, in alphabetical order, the probes that injection removed from the model container because
+// disabledProbes describes, in alphabetical order, the probes that injection removed from the model container because
 // Knative Serving's multi-container-probing feature is disabled. It returns nil if the user accepted their removal
 // with the annotation bindings.WithoutProbesAnnotationKey.
-func DisabledProbes(template *Template) []string {
+func disabledProbes(template *Template) []string {
 	record := GetInjectionRecord(template)
 	if record == nil || record.Agent == nil {
 		return nil
@@ -95,7 +99,7 @@ func redirectToAgent(probe *corev1.Probe, modelPort corev1.ContainerPort) {
 			probe.GRPC.Port = v1beta1.AgentPort
 		}
 	case probe.TCPSocket == nil || probe.TCPSocket.Port.IntVal == modelPort.ContainerPort:
-		probe.ProbeHandler = adminProbeHandler("/readyz")
+		probe.ProbeHandler = adminProbeHandler(readinessPath)
 	}
 }
 
@@ -113,10 +117,10 @@ func redirectToModel(agentProbe, original *corev1.Probe) *corev1.Probe {
 	if port := httpOrTCPPort(original); port != nil {
 		modelPort = *port
 	}
-	if probe.HTTPGet != nil && probe.HTTPGet.Port.IntVal == v1beta1.AgentAdminPort {
+	if get := probe.HTTPGet; get != nil && get.Port.IntVal == v1beta1.AgentAdminPort && get.Path == readinessPath {
 		probe.ProbeHandler = corev1.ProbeHandler{TCPSocket: cmp.Or(original.TCPSocket, new(corev1.TCPSocketAction))}
 	}
-	if port := httpOrTCPPort(probe); port != nil && port.IntVal == v1beta1.AgentPort {
+	if port := httpOrTCPPort(probe); port != nil && isAgentPort(port.IntVal) {
 		*port = modelPort
 	}
 	if probe.GRPC != nil && probe.GRPC.Port == v1beta1.AgentPort {

@@ -143,7 +143,7 @@ func (m templateMerge) mergeContainer(index int, name string) *corev1.Container 
 		m.applyAgentEdits(target, base)
 	}
 	incoming := findContainer(m.incoming, name).DeepCopy()
-	m.applyHiddenEdits(target, base, incoming)
+	m.moveEditsOfRemovedFields(target, base, incoming)
 
 	result, err := patchContainer(target, base, incoming)
 	if err != nil {
@@ -166,7 +166,9 @@ func (m templateMerge) applyAgentEdits(model, injectedModel *corev1.Container) {
 		return
 	}
 
-	if !equality.Semantic.DeepEqual(base.Ports, incoming.Ports) {
+	// Ignore the protocol, which the API server adds from the CRD's defaults.
+	isSamePort := func(a, b corev1.ContainerPort) bool { return a.Name == b.Name && a.ContainerPort == b.ContainerPort }
+	if !slices.EqualFunc(base.Ports, incoming.Ports, isSamePort) {
 		_, modelPort := ServingContainer(m.original.Spec.Containers)
 		model.Ports = slices.Clone(incoming.Ports)
 		for i := range model.Ports {
@@ -176,7 +178,7 @@ func (m templateMerge) applyAgentEdits(model, injectedModel *corev1.Container) {
 		}
 	}
 
-	// Compare the probes in the model's terms, because an earlier version of Sidenote redirected them differently.
+	// Compare the probes in the model's terms, because older templates have a TCP probe of the agent's port.
 	baseProbe := redirectToModel(base.ReadinessProbe, model.ReadinessProbe)
 	incomingProbe := redirectToModel(incoming.ReadinessProbe, model.ReadinessProbe)
 	isProbeMoved := injectedModel.ReadinessProbe == nil
@@ -185,9 +187,9 @@ func (m templateMerge) applyAgentEdits(model, injectedModel *corev1.Container) {
 	}
 }
 
-// applyHiddenEdits handles the port and the probes that a client sets although base does not show them, because Inject
-// removed them. A patch would mix the new values with the original ones, so the new values move from incoming to target.
-func (m templateMerge) applyHiddenEdits(target, base, incoming *corev1.Container) {
+// moveEditsOfRemovedFields handles a port or a probe that a client sets although Inject has removed that field. A patch
+// would mix the new value with the original one, so the new value moves from incoming to target.
+func (m templateMerge) moveEditsOfRemovedFields(target, base, incoming *corev1.Container) {
 	if len(base.Ports) == 0 && len(incoming.Ports) > 0 {
 		target.Ports = incoming.Ports
 		incoming.Ports = nil

@@ -83,11 +83,15 @@ func ValidateInjected(ctx context.Context, template *Template) error {
 // CheckPortConflict returns an error if the model listens on one of the agent's ports.
 func CheckPortConflict(containers []corev1.Container) error {
 	_, port := ServingContainer(containers)
-	if port.ContainerPort == v1beta1.AgentPort || port.ContainerPort == v1beta1.AgentAdminPort {
+	if isAgentPort(port.ContainerPort) {
 		return fmt.Errorf("the model listens on port %d, which is reserved for the sidecar; to fix: use a different port",
 			port.ContainerPort)
 	}
 	return nil
+}
+
+func isAgentPort(port int32) bool {
+	return port == v1beta1.AgentPort || port == v1beta1.AgentAdminPort
 }
 
 func checkAnnotationSize(template *Template) error {
@@ -123,7 +127,7 @@ func checkNameConflict(userTemplate *Template) error {
 
 // CheckProbes returns an error if injection has removed probes from a template without the user's consent.
 func CheckProbes(template *Template) error {
-	probes := DisabledProbes(template)
+	probes := disabledProbes(template)
 	if len(probes) == 0 {
 		return nil
 	}

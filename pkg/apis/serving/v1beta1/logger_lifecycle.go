@@ -24,8 +24,7 @@ const (
 	SinkResolved apis.ConditionType = "SinkResolved"
 	// MetadataReady: every metadata attribute that the logger lists is added to events.
 	MetadataReady apis.ConditionType = "MetadataReady"
-	// LoggerValid: all other logger settings, such as the dead letter sink, are in effect, and the sidecar disables
-	// none of the model's probes without the user's consent.
+	// LoggerValid: all other logger settings, such as the dead letter sink, are in effect.
 	LoggerValid apis.ConditionType = "LoggerValid"
 	// AgentCurrent: running sidecars can apply the current settings, and have the same image as a newly injected sidecar
 	// would.

@@ -46,6 +46,7 @@ var WithServicePatch = WithPatch[servingv1.Service]
 const agentContainer = `
 name: sidenote-agent
 image: ` + AgentImage + `
+readinessProbe: {httpGet: {path: /readyz, port: 9082}}
 ports: [{containerPort: 9081}]
 env: [{name: GOMAXPROCS, value: "1"}]
 resources: {requests: {cpu: 25m, memory: 64Mi}, limits: {memory: 128Mi}}
@@ -64,7 +65,7 @@ func WithAgent(args ...string) ServiceOption {
 		addRecord(service, &sidecar.ContainerOptions{Image: AgentImage})
 
 		agent := fixture.FromYAML[corev1.Container](agentContainer)
-		agent.Args = args
+		agent.Args = append([]string{"--listen="}, args...)
 		pod := &service.Spec.Template.Spec
 		pod.Containers[0].Ports = nil
 		pod.Containers[0].Env = append(pod.Containers[0].Env, corev1.EnvVar{Name: "PORT", Value: "8080"})
