@@ -273,7 +273,7 @@ func (s *Server) SpanStats() otlp.Stats {
 	return s.exporter.Stats()
 }
 
-// EventHandler serves GET /healthz and GET /metrics, and treats all other requests as events.
+// EventHandler serves GET /healthz and GET /metrics, and takes events at / or at the routes.
 func (s *Server) EventHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", s.Ingest)

@@ -180,17 +180,17 @@ func TestStalledSenderDoesNotBlockAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, tc := range map[string]struct {
-		routes          *Routes
-		path, namespace string
+		routes                        *Routes
+		stallingPath, path, namespace string
 	}{
-		"another route":     {routes: routes, path: secondPath},
-		"another namespace": {path: firstPath, namespace: "quiet"},
+		"another route":     {routes: routes, stallingPath: firstPath, path: secondPath},
+		"another namespace": {stallingPath: "/", path: "/", namespace: "quiet"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				stalling := newSender(t, func(o *Options) { o.Routes = tc.routes })
 				other := stalling
-				stalling.path, other.path, other.namespace = firstPath, tc.path, tc.namespace
+				stalling.path, other.path, other.namespace = tc.stallingPath, tc.path, tc.namespace
 
 				end := make(chan struct{})
 				defer close(end)

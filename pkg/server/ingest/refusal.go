@@ -24,9 +24,9 @@ const (
 	reasonNamespace = "namespace"
 )
 
-// refusalError says that a sender may not deliver an event, however often it tries.
+// refusalError says that a sender may not deliver an event, until an operator corrects the sender or the server.
 type refusalError struct {
-	// status is the HTTP status, 401 or 403. It is never 404, which Knative would retry.
+	// status is the HTTP status: 401, 403, or 404 for a path that takes no events.
 	status int
 	reason string
 	// holder names the sender's route or OIDC subject. It is empty if the sender is unknown.

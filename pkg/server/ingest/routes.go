@@ -66,6 +66,15 @@ func (r *Routes) add(fields []string) error {
 	return nil
 }
 
+// contains reports whether a route has the given path. r may be nil.
+func (r *Routes) contains(path string) bool {
+	if r == nil {
+		return false
+	}
+	_, exists := r.grants[sha256.Sum256([]byte(path))]
+	return exists
+}
+
 // authenticate returns the grant of a request's path, or a *refusalError.
 func (r *Routes) authenticate(request *http.Request) (grant, error) {
 	g, exists := r.grants[sha256.Sum256([]byte(request.URL.Path))]

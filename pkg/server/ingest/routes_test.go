@@ -168,3 +168,34 @@ func TestLastEventTimestamps(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestEventsAreTakenOnlyAtRootOrRoutes(t *testing.T) {
+	c := newCluster(t)
+	withOIDC := c.newFixture()
+	withRoutes(t)(&withOIDC.options)
+
+	tests := map[string]struct {
+		fixture *fixture
+		path    string
+		want    int
+	}{
+		"root":                   {newFixture(t, PipelineOptions{}), "/", http.StatusOK},
+		"probe":                  {newFixture(t, PipelineOptions{}), "/healthz", http.StatusNotFound},
+		"metrics":                {newFixture(t, PipelineOptions{}), "/metrics", http.StatusNotFound},
+		"route that was removed": {newFixture(t, PipelineOptions{}), ownRoute, http.StatusNotFound},
+		"metrics with routes":    {newFixture(t, PipelineOptions{}, withRoutes(t)), "/metrics", http.StatusForbidden},
+		"metrics with OIDC":      {c.newFixture(), "/metrics", http.StatusNotFound},
+		// The chart's Triggers keep their routes if --sender is added.
+		"route with OIDC": {withOIDC, ownRoute, http.StatusOK},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			request := c.request(c.key, nil)
+			request.URL.Path = test.path
+			got := test.fixture.serve(request).Code
+			if isStored := len(test.fixture.appender.events) > 0; got != test.want || isStored != (got == http.StatusOK) {
+				t.Errorf("got status %d and a stored event: %t, want status %d", got, isStored, test.want)
+			}
+		})
+	}
+}
