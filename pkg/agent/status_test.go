@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -167,5 +168,19 @@ func TestStatusCountsReports(t *testing.T) {
 	status := waitForStatus(t, h, "the report is sent", func(s admin.Status) bool { return s.Events.Sent >= 3 })
 	if got := status.Events.Numbered - status.Reports; got != 2 {
 		t.Errorf("got %d events that are not reports, want 2", got)
+	}
+}
+
+func TestStatusIdentifiesLastAcceptedEvent(t *testing.T) {
+	h := newHarness(t, agenttest.WithSettings("mode: request"))
+	h.Post(predictPath, "{}")
+	instance := h.Sink.WaitForKind("request").Attribute("agentinstance")
+
+	got := waitForStatus(t, h, "the event is sent", func(s admin.Status) bool { return s.Events.Sent == 1 }).Sink
+	if want := cloudevent.InstanceDigest(instance); got.LastAccepted.Instance != want || got.LastAccepted.Sequence != 1 {
+		t.Errorf("got %+v, want the instance %s and the sequence number 1", got.LastAccepted, want)
+	}
+	if body := h.AdminBody("/status"); strings.Contains(body, instance) {
+		t.Errorf("the status reveals the instance ID: %s", body)
 	}
 }

@@ -16,6 +16,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"math"
 	"net/http"
 	"runtime/debug"
@@ -309,6 +310,12 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		WithFeed(&s.feed).WithBudget(s.budget).WithPrices(s.options.Prices)
 	mux.Handle(api.Prefix+"/", apiServer)
 	mux.Handle(api.InternalPrefix+"/", apiServer)
+	mux.HandleFunc("GET "+api.ArrivalsPath, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		// Both calls fail only if the client has disconnected.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Minute))
+		_ = json.NewEncoder(w).Encode(s.Ingest.Arrivals())
+	})
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.Database,
 		Replays:       s.replays,

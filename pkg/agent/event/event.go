@@ -130,6 +130,15 @@ func SetSequence(e *Event, sequence uint64) {
 	e.SetExtension(cloudevent.AgentSequence, padding+digits)
 }
 
+// Position returns the agentinstance and agentsequence extensions. Both are empty in KServe's format.
+func Position(e *Event) (instance, sequence string) {
+	instance, _ = extensions(e)[cloudevent.AgentInstance].(string)
+	if instance != "" {
+		sequence, _ = extensions(e)[cloudevent.AgentSequence].(string)
+	}
+	return instance, sequence
+}
+
 // ShallowClone returns an event whose attributes can be modified independently of e's. Unlike the SDK's
 // Clone, it shares the data with e.
 func ShallowClone(e *Event) *Event {

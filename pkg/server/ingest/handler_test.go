@@ -8,6 +8,7 @@ package ingest
 import (
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -143,4 +145,18 @@ func TestIngestValidatesAndCopies(t *testing.T) {
 		t.Error("an event without a source was accepted")
 	}
 	f.requireCounts(map[string]int{"accepted": 1, "invalid/malformed": 1})
+}
+
+func TestArrivalsAreTrackedForEachSidecar(t *testing.T) {
+	f := newFixture(t, PipelineOptions{})
+	f.ingest(newEvent(table.KindResponse, 2, predictPath, "{}"))
+	f.ingest(newEvent(table.KindRequest, 1, predictPath, "{}"))
+	f.ingest(newEvent(table.KindReport, 5, "", "{}"))
+	f.ingest(newEvent(table.KindRequest, 1, predictPath, "{}", "agentinstance", "agent-2"))
+	f.ingest(newEvent(table.KindReport, 1, "", "{}", "agentinstance", "only-reports"))
+
+	want := map[string]uint64{cloudevent.InstanceDigest("agent-1"): 4, cloudevent.InstanceDigest("agent-2"): 1}
+	if got := f.Arrivals(); !maps.Equal(got, want) {
+		t.Errorf("got arrivals %v, want %v", got, want)
+	}
 }

@@ -36,12 +36,24 @@ type SinkStatus struct {
 	// Exchanges is like History, but ignores report events, whose delivery can hide an outage. A Broker accepts a report
 	// that no Trigger matches, even while it fails for every other event.
 	Exchanges egress.History `json:"exchanges,omitzero"`
+	// LastAccepted is the event of Exchanges.LastSuccess. It is zero in KServe's format, which has no sequence numbers.
+	LastAccepted Position `json:"lastAccepted,omitzero"`
 	// HasAdmitted is true once the sink has answered with any status but 401, 403 and 404. Knative's ingress answers
 	// with 404 for a Broker that does not exist.
 	HasAdmitted bool `json:"-"`
 	// WaitingSeconds is the age of the oldest attempt in flight, or 0 if there is none. It reveals a sink that hangs
 	// before the attempt times out.
 	WaitingSeconds float64 `json:"waitingSeconds"`
+
+	// lastInstance and lastSequence are the attributes from which a snapshot computes LastAccepted.
+	lastInstance, lastSequence string
+}
+
+// Position identifies an event, so that "sidenote check" can ask the inference table whether the event has arrived.
+type Position struct {
+	// Instance is the cloudevent.InstanceDigest of the event's agentinstance.
+	Instance string `json:"instance"`
+	Sequence uint64 `json:"sequence"`
 }
 
 // Stats is a consistent snapshot of a Sender's counters. It always satisfies
