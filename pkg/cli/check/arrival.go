@@ -7,16 +7,23 @@ package check
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 )
 
 const (
@@ -68,50 +75,83 @@ func checkArrivals(s *Snapshot, m *Model) []Result {
 	for _, table := range s.findReceivingTables(m) {
 		namespace := table.servers[0].Namespace
 		name := s.qualify(namespace, table.servers[0].Name)
-		if _, isAbsent := table.findAbsentEvent(m); isAbsent {
-			results = append(results, table.explainAbsence(s.describe(s.sinkDestination(m)), name).about(name))
+		if agents := table.findAbsentEvents(m); len(agents) > 0 {
+			results = append(results, table.explainAbsence(s, m, agents, name).about(name))
+		} else if caveat, exists := table.explainCoarseCheck(m); exists {
+			results = append(results, caveat.about(name))
 		}
 		if missing := table.countMissingEvents(m); missing > 0 {
 			result := warningf("%s lacks %s of today and yesterday", name, strutil.Count(missing, "event"))
 			results = append(results, result.about(name).withRemedy(
-				"The page Models shows which of them the sidecar has lost. The Broker has dropped or delayed the others. "+
-					"docs/install/production.md prevents both losses.\nsidenote ui -n %s", namespace))
+				"The page Models shows which of them the sidecar has lost. The others are in the Broker's backlog, or the "+
+					"Broker has dropped them. On Kafka, a rewind recovers those (docs/guides/operate.md).\nsidenote ui -n %s", namespace))
 		}
 	}
 	return results
 }
 
-// explainAbsence returns the failure for events that a table lacks: it refused them, or they never reached it.
-func (t receivingTable) explainAbsence(broker, name string) Result {
+// explainAbsence returns the failure for the sidecars whose events a table lacks: the table refused the events, or they
+// never reached it.
+func (t receivingTable) explainAbsence(s *Snapshot, m *Model, agents []*Agent, name string) Result {
+	var pods []string
+	for _, agent := range agents {
+		pods = append(pods, agent.Pod.Name)
+	}
+	events := s.describe(s.sinkDestination(m)) + " has accepted events of pod " + joinNames(pods, maxListedNames)
+
 	for _, server := range t.servers {
 		metrics := server.metrics()
 		accepted := metrics.lastEvent("accepted")
 		if metrics.lastEvent("unauthorized").After(accepted) || metrics.lastEvent("rejected").After(accepted) {
-			return failuref("%s has accepted events that %s has refused", broker, name).withRemedy(
+			return failuref("%s that %s has refused", events, name).withRemedy(
 				"The log says why. Correct that, send a request, and check again.\nkubectl -n %s logs deploy/%s",
 				server.Namespace, server.Name)
 		}
 	}
-	return failuref("%s has accepted events that have not arrived at %s", broker, name).withRemedy(
-		"Admit the namespace from which the Broker delivers to the table's port %s, or read the Broker's log. "+
+
+	result := failuref("%s that have not arrived at %s", events, name)
+	isSilent := func(server *tableServer) bool {
+		return server.metrics().lastEvent("accepted").Before(agents[0].Status.Sink.Exchanges.LastSuccess)
+	}
+	if !slices.ContainsFunc(t.servers, isSilent) {
+		return result.withRemedy("%sOther events arrive. Wait for the Broker's backlog, or look for a filter that was "+
+			"removed from the Trigger, which the Kafka Broker keeps in force. Then send a request, and check again.",
+			s.meshAdvice(m))
+	}
+	return result.withRemedy(
+		"%sAdmit the namespace from which the Broker delivers to the table's port %s, or read the Broker's log. "+
 			"Then send a request, and check again.\nkubectl -n %s describe networkpolicies",
-		tablePortName, t.servers[0].Namespace)
+		s.meshAdvice(m), tablePortName, t.servers[0].Namespace)
 }
 
-// findAbsentEvent reports whether the Broker has accepted an event of the model that should have reached the table, but
-// has not. It looks at each sidecar's last accepted event, and age is the age of the oldest one that is absent. Report
-// events are ignored, so isAbsent is false for a model that has had no requests.
-func (t receivingTable) findAbsentEvent(m *Model) (age time.Duration, isAbsent bool) {
+// explainCoarseCheck says why the events of one sidecar could be absent although findAbsentEvents has found none.
+func (t receivingTable) explainCoarseCheck(m *Model) (caveat Result, exists bool) {
 	if !t.getsAllExchanges() {
-		return 0, false
+		return Result{}, false
+	}
+	if m.Settings.Profile == agentconfig.ProfileKServe {
+		return infof("arrival is not judged for each sidecar, because KServe's format has no sequence numbers"), true
+	}
+	for _, server := range t.servers {
+		if arrivals := server.objects.TableArrivals[server.Name]; arrivals != nil && arrivals.Err != nil {
+			return skippedf("arrival is not judged for each sidecar: %v", arrivals.Err), true
+		}
+	}
+	return Result{}, false
+}
+
+// findAbsentEvents returns the model's sidecars whose last accepted event should have reached the table, but has not.
+// Report events are ignored, so it returns none for a model that has had no requests.
+func (t receivingTable) findAbsentEvents(m *Model) []*Agent {
+	if !t.getsAllExchanges() {
+		return nil
 	}
 
-	// An event is known to be lost only if the Broker accepted it after each table server's start and last accepted
-	// event, and after each Trigger's last change. An earlier event may have arrived, or been rejected by an older
-	// filter.
+	// An event is known to be lost only if the Broker accepted it after each table server's start, and after each
+	// Trigger's last change. An earlier event may have arrived, or been rejected by an older filter.
 	var cutoffs []time.Time
 	for _, server := range t.servers {
-		cutoffs = append(cutoffs, server.metrics().startTime(), server.metrics().lastEvent("accepted").Add(arrivalSlack))
+		cutoffs = append(cutoffs, server.metrics().startTime())
 	}
 	isFiltered := false
 	for _, trigger := range t.triggers {
@@ -120,18 +160,30 @@ func (t receivingTable) findAbsentEvent(m *Model) (age time.Duration, isAbsent b
 	}
 	cutoff := slices.MaxFunc(cutoffs, time.Time.Compare)
 
+	var absent []*Agent
 	for _, agent := range m.Agents {
 		if agent.Status == nil {
 			continue
 		}
 		accepted := agent.Status.Sink.Exchanges.LastSuccess
 		mayHaveMissedFilter := isFiltered && accepted.Before(agent.Status.Settings.AppliedAt)
-		if accepted.After(cutoff) && !mayHaveMissedFilter {
-			age = max(age, agent.Status.Time.Sub(accepted))
-			isAbsent = true
+		mayHave := func(server *tableServer) bool { return server.mayHaveLastEvent(agent.Status) }
+		if accepted.After(cutoff) && !mayHaveMissedFilter && !slices.ContainsFunc(t.servers, mayHave) {
+			absent = append(absent, agent)
 		}
 	}
-	return age, isAbsent
+	return absent
+}
+
+// mayHaveLastEvent reports whether a table server has the last event that a sidecar's sink has accepted. Without
+// sequence numbers to compare, an event that has arrived from any sender at about that time counts.
+func (t *tableServer) mayHaveLastEvent(status *admin.Status) bool {
+	event := status.Sink.LastAccepted
+	arrivals := t.objects.TableArrivals[t.Name]
+	if event.Sequence > 0 && arrivals != nil && arrivals.Err == nil {
+		return (*arrivals.Value)[event.Instance] >= event.Sequence
+	}
+	return !t.metrics().lastEvent("accepted").Add(arrivalSlack).Before(status.Sink.Exchanges.LastSuccess)
 }
 
 // getsAllExchanges reports whether every event of an exchange is certain to match one of the table's Triggers. The
@@ -181,32 +233,74 @@ func (t receivingTable) countMissingEvents(m *Model) uint64 {
 	return sum(bySeries)
 }
 
-// awaitArrivals polls a table's metrics for up to transitTime, while an event that the Broker has just accepted has not
-// arrived. Otherwise the first request after an idle period would look lost.
+// awaitArrivals asks the tables behind Brokers which events have arrived. It asks again for up to transitTime, while an
+// event that a Broker has just accepted is absent. Otherwise an event in transit would look lost.
 func (c *collector) awaitArrivals(s *Snapshot) {
 	const interval = time.Second
-	for waited := time.Duration(0); waited < transitTime; waited += interval {
-		var servers []*tableServer
-		for _, model := range s.Models {
-			for _, table := range s.findReceivingTables(model) {
-				if age, isAbsent := table.findAbsentEvent(model); isAbsent && age+waited < transitTime {
-					servers = append(servers, table.servers...)
-				}
-			}
-		}
-		if len(servers) == 0 {
-			return
-		}
+	servers := s.findAwaitedServers(func(_ receivingTable, m *Model) bool {
+		return slices.ContainsFunc(m.Agents, func(a *Agent) bool {
+			return a.Status != nil && a.Status.Sink.LastAccepted.Sequence > 0
+		})
+	})
+	for _, server := range servers {
+		c.askArrivals(server)
+	}
+	c.reads.Wait()
 
-		if retry.Sleep(c.ctx, interval) != nil {
+	for waited := time.Duration(0); waited < transitTime; waited += interval {
+		isInTransit := func(a *Agent) bool {
+			return a.Status.Time.Sub(a.Status.Sink.Exchanges.LastSuccess)+waited < transitTime
+		}
+		servers := s.findAwaitedServers(func(table receivingTable, m *Model) bool {
+			return slices.ContainsFunc(table.findAbsentEvents(m), isInTransit)
+		})
+		if len(servers) == 0 || retry.Sleep(c.ctx, interval) != nil {
 			return
 		}
 		for _, server := range servers {
 			delete(server.objects.TableMetrics, server.Name)
-		}
-		for _, server := range servers {
 			c.askTable(server)
+			if server.objects.TableArrivals[server.Name] != nil {
+				c.askArrivals(server)
+			}
 		}
 		c.reads.Wait()
 	}
+}
+
+// findAwaitedServers returns the servers of each table that a Trigger delivers to and for which isAwaited holds with some
+// model. It returns each server once.
+func (s *Snapshot) findAwaitedServers(isAwaited func(receivingTable, *Model) bool) []*tableServer {
+	byDeployment := make(map[*appsv1.Deployment]*tableServer)
+	for _, model := range s.Models {
+		for _, table := range s.findReceivingTables(model) {
+			if len(table.triggers) == 0 || !isAwaited(table, model) {
+				continue
+			}
+			for _, server := range table.servers {
+				byDeployment[server.Deployment] = server
+			}
+		}
+	}
+	return slices.Collect(maps.Values(byDeployment))
+}
+
+// askArrivals starts to read which events a ready table server has accepted.
+func (c *collector) askArrivals(server *tableServer) {
+	if server.objects.TableArrivals == nil {
+		server.objects.TableArrivals = make(map[string]*Item[map[string]uint64])
+	}
+	arrivals := &Item[map[string]uint64]{Value: new(map[string]uint64)}
+	server.objects.TableArrivals[server.Name] = arrivals
+
+	pod := server.pod()
+	c.reads.Go(func() {
+		port, err := kube.TableAPIPort(*pod)
+		if err != nil {
+			arrivals.Err = fmt.Errorf("cannot ask the API of %s: %w", server.Name, err)
+			return
+		}
+		body, err := c.readPod(pod, port, api.ArrivalsPath)
+		arrivals.Err = cmp.Or(err, json.Unmarshal(body, arrivals.Value))
+	})
 }

@@ -92,11 +92,11 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	switch {
 	case agent.deliveries().IsFailing():
 		failure = status.Sink.LastError
-		result = describeFailing(agent).withRemedy("%s", deliveryRemedy(s, m, failure, readLog))
+		result = describeFailing(agent).withRemedy("%s%s", s.meshAdvice(m), deliveryRemedy(s, m, failure, readLog))
 	case isHanging(status):
 		failure = egress.Failure{Reason: egress.ReasonTimeout}
 		result = warningf("the sink has not answered for %s", formatAge(waiting)).
-			withRemedy("%s", deliveryRemedy(s, m, failure, readLog))
+			withRemedy("%s%s", s.meshAdvice(m), deliveryRemedy(s, m, failure, readLog))
 	case status.Events.FailingSeconds > 0:
 		// The sidecar's circuit breaker is open, so report a failure even though the last delivery succeeded. That delivery
 		// started before the breaker opened.
@@ -229,14 +229,13 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	case isDenied && broker != nil:
 		return deniedByBrokerRemedy(s, broker, failure)
 	case isDenied && server != nil && server.hasAuthorizedAll():
-		return "The table server has counted no refusal, so look for a proxy that denies the request." +
-			meshRemedy(failure, server.Namespace)
+		return "The table server has counted no refusal, so look for a proxy that denies the request."
 	case isDenied && server != nil:
-		return "Append the path of this namespace's route to the sink's URL, or allow the sender with --sender." +
-			meshRemedy(failure, server.Namespace)
+		return "Append the path of this namespace's route to the sink's URL, or allow the sender with --sender."
 	case isDenied:
-		return "Let " + s.describe(sink) + " accept events from the model's pods. Its log should say why it does not." +
-			meshRemedy(failure, "the sink's namespace")
+		return "Let " + s.describe(sink) + " accept events from the model's pods. Its log should say why it does not."
+	case isProxyAnswer(s, server, failure):
+		return "A proxy gave this answer, not the table server. Check that no NetworkPolicy blocks the way."
 	case mayBePassedOn(failure) && broker.waitsForSubscribers():
 		return "This Broker fails if a subscriber does. After a fix, this error can take a minute to clear. " +
 			"Check that no NetworkPolicy or AuthorizationPolicy blocks the way to the Broker or to the subscribers, " +
@@ -266,15 +265,6 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	default:
 		return "Check that the sink listens on this port, and that no NetworkPolicy blocks the way."
 	}
-}
-
-// meshRemedy returns a sentence to append to a remedy if Istio could have caused the failure, or else "".
-func meshRemedy(failure egress.Failure, sinkNamespace string) string {
-	if failure.Status != http.StatusForbidden {
-		return ""
-	}
-	return " With Istio, the model's pods must be in the mesh, and an AuthorizationPolicy in " + sinkNamespace +
-		" must allow them."
 }
 
 // subscriberCommands returns commands for inspecting up to maxListedNames subscribers of the model's events, each on a
@@ -314,8 +304,7 @@ func isHanging(status *admin.Status) bool {
 
 func deniedByBrokerRemedy(s *Snapshot, broker *Broker, failure egress.Failure) string {
 	if broker.Status.Address.Audience == "" {
-		return "The Broker requires no token, so look for a proxy that denies the request." +
-			meshRemedy(failure, "the namespace of the Broker's ingress")
+		return "The Broker requires no token, so look for a proxy that denies the request."
 	}
 	if failure.Status == http.StatusUnauthorized {
 		return "The Broker requires an OIDC token. Name it as the sink by reference, and create a Revision, " +

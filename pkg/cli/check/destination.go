@@ -164,6 +164,8 @@ type NamespaceObjects struct {
 	NetworkPolicies List[networkingv1.NetworkPolicy]
 	// TableMetrics holds the scraped metrics of each ready table server, by the name of its Deployment.
 	TableMetrics map[string]*Item[tableMetrics]
+	// TableArrivals holds the answer to api.ArrivalsPath of each table server that was asked, by the same names.
+	TableArrivals map[string]*Item[map[string]uint64]
 }
 
 // objectsIn returns the objects of a namespace. If it was not read, all its lists have an error.

@@ -469,8 +469,8 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 		return result.withRemedy("Restore the Secret settings-root in %s, or create a new Revision.",
 			s.systemNamespace())
 	}
-	return result.withRemedy("See whether Deployment %s in %s runs, and allow egress to its port 8081 in your "+
-		"NetworkPolicies. The sidecar's log has the error:\n%s", m.controller, s.systemNamespace(), readLog)
+	return result.withRemedy("%sSee whether Deployment %s in %s runs, and allow egress to its port 8081 in your "+
+		"NetworkPolicies. The sidecar's log has the error:\n%s", s.meshAdvice(m), m.controller, s.systemNamespace(), readLog)
 }
 
 // describeEvents returns a suffix with the format of the events and the requests that get none, such as

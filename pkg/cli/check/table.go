@@ -165,19 +165,23 @@ func (c *collector) askTable(server *tableServer) {
 	})
 }
 
-// checkTables decides whether the table servers that get the model's events store them.
-func checkTables(s *Snapshot, m *Model) []Result {
-	sink := s.sinkDestination(m)
-	receivers := []destination{sink}
+// findReceivers returns the model's sink, and the subscribers of the Triggers that get its requests or responses.
+func (s *Snapshot) findReceivers(m *Model) []destination {
+	receivers := []destination{s.sinkDestination(m)}
 	for _, match := range s.matchTriggers(m) {
 		if match.getsExchanges() {
 			receivers = append(receivers, match.subscriber())
 		}
 	}
+	return receivers
+}
 
+// checkTables decides whether the table servers that get the model's events store them.
+func checkTables(s *Snapshot, m *Model) []Result {
+	sink := s.sinkDestination(m)
 	var results []Result
 	var unreadErr error
-	for _, receiver := range receivers {
+	for _, receiver := range s.findReceivers(m) {
 		if objects := s.objectsIn(receiver.namespace); s.refine(receiver).kind == kindService {
 			unreadErr = cmp.Or(unreadErr, objects.Services.Err, objects.Deployments.Err)
 		}
@@ -320,8 +324,11 @@ func checkTableAccess(s *Snapshot, m *Model, server *tableServer, name string) [
 	result := warningf("NetworkPolicy %s does not admit the model's pods to %s", blocking[0], name).
 		withRemedy("Add a NetworkPolicy in %s that admits the namespace %s to the port %s.",
 			server.Namespace, s.Namespace, tablePortName)
+	isUnanswered := func(h egress.History) bool {
+		return h.IsFailing() && (h.LastError.Status == 0 || isProxyAnswer(s, server, h.LastError))
+	}
 	switch {
-	case hasAgent(m, func(h egress.History) bool { return h.IsFailing() && h.LastError.Status == 0 }):
+	case hasAgent(m, isUnanswered):
 		result.Status = Failure
 	case hasAgent(m, func(h egress.History) bool { return !h.LastSuccess.IsZero() }):
 		result.Message += "; events have arrived, so it may not be enforced"

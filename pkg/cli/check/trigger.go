@@ -77,6 +77,8 @@ func (t *Trigger) effectiveFilters(class string) []json.RawMessage {
 				return []json.RawMessage{json.RawMessage(`{"cesql": "FALSE"}`)}
 			}
 		}
+	case t.filtersMatchAll():
+		return nil
 	case len(t.Spec.Filters) > 0:
 		return t.Spec.Filters
 	case class == classKafka, class == classKafkaNamespaced:
@@ -84,6 +86,12 @@ func (t *Trigger) effectiveFilters(class string) []json.RawMessage {
 		maps.DeleteFunc(attributes, func(_, value string) bool { return value == "" })
 	}
 	return triggerfilter.FromAttributes(attributes)
+}
+
+// filtersMatchAll reports whether spec.filters is the one with which a single table server gets every event.
+func (t *Trigger) filtersMatchAll() bool {
+	encoded, _ := json.Marshal(t.Spec.Filters) // They were decoded from JSON.
+	return string(encoded) == `[{"cesql":"EXISTS type"}]`
 }
 
 func (t *Trigger) broker() destination {
@@ -335,7 +343,7 @@ func checkRequiredTriggers(s *Snapshot, logged [][]Result) []Result {
 // checkTrigger reports whether one Trigger receives the model's events. If isRequired is true, a mismatch fails.
 func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) Result {
 	subject := s.qualify(match.Namespace, match.Name)
-	if match.class == classRabbitMQ && len(match.Spec.Filters) > 0 {
+	if match.class == classRabbitMQ && len(match.Spec.Filters) > 0 && !match.filtersMatchAll() {
 		return failIgnoredFilters(match.Trigger, subject).about(subject)
 	}
 
@@ -364,7 +372,7 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 	default:
 		result = okf("Trigger %s matches", subject)
 	}
-	if len(match.Spec.Filters) > 0 && len(match.Spec.Filter.Attributes) > 0 {
+	if match.class != classRabbitMQ && len(match.Spec.Filters) > 0 && len(match.Spec.Filter.Attributes) > 0 {
 		result.Message += "; its spec.filters override its spec.filter"
 	}
 	return result.about(subject)

@@ -123,8 +123,9 @@ func TestEnvoy(t *testing.T) {
 		if status, _ := denied.Post("/v1/models/iris:predict", `{"instances":[[1]]}`); status != http.StatusOK {
 			t.Fatalf("got status %d from the model, want 200", status)
 		}
-		if events := denied.WaitIdle().Events; events.Lost["rejected"] < 2 || events.Retried > 0 {
-			t.Errorf("got the counts %+v, want both events to be rejected without a retry", events)
+		agenttest.Eventually(t, "the events are retried", func() bool { return denied.Status().Events.Retried >= 2 })
+		if events := denied.Status().Events; len(events.Lost) > 0 {
+			t.Errorf("got the counts %+v, want both events to wait", events)
 		}
 
 		cluster := newLocalCluster(t, map[int]string{9082: denied.AdminURL, 8080: tableURL})
@@ -254,6 +255,9 @@ func newLocalCluster(t *testing.T, podURLs map[int]string) *localCluster {
 			var object map[string]any
 			if err := yaml.Unmarshal([]byte(document), &object); err != nil {
 				t.Fatal(err)
+			}
+			if spec, hasSpec := object["spec"].(map[string]any); hasSpec && object["kind"] == "Pod" {
+				spec["containers"] = append(spec["containers"].([]any), map[string]any{"name": "istio-proxy"})
 			}
 			resource := strings.ToLower(object["kind"].(string)) + "s"
 			cluster.lists[resource] = append(cluster.lists[resource], object)

@@ -109,11 +109,16 @@ func chooseTablePod(namespace, server string, pods []corev1.Pod) (name string, p
 		return "", 0, fmt.Errorf("the table server %s has %d ready pods, and each would have other rows: "+
 			"set its replicas to 1", server, len(ready))
 	}
-	port, err = parseUIPort(findTableContainer(ready[0]).Args)
+	port, err = TableAPIPort(ready[0])
 	if err != nil {
 		return "", 0, fmt.Errorf("the table server %s: %w", server, err)
 	}
 	return ready[0].Name, port, nil
+}
+
+// TableAPIPort returns the port of the web UI and the API in a table server's pod. It fails if the API needs a token.
+func TableAPIPort(pod corev1.Pod) (int, error) {
+	return parseUIPort(findTableContainer(pod).Args)
 }
 
 // parseUIPort returns the port of the web UI, given the arguments of a table server.

@@ -18,6 +18,8 @@ metadata:
   name: sidenote-table-5nz8t
   namespace: demo
   labels: {app: sidenote-table, app.kubernetes.io/name: sidenote, app.kubernetes.io/component: table}
+spec:
+  containers: [{name: table, args: [table, --ui-token=false]}]
 status:
   phase: Running
   conditions: [{type: Ready, status: "True"}]
@@ -49,6 +51,7 @@ kind: Trigger
 metadata: {name: sidenote-table, namespace: demo}
 spec:
   broker: default
+  filters: [{cesql: EXISTS type}]
   subscriber:
     ref: {apiVersion: v1, kind: Service, name: sidenote-table, namespace: demo}
     uri: /secret-route
