@@ -11,6 +11,9 @@ metadata:
     rabbitmq.eventing.knative.dev/parallelism: "32"
 spec:
   broker: default
+  # This matches every event. The Kafka Broker keeps a removed filter in force, so the Trigger always has one.
+  filters:
+  - cesql: EXISTS type
   # Retry for over 7 minutes, with pauses of up to 30 s, to outlast a restart of the table server. This replaces the
   # Broker's whole delivery, including its dead letter sink: see docs/install/inference-table.md.
   delivery:

@@ -15,6 +15,7 @@ and renders one copy per table server.
 {{- if and (gt $servers 1) (not .Values.broker) }}
 {{- fail "tables greater than 1 requires a Broker, whose Triggers shard the events: set broker, or set tables=1" }}
 {{- end }}
+{{- $brokers := ternary (list .Values.broker) .Values.broker (kindIs "string" .Values.broker) }}
 {{- $manifestFile := ternary "manifests/table-direct.yaml" "manifests/table.yaml" (empty .Values.broker) }}
 {{- $delivery := .Values.delivery | default dict }}
 {{- $deadLetterSink := deepCopy ($delivery.deadLetterSink | default dict) }}
@@ -75,12 +76,15 @@ data:
 {{- /*
 Events are sharded by the first hex digit of their random agentinstance attribute, so all events of an agent reach the
 same table server. Shard 0 lists the prefixes of all other shards and negates the filter, so it receives the remainder.
+
+The digits descend, so that one list is never the beginning of another. The Kafka Broker ignores an update that only
+removes the end of a list.
 */}}
 {{- $prefixFilters := list }}
 {{- range $i, $digit := $hexDigits }}
 {{- $digitShard := mod $i (int $.Values.tables) }}
 {{- if ternary (eq (int $digitShard) $shard) (gt (int $digitShard) 0) (gt $shard 0) }}
-{{- $prefixFilters = append $prefixFilters (dict "prefix" (dict "agentinstance" $digit)) }}
+{{- $prefixFilters = prepend $prefixFilters (dict "prefix" (dict "agentinstance" $digit)) }}
 {{- end }}
 {{- end }}
 {{- range regexSplit "(?m)^---$" ($.Files.Get $manifestFile) -1 }}
@@ -128,7 +132,6 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- /* A draining server gets no events. */}}
 {{- continue }}
 {{- else if eq $object.kind "Trigger" }}
-{{- $_ := set $object.spec "broker" $.Values.broker }}
 {{- with $delivery.retry }}{{ $_ := set $object.spec.delivery "retry" (int .) }}{{ end }}
 {{- with $deadLetterSink }}{{ $_ := set $object.spec.delivery "deadLetterSink" . }}{{ end }}
 {{- if $delivery.inheritFromBroker }}{{ $_ := unset $object.spec "delivery" }}{{ end }}
@@ -136,16 +139,22 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- $anyFilter := dict "any" $prefixFilters }}
 {{- $_ := set $object.spec "filters" (list (ternary (dict "not" $anyFilter) $anyFilter (eq $shard 0))) }}
 {{- end }}
-{{- with get $routePaths $.Release.Namespace }}{{ $_ := set $object.spec.subscriber "uri" . }}{{ end }}
-{{- range $.Values.namespaces }}
-{{- with get $routePaths . }}{{ $_ := set $object.spec.subscriber "uri" . }}{{ end }}
-{{- $_ := set $object.metadata "namespace" . }}
+{{- range $namespace := $.Values.namespaces | default (list $.Release.Namespace) }}
+{{- with get $routePaths $namespace }}{{ $_ := set $object.spec.subscriber "uri" . }}{{ end }}
+{{- if $.Values.namespaces }}
+{{- $_ := set $object.metadata "namespace" $namespace }}
 {{- $_ := set $object.spec.subscriber.ref "namespace" $.Release.Namespace }}
+{{- end }}
+{{- range $broker := $brokers }}
+{{- /* A Trigger's name depends only on its Broker, so adding or removing another Broker does not recreate it. */}}
+{{- $_ := set $object.metadata "name" (ternary $name (printf "%s-%s" $name $broker) (eq $broker "default")) }}
+{{- $_ := set $object.spec "broker" $broker }}
 ---
 {{ toYaml $object }}
 {{- end }}
 {{- end }}
-{{- if and $object.kind (not (and $.Values.namespaces (eq $object.kind "Trigger"))) }}
+{{- end }}
+{{- if and $object.kind (ne $object.kind "Trigger") }}
 ---
 {{ toYaml $object }}
 {{- end }}

@@ -17,6 +17,7 @@ import (
 	helmchart "helm.sh/helm/v4/pkg/chart"
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/engine"
+	"k8s.io/apimachinery/pkg/api/equality"
 )
 
 // maxShards is the maximum of the value "tables": events are sharded by the first hex digit of agentinstance.
@@ -164,6 +165,52 @@ func TestTableSharding(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The Kafka Broker's controller applies a change only if DeepDerivative sees one (reconciler/trigger/v2/triggerv2.go in
+// 1.23). That function ignores a removed field, and the removed end of a list.
+func TestKafkaSeesEveryChangeOfFilters(t *testing.T) {
+	filtersByCount := make(map[int]map[string]any)
+	for count := 1; count <= maxShards; count++ {
+		filtersByCount[count] = make(map[string]any)
+		for key, object := range renderTable(t, fmt.Sprintf("{tables: %d, bucket: 's3://a', catalog: 'https://a'}", count)) {
+			if object["kind"] == "Trigger" {
+				filtersByCount[count][key] = nestedField(object, "spec", "filters")
+			}
+		}
+		if got := len(filtersByCount[count]); got != count {
+			t.Fatalf("got %d Triggers for %d servers", got, count)
+		}
+	}
+
+	for from, oldFilters := range filtersByCount {
+		for to, newFilters := range filtersByCount {
+			for key, filters := range newFilters {
+				old, existed := oldFilters[key]
+				if existed && !cmp.Equal(filters, old) && equality.Semantic.DeepDerivative(filters, old) {
+					t.Errorf("from %d to %d servers, %s keeps the filters %v in place of %v", from, to, key, old, filters)
+				}
+			}
+		}
+	}
+}
+
+// Recreating a Trigger would lose events, so each step of a move to another Broker must leave the other Trigger alone.
+func TestMoveToAnotherBrokerKeepsTriggers(t *testing.T) {
+	render := func(brokers string) objectSet {
+		return renderTable(t, "{namespaces: [a, b], routes: {key: "+strings.Repeat("k", 32)+"}, broker: "+brokers+"}")
+	}
+	before, after := render("default"), render("durable")
+	want := maps.Clone(before)
+	maps.Copy(want, after)
+	if len(want) != len(before)+2 {
+		t.Fatalf("got %d objects with both Brokers and %d with one, want a further Trigger in each namespace",
+			len(want), len(before))
+	}
+
+	if diff := cmp.Diff(want, render("[default, durable]")); diff != "" {
+		t.Errorf("objects differ (-want, +got): %s", diff)
 	}
 }
 
@@ -330,8 +377,11 @@ func matchingSubscribers(objects objectSet, broker, agentInstance string) []stri
 }
 
 // filterMatches evaluates the Trigger filters that the chart renders: "any" of several prefixes of agentinstance, or
-// "not" of such a filter.
+// "not" of such a filter, or the filter that matches everything.
 func filterMatches(filter any, agentInstance string) bool {
+	if nestedField(filter, "cesql") == "EXISTS type" {
+		return true
+	}
 	if negatedFilter := nestedField(filter, "not"); negatedFilter != nil {
 		return !filterMatches(negatedFilter, agentInstance)
 	}
