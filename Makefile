@@ -183,7 +183,7 @@ e2e: ## Run the end-to-end tests, or only TESTS='TestGRPC TestCanary', or anothe
 
 .PHONY: conformance
 conformance: ## Test the event contract on your cluster, with the Sidenote that is installed there.
-	@./hack/conformance.sh
+	@./hack/conformance.sh $(if $(BROKER),-broker=$(abspath $(BROKER)))
 
 .PHONY: up
 up: ## Build Kubernetes and Knative from source and start them, without Docker. Needs root.

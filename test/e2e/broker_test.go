@@ -10,7 +10,12 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 )
 
 // TestBrokenSubscriber verifies that a subscriber that is down costs the two others no event, and that "sidenote check"
@@ -93,4 +98,90 @@ func (m *testModel) predictTimes(count int) []string {
 		requestIDs[i] = m.predict()
 	}
 	return requestIDs
+}
+
+// TestMoveToAnotherBroker follows the guide's steps under traffic, in a default-deny namespace. The table sends exchange
+// events meanwhile, which the policies of the production page must let out.
+func TestMoveToAnotherBroker(t *testing.T) {
+	t.Parallel()
+	model := deployBehindBroker(t)
+	ns := model.ns
+	ns.patchTable(fmt.Sprintf(`[
+		{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--exchange-events"},
+		{"op": "add", "path": "/spec/template/spec/containers/0/args/-",
+			"value": "--sink=http://broker-ingress.knative-eventing.svc/%s/durable"}]`, ns.name))
+
+	stopLoad := model.startLoad(2, 200*time.Millisecond)
+	defer stopLoad()
+	ns.apply(`
+apiVersion: eventing.knative.dev/v1
+kind: Broker
+metadata: {name: durable, annotations: {messaging.knative.dev/async-handler: "true"}}`)
+	shell := newCheckoutShell(t)
+	for _, step := range parsePage(strings.ReplaceAll(readPage(t, "docs/guides/brokers.md"), "team-a", ns.name)) {
+		if err := shell.run(step); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := ns.kubectl("get", "brokers,triggers", "--output=jsonpath={.items[*].metadata.name}")
+	if got != "durable sidenote-table-durable" {
+		t.Errorf("got the Brokers and Triggers %q, want only the new ones", got)
+	}
+
+	requestIDs := append(stopLoad(), model.predictTimes(5)...)
+	ns.waitForPredictions(requestIDs)
+	t.Logf("all %d requests are stored", len(requestIDs))
+	model.assertRevisionCount(1)
+	ns.waitFor("an exchange event at the Broker", func() error {
+		pod := ns.kubectl("get", "pods", "--selector=app=sidenote-table", "--output=jsonpath={.items[0].metadata.name}")
+		metrics := ns.kubectl("get", "--raw", fmt.Sprintf("/api/v1/namespaces/%s/pods/%s:8080/proxy/metrics", ns.name, pod))
+		if !regexp.MustCompile(`\nsidenote_table_exchange_events_sent_total [1-9]`).MatchString(metrics) {
+			return errors.New("the table has sent none")
+		}
+		return nil
+	})
+}
+
+// TestCheckOneBlockedSidecar drops the events of one of a model's two sidecars behind the Broker.
+func TestCheckOneBlockedSidecar(t *testing.T) {
+	t.Parallel()
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.applyManifest("table.yaml")
+	ns.kubectl("delete", "networkpolicy/sidenote-table")
+	ns.kubectl("patch", "service/sidenote-table", "--type=json", "--patch",
+		`[{"op": "replace", "path": "/spec/ports/0/targetPort", "value": 8081}]`)
+	ns.patchTable(fmt.Sprintf(`[{"op": "add", "path": "/spec/template/spec/containers/-",
+		"value": {"name": "one-sender", "image": %q}}]`, ns.imageRef("one-sender")))
+	ns.applyLoggerBinding("")
+	ns.waitForReady(payloadsBinding)
+	model := ns.applyKnativeService(knativeServiceOptions{
+		name:                "my-model",
+		annotations:         "team: risk",
+		templateAnnotations: "autoscaling.knative.dev/min-scale: '2', autoscaling.knative.dev/max-scale: '2'",
+	})
+	model.waitUntilServing()
+	model.predictUntilStored()
+
+	rows, err := ns.fetchTableRows()
+	if err != nil {
+		t.Fatal(err)
+	}
+	storedInstance := slices.Collect(maps.Values(rows))[0][0].Agent
+	pods := strings.Fields(ns.kubectl("get", "pods", "--selector="+model.serviceSelector(),
+		"--output=jsonpath={.items[*].metadata.name}"))
+	working, blocked := pods[0], pods[1]
+	if !strings.Contains(ns.kubectl("logs", working, "--container=sidenote-agent"), storedInstance) {
+		working, blocked = blocked, working
+	}
+
+	stopLoad := model.startLoad(2, 200*time.Millisecond)
+	defer stopLoad()
+	want := cause{step: "table", message: []string{blocked, "have not arrived"}, remedy: []string{"Other events arrive"}}
+	t.Log(ns.waitForReport(func(report *checkReport) error {
+		if strings.Contains(report.String(), working) {
+			return fmt.Errorf("the report names the working pod %s", working)
+		}
+		return want.verify(report)
+	}))
 }

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"net/http"
 	"strings"
@@ -25,7 +26,7 @@ import (
 func TestEventContract(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createChosenBroker()
 	// The steps compare bodies byte for byte, and event-display reformats JSON.
 	ns.createRecorder([]string{""})
 
@@ -99,4 +100,18 @@ func (c clusterEnvironment) Identity() map[string]string {
 		"namespace":            c.model.ns.name,
 		"revision":             c.model.serviceName + "-00001",
 	}
+}
+
+var brokerFile = flag.String("broker", "", "A YAML file with the Broker for TestEventContract.")
+
+// createChosenBroker creates the Broker of the flag -broker under the name "default", or else the in-memory one.
+func (ns *testNamespace) createChosenBroker() {
+	ns.t.Helper()
+	if *brokerFile == "" {
+		ns.createBroker()
+		return
+	}
+	const patch = `--patch={"metadata": {"name": "default", "namespace": null}}`
+	ns.apply(ns.runKubectl("", "patch", "--local", "--filename="+*brokerFile, "--type=merge", patch, "--output=yaml"))
+	ns.waitForReady("broker/default")
 }

@@ -110,6 +110,7 @@ var testImageBuilders = map[string]func() (ref string, err error){
 	"crash":         newImageBuilder("crash"),
 	"event-display": newImageBuilder("event-display"),
 	"model":         newImageBuilder("model"),
+	"one-sender":    newImageBuilder("one-sender"),
 	"recorder":      newImageBuilder("recorder"),
 	"transformer":   newImageBuilder("transformer"),
 }
