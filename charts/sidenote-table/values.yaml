@@ -43,6 +43,7 @@ namespaces: []
 # The name of the Broker to subscribe to in each of those namespaces. With "", the chart needs no
 # Knative: it creates no Trigger, and lets the pods in those namespaces send to the table directly.
 # While you move to another Broker, list both, as in [default, durable] (docs/guides/brokers.md).
+# The Trigger for a Broker other than "default" is named sidenote-table-BROKER.
 broker: default
 
 # Each Trigger delivers to a secret path of the table server, which accepts only the events of the

@@ -218,8 +218,7 @@ spec:
           watermark are not counted, and raise no alert.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablewatermarkstalled
     - alert: SidenoteTableRefusingEvents
-      # A Trigger does not retry these, so each one may be lost. Some can be refused before the first scrape, so a new
-      # counter counts in full.
+      # Each of these events may be lost. Some can be refused before the first scrape, so a new counter counts in full.
       expr: |
         sum by (namespace, server, reason) (
             (

@@ -12,6 +12,7 @@ metadata:
 spec:
   broker: default
   # This matches every event. The Kafka Broker keeps a removed filter in force, so the Trigger always has one.
+  # To store fewer events, replace it: spec.filters overrides spec.filter.
   filters:
   - cesql: EXISTS type
   # Retry for over 7 minutes, with pauses of up to 30 s, to outlast a restart of the table server. This replaces the
@@ -22,3 +23,5 @@ spec:
     backoffDelay: PT1S
   subscriber:
     ref: {apiVersion: v1, kind: Service, name: sidenote-table}
+    # A route replaces this path. It is stated for the same reason as the filter.
+    uri: /

@@ -297,7 +297,7 @@ func (c *collector) askArrivals(server *tableServer) {
 	c.reads.Go(func() {
 		port, err := kube.TableAPIPort(*pod)
 		if err != nil {
-			arrivals.Err = fmt.Errorf("cannot ask the API of %s: %w", server.Name, err)
+			arrivals.Err = fmt.Errorf("the API of %s needs a token or has no fixed port", server.Name)
 			return
 		}
 		body, err := c.readPod(pod, port, api.ArrivalsPath)
