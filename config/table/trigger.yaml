@@ -13,7 +13,7 @@ spec:
   broker: default
   # This matches every event. The Kafka Broker keeps a removed filter in force, so the Trigger always has one.
   # To store fewer events, replace it: spec.filters overrides spec.filter.
-  filters:
+  filters: # The RabbitMQ Broker ignores this, and delivers every event.
   - cesql: EXISTS type
   # Retry for over 7 minutes, with pauses of up to 30 s, to outlast a restart of the table server. This replaces the
   # Broker's whole delivery, including its dead letter sink: see docs/install/inference-table.md.
