@@ -66,7 +66,7 @@ func startHop(t *testing.T, service, settings, sinkURL string, server http.Handl
 	t.Helper()
 	lines := []string{"service: " + service, "namespace: shop", "headers: {userid: X-User}", settings}
 	return agenttest.NewHarness(t, new(harnessConfig).launcher(), agenttest.WithModel(server), agenttest.WithArgs(
-		"--sink="+sinkURL+"/events", "--buffer-bytes=4194304", "--settings="+strings.Join(lines, "\n")))
+		"--sink="+sinkURL, "--buffer-bytes=4194304", "--settings="+strings.Join(lines, "\n")))
 }
 
 func newReverseProxy(t *testing.T, target string) http.Handler {

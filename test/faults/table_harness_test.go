@@ -320,7 +320,7 @@ func (h *tableHarness) deliver(events []tableEvent) {
 
 func (h *tableHarness) deliverOne(event tableEvent) {
 	header, body := event.encode()
-	resp, ok := h.do(http.MethodPost, "/events", header, body)
+	resp, ok := h.do(http.MethodPost, "/", header, body)
 	if !ok {
 		return
 	}

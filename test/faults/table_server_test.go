@@ -78,7 +78,7 @@ func runTableServer(dir string) {
 	events := s.EventHandler()
 	ui := s.UIHandler(access.Guard{})
 	mux := http.NewServeMux()
-	mux.Handle("/events", events)
+	mux.Handle("POST /{$}", events)
 	mux.Handle("GET /metrics", events)
 	mux.Handle("/", ui)
 	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {

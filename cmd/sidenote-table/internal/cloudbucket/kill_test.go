@@ -89,7 +89,7 @@ func serveTable(dir, bucketURL string) error {
 	}
 	fmt.Println(listener.Addr())
 	mux := http.NewServeMux()
-	mux.Handle("/events", server.EventHandler())
+	mux.Handle("POST /{$}", server.EventHandler())
 	mux.Handle("/", server.UIHandler(access.Guard{}))
 	return http.Serve(listener, mux)
 }
@@ -338,7 +338,7 @@ func (s *sender) sendUntil(server *url.URL, total int64) error {
 	for next := s.acknowledged.Load(); next < total; next = s.acknowledged.Add(1) {
 		correlationID := s.id(next / 2)
 		kind := []string{"request", "response"}[next%2]
-		request, err := http.NewRequest(http.MethodPost, server.JoinPath("events").String(), strings.NewReader("{}"))
+		request, err := http.NewRequest(http.MethodPost, server.String(), strings.NewReader("{}"))
 		if err != nil {
 			return err
 		}
