@@ -45,8 +45,8 @@ type twinRow struct {
 }
 
 // TestTwinRestart restarts a model that has Knative's default probe, and that needs 60 s to listen.
+// It must not run in parallel. While many pods start, the kubelet reports readiness so late that the plain twin fails.
 func TestTwinRestart(t *testing.T) {
-	t.Parallel()
 	runTwins(t, twinRow{
 		name:      "restart",
 		container: "env: [{name: MODEL_LISTEN_DELAY, value: 60s}]",
@@ -55,8 +55,8 @@ func TestTwinRestart(t *testing.T) {
 	})
 }
 
+// TestTwinLifecycle must not run in parallel, for the same reason as TestTwinRestart.
 func TestTwinLifecycle(t *testing.T) {
-	t.Parallel()
 	runTwins(t, twinRow{
 		name:      "readiness",
 		container: "readinessProbe: {httpGet: {path: /v2/health/ready, port: 8080}, periodSeconds: 2}",
