@@ -46,6 +46,31 @@ func TestEditsToInjectedFieldsAreDiscarded(t *testing.T) {
 	}
 }
 
+// A user exports a logged Service, edits the manifest, and creates another Service from it. No stored template shows
+// what the user has changed.
+func TestEditsToCopiedAgentApplyToModel(t *testing.T) {
+	cluster := newTestCluster(t, "agent:v1", nil)
+	service := cluster.newService(t, `
+spec:
+  containers:
+  - image: model:v1
+    ports: [{containerPort: 9000}]
+    readinessProbe: {httpGet: {path: /ready}}`)
+	copied := cluster.mustInject(t, service, &v1beta1.LoggerSpec{})
+	agent := agentContainer(&copied.Spec.Template)
+	agent.Ports[0].ContainerPort = 7000
+	agent.ReadinessProbe.HTTPGet.Path = "/loaded"
+
+	got := cluster.removeAgent(copied, &copied.Spec.Template)
+
+	want := service.DeepCopy()
+	cluster.setDefaults(want)
+	model := &want.Spec.Template.Spec.Containers[0]
+	model.Ports[0].ContainerPort = 7000
+	model.ReadinessProbe.HTTPGet.Path = "/loaded"
+	assertTemplate(t, "ExtractUserTemplate", &want.Spec.Template, got)
+}
+
 // A user's edits to the model in an injected template take precedence over the recorded template, even for fields that
 // injection changed.
 func TestEditsToModelAreMerged(t *testing.T) {
