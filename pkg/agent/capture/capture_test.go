@@ -126,7 +126,8 @@ func TestDrainDoesNotWaitForSinkThatNeverAdmitted(t *testing.T) {
 
 	go c.Drain()
 
-	agenttest.Eventually(t, "both events and the final report are lost", func() bool {
+	// The default timeout would also outlast the five minutes.
+	agenttest.EventuallyWithin(t, time.Minute, "both events and the final report are lost", func() bool {
 		return c.Status().Events.Lost["shutdown"] == 3
 	})
 }
