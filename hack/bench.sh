@@ -11,19 +11,21 @@ source hack/environment.sh
 
 usage() {
   cat <<'END'
-Usage: make bench SUITE=NAME
+Usage: make bench SUITE=NAME [BASELINE=REF]
+
+With BASELINE, the suites agent, table and bucket also build that Git commit, and the two builds take turns.
 
 The sidecar:
-  agent    Throughput, long connections, overload, CPU, latency and memory. BASELINE_AGENT=PATH adds another build.
+  agent    Throughput, long connections, overload, CPU, latency and memory.
   outage   Lost events and memory during a sink outage, against KServe's agent.
   delay    An event's delay, against an API call for each event and KServe's agent (KSERVE_AGENT=PATH).
   vllm     The latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
 
 The inference table:
-  table    The table server's disk, CPU, memory and queries, against commit 6378fccb, and against ClickHouse and
-           DuckDB, which it installs with pip. Needs 4 GB.
-  bucket   Wall time, CPU, requests and memory on MinIO at 30 ms a request, against commit 09cd32fb, and against Polars
-           and ClickHouse, which it installs with pip. Needs what make stores needs. FLAGS=-help lists its options.
+  table    The table server's disk, CPU, memory and queries, against ClickHouse and DuckDB, which it installs with pip.
+           Needs 4 GB.
+  bucket   A month and a year on MinIO at 30 ms a request, against Polars and ClickHouse, which it installs with pip.
+           Needs what make stores needs, and 8 GB for each build. FLAGS=-help lists its options.
   usage    The CPU time of a month's usage report, against DuckDB's, which it installs with pip.
   trino    A month's usage report on Trino, against the embedded engine. Needs what make trino needs, and 16 GB.
   phoenix  The time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
@@ -36,9 +38,22 @@ The CLI:
 END
 }
 
+if [[ -n ${BASELINE:-} && ! ${1:-} =~ ^(agent|table|bucket)$ ]]; then
+  echo "the suite ${1:-} compares no builds of Sidenote: omit BASELINE" >&2
+  exit 2
+fi
+
 case ${1:-} in
 agent)
-  go run ./test/performance/compare -throughput -connections -overload -cost -baseline-agent="${BASELINE_AGENT:-}"
+  flags=()
+  if [[ -n ${BASELINE:-} ]]; then
+    tree=$(mktemp -d)
+    trap 'rm -rf "$tree"' EXIT
+    git archive "$BASELINE" | tar -x -C "$tree"
+    go -C "$tree" build -o agent ./cmd/agent
+    flags=(-baseline-agent="$tree/agent")
+  fi
+  go run ./test/performance/compare -throughput -connections -overload -cost "${flags[@]}"
   ;;
 outage)
   go run ./test/performance/compare
@@ -55,7 +70,7 @@ vllm)
 table)
   python3 -m venv bin/duckdb
   bin/duckdb/bin/pip install --quiet duckdb==2.0.1 chdb==4.5.1 chdb-core==26.11.1
-  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench
+  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench -baseline="${BASELINE:-}"
   go -C cmd/sidenote-table test -run='^$' -bench='Erase$' -benchtime=1x ./internal/cloudbucket
   go -C cmd/sidenote-table test -run='^$' -bench='Commit$' -benchtime=20x ./internal/icebergbucket
   ;;
@@ -63,13 +78,12 @@ bucket)
   python3 -m venv bin/duckdb
   bin/duckdb/bin/pip install --quiet polars==2.1.0 chdb==4.5.1 chdb-core==26.11.1
   read -ra flags <<<"${FLAGS:-}"
-  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench bucket "${flags[@]}"
+  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench bucket -baseline="${BASELINE:-}" "${flags[@]}"
   ;;
 usage)
   python3 -m venv bin/duckdb
   bin/duckdb/bin/pip install --quiet duckdb==2.0.1
-  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench \
-    -builds current -workloads usage -rounds 5 -reuse-tables
+  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench -workloads usage -rounds 5 -reuse-tables
   ;;
 trino)
   ./hack/install-trino.sh bin/trino

@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,10 +25,6 @@ import (
 )
 
 const (
-	// bucketBaselineCommit is the commit to which the targets for a bucket are relative.
-	bucketBaselineCommit = "09cd32fb"
-
-	tableModule  = "cmd/sidenote-table"
 	storesScript = tableModule + "/internal/stores/run.sh"
 	// keepVariable tells storesScript where to keep its data, and this program that the stores are running.
 	keepVariable = "STORES_KEEP"
@@ -36,15 +33,18 @@ const (
 	minioAddress, slowMinioAddress     = "127.0.0.1:9000", "127.0.0.1:9100"
 	catalogAddress, slowCatalogAddress = "127.0.0.1:8181", "127.0.0.1:8281"
 
-	quickTasks = "search,lookup,usage,moving,erase,catalog,directory,flush"
-	slowTasks  = "memory,live,score,idle,drift,year,peers"
+	// yearPrefix makes a task read the year instead of the month.
+	yearPrefix = "year/"
+	monthTasks = "search,lookup,usage,moving,erase,catalog,directory,flush,memory,live,score,idle,drift,peers"
+	yearTasks  = "year/search,year/lookup,year/aggregate,year/report,year/erase,year/page,year/common," +
+		"year/retention,year/catalog,year/peers"
 )
 
 // bucketSuite measures the table server on MinIO, behind a delay.
 type bucketSuite struct {
-	// dir holds the month, and the data of the stores.
+	// dir holds the tables, and the data of the stores.
 	dir    string
-	month  traffic.Chats
+	teams  int
 	corpus *traffic.Corpus
 	// watchTime is how long a live tab stays open.
 	watchTime      time.Duration
@@ -55,62 +55,54 @@ type bucketSuite struct {
 // runBucketSuite compiles the builds, and then starts this program again beside the stores, without a network.
 func runBucketSuite(ctx context.Context, args []string) error {
 	var suite bucketSuite
-	builds := map[string]*build{baseline: {name: baseline}, current: {name: current}}
 	flags := flag.NewFlagSet("bucket", flag.ExitOnError)
 	dir := flags.String("dir", "bin/bucketbench", "`directory` for the programs, and for data that later runs reuse")
-	buildNames := flags.String("builds", baseline+","+current, "comma-separated `names`")
-	taskNames := flags.String("tasks", quickTasks+","+slowTasks, "comma-separated `names`. Those from memory on are slow")
+	baselineRef := flags.String("baseline", "", baselineUsage)
+	taskNames := flags.String("tasks", monthTasks+","+yearTasks, "comma-separated `names`")
 	rounds := flags.Int("rounds", 1, "`number` of turns that each build has at each task")
-	flags.IntVar(&suite.month.Teams, "teams", traffic.MaxTeams, "`number` of teams, with 3,000 chats each on average")
+	flags.IntVar(&suite.teams, "teams", traffic.MaxTeams, "`number` of teams, with 100 chats a day each on average")
 	flags.DurationVar(&suite.watchTime, "watch", time.Minute, "time for a live tab. An idle server gets 5 times as much")
-	for name, b := range builds {
-		flags.StringVar(&b.serverPath, name, "", "`path` of a sidenote-table, instead of compiling this build")
-	}
 	_ = flags.Parse(args) // It exits after an error.
 
 	tasks := strings.Split(*taskNames, ",")
 	for _, name := range tasks {
-		if bucketTasks[name] == nil {
-			return fmt.Errorf("invalid task %q: must be one of %s,%s", name, quickTasks, slowTasks)
+		if bucketTasks[strings.TrimPrefix(name, yearPrefix)] == nil {
+			return fmt.Errorf("invalid task %q: must be one of %s, optionally after %s",
+				name, slices.Sorted(maps.Keys(bucketTasks)), yearPrefix)
 		}
 	}
 	root, err := filepath.Abs(*dir)
 	if err != nil {
 		return err
 	}
-	suite.dir = filepath.Join(root, strconv.Itoa(suite.month.Teams))
-
-	var turns []*bucketTurn
-	for name := range strings.SplitSeq(*buildNames, ",") {
-		b := builds[name]
-		if b == nil {
-			return fmt.Errorf("invalid build %q: must be %s or %s", name, baseline, current)
-		}
-		if b.serverPath == "" {
-			if err := b.compileTableServer(ctx, root); err != nil {
-				return fmt.Errorf("compile the %s build: %w", name, err)
-			}
-		}
-		args = append(args, "-"+name, b.serverPath)
-		turns = append(turns, &bucketTurn{bucketSuite: &suite, build: b})
+	suite.dir = filepath.Join(root, strconv.Itoa(suite.teams))
+	builds, err := newBuilds(ctx, root, *baselineRef)
+	if err != nil {
+		return err
 	}
 	if os.Getenv(keepVariable) == "" {
-		return suite.restartBesideStores(ctx, args)
+		return suite.restartBesideStores(ctx, builds, args)
 	}
-	if err := suite.prepare(ctx); err != nil {
-		return fmt.Errorf("prepare the month: %w", err)
+
+	var turns []*bucketTurn
+	for _, b := range builds {
+		b.serverPath = b.program("sidenote-table")
+		turns = append(turns, &bucketTurn{bucketSuite: &suite, build: b})
 	}
 	return suite.run(ctx, turns, tasks, *rounds)
 }
 
-func (s *bucketSuite) restartBesideStores(ctx context.Context, args []string) error {
-	if !s.hasRecentMonth() {
-		if err := os.RemoveAll(s.dir); err != nil {
+func (s *bucketSuite) restartBesideStores(ctx context.Context, builds []*build, args []string) error {
+	for _, b := range builds {
+		if err := b.compile(ctx, ".", "./"+generator); err != nil {
 			return err
 		}
-		if _, _, err := execute(ctx, "go", "-C", tableModule, "build", "-o", s.dir+"/", uploader); err != nil {
+		if err := b.compile(ctx, tableModule, ".", "./"+uploader); err != nil {
 			return err
 		}
+	}
+	if err := s.discardOldData(); err != nil {
+		return err
 	}
 	installDir, err := filepath.Abs("bin/stores")
 	if err != nil {
@@ -122,6 +114,9 @@ func (s *bucketSuite) restartBesideStores(ctx context.Context, args []string) er
 }
 
 func (s *bucketSuite) run(ctx context.Context, turns []*bucketTurn, tasks []string, rounds int) (err error) {
+	if s.corpus, err = traffic.ReadCorpus(ctx); err != nil {
+		return err
+	}
 	if s.minio, err = slowproxy.Start(slowMinioAddress, minioAddress); err != nil {
 		return err
 	}
@@ -133,16 +128,14 @@ func (s *bucketSuite) run(ctx context.Context, turns []*bucketTurn, tasks []stri
 	for _, task := range tasks {
 		for range rounds {
 			for _, turn := range turns {
-				turn.task = task
-				if err := bucketTasks[task](turn, ctx); err != nil {
+				if err := turn.run(ctx, task); err != nil {
 					failures = append(failures, fmt.Errorf("%s with the %s build: %w", task, turn.name, err))
 				}
 			}
 			slices.Reverse(turns)
 		}
 	}
-	fmt.Printf("The month has %d teams and %d chats in %d files (%.0f MB). A request takes at least %s.\n\n",
-		s.month.Teams, s.month.Count, len(parquetFiles(s.path("month"))), tableMegabytes(s.path("month")), slowproxy.Delay)
+	fmt.Printf("A request takes at least %s.\n\n", slowproxy.Delay)
 	return errors.Join(append(failures, s.report.print(os.Stdout))...)
 }
 
@@ -183,9 +176,27 @@ type bucketTurn struct {
 	*bucketSuite
 	*build
 	task string
+	// period is month or year, and chats are its exchanges.
+	period string
+	chats  traffic.Chats
 }
 
-// step is one row of the report. Steps with the same name must get the same answer, in each build and storage.
+func (t *bucketTurn) run(ctx context.Context, task string) error {
+	name, isYear := strings.CutPrefix(task, yearPrefix)
+	t.task = task
+	t.period, t.chats = "month", t.month()
+	if isYear {
+		t.period, t.chats = "year", t.year()
+	}
+	if err := t.generate(ctx, t.tableDir(), t.chats, "-open", unmergedTime.String()); err != nil {
+		return err
+	}
+	log.Printf("the %s of the %s build has %d chats in %d files (%.0f MB)",
+		t.period, t.name, t.chats.Count, len(parquetFiles(t.tableDir())), tableMegabytes(t.tableDir()))
+	return bucketTasks[name](t, ctx)
+}
+
+// step is one row of the report. Steps with the same name must get the same answer, for one period, in each build and storage.
 type step struct {
 	name string
 	run  func(context.Context, *server) (answer string, err error)
@@ -219,7 +230,7 @@ func (t *bucketTurn) measure(ctx context.Context, flags []string, steps ...step)
 func (t *bucketTurn) record(stepName string, measured figures, used usage, answer string, err error) {
 	measured[serverCPU], measured[peakMemory] = used.cpu.Seconds(), used.peakMebibytes()
 	if err == nil {
-		err = t.report.checkAnswer(stepName, answer)
+		err = t.report.checkAnswer(t.period+": "+stepName, answer)
 	}
 	log.Printf("%s: %s with the %s build: %.2f s, %.0f requests, an answer of %d bytes, error: %v",
 		t.task, stepName, t.name, measured[wallTime], measured[slowproxy.Requests], len(answer), err)

@@ -14,19 +14,16 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
 const (
-	uploader = "./internal/stores/upload"
 	// bucketName is where the catalog of storesScript has its warehouse.
 	bucketName = "fixture"
 
-	monthLength  = 30 * day
-	chatsPerTeam = 3000
-	// unmergedTime is the end of the month, which has a file for each team and hour. Other days have one for each team.
+	chatsPerTeamAndDay = 100
+	// unmergedTime is the end of the month and of the year, which has a file for each team and hour.
 	unmergedTime = 6 * time.Hour
 	// maxMonthAge keeps the unmerged files within the 24 hours that a live tab shows.
 	maxMonthAge = day - unmergedTime
@@ -47,76 +44,75 @@ func bucketFlag(minio, prefix string) string {
 		bucketName, prefix, minio)
 }
 
-func catalogFlag(catalog, minio string) string {
-	return fmt.Sprintf("--catalog=http://%s?s3.endpoint=http://%s", catalog, minio)
+func (t *bucketTurn) catalogFlag(catalog, minio string) string {
+	return fmt.Sprintf("--catalog=http://%s?s3.endpoint=http://%s&namespace=%s", catalog, minio, t.tableName())
 }
 
-// readMonthEnd returns the zero time unless an earlier run has prepared the month.
-func (s *bucketSuite) readMonthEnd() time.Time {
+// monthEnd returns the hour in which the data was first needed, or the zero time if there is no data.
+func (s *bucketSuite) monthEnd() time.Time {
 	saved, _ := os.ReadFile(s.path("month.end"))
 	end, _ := time.Parse(time.RFC3339, string(saved))
 	return end
 }
 
-func (s *bucketSuite) hasRecentMonth() bool {
-	return time.Since(s.readMonthEnd()) < maxMonthAge
-}
-
-// prepare puts the last 30 days into a directory, the bucket and the catalog, unless an earlier run has.
-func (s *bucketSuite) prepare(ctx context.Context) (err error) {
-	if s.corpus, err = traffic.ReadCorpus(ctx); err != nil {
-		return err
-	}
-	s.month.Count = s.month.Teams * chatsPerTeam
-	s.month.Interval = monthLength / time.Duration(s.month.Count)
-	if end := s.readMonthEnd(); !end.IsZero() {
-		s.month.Start = end.Add(-monthLength)
+func (s *bucketSuite) discardOldData() error {
+	if time.Since(s.monthEnd()) < maxMonthAge {
 		return nil
 	}
+	if err := errors.Join(os.RemoveAll(s.dir), os.MkdirAll(s.dir, 0o700)); err != nil {
+		return err
+	}
 	end := time.Now().UTC().Truncate(time.Hour)
-	s.month.Start = end.Add(-monthLength)
-
-	log.Printf("generating %d chats in %s", s.month.Count, s.dir)
-	dir := requestsDir(s.path("month"))
-	if err := s.writeMonth(ctx, dir); err != nil {
-		return err
-	}
-	_, _, err = execute(ctx, "curl", "--silent", "--fail-with-body", "--noproxy", "*", "--request", "PUT",
-		"--aws-sigv4", "aws:amz:us-east-1:s3", "--header", "X-Amz-Content-Sha256: UNSIGNED-PAYLOAD",
-		"--user", os.ExpandEnv("$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY"), "http://"+minioAddress+"/"+bucketName)
-	if err != nil {
-		return err
-	}
-	for _, flags := range [][]string{
-		{bucketFlag(minioAddress, "month")},
-		{bucketFlag(minioAddress, "copy"), catalogFlag(catalogAddress, minioAddress)},
-	} {
-		log.Printf("uploading to %s", flags)
-		if _, _, err := execute(ctx, s.path("upload"), append(flags, "--dir", dir)...); err != nil {
-			return err
-		}
-	}
 	return os.WriteFile(s.path("month.end"), []byte(end.Format(time.RFC3339)), 0o600)
 }
 
-func (s *bucketSuite) writeMonth(ctx context.Context, dir string) error {
-	periodStart := func(x *table.Exchange) time.Time {
-		if s.month.End().Sub(x.Time.Time()) <= unmergedTime {
-			return x.Time.Time().Truncate(time.Hour)
-		}
-		return x.Time.Time().Truncate(day)
+// month returns the chats of the last 30 days.
+func (s *bucketSuite) month() traffic.Chats {
+	return s.chatsUntil(s.monthEnd(), 30)
+}
+
+// year returns the chats of the 365 days until the middle of the previous month. A table has the most files at the end
+// of a month, and the fewest at its start.
+func (s *bucketSuite) year() traffic.Chats {
+	year, month, _ := s.monthEnd().Date()
+	return s.chatsUntil(time.Date(year, month-1, 16, 12, 0, 0, 0, time.UTC), 365)
+}
+
+func (s *bucketSuite) chatsUntil(end time.Time, days int) traffic.Chats {
+	perDay := s.teams * chatsPerTeamAndDay
+	return traffic.Chats{
+		Count: days * perDay, Start: end.AddDate(0, 0, -days), Interval: day / time.Duration(perDay), Teams: s.teams,
 	}
-	var rows rowset.Rows
-	for x := range s.month.Exchanges(s.corpus) {
-		if len(rows) > 0 && periodStart(x).After(periodStart(rows[0])) {
-			if err := writeDay(ctx, dir, rows); err != nil {
-				return err
-			}
-			rows = nil
-		}
-		rows = append(rows, x)
+}
+
+// tableName names the turn's table as a directory, as a prefix in the bucket, and as a namespace in the catalog.
+func (t *bucketTurn) tableName() string {
+	return t.period + "_" + t.id()
+}
+
+func (t *bucketTurn) tableDir() string {
+	return t.path(t.tableName())
+}
+
+// upload copies the table to a kind of storage, unless an earlier turn has.
+func (t *bucketTurn) upload(ctx context.Context, kind string, flags ...string) error {
+	marker := t.tableDir() + "." + kind
+	if exists(marker) {
+		return nil
 	}
-	return writeDay(ctx, dir, rows)
+	if !exists(t.minioDir("")) {
+		_, _, err := execute(ctx, "curl", "--silent", "--fail-with-body", "--noproxy", "*", "--request", "PUT",
+			"--aws-sigv4", "aws:amz:us-east-1:s3", "--header", "X-Amz-Content-Sha256: UNSIGNED-PAYLOAD",
+			"--user", os.ExpandEnv("$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY"), "http://"+minioAddress+"/"+bucketName)
+		if err != nil {
+			return err
+		}
+	}
+	log.Printf("uploading %s to the %s", t.tableName(), kind)
+	if _, _, err := execute(ctx, t.program("upload"), append(flags, "--dir", t.tableDir())...); err != nil {
+		return err
+	}
+	return os.WriteFile(marker, nil, 0o600)
 }
 
 // storage provides a table that no server owns yet, and returns the flags for its server.
@@ -129,34 +125,32 @@ func (s *bucketSuite) resetStorage(ctx context.Context, newStorage storage) ([]s
 	return newStorage(ctx)
 }
 
-func (s *bucketSuite) monthInDirectory(ctx context.Context) ([]string, error) {
-	return nil, linkTree(ctx, s.path("month"), s.path("volume"))
+func (t *bucketTurn) inDirectory(ctx context.Context) ([]string, error) {
+	if err := os.Mkdir(t.path("volume"), 0o700); err != nil {
+		return nil, err
+	}
+	return nil, errors.Join(
+		linkTree(ctx, requestsDir(t.tableDir()), t.path("volume")),
+		linkTree(ctx, filepath.Join(t.tableDir(), objstore.JournalName), t.path("volume")),
+	)
 }
 
-func (s *bucketSuite) monthInBucket(ctx context.Context) ([]string, error) {
-	return []string{bucketFlag(slowMinioAddress, "copy")}, linkTree(ctx, s.minioDir("month"), s.minioDir("copy"))
+func (t *bucketTurn) inBucket(ctx context.Context) ([]string, error) {
+	if err := t.upload(ctx, "bucket", bucketFlag(minioAddress, t.tableName())); err != nil {
+		return nil, err
+	}
+	return []string{bucketFlag(slowMinioAddress, "copy")}, linkTree(ctx, t.minioDir(t.tableName()), t.minioDir("copy"))
 }
 
-// monthInCatalog makes no copy, so its server must only read.
-func (s *bucketSuite) monthInCatalog(context.Context) ([]string, error) {
-	return []string{bucketFlag(slowMinioAddress, "copy"), catalogFlag(slowCatalogAddress, slowMinioAddress)}, nil
-}
-
-// yearInBucket repeats the month's whole, merged days before the month. The repeated rows keep their times.
-func (s *bucketSuite) yearInBucket(ctx context.Context) ([]string, error) {
-	flags, err := s.monthInBucket(ctx)
+// inCatalog copies only the journal, so its server must only read.
+func (t *bucketTurn) inCatalog(ctx context.Context) ([]string, error) {
+	outside := t.tableName() + "_outside"
+	err := t.upload(ctx, "catalog", bucketFlag(minioAddress, outside), t.catalogFlag(catalogAddress, minioAddress))
 	if err != nil {
 		return nil, err
 	}
-	dir := requestsDir(s.minioDir("copy"))
-	days := glob(dir, "day=*")
-	merged := days[1 : len(days)-2]
-	for i := range 365 - len(days) {
-		if err := linkTree(ctx, merged[i%len(merged)], dayDir(dir, s.month.Start.AddDate(0, 0, -1-i))); err != nil {
-			return nil, err
-		}
-	}
-	return flags, nil
+	flags := []string{bucketFlag(slowMinioAddress, "copy"), t.catalogFlag(slowCatalogAddress, slowMinioAddress)}
+	return flags, linkTree(ctx, t.minioDir(outside), t.minioDir("copy"))
 }
 
 func linkTree(ctx context.Context, source, target string) error {

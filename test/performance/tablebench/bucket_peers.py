@@ -19,7 +19,7 @@ def prepare_polars(endpoint, path, word):
     import polars
 
     options = {"aws_endpoint_url": endpoint, "aws_allow_http": "true"}
-    rows = polars.scan_parquet(f"s3://{path}/day=*/*.parquet", storage_options=options, credential_provider=None)
+    rows = polars.scan_parquet(f"s3://{path}/*/*.parquet", storage_options=options, credential_provider=None)
     matches = polars.any_horizontal(polars.col("request", "response").str.contains("(?i)" + re.escape(word)))
     return lambda: rows.filter(matches).select("correlation_id").collect().to_series().to_list()
 
@@ -29,7 +29,7 @@ def prepare_clickhouse(endpoint, path, word):
 
     database = session.Session()
     key, secret = os.environ["AWS_ACCESS_KEY_ID"], os.environ["AWS_SECRET_ACCESS_KEY"]
-    sql = f"""SELECT correlation_id FROM s3('{endpoint}/{path}/day=*/*.parquet', '{key}', '{secret}', Parquet)
+    sql = f"""SELECT correlation_id FROM s3('{endpoint}/{path}/*/*.parquet', '{key}', '{secret}', Parquet)
         WHERE positionCaseInsensitive(request, '{word}') > 0 OR positionCaseInsensitive(response, '{word}') > 0"""
     return lambda: database.query(sql, "TSVRaw").bytes().decode().split()
 

@@ -28,7 +28,7 @@ const (
 
 var bucketColumns = []string{
 	wallTime, serverCPU, peakMemory, slowproxy.Requests, slowproxy.List, slowproxy.Get, slowproxy.Head, slowproxy.Other,
-	slowproxy.Connections, catalogRequests, storesCPU, proxyCPU,
+	slowproxy.Downloaded, slowproxy.Uploaded, slowproxy.Connections, catalogRequests, storesCPU, proxyCPU,
 }
 
 // bucketReport collects the figures and the answers of all steps.
@@ -38,7 +38,7 @@ type bucketReport struct {
 	answers map[string]string
 }
 
-// sample is one measurement of a row, by a build or by another engine.
+// sample is one measurement of a row for a build.
 type sample struct {
 	row, program string
 	figures      figures
@@ -94,7 +94,8 @@ func (r *bucketReport) print(w io.Writer) error {
 		fmt.Fprintln(out)
 	}
 	var failures []error
-	printProgram := func(row, program, label string) figures {
+	printProgram := func(row, program string) figures {
+		label := program
 		result, err := r.medians(row, program)
 		if err != nil {
 			failures = append(failures, err)
@@ -111,10 +112,7 @@ func (r *bucketReport) print(w io.Writer) error {
 		if slices.ContainsFunc(r.samples[:i], func(earlier sample) bool { return earlier.row == s.row }) {
 			continue
 		}
-		for _, peer := range bucketPeers {
-			printProgram(s.row, peer, peer)
-		}
-		before, after := printProgram(s.row, baseline, bucketBaselineCommit), printProgram(s.row, current, current)
+		before, after := printProgram(s.row, baseline), printProgram(s.row, current)
 		if len(before) > 0 && len(after) > 0 {
 			printLine("", "ratio", func(column string) string {
 				if before[column] == 0 {

@@ -29,28 +29,48 @@ var bucketPeers = []string{"Polars", "ClickHouse"}
 
 var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 	"search": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.monthInBucket, t.firstSearch(), t.secondSearch())
+		return t.serve(ctx, t.inBucket, t.firstSearch(), t.secondSearch())
 	},
 	"lookup": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.monthInBucket, t.lookup("first lookup", 0), t.lookup("second lookup", 10))
+		return t.serve(ctx, t.inBucket, t.lookup("first lookup", 0), t.lookup("second lookup", 10))
 	},
 	"usage": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.monthInBucket, t.usagePage("first Usage"), t.usagePage("Usage again"))
+		return t.serve(ctx, t.inBucket, t.usagePage("first Usage"), t.usagePage("Usage again"))
 	},
 	"moving": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.monthInBucket, movingUsagePage("first Usage"), movingUsagePage("Usage again"))
+		return t.serve(ctx, t.inBucket, movingUsagePage("first Usage"), movingUsagePage("Usage again"))
 	},
 	"catalog": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.monthInCatalog, t.firstSearch(), t.secondSearch())
+		return t.serve(ctx, t.inCatalog, t.firstSearch(), t.secondSearch())
 	},
 	// The last step has the peak memory of a server that has filled all its caches.
 	"memory": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.monthInBucket, t.firstQueries()...)
+		return t.serve(ctx, t.inBucket, t.firstQueries()...)
 	},
-	"year": func(t *bucketTurn, ctx context.Context) error {
-		search := t.firstSearch()
-		search.name = "first search of a year" // It can also find copies of the row.
-		return t.serve(ctx, t.yearInBucket, search)
+	"aggregate": func(t *bucketTurn, ctx context.Context) error {
+		return t.serve(ctx, t.inBucket, step{"aggregation", aggregateUsage})
+	},
+	"report": func(t *bucketTurn, ctx context.Context) error {
+		return t.serve(ctx, t.inBucket, t.command("sidenote usage", "t00", "usage", "--by=team", "--output=csv",
+			"--since", t.chats.Start.Format(time.RFC3339), "--until", t.chats.End().Format(time.RFC3339)))
+	},
+	"page": func(t *bucketTurn, ctx context.Context) error {
+		return t.serve(ctx, t.inBucket, t.pageOfDay("the last day", 0), t.pageOfDay("an old day", 25))
+	},
+	// Most files have this word, so their indexes do not help.
+	"common": func(t *bucketTurn, ctx context.Context) error {
+		until := t.chats.End().AddDate(0, 0, -25).Format(time.RFC3339)
+		return t.serve(ctx, t.inBucket,
+			t.command("a common word before an old day", "buffer", "find", "buffer", "--output=json", "--until", until))
+	},
+	// The server applies retention at its start. The year then loses its oldest day, from a month that is half gone.
+	"retention": func(t *bucketTurn, ctx context.Context) error {
+		flags, err := t.resetStorage(ctx, t.inBucket)
+		if err != nil {
+			return err
+		}
+		days := t.chats.End().Sub(t.chats.Start) / day
+		return t.measure(ctx, append(flags, fmt.Sprintf("--retention=%dd", days)))
 	},
 	"directory": (*bucketTurn).measureDirectory,
 	"erase":     (*bucketTurn).measureErase,
@@ -62,9 +82,6 @@ var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 	"peers":     (*bucketTurn).measurePeers,
 }
 
-// replacedColumn matches the one column in which the rows of the baseline differ.
-var replacedColumn = regexp.MustCompile(`"(request|response)_model": ?"[^"]*",\s*`)
-
 // command runs the CLI against the server. The output must contain want.
 func (t *bucketTurn) command(name, want string, args ...string) step {
 	return step{name, func(ctx context.Context, s *server) (string, error) {
@@ -72,7 +89,7 @@ func (t *bucketTurn) command(name, want string, args ...string) step {
 		if err == nil && !strings.Contains(output, want) {
 			return "", fmt.Errorf("%s printed %.200q, want %q in it", args[0], output, want)
 		}
-		return replacedColumn.ReplaceAllString(output, ""), err
+		return output, err
 	}}
 }
 
@@ -85,7 +102,7 @@ func waitStep(name string, delay time.Duration) step {
 }
 
 func (t *bucketTurn) firstSearch() step {
-	word, id := t.month.Needle()
+	word, id := t.chats.Needle()
 	return t.command("first search", id, "find", word, "--output=json")
 }
 
@@ -93,9 +110,9 @@ func (t *bucketTurn) secondSearch() step {
 	return t.command("second search", "", "find", absentWord, "--output=json")
 }
 
-// lookup shows the month's exchange with an index, from 0 for the oldest.
+// lookup shows the exchange with an index, from 0 for the oldest.
 func (t *bucketTurn) lookup(name string, index int) step {
-	oldest := t.month
+	oldest := t.chats
 	oldest.Count = index + 1
 	var id string
 	for x := range oldest.Exchanges(t.corpus) {
@@ -112,19 +129,44 @@ var (
 
 // usagePage answers with the text of the report's table, and of the table below the chart.
 func (t *bucketTurn) usagePage(name string) step {
-	query := url.Values{"since": {t.month.Start.Format(time.RFC3339)}, "until": {t.month.End().Format(time.RFC3339)}}
+	query := url.Values{"since": {t.chats.Start.Format(time.RFC3339)}, "until": {t.chats.End().Format(time.RFC3339)}}
 	return step{name, func(ctx context.Context, s *server) (string, error) {
 		page, err := get(ctx, s.uiURL+"/usage?"+query.Encode())
 		if err != nil {
 			return "", err
 		}
 		text := markup.ReplaceAllString(strings.Join(tableRow.FindAllString(page, -1), ""), " ")
-		hasTotal := strings.Contains(strings.ReplaceAll(text, ",", ""), " Total "+strconv.Itoa(t.month.Count)+" ")
+		hasTotal := strings.Contains(strings.ReplaceAll(text, ",", ""), " Total "+strconv.Itoa(t.chats.Count)+" ")
 		if !hasTotal || !strings.Contains(page, `class="chart-table"`) {
 			text = markup.ReplaceAllString(page, " ")
 			return "", fmt.Errorf("the page lacks its chart or its total, and ends in %q", text[max(len(text)-300, 0):])
 		}
 		return text, nil
+	}}
+}
+
+// aggregateUsage sends the main query of a usage report by team.
+func aggregateUsage(ctx context.Context, s *server) (string, error) {
+	query := url.Values{
+		"_group_by":   {traffic.TeamBy + ",service,component,model,response_model,failed,cancelled"},
+		"_sums":       {"input_tokens,cached_tokens,cache_write_tokens,output_tokens,missing_tokens"},
+		"_histograms": {"duration_ms,first_token_ms"},
+		"_weighted":   {"true"},
+	}
+	return get(ctx, s.uiURL+"/api/v1/aggregate?"+query.Encode())
+}
+
+// pageOfDay loads the list of the 24 hours that end some days before the chats do.
+func (t *bucketTurn) pageOfDay(name string, daysBefore int) step {
+	until := t.chats.End().AddDate(0, 0, -daysBefore)
+	query := url.Values{"since": {until.Add(-day).Format(time.RFC3339)}, "until": {until.Format(time.RFC3339)}}
+	return step{name, func(ctx context.Context, s *server) (string, error) {
+		page, err := get(ctx, s.uiURL+"/?"+query.Encode())
+		rows := listRow.FindAllString(page, -1)
+		if err == nil && len(rows) != rowsPerPage {
+			return "", fmt.Errorf("the page has %d rows, want %d", len(rows), rowsPerPage)
+		}
+		return strings.Join(rows, "\n"), err
 	}}
 }
 
@@ -142,7 +184,7 @@ func (t *bucketTurn) firstQueries() []step {
 
 func (t *bucketTurn) measureDirectory(ctx context.Context) error {
 	for _, query := range t.firstQueries() {
-		if err := t.serve(ctx, t.monthInDirectory, query); err != nil {
+		if err := t.serve(ctx, t.inDirectory, query); err != nil {
 			return err
 		}
 	}
@@ -150,23 +192,19 @@ func (t *bucketTurn) measureDirectory(ctx context.Context) error {
 }
 
 func (t *bucketTurn) measureErase(ctx context.Context) error {
-	args, err := eraseArgs(ctx, t.serverPath, personCondition(t.month, t.corpus))
-	if err != nil {
-		return err
-	}
-	erase := t.command("a person", "", args...)
+	erase := t.command("a person", "", "erase", personCondition(t.chats), "--yes", "--allow-anonymous=all")
 	count := step{"count afterwards", func(ctx context.Context, s *server) (string, error) {
 		answer, err := get(ctx, s.uiURL+"/api/v1/count")
 		if err != nil {
 			return "", err
 		}
 		var count struct{ Exchanges int }
-		if want := t.month.Count - personRows; json.Unmarshal([]byte(answer), &count) != nil || count.Exchanges != want {
+		if want := t.chats.Count - personRows; json.Unmarshal([]byte(answer), &count) != nil || count.Exchanges != want {
 			return "", fmt.Errorf("got %.200q, want %d exchanges", answer, want)
 		}
 		return "", nil
 	}}
-	return t.serve(ctx, t.monthInBucket, withoutAnswer(erase), count)
+	return t.serve(ctx, t.inBucket, withoutAnswer(erase), count)
 }
 
 // withoutAnswer is for a step whose output is prose, which two builds may word differently.
@@ -201,7 +239,7 @@ func (t *bucketTurn) measureLiveTab(ctx context.Context) error {
 		}
 		return "", group.Wait()
 	}
-	return t.serve(ctx, t.monthInBucket,
+	return t.serve(ctx, t.inBucket,
 		step{"first page", load}, step{"page again", load}, step{"polls of " + t.watchTime.String(), watch})
 }
 
@@ -270,7 +308,7 @@ func (t *bucketTurn) measureScores(ctx context.Context) error {
 		time.Sleep(pauseFactor * searchTime)
 		return "", nil
 	}}
-	return t.serve(ctx, t.monthInBucket, score("first score", "absent-1"), pause, score("second score", "absent-2"))
+	return t.serve(ctx, t.inBucket, score("first score", "absent-1"), pause, score("second score", "absent-2"))
 }
 
 func postScore(ctx context.Context, s *server, id string) error {
@@ -289,11 +327,11 @@ func postScore(ctx context.Context, s *server, id string) error {
 
 // measureFlush measures a shutdown that flushes one exchange of each team.
 func (t *bucketTurn) measureFlush(ctx context.Context) error {
-	flags, err := t.resetStorage(ctx, t.monthInBucket)
+	flags, err := t.resetStorage(ctx, t.inBucket)
 	if err != nil {
 		return err
 	}
-	chats := traffic.Chats{Count: t.month.Count, Start: time.Now().Add(-time.Hour), Teams: t.month.Teams}
+	chats := traffic.Chats{Count: t.chats.Count, Start: time.Now().Add(-time.Hour), Teams: t.chats.Teams}
 	chats.Interval = time.Millisecond
 	firstByTeam := map[string]*table.Exchange{}
 	for x := range chats.Exchanges(t.corpus) {
@@ -320,7 +358,7 @@ func (t *bucketTurn) measureFlush(ctx context.Context) error {
 	}
 	measured := readMeter()
 	used.cpu -= cpuBefore
-	if added := len(parquetFiles(t.minioDir("copy"))) - len(parquetFiles(t.minioDir("month"))); added != chats.Teams {
+	if added := len(parquetFiles(t.minioDir("copy"))) - len(parquetFiles(t.tableDir())); added != chats.Teams {
 		err = fmt.Errorf("the flush added %d files, want %d", added, chats.Teams)
 	}
 	t.record("shutdown with a row of each team", measured, used, "", err)
@@ -353,28 +391,28 @@ func (t *bucketTurn) measureIdle(ctx context.Context) error {
 
 // measureDrift measures the first of the hourly drift checks, which begins a minute after the start.
 func (t *bucketTurn) measureDrift(ctx context.Context) error {
-	flags, err := t.resetStorage(ctx, t.monthInBucket)
+	flags, err := t.resetStorage(ctx, t.inBucket)
 	if err != nil {
 		return err
 	}
 	return t.measure(ctx, append(flags, "--drift-interval=1h"), waitStep("first check", time.Minute))
 }
 
-// measurePeers repeats the first search with other engines, in the turn of the current build.
+// measurePeers repeats the first search with other engines, on the files of the build.
 func (t *bucketTurn) measurePeers(ctx context.Context) error {
-	if t.name != current {
-		return nil
+	if _, err := t.resetStorage(ctx, t.inBucket); err != nil {
+		return err
 	}
-	word, id := t.month.Needle()
+	word, id := t.chats.Needle()
 	for _, peer := range bucketPeers {
 		readMeter := t.startMeter()
 		output, _, err := execute(ctx, "python3", "-B", "test/performance/tablebench/bucket_peers.py",
-			peer, "http://"+slowMinioAddress, bucketName+"/month/requests", word, id)
+			peer, "http://"+slowMinioAddress, bucketName+"/copy/requests", word, id)
 		measured := readMeter()
 		if err == nil {
 			err = json.Unmarshal([]byte(output), &measured)
 		}
-		t.report.add("search: first search", peer, measured, err)
+		t.report.add(t.task+": "+peer, t.name, measured, err)
 	}
 	return nil
 }

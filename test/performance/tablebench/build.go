@@ -7,13 +7,19 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
 // The names of the builds.
@@ -22,55 +28,90 @@ const (
 	current  = "current"
 )
 
-// baselineCommit is the commit to which the targets are relative.
-const baselineCommit = "6378fccb"
+const (
+	generator   = "test/performance/tablebench/generate"
+	tableModule = "cmd/sidenote-table"
+	uploader    = "internal/stores/upload"
+)
 
-const generator = "./test/performance/tablebench/generate"
-
-// extractBaseline puts the tree of the commit $2 into the directory $1, with the current generator.
+// extractBaseline puts the tree of the commit $2 into the directory $1, with the current generator and uploader.
 const extractBaseline = `mkdir -p "$1" && git archive "$2" | tar -x -C "$1" && ` +
-	`cp ` + generator + `/*.go "$1"/` + generator
+	`cp --parents ` + generator + `/*.go ` + tableModule + `/` + uploader + `/*.go "$1"`
 
-// build is the programs sidenote, agent and generate of one tree.
+// build is the programs of one tree. Each build generates its own tables, because their layouts can differ.
 type build struct {
-	name   string
+	name string
+	// commit is the hash of the baseline. It is empty for the working tree.
+	commit string
 	binDir string
 	// serverPath is the program that runs the table server: sidenote, or sidenote-table for a bucket.
 	serverPath string
 }
 
-// compile builds the programs below dir.
-func (b *build) compile(ctx context.Context, dir string) (err error) {
-	if b.binDir, err = filepath.Abs(filepath.Join(dir, "bin", b.name)); err != nil {
-		return err
-	}
-	b.serverPath = b.program("sidenote")
-	source := "."
-	if b.name == baseline {
-		source = filepath.Join(dir, "source")
-		defer os.RemoveAll(source)
-		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source, baselineCommit); err != nil {
-			return err
+// newBuilds returns the build of the working tree, after that of the Git reference baselineRef unless that is empty.
+func newBuilds(ctx context.Context, dir, baselineRef string) ([]*build, error) {
+	builds := []*build{{name: current}}
+	if baselineRef != "" {
+		commit, _, err := execute(ctx, "git", "rev-parse", "--short", "--verify", baselineRef+"^{commit}")
+		if err != nil {
+			return nil, fmt.Errorf("invalid baseline %q: must be a commit of this repository: %w", baselineRef, err)
 		}
+		builds = slices.Insert(builds, 0, &build{name: baseline, commit: strings.TrimSpace(commit)})
 	}
-	_, _, err = execute(ctx, "env", "CGO_ENABLED=0", "go", "-C", source, "build", "-trimpath", "-buildvcs=false",
-		"-o", b.binDir+"/", "./cmd/sidenote", "./cmd/agent", generator)
-	return err
+	for _, b := range builds {
+		binDir, err := filepath.Abs(filepath.Join(dir, "bin", b.id()))
+		if err != nil {
+			return nil, err
+		}
+		b.binDir = binDir
+		b.serverPath = b.program("sidenote")
+	}
+	return builds, nil
 }
 
-// compileTableServer builds only sidenote-table, below the absolute path dir.
-func (b *build) compileTableServer(ctx context.Context, dir string) error {
-	b.serverPath = filepath.Join(dir, "bin", b.name, "sidenote-table")
+// id names the directories of the build, so that another baseline does not reuse its tables.
+func (b *build) id() string {
+	return cmp.Or(b.commit, b.name)
+}
+
+// compile builds packages of a module. module is relative to the root of the tree.
+func (b *build) compile(ctx context.Context, module string, packages ...string) error {
 	source := "."
-	if b.name == baseline {
-		source = filepath.Join(dir, "source")
+	if b.commit != "" {
+		source = filepath.Join(b.binDir, "source")
 		defer os.RemoveAll(source)
-		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source, bucketBaselineCommit); err != nil {
-			return err
+		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source, b.commit); err != nil {
+			return fmt.Errorf("extract the baseline: %w", err)
 		}
 	}
-	_, _, err := execute(ctx, "go", "-C", filepath.Join(source, tableModule), "build", "-o", b.serverPath, ".")
-	return err
+	args := append([]string{"-C", filepath.Join(source, module), "build", "-o", b.binDir + "/"}, packages...)
+	if _, _, err := execute(ctx, "go", args...); err != nil {
+		return fmt.Errorf("compile the %s build: %w", b.name, err)
+	}
+	return nil
+}
+
+// generate writes a table of chats to dir, unless an earlier turn has.
+func (b *build) generate(ctx context.Context, dir string, chats traffic.Chats, flags ...string) error {
+	if exists(dir) {
+		return nil
+	}
+	unfinished := dir + ".tmp"
+	if err := os.RemoveAll(unfinished); err != nil {
+		return err
+	}
+	log.Printf("generating %d exchanges in %s", chats.Count, dir)
+	compactionCPU, cpu, err := execute(ctx, b.program("generate"), append(flags, "-dir", unfinished,
+		"-count", strconv.Itoa(chats.Count), "-teams", strconv.Itoa(chats.Teams),
+		"-start", chats.Start.Format(time.RFC3339), "-interval", chats.Interval.String())...)
+	if err != nil {
+		return err
+	}
+	log.Printf("that took %.0f s of CPU, of which compaction: %s", cpu.Seconds(), compactionCPU)
+	if err := os.WriteFile(dir+compactionSuffix, []byte(compactionCPU), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(unfinished, dir)
 }
 
 func (b *build) program(name string) string {

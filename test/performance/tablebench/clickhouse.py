@@ -50,7 +50,7 @@ def measure(name, run, sql):
 def load(directory, table):
     run = connect(directory)
     print("ClickHouse", run("SELECT version()"))
-    files = f"file('{table}/day=*/*.parquet')"
+    files = f"file('{table}/*/*.parquet')"
     columns = []
     for line in run(f"DESCRIBE {files}").splitlines():
         name, kind = line.split("\t")[:2]

@@ -59,7 +59,7 @@ func writeDay(ctx context.Context, dir string, rows rowset.Rows) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dayDir(dir, rows[0].Time.Time()), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, plans[0].Name.Directory()), 0o700); err != nil {
 		return err
 	}
 	for _, plan := range plans {

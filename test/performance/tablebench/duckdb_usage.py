@@ -35,7 +35,7 @@ ORDER BY day, team, model
 database = duckdb.connect()
 database.execute("SET TimeZone = 'UTC'; SET enable_progress_bar = false")
 start = time.process_time()
-rows = database.execute(SQL, [f"{sys.argv[1]}/day=*/*.parquet"]).fetchall()
+rows = database.execute(SQL, [f"{sys.argv[1]}/*/*.parquet"]).fetchall()
 seconds = time.process_time() - start
 cells = [["" if value is None else str(value) for value in row] for row in rows]
 json.dump({"seconds": seconds, "rows": cells}, sys.stdout)

@@ -9,8 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
-	"time"
 
 	"github.com/parquet-go/parquet-go"
 )
@@ -20,27 +18,17 @@ func glob(elements ...string) []string {
 	return paths
 }
 
-// requestsDir returns where a table has its requests. The baseline is older than requests/, and its tables are below a
-// directory with its name.
 func requestsDir(dir string) string {
-	if strings.Contains(filepath.ToSlash(dir), "/"+baseline+"/") {
-		return dir
-	}
 	return filepath.Join(dir, "requests")
 }
 
-// dayDir returns a day's directory within the directory of the requests or of the scores.
-func dayDir(dir string, day time.Time) string {
-	return filepath.Join(dir, "day="+day.Format(time.DateOnly))
-}
-
 func parquetFiles(dir string) []string {
-	return glob(requestsDir(dir), "day=*", "*.parquet")
+	return glob(requestsDir(dir), "*", "*.parquet")
 }
 
 // tableMegabytes returns the size of what a table keeps for good: the Parquet files.
 func tableMegabytes(dir string) float64 {
-	return megabytes(glob(requestsDir(dir), "day=*")...)
+	return megabytes(requestsDir(dir))
 }
 
 // megabytes sums the sizes of the files below some directories.

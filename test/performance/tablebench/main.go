@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Tablebench benchmarks the inference table side by side with an earlier commit, the baseline.
+// Tablebench benchmarks the inference table alone, or side by side with the commit that -baseline names.
 //
 // It runs the sidenote binaries of both, and gets CPU time and peak memory from the kernel. Each figure comes from a
 // new process, whose caches are cold. The kernel's page cache is not. It reports a figure only after checking the
@@ -11,9 +11,9 @@ SPDX-License-Identifier: Apache-2.0
 //
 // The speed of a machine drifts, so the builds take turns at each workload, and a figure is the median of the rounds.
 //
-// "tablebench bucket" measures the table in MinIO behind a delay instead. It has its own flags and its own baseline.
+// "tablebench bucket" measures the table in MinIO behind a delay instead. It has its own flags.
 //
-// Run it from the root of a clone that has the baseline commit. It requires Linux. The data should be on a real disk.
+// Run it from the root of the repository. It requires Linux. The data should be on a real disk.
 package main
 
 import (
@@ -39,6 +39,8 @@ const (
 	targetRows = 1_000_000
 	// minRows fills the first page of each table.
 	minRows = 10_000
+
+	baselineUsage = "Git `reference` of a commit to compare with"
 )
 
 // options holds the command-line flags.
@@ -46,7 +48,7 @@ type options struct {
 	dir         string
 	rows        int
 	rounds      int
-	builds      string
+	baseline    string
 	workloads   string
 	reuseTables bool
 }
@@ -74,7 +76,7 @@ var workloads = map[string]func(*bench, context.Context) (figures, error){
 
 // bench measures one build at one size.
 type bench struct {
-	build
+	*build
 	// dir holds the tables.
 	dir string
 	// rows is the size of a busy day. The other tables of chats shrink with it.
@@ -90,7 +92,7 @@ func main() {
 	flag.StringVar(&opts.dir, "dir", "bin/tablebench", "`directory` for the programs and the tables")
 	flag.IntVar(&opts.rows, "rows", targetRows, "`number` of exchanges of a busy day. A month has 3/10 of it")
 	flag.IntVar(&opts.rounds, "rounds", 3, "`number` of turns that each build has at each workload")
-	flag.StringVar(&opts.builds, "builds", baseline+","+current, "comma-separated `names`")
+	flag.StringVar(&opts.baseline, "baseline", "", baselineUsage)
 	flag.StringVar(&opts.workloads, "workloads",
 		"merge,search,peers,erase,month,three-teams,day,ingest,streams,sessions,year",
 		"comma-separated `names`. There is also curve, which grows a table to ten busy days, "+
@@ -127,11 +129,15 @@ func run(ctx context.Context, opts options) error {
 		return err
 	}
 
+	builds, err := newBuilds(ctx, opts.dir, opts.baseline)
+	if err != nil {
+		return err
+	}
 	var benches []*bench
-	for name := range strings.SplitSeq(opts.builds, ",") {
-		b, err := newBench(ctx, name, opts, corpus)
+	for _, programs := range builds {
+		b, err := newBench(ctx, programs, opts, corpus)
 		if err != nil {
-			return fmt.Errorf("prepare the %s build: %w", name, err)
+			return err
 		}
 		benches = append(benches, b)
 	}
@@ -149,19 +155,16 @@ func run(ctx context.Context, opts options) error {
 	return errors.Join(append(failures, err)...)
 }
 
-func newBench(ctx context.Context, name string, opts options, corpus *traffic.Corpus) (*bench, error) {
-	if name != baseline && name != current {
-		return nil, fmt.Errorf("the name must be %s or %s", baseline, current)
-	}
+func newBench(ctx context.Context, programs *build, opts options, corpus *traffic.Corpus) (*bench, error) {
 	b := &bench{
-		build:   build{name: name},
-		dir:     filepath.Join(opts.dir, strconv.Itoa(opts.rows), name),
+		build:   programs,
+		dir:     filepath.Join(opts.dir, strconv.Itoa(opts.rows), programs.id()),
 		rows:    opts.rows,
 		corpus:  corpus,
 		samples: map[string][]float64{},
 	}
-	if err := b.compile(ctx, opts.dir); err != nil {
-		return nil, fmt.Errorf("compile: %w", err)
+	if err := b.compile(ctx, ".", "./cmd/sidenote", "./cmd/agent", "./"+generator); err != nil {
+		return nil, err
 	}
 	if !opts.reuseTables {
 		if err := os.RemoveAll(b.dir); err != nil {

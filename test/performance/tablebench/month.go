@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
@@ -43,14 +42,10 @@ func (b *bench) ensureMerged(ctx context.Context) (dir string, err error) {
 	return dir, err
 }
 
-// isMerged reports whether a table has one file for each team and day.
+// isMerged reports whether a table's state lists nothing as uncompacted.
 func isMerged(dir string) bool {
-	files, partitions := parquetFiles(dir), map[string]bool{}
-	for _, path := range files {
-		name, _ := block.ParseName(strings.TrimPrefix(path, requestsDir(dir)+"/")) // The table has named the file.
-		partitions[name.Partition()] = true
-	}
-	return len(partitions) == len(files)
+	state, err := os.ReadFile(filepath.Join(dir, "state.json"))
+	return err == nil && !strings.Contains(string(state), "uncompacted")
 }
 
 // measureMerge searches once a second while a server merges a month's backlog, and then a few more times.
@@ -108,14 +103,16 @@ func (b *bench) findRows(ctx context.Context, s *server, want int, condition str
 	return err
 }
 
-// personCondition selects a user who has personRows rows in the month.
-func personCondition(month traffic.Chats, corpus *traffic.Corpus) string {
-	rows := map[string]int{}
-	for x := range month.Exchanges(corpus) {
-		rows[x.UserID]++
+// personCondition selects a user who has personRows rows, all in one calendar month.
+func personCondition(chats traffic.Chats) string {
+	times := map[string][]time.Time{}
+	for user, at := range chats.Users() {
+		times[user] = append(times[user], at)
 	}
-	maps.DeleteFunc(rows, func(_ string, count int) bool { return count != personRows })
-	return "user_id=" + slices.Sorted(maps.Keys(rows))[0]
+	maps.DeleteFunc(times, func(_ string, own []time.Time) bool {
+		return len(own) != personRows || own[0].Format("2006-01") != own[personRows-1].Format("2006-01")
+	})
+	return "user_id=" + slices.Sorted(maps.Keys(times))[0]
 }
 
 // measureSearch measures the searches of a month that match in few files or none.
@@ -124,7 +121,7 @@ func (b *bench) measureSearch(ctx context.Context) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	person := personCondition(b.month(), b.corpus)
+	person := personCondition(b.month())
 	result := figures{searchFiles: float64(len(parquetFiles(dir)))}
 	for name, search := range map[string]struct {
 		condition string
@@ -159,26 +156,25 @@ func (b *bench) measurePeers(ctx context.Context) (figures, error) {
 	return figures{searchClickHouse: seconds.ClickHouse, searchDuckDB: seconds.DuckDB}, err
 }
 
-// measureErase erases a person from the month, and the first three days from the month and from its first half.
+// measureErase erases a person and the first three days from the month, and those days from a table of twice the size.
 func (b *bench) measureErase(ctx context.Context) (figures, error) {
 	month := b.month()
-	days := int(month.End().Sub(month.Start) / day)
 	until := "--until=" + month.Start.Add(month.End().Sub(month.Start)/10).Format(time.RFC3339)
 
-	person, err := b.erase(ctx, days, personRows, personCondition(month, b.corpus))
+	person, err := b.erase(ctx, 1, personRows, personCondition(month), "--allow-anonymous=all")
 	if err != nil {
 		return nil, err
 	}
-	half, err := b.erase(ctx, days/2, month.Count/10, until)
+	period, err := b.erase(ctx, 1, month.Count/10, until)
 	if err != nil {
 		return nil, err
 	}
-	whole, err := b.erase(ctx, days, month.Count/10, until)
-	return figures{erasePerson: person, erasePeriod: whole, eraseGrowth: whole / half}, err
+	doubled, err := b.erase(ctx, 2, month.Count/10, until)
+	return figures{erasePerson: person, erasePeriod: period, eraseGrowth: doubled / period}, err
 }
 
-// erase returns the seconds of CPU time that the server and the command take to erase from the month's first days.
-func (b *bench) erase(ctx context.Context, days, wantRows int, condition string) (float64, error) {
+// erase returns the seconds of CPU time that the server and the command take to erase from copies of the month.
+func (b *bench) erase(ctx context.Context, copies, wantRows int, args ...string) (float64, error) {
 	merged, err := b.ensureMerged(ctx)
 	if err != nil {
 		return 0, err
@@ -188,16 +184,13 @@ func (b *bench) erase(ctx context.Context, days, wantRows int, condition string)
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	for _, later := range glob(requestsDir(dir), "day=*")[max(days, 1):] {
-		if err := os.RemoveAll(later); err != nil {
+	for years := 1; years < copies; years++ {
+		if err := linkShifted(ctx, merged, dir, years); err != nil {
 			return 0, err
 		}
 	}
 
-	args, err := eraseArgs(ctx, b.program("sidenote"), condition)
-	if err != nil {
-		return 0, err
-	}
+	args = append([]string{"erase", "--yes"}, args...)
 	before := countRows(dir)
 	var commandCPU time.Duration
 	used, err := b.measureQuery(ctx, dir, func(s *server) (err error) {
@@ -205,17 +198,7 @@ func (b *bench) erase(ctx context.Context, days, wantRows int, condition string)
 		return err
 	})
 	if erased := before - countRows(dir); err == nil && erased != int64(wantRows) {
-		return 0, fmt.Errorf("sidenote erase %s deleted %d rows, want %d", condition, erased, wantRows)
+		return 0, fmt.Errorf("sidenote %s deleted %d rows, want %d", args, erased, wantRows)
 	}
 	return (used.cpu + commandCPU).Seconds(), err
-}
-
-// eraseArgs returns the arguments of an erasure that exits with 0. An older build lacks --allow-anonymous.
-func eraseArgs(ctx context.Context, program, condition string) ([]string, error) {
-	args := []string{"erase", condition, "--yes"}
-	help, _, err := execute(ctx, program, "erase", "--help")
-	if strings.HasPrefix(condition, "user_id=") && strings.Contains(help, "--allow-anonymous") {
-		args = append(args, "--allow-anonymous=all")
-	}
-	return args, err
 }

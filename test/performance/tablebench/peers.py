@@ -32,7 +32,7 @@ def search_duckdb(table, word):
     import duckdb  # ClickHouse's processes do not load it.
 
     duckdb.execute("SET enable_progress_bar = false")
-    sql = f"""SELECT count(*) FROM read_parquet('{table}/day=*/*.parquet')
+    sql = f"""SELECT count(*) FROM read_parquet('{table}/*/*.parquet')
         WHERE contains(lower(request), '{word}') OR contains(lower(response), '{word}')"""
     return measure(lambda sql: duckdb.execute(sql).fetchone()[0], sql)
 

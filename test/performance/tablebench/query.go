@@ -8,7 +8,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"log"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -48,25 +47,7 @@ func (b *bench) busyDay(index int) traffic.Chats {
 // ensureTable returns the directory of a table of chats, which it generates unless an earlier turn has.
 func (b *bench) ensureTable(ctx context.Context, name string, chats traffic.Chats, flags ...string) (string, error) {
 	dir := filepath.Join(b.dir, name)
-	if exists(dir) {
-		return dir, nil
-	}
-	unfinished := dir + ".tmp"
-	if err := os.RemoveAll(unfinished); err != nil {
-		return "", err
-	}
-	log.Printf("generating %d exchanges in %s", chats.Count, dir)
-	compactionCPU, cpu, err := execute(ctx, b.program("generate"), append(flags, "-dir", unfinished,
-		"-count", strconv.Itoa(chats.Count), "-teams", strconv.Itoa(chats.Teams),
-		"-start", chats.Start.Format(time.RFC3339), "-interval", chats.Interval.String())...)
-	if err != nil {
-		return "", err
-	}
-	log.Printf("that took %.0f s of CPU, of which compaction: %s", cpu.Seconds(), compactionCPU)
-	if err := os.WriteFile(dir+compactionSuffix, []byte(compactionCPU), 0o600); err != nil {
-		return "", err
-	}
-	return dir, os.Rename(unfinished, dir)
+	return dir, b.generate(ctx, dir, chats, flags...)
 }
 
 // measureMonth measures 30 quiet days, whose flushes leave many small files.
@@ -154,7 +135,7 @@ func (b *bench) measureBusyDays(ctx context.Context, dir string, days int, suffi
 }
 
 // measureYear measures a server's memory while it flushes one exchange, and finds it among those of the last five
-// minutes. The year consists of hard links to the files of the month, whose rows have the times of that month.
+// minutes. The year consists of twelve copies of the month, whose rows have the times of that month.
 func (b *bench) measureYear(ctx context.Context) (figures, error) {
 	month, err := b.ensureMerged(ctx)
 	if err != nil {
@@ -165,9 +146,12 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	if err := linkYear(ctx, month, dir); err != nil {
-		return nil, err
+	for years := range 12 {
+		if err := linkShifted(ctx, month, dir, -years); err != nil {
+			return nil, err
+		}
 	}
+	files := len(parquetFiles(dir))
 
 	now := traffic.Chats{Count: 1, Start: time.Now().UTC(), Interval: time.Second, Teams: 1}
 	_, id := now.Needle()
@@ -175,7 +159,7 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 		if _, err := send(ctx, s.eventsURL, now.Exchanges(b.corpus), 1); err != nil {
 			return err
 		}
-		isFlushed := func() bool { return len(glob(dayDir(requestsDir(dir), now.Start), "*.parquet")) > 0 }
+		isFlushed := func() bool { return len(parquetFiles(dir)) > files }
 		if err := poll(ctx, isFlushed); err != nil {
 			return fmt.Errorf("wait for the flush: %w", err)
 		}
@@ -211,16 +195,15 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 	return result, err
 }
 
-// linkYear links the days of a table that begins at firstDay, and repeats them before firstDay to fill 365 days.
-func linkYear(ctx context.Context, source, dir string) error {
+// linkShifted links the partitions of a table that begins at firstDay into dir, under the dates of another year.
+func linkShifted(ctx context.Context, source, dir string, years int) error {
 	if err := os.MkdirAll(requestsDir(dir), 0o700); err != nil {
 		return err
 	}
-	days := glob(requestsDir(source), "day=*")
-	for i := range 365 {
-		last := len(days) - 1
-		link := dayDir(requestsDir(dir), firstDay.AddDate(0, 0, last-i))
-		if err := linkTree(ctx, days[last-i%len(days)], link); err != nil {
+	shift := strings.NewReplacer(fmt.Sprint("=", firstDay.Year()), fmt.Sprint("=", firstDay.Year()+years))
+	for _, partition := range glob(requestsDir(source), "*") {
+		link := filepath.Join(requestsDir(dir), shift.Replace(filepath.Base(partition)))
+		if err := linkTree(ctx, partition, link); err != nil {
 			return err
 		}
 	}

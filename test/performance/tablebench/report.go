@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -79,8 +80,8 @@ type reportRow struct {
 	// clickHouse is the figure for which the target was set, on the machine of docs/reference/benchmarks.md.
 	// clickhouse.py measures it again. The search's figure is for an absent part of a word, with the text index.
 	clickHouse float64
-	// maxRatio is relative to the baseline, and maxClickHouseRatio to clickHouse.
-	maxRatio, maxClickHouseRatio, maxValue float64
+	// maxClickHouseRatio is relative to clickHouse.
+	maxClickHouseRatio, maxValue float64
 }
 
 var reportRows = []reportRow{
@@ -90,13 +91,13 @@ var reportRows = []reportRow{
 	{name: mergeAfterwards},
 	{name: mergeRatio, maxValue: 3},
 	{name: searchFiles},
-	{name: searchWord, maxRatio: 1.0 / 5},
+	{name: searchWord},
 	{name: searchClickHouse},
 	{name: searchDuckDB},
-	{name: searchID, maxRatio: 1.0 / 5},
-	{name: searchUser, maxRatio: 1.0 / 8},
-	{name: erasePerson, maxRatio: 1.0 / 4},
-	{name: erasePeriod, maxRatio: 1.0 / 3},
+	{name: searchID},
+	{name: searchUser},
+	{name: erasePerson},
+	{name: erasePeriod},
 	{name: eraseGrowth, maxValue: 1.15},
 	{name: monthFileCount},
 	{name: monthFiles, maxValue: 1},
@@ -110,7 +111,7 @@ var reportRows = []reportRow{
 	{name: daySize, clickHouse: 591, maxClickHouseRatio: 1},
 	{name: dayMemory},
 	{name: dayCompaction},
-	{name: ingestCPU, maxRatio: 1.1},
+	{name: ingestCPU},
 	{name: ingestMemory},
 	{name: streamBytes},
 	{name: streamCPU},
@@ -122,7 +123,7 @@ var reportRows = []reportRow{
 	{name: longSessionsMemory},
 	{name: yearFiles},
 	{name: yearMemory, maxValue: 300},
-	{name: yearSearch, maxRatio: 1.0 / 4},
+	{name: yearSearch},
 	{name: yearSearchMemory},
 	{name: yearScore},
 	{name: usageCommand},
@@ -136,15 +137,9 @@ func curveSuffix(days int) string {
 	return fmt.Sprintf(" (curve, day %d)", days)
 }
 
-// limit returns the strictest target of the row, or 0.
-func (r reportRow) limit(baseline float64) float64 {
-	limit := 0.0
-	for _, target := range []float64{r.maxRatio * baseline, r.maxClickHouseRatio * r.clickHouse, r.maxValue} {
-		if target > 0 && (limit == 0 || target < limit) {
-			limit = target
-		}
-	}
-	return limit
+// limit returns the target of the row, or 0.
+func (r reportRow) limit() float64 {
+	return cmp.Or(r.maxValue, r.maxClickHouseRatio*r.clickHouse)
 }
 
 // printReport prints the figures that were measured. A missed target is no error, because times depend on the machine.
@@ -163,16 +158,16 @@ func printReport(w io.Writer, baseline, current figures, isFullSize bool) error 
 	}
 
 	out := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(out, "\t%s\tClickHouse\tcurrent\tcurrent/%[1]s\tat most\t\n", baselineCommit)
+	fmt.Fprint(out, "\tbaseline\tClickHouse\tcurrent\tcurrent/baseline\tat most\t\n")
 	for _, row := range rows {
 		before, after := baseline[row.name], current[row.name]
 		if before == 0 && after == 0 {
 			continue
 		}
 		if !isFullSize {
-			row = reportRow{name: row.name, maxRatio: row.maxRatio}
+			row = reportRow{name: row.name}
 		}
-		ratio, limit, verdict := 0.0, row.limit(before), ""
+		ratio, limit, verdict := 0.0, row.limit(), ""
 		if before > 0 {
 			ratio = after / before
 		}

@@ -39,15 +39,41 @@ func main() {
 	flag.TextVar(&chats.Start, "start", time.Time{}, "`time` of the first exchange")
 	flag.DurationVar(&chats.Interval, "interval", time.Second, "time between two exchanges")
 	flag.IntVar(&chats.Teams, "teams", traffic.MaxTeams, "`number` of teams")
-	isBacklog := flag.Bool("backlog", false, "flush by size and merge nothing, as when a backlog arrives")
+	var flushes schedule
+	flag.BoolVar(&flushes.isBacklog, "backlog", false, "flush by size and merge nothing, as when a backlog arrives")
+	flag.DurationVar(&flushes.openTime, "open", 0,
+		"time at the end whose hourly files stay unmerged. Until then, flush once a day, which is much faster")
 	flag.Parse()
 
-	if err := generate(context.Background(), *dir, chats, *isBacklog); err != nil {
+	if err := generate(context.Background(), *dir, chats, flushes); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func generate(ctx context.Context, dir string, chats traffic.Chats, isBacklog bool) (err error) {
+// schedule says when the table is flushed. The zero value is the schedule of a server with the default settings.
+type schedule struct {
+	isBacklog bool
+	openTime  time.Duration
+}
+
+// next returns the time of the flush that follows one at last. The traffic stops at end.
+func (s schedule) next(last, end time.Time) time.Time {
+	const day = 24 * time.Hour
+	openSince := end.Add(-s.openTime)
+	nextMidnight := last.Truncate(day).Add(day)
+	switch {
+	case s.isBacklog:
+		return end
+	case s.openTime == 0 || !last.Before(openSince):
+		return last.Add(flushInterval)
+	case nextMidnight.Before(openSince):
+		return nextMidnight
+	default:
+		return openSince
+	}
+}
+
+func generate(ctx context.Context, dir string, chats traffic.Chats, flushes schedule) (err error) {
 	corpus, err := traffic.ReadCorpus(ctx)
 	if err != nil {
 		return err
@@ -72,8 +98,12 @@ func generate(ctx context.Context, dir string, chats traffic.Chats, isBacklog bo
 		if err := database.Flush(ctx); err != nil {
 			return fmt.Errorf("flush: %w", err)
 		}
-		if isBacklog {
+		if flushes.isBacklog {
 			return nil
+		}
+		// The background work writes the journal that a server would have.
+		if err := database.Tick(ctx, time.UnixMicro(clock.Load()).Sub(chats.Start)); err != nil {
+			return fmt.Errorf("run the background work: %w", err)
 		}
 		before := cpuTime()
 		err := database.Compact(ctx)
@@ -83,16 +113,16 @@ func generate(ctx context.Context, dir string, chats traffic.Chats, isBacklog bo
 
 	var segmentBytes int64
 	maxSegmentBytes := int64(db.DefaultSegmentBytes)
-	if isBacklog {
+	if flushes.isBacklog {
 		maxSegmentBytes = backlogSegmentBytes
 	}
-	nextFlush := chats.Start.Add(flushInterval)
+	nextFlush := flushes.next(chats.Start, chats.End())
 	for x := range chats.Exchanges(corpus) {
 		now := x.Time.Time()
 		clock.Store(now.UnixMicro())
-		isDue := !isBacklog && !now.Before(nextFlush)
+		isDue := !now.Before(nextFlush)
 		if isDue {
-			nextFlush = nextFlush.Add(flushInterval)
+			nextFlush = flushes.next(nextFlush, chats.End())
 		}
 		if isDue || segmentBytes >= maxSegmentBytes {
 			if err := flush(); err != nil {
@@ -117,8 +147,9 @@ func generate(ctx context.Context, dir string, chats traffic.Chats, isBacklog bo
 		}
 	}
 
-	// The last day is over too.
-	clock.Store(chats.End().AddDate(0, 0, 1).UnixMicro())
+	if flushes.openTime == 0 {
+		clock.Store(chats.End().AddDate(0, 0, 1).UnixMicro()) // The last day is over too.
+	}
 	if err := flush(); err != nil {
 		return err
 	}

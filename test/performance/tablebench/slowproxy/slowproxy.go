@@ -31,6 +31,9 @@ const (
 	Head        = "HEAD"
 	Other       = "other"
 	Connections = "connections"
+	// Downloaded and Uploaded include the headers.
+	Downloaded = "MB down"
+	Uploaded   = "MB up"
 )
 
 type buffer = [64 << 10]byte
@@ -78,6 +81,12 @@ func (p *Proxy) count(keys ...string) {
 	}
 }
 
+func (p *Proxy) countBytes(key string, chunk []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.counts[key] += float64(len(chunk)) / 1e6
+}
+
 func (p *Proxy) serve(client net.Conn, upstream string) {
 	p.count(Connections)
 	server, err := net.Dial("tcp", upstream)
@@ -88,12 +97,16 @@ func (p *Proxy) serve(client net.Conn, upstream string) {
 	var due atomic.Pointer[time.Time]
 	due.Store(new(time.Now()))
 	go relay(server, client, func(chunk []byte) {
+		p.countBytes(Uploaded, chunk)
 		if kind, isRequest := classify(chunk); isRequest {
 			due.Store(new(time.Now().Add(Delay)))
 			p.count(Requests, kind)
 		}
 	})
-	relay(client, server, func([]byte) { time.Sleep(time.Until(*due.Load())) })
+	relay(client, server, func(chunk []byte) {
+		p.countBytes(Downloaded, chunk)
+		time.Sleep(time.Until(*due.Load()))
+	})
 }
 
 func relay(to, from net.Conn, beforeWrite func(chunk []byte)) {

@@ -65,8 +65,17 @@ func (c Chats) random(index int, stream uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(uint64(c.Start.Unix())<<32+uint64(index), stream))
 }
 
-// Exchanges yields the exchanges in the order of their times.
-func (c Chats) Exchanges(corpus *Corpus) iter.Seq[*table.Exchange] {
+// chatTurn is an exchange without its texts.
+type chatTurn struct {
+	// index counts the earlier turns of the chat.
+	index, team            int
+	time                   time.Time
+	conversationID, userID string
+	// texts gives the same texts in each turn of the chat.
+	texts *rand.Rand
+}
+
+func (c Chats) turns() iter.Seq2[int, chatTurn] {
 	var shares []float64
 	total := 0.0
 	for rank := 1; rank <= c.Teams; rank++ {
@@ -75,17 +84,41 @@ func (c Chats) Exchanges(corpus *Corpus) iter.Seq[*table.Exchange] {
 	}
 	openChats := max(int(turnInterval/c.Interval), 1)
 
+	return func(yield func(int, chatTurn) bool) {
+		for i := range c.Count {
+			turn := chatTurn{index: i / openChats % chatTurns, time: c.Start.Add(time.Duration(i) * c.Interval)}
+			turn.texts = c.random(i-turn.index*openChats, chatStream)
+			turn.team, _ = slices.BinarySearch(shares, turn.texts.Float64()*total)
+			turn.conversationID = randomID(turn.texts)
+			turn.userID = fmt.Sprintf("u%d-%d", turn.team, turn.texts.IntN(usersPerTeam))
+			if !yield(i, turn) {
+				return
+			}
+		}
+	}
+}
+
+// Users yields the user ID and the time of each exchange. It is much faster than [Chats.Exchanges].
+func (c Chats) Users() iter.Seq2[string, time.Time] {
+	return func(yield func(string, time.Time) bool) {
+		for _, turn := range c.turns() {
+			if !yield(turn.userID, turn.time) {
+				return
+			}
+		}
+	}
+}
+
+// Exchanges yields the exchanges in the order of their times.
+func (c Chats) Exchanges(corpus *Corpus) iter.Seq[*table.Exchange] {
 	return func(yield func(*table.Exchange) bool) {
 		senders := agents{started: c.Start}
-		for i := range c.Count {
-			turn := i / openChats % chatTurns
-			chat, own := c.random(i-turn*openChats, chatStream), c.random(i, exchangeStream)
-			team, _ := slices.BinarySearch(shares, chat.Float64()*total)
-
-			x := senders.newExchange(team, c.Start.Add(time.Duration(i)*c.Interval), own)
+		for i, turn := range c.turns() {
+			own := c.random(i, exchangeStream)
+			x := senders.newExchange(turn.team, turn.time, own)
 			x.Path = "/v1/chat/completions"
-			x.ConversationID = randomID(chat)
-			x.UserID = fmt.Sprintf("u%d-%d", team, chat.IntN(usersPerTeam))
+			x.ConversationID = turn.conversationID
+			x.UserID = turn.userID
 			x.ResponseID = "chatcmpl-" + randomID(own)
 			x.FinishReason = "stop"
 			if own.IntN(failureOdds) == 0 {
@@ -93,12 +126,12 @@ func (c Chats) Exchanges(corpus *Corpus) iter.Seq[*table.Exchange] {
 			}
 
 			var messages string
-			for t := range turn + 1 {
+			for t := range turn.index + 1 {
 				if t > 0 {
 					messages += `,{"role":"assistant","content":"` + x.Output + `"},`
 				}
-				x.Input = corpus.sentence(chat, questionBytes)
-				x.Output = corpus.sentence(chat, answerBytes)
+				x.Input = corpus.sentence(turn.texts, questionBytes)
+				x.Output = corpus.sentence(turn.texts, answerBytes)
 				messages += `{"role":"user","content":"` + x.Input + `"}`
 			}
 			if i == c.needleIndex() {
