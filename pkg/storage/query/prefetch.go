@@ -20,20 +20,25 @@ const (
 
 // prefetcher downloads a plan's partitions before the query reads them. It is safe for concurrent use.
 type prefetcher struct {
-	// ctx is the query's context. A download outlives the step that starts it.
-	ctx    context.Context
-	memory *membudget.Scope
+	// ctx is the query's context.
+	ctx context.Context
+	// downloadCtx ends with ctx, but only until detach is called.
+	downloadCtx context.Context
+	detach      func() bool
+	memory      *membudget.Scope
 	// conversationIDs restricts downloads to the partitions that may contain these conversations. Nil means all.
 	conversationIDs []string
 
 	mu        sync.Mutex
 	isStarted map[*Download]bool
-	running   sync.WaitGroup
 }
 
 func newPrefetcher(ctx context.Context, conversationIDs []string) *prefetcher {
+	downloadCtx, cancel := context.WithCancel(context.Background())
 	return &prefetcher{
 		ctx:             ctx,
+		downloadCtx:     downloadCtx,
+		detach:          context.AfterFunc(ctx, cancel),
 		memory:          membudget.NewScope(ctx),
 		conversationIDs: conversationIDs,
 		isStarted:       make(map[*Download]bool),
@@ -60,13 +65,14 @@ func (p *prefetcher) advance(upcoming []Partition) error {
 			return err
 		}
 		p.isStarted[download] = true
-		p.running.Go(func() { download.Run(p.ctx, p.conversationIDs) })
+		go download.Run(p.downloadCtx, p.conversationIDs)
 	}
 	return nil
 }
 
-// close waits for the downloads instead of canceling them, so that a repeated query finds them in the cache.
+// close does not wait for the downloads, because one may have stalled. They go on within the bucket's deadlines, so
+// that a repeated query finds them in the cache.
 func (p *prefetcher) close() {
-	p.running.Wait()
+	p.detach()
 	p.memory.Release()
 }

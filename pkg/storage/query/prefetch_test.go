@@ -15,7 +15,15 @@ import (
 )
 
 // remoteSource is one remote partition without rows.
-type remoteSource struct{ downloads int }
+type remoteSource struct {
+	// started receives the context of the download, which then stalls until resumed is closed.
+	started chan context.Context
+	resumed chan struct{}
+}
+
+func newRemoteSource() *remoteSource {
+	return &remoteSource{started: make(chan context.Context, 1), resumed: make(chan struct{})}
+}
 
 func (*remoteSource) Days(context.Context) ([]table.TimeRange, error) { return nil, nil }
 
@@ -23,18 +31,27 @@ func (s *remoteSource) Snapshot(context.Context, *rowfilter.Matcher) (Snapshot, 
 	return Snapshot{Partitions: []Partition{{
 		CacheKey: "file",
 		Open:     func(context.Context) (rowset.RowSet, func(), error) { return rowset.Rows{}, nil, nil },
-		Download: &Download{Run: func(context.Context, []string) { s.downloads++ }},
+		Download: &Download{Run: func(ctx context.Context, _ []string) {
+			s.started <- ctx
+			<-s.resumed
+		}},
 	}}}, nil
 }
 
-func TestRequiredScoresAreDownloadedAhead(t *testing.T) {
-	var exchanges, scores remoteSource
-	executor := NewExecutor(&exchanges)
-	executor.Scores = &scores
-	if _, err := table.ScoreNames(t.Context(), executor, table.Filter{}); err != nil {
+func TestFinishedQueryLeavesItsDownloadsRunning(t *testing.T) {
+	exchanges, scores := newRemoteSource(), newRemoteSource()
+	executor := NewExecutor(exchanges)
+	executor.Scores = scores
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := table.ScoreNames(ctx, executor, table.Filter{})
+	cancel()
+	if err != nil {
 		t.Fatal(err)
 	}
-	if exchanges.downloads != 1 || scores.downloads != 1 {
-		t.Errorf("got %d downloads of exchanges and %d of scores, want 1 each", exchanges.downloads, scores.downloads)
+	for _, source := range []*remoteSource{exchanges, scores} {
+		if err := (<-source.started).Err(); err != nil {
+			t.Errorf("a download has ended with %v, so a repeated query would not find its result", err)
+		}
+		close(source.resumed)
 	}
 }
