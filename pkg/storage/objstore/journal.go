@@ -33,7 +33,8 @@ type Journal interface {
 	List(ctx context.Context, prefix string) ([]Object, error)
 	// Get returns the current content of an object. The error matches table.ErrNotFound if there is none.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// Put creates or replaces an object, completely or not at all. It is durable when Put returns.
+	// Put creates or replaces an object, completely or not at all. It is durable when Put returns. content must not be
+	// empty.
 	Put(ctx context.Context, name string, content []byte) error
 	// Delete deletes an object. It returns nil if the name does not exist.
 	Delete(ctx context.Context, name string) error

@@ -134,8 +134,9 @@ type Catalog interface {
 // Remote is a [Bucket] for which each call is a request. Its callers read in large chunks, cache the chunks, and
 // upload several objects at once.
 type Remote interface {
-	// Download fills buffer with a range of a listed object whose Size is set. It sends one request. The range must be
-	// within the object. The errors are as for [Bucket.Open].
+	// Download fills buffer with a range of a listed object whose Size is set. It sends one request, and repeats it if
+	// it stalls or breaks off. The range must be within the object. The errors are as for [Bucket.Open]. One that matches
+	// neither table.ErrNotFound nor table.ErrUnavailable means that this object is refused for good.
 	Download(ctx context.Context, object Object, offset int64, buffer []byte) error
 }
 

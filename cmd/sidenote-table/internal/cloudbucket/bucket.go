@@ -22,9 +22,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cloud.google.com/go/storage"
+	azureblob "github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"gocloud.dev/blob"
-	"gocloud.dev/gcerrors"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -134,12 +136,17 @@ func (b *Bucket) checkNoneHidden(ctx context.Context) error {
 // objstore.Storage, which also has a scores bucket, a journal and an owner file.
 func New(client *blob.Bucket, location *url.URL) *Bucket {
 	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix")}
-	b.client.Store(client)
+	b.SetClient(client)
 	return b
 }
 
 // SetClient replaces the client by one for the same location with newer credentials. Open readers switch to it too.
 func (b *Bucket) SetClient(client *blob.Bucket) {
+	// By default Google's SDK repeats only conditional writes, although Google throttles a name to one write a second.
+	var google *storage.Client
+	if client.As(&google) {
+		google.SetRetry(storage.WithPolicy(storage.RetryAlways))
+	}
 	b.client.Store(client)
 }
 
@@ -203,11 +210,13 @@ func (b *Bucket) list(ctx context.Context, options *blob.ListOptions, visit func
 
 func (b *Bucket) listPage(
 	ctx context.Context, options *blob.ListOptions, token []byte,
-) ([]*blob.ListObject, []byte, error) {
+) (page []*blob.ListObject, next []byte, err error) {
 	const pageSize = 1000
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	return b.client.Load().ListPage(ctx, token, pageSize, options)
+	err = repeatIfInterrupted(ctx, func(ctx context.Context) (err error) {
+		page, next, err = b.client.Load().ListPage(ctx, token, pageSize, options)
+		return err
+	})
+	return page, next, err
 }
 
 // Open implements objstore.Bucket.
@@ -229,17 +238,6 @@ func (b *Bucket) OpenCurrent(ctx context.Context, name string) (objstore.Reader,
 		return nil, err
 	}
 	return reader{bucket: b, object: current.object(name)}, nil
-}
-
-// ReadAll downloads a small object with one request.
-func (b *Bucket) ReadAll(ctx context.Context, name string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	content, err := b.client.Load().ReadAll(ctx, name)
-	if err != nil {
-		return nil, readError(err)
-	}
-	return content, nil
 }
 
 // Create implements objstore.Bucket.
@@ -270,8 +268,8 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	}
 	options := &blob.WriterOptions{ContentType: parquetContentType, BeforeWrite: func(as func(any) bool) error {
 		var input *transfermanager.UploadObjectInput
-		if listed := parseVersion(object); listed.etag != "" && as(&input) {
-			input.IfMatch = &listed.etag
+		if listed := parseVersion(object); listed.tag != "" && as(&input) {
+			input.IfMatch = &listed.tag
 		}
 		return nil
 	}}
@@ -313,8 +311,21 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 func (b *Bucket) DeleteCurrent(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	if err := b.client.Load().Delete(ctx, name); err != nil && gcerrors.Code(err) != gcerrors.NotFound {
+	err := b.client.Load().Delete(ctx, name)
+	if bloberror.HasCode(err, bloberror.SnapshotsPresent) {
+		err = b.client.Load().DeleteWithOptions(ctx, name, &blob.DeleteOptions{BeforeDelete: includeSnapshots})
+	}
+	if err != nil && !isNotFound(err) {
 		return unavailable(err)
+	}
+	return nil
+}
+
+// includeSnapshots makes Azure delete a blob together with its snapshots, which cannot exist without the blob.
+func includeSnapshots(as func(any) bool) error {
+	var options *azureblob.DeleteOptions
+	if as(&options) {
+		options.DeleteSnapshots = new(azureblob.DeleteSnapshotsOptionTypeInclude)
 	}
 	return nil
 }
@@ -324,22 +335,16 @@ func (s *Storage) AcquireOwnership(ctx context.Context, candidate string) (strin
 	if err := objstore.CheckNoneMisplaced(ctx, s.parent.List); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	client := s.parent.client.Load()
-	owner, err := client.ReadAll(ctx, objstore.OwnerName)
-	if gcerrors.Code(err) == gcerrors.NotFound {
+	owner, err := s.parent.ReadAll(ctx, objstore.OwnerName)
+	if errors.Is(err, table.ErrNotFound) {
 		options := &blob.WriterOptions{ContentType: "text/plain", IfNotExist: true}
-		err = client.WriteAll(ctx, objstore.OwnerName, []byte(candidate), options)
+		err = s.parent.upload(ctx, objstore.OwnerName, options, objstore.WriteBytes([]byte(candidate)))
 		// Read the owner back, because another server may have written it first.
-		if err == nil || gcerrors.Code(err) == gcerrors.FailedPrecondition {
-			owner, err = client.ReadAll(ctx, objstore.OwnerName)
+		if err == nil || errors.Is(err, table.ErrConflict) {
+			owner, err = s.parent.ReadAll(ctx, objstore.OwnerName)
 		}
 	}
-	if err != nil {
-		return "", unavailable(err)
-	}
-	return string(owner), nil
+	return string(owner), err
 }
 
 // TransferOwnership implements objstore.Storage.
@@ -386,9 +391,11 @@ func (b *Bucket) checkVersion(ctx context.Context, object objstore.Object) error
 }
 
 func (b *Bucket) stat(ctx context.Context, name string) (attributes, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	response, err := b.client.Load().Attributes(ctx, name)
+	var response *blob.Attributes
+	err := repeatIfInterrupted(ctx, func(ctx context.Context) (err error) {
+		response, err = b.client.Load().Attributes(ctx, name)
+		return err
+	})
 	if err != nil {
 		return attributes{}, readError(err)
 	}
@@ -417,30 +424,4 @@ func (w *uploadWriter) Write(p []byte) (n int, err error) {
 	}
 	n, err = w.stream.Write(p)
 	return n, writeError(err)
-}
-
-func writeError(err error) error {
-	switch gcerrors.Code(err) {
-	case gcerrors.OK:
-		return nil
-	case gcerrors.FailedPrecondition:
-		return fmt.Errorf("%w: %w", table.ErrConflict, err)
-	default:
-		return unavailable(err)
-	}
-}
-
-func readError(err error) error {
-	if gcerrors.Code(err) == gcerrors.NotFound {
-		return fmt.Errorf("%w: %w", table.ErrNotFound, err)
-	}
-	return unavailable(err)
-}
-
-func replacedError(name string) error {
-	return fmt.Errorf("%s was replaced: %w", name, table.ErrNotFound)
-}
-
-func unavailable(err error) error {
-	return fmt.Errorf("%w: %w", table.ErrUnavailable, err)
 }

@@ -37,7 +37,7 @@ func TestS3(t *testing.T) {
 	}}.Run(t)
 }
 
-// The driver for mem:// stands in for all clouds other than S3.
+// The driver for mem:// stands for a store whose old copies cannot be listed.
 func TestOtherClouds(t *testing.T) {
 	objstoretest.Suite{
 		NewBucket:   func(t *testing.T) objstore.Storage { return openBucket(t, "mem://?prefix=sidenote/") },
@@ -57,7 +57,7 @@ func TestURLNamesTheDirectory(t *testing.T) {
 		bucket := openBucket(t, strings.Replace(server.URL(), "?", test.path+"?", 1)+test.parameter)
 		create(t, bucket, name, []byte("exchanges"))
 		create(t, bucket.Scores(), name, []byte("scores"))
-		must(t, bucket.Journal().Put(t.Context(), "entry", nil))
+		must(t, bucket.Journal().Put(t.Context(), "entry", []byte("{}")))
 		_, err := bucket.AcquireOwnership(t.Context(), "me")
 		must(t, err)
 

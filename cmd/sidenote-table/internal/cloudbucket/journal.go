@@ -28,6 +28,9 @@ type journal struct {
 func (j journal) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	var objects []objstore.Object
 	err := j.bucket.list(ctx, &blob.ListOptions{Prefix: journalPrefix + prefix}, func(entry *blob.ListObject) {
+		if entry.Size == 0 {
+			return // Azure Data Lake lists each directory as an empty object.
+		}
 		name := strings.TrimPrefix(entry.Key, journalPrefix)
 		objects = append(objects, objstore.Object{Name: name, Version: listedAttributes(entry).version()})
 	})

@@ -9,7 +9,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,19 +20,16 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+	"google.golang.org/api/googleapi"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-const (
-	errOtherCloud = objstore.UnsupportedPurgeError(
-		"cannot check the bucket for earlier and soft-deleted versions of files: delete them with your cloud's tools")
-	errListingDenied = objstore.UnsupportedPurgeError(
-		"cannot list noncurrent versions: AccessDenied: give the table server credentials with s3:ListBucketVersions")
-)
+const errListingDenied = objstore.UnsupportedPurgeError(
+	"cannot list noncurrent versions: AccessDenied: give the table server credentials with s3:ListBucketVersions")
 
-// PurgeVersions implements objstore.Bucket. It is supported only for S3.
+// PurgeVersions implements objstore.Bucket. It leaves soft-deleted copies, which nobody can delete: see FinishPurge.
 func (b *Bucket) PurgeVersions(ctx context.Context, name string) error {
 	err := b.PurgeMatching(ctx, name, func(candidate string) bool { return candidate == name })
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
@@ -41,52 +40,72 @@ func (b *Bucket) PurgeVersions(ctx context.Context, name string) error {
 
 // PurgeMatching is like PurgeVersions for all names that begin with prefix and satisfy match.
 func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(name string) bool) error {
-	purge := s3Purge{bucket: b.name}
-	if !b.client.Load().As(&purge.client) {
-		return errOtherCloud
-	}
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-	return purge.run(ctx, b.prefix+prefix, func(key *string) bool { return match(b.trimKeyPrefix(key)) })
+	purge := s3Purge{bucket: b.name}
+	if b.client.Load().As(&purge.client) {
+		return purge.run(ctx, b.prefix+prefix, func(key *string) bool { return match(b.trimKeyPrefix(key)) })
+	}
+
+	var errs []error
+	err := b.listCopies(ctx, prefix, false, func(c oldCopy) {
+		if c.isSoftDeleted() || !match(b.trimKeyPrefix(&c.key)) {
+			return
+		}
+		if err := c.delete(); err != nil {
+			errs = append(errs, err)
+		}
+	})
+	if len(errs) > 0 {
+		return fmt.Errorf("cannot delete %d noncurrent versions or snapshots: %w", len(errs), shorten(errs[0]))
+	}
+	return err
 }
 
-// FinishPurge implements objstore.Versioned, for S3 only. It reports noncurrent versions instead of deleting them,
-// because one may be the only copy of a file that was deleted or overwritten by mistake.
+// FinishPurge implements objstore.Versioned. It reports the old copies of other files instead of deleting them, because
+// one may be the only copy of a file that was deleted or overwritten by mistake.
 func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-	if err := b.CheckVersions(ctx, block.DayPrefix, mayMatch); err != nil {
+	match := func(name string, _ bool) bool { return mayMatch(name) }
+	if err := b.CheckCopies(ctx, block.DayPrefix, match); err != nil {
 		return []error{err}
 	}
 	return nil
 }
 
-// CheckVersions fails if a name that begins with prefix and satisfies match has a noncurrent version, or if that cannot
-// be known.
-func (b *Bucket) CheckVersions(ctx context.Context, prefix string, match func(name string) bool) error {
-	var client *s3.Client
-	if !b.client.Load().As(&client) {
-		return errOtherCloud
-	}
-	count, example := 0, ""
-	input := &s3.ListObjectVersionsInput{Bucket: &b.name, Prefix: new(b.prefix + prefix)}
-	for pages := s3.NewListObjectVersionsPaginator(client, input); pages.HasMorePages(); {
-		page, err := pages.NextPage(ctx)
-		if err != nil {
-			return classifyListError(err)
+// CheckCopies fails if the bucket keeps an old copy that satisfies match of a name that begins with prefix, or if that
+// cannot be known. The error describes each kind of copy.
+func (b *Bucket) CheckCopies(ctx context.Context, prefix string, match func(name string, isSoftDeleted bool) bool) error {
+	counts := map[copyKind]int{}
+	// latest holds the copy of each kind that remains the longest.
+	latest := map[copyKind]oldCopy{}
+	err := b.listCopies(ctx, prefix, true, func(c oldCopy) {
+		if !match(b.trimKeyPrefix(&c.key), c.isSoftDeleted()) {
+			return
 		}
-		for _, version := range page.Versions {
-			if !aws.ToBool(version.IsLatest) && match(b.trimKeyPrefix(version.Key)) {
-				count++
-				example = aws.ToString(version.Key)
-			}
+		counts[c.kind]++
+		if !c.expiry.Before(latest[c.kind].expiry) {
+			latest[c.kind] = c
 		}
+	})
+
+	var messages []string
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		remedy := "delete them, and erase again"
+		if kind == softDeleted {
+			remedy = "soft delete keeps them until " + latest[kind].expiry.UTC().Format(time.DateTime) + " UTC"
+		}
+		messages = append(messages,
+			fmt.Sprintf("%d %s may contain it, such as one of %s: %s", counts[kind], kind, latest[kind].key, remedy))
 	}
-	if count > 0 {
-		return fmt.Errorf("%d noncurrent versions may contain it, such as one of %s: delete them, and erase again",
-			count, example)
+	if len(messages) == 0 {
+		return err
 	}
-	return nil
+	if err != nil {
+		messages = append(messages, err.Error())
+	}
+	return errors.New(strings.Join(messages, "; "))
 }
 
 func (b *Bucket) trimKeyPrefix(key *string) string {
@@ -185,10 +204,16 @@ func (p *s3Purge) describeLock() string {
 	}
 }
 
-// shorten reduces an S3 error to its code and message, without the request IDs.
+// shorten reduces a cloud's error to its code and message, without the request IDs.
 func shorten(err error) error {
-	if answer, isAnswer := errors.AsType[smithy.APIError](err); isAnswer {
-		return fmt.Errorf("%s: %s", answer.ErrorCode(), answer.ErrorMessage())
+	if amazon, isAmazon := errors.AsType[smithy.APIError](err); isAmazon {
+		return fmt.Errorf("%s: %s", amazon.ErrorCode(), amazon.ErrorMessage())
+	}
+	if google, isGoogle := errors.AsType[*googleapi.Error](err); isGoogle {
+		return fmt.Errorf("%d %s", google.Code, google.Message)
+	}
+	if code := errorCode(err); code != "" {
+		return errors.New(code)
 	}
 	return unavailable(err)
 }

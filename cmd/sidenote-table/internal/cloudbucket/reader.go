@@ -7,9 +7,12 @@ package cloudbucket
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"time"
 
-	"gocloud.dev/gcerrors"
+	"gocloud.dev/blob"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
@@ -40,27 +43,80 @@ func (r reader) ReadAt(buffer []byte, offset int64) (int, error) {
 
 // Download implements objstore.Remote. The object's Version may be empty if its name is never used twice.
 func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset int64, buffer []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
 	isVersioned := object.Version != ""
-	response, err := b.client.Load().NewRangeReader(ctx, object.Name, offset, int64(len(buffer)), nil)
-	if gcerrors.Code(err) == gcerrors.NotFound {
-		return readError(err)
+	isReplaced := false
+	err := b.download(ctx, object.Name, offset, int64(len(buffer)), func(response *blob.Reader) error {
+		isReplaced = response.Size() != object.Size || isVersioned && !parseVersion(object).describes(response)
+		if isReplaced {
+			return nil
+		}
+		_, err := io.ReadFull(response, buffer)
+		return err
+	})
+	if reason, isRefused := lastingRefusals[errorCode(err)]; isRefused {
+		return fmt.Errorf("the bucket refuses the file with %s, because %s", errorCode(err), reason)
 	}
-	if err != nil {
+	if err != nil && !isNotFound(err) && !errors.Is(err, context.DeadlineExceeded) {
 		// The read may have failed because a shorter object replaced this version. Each cloud reports an out-of-range read
 		// differently, so detect that case by comparing the sizes.
-		if current, err := b.stat(ctx, object.Name); err == nil && current.size != object.Size {
-			return replacedError(object.Name)
-		}
-		return unavailable(err)
+		current, statErr := b.stat(ctx, object.Name)
+		isReplaced = statErr == nil && current.size != object.Size
 	}
-	defer response.Close()
-	if response.Size() != object.Size || isVersioned && !parseVersion(object).describes(response) {
+	switch {
+	case isReplaced:
 		return replacedError(object.Name)
+	case err != nil:
+		return readError(err)
+	default:
+		return nil
 	}
-	if _, err := io.ReadFull(response, buffer); err != nil {
-		return unavailable(err)
+}
+
+// ReadAll downloads a small object with one request.
+func (b *Bucket) ReadAll(ctx context.Context, name string) (content []byte, err error) {
+	const wholeObject = -1
+	err = b.download(ctx, name, 0, wholeObject, func(response *blob.Reader) (err error) {
+		content, err = io.ReadAll(response)
+		return err
+	})
+	if err != nil {
+		return nil, readError(err)
 	}
-	return nil
+	return content, nil
+}
+
+// download requests a range of an object, and passes the response to read. It starts over if read fails.
+func (b *Bucket) download(ctx context.Context, name string, offset, length int64, read func(*blob.Reader) error) error {
+	return repeatIfInterrupted(ctx, func(ctx context.Context) error {
+		response, err := b.client.Load().NewRangeReader(ctx, name, offset, length, nil)
+		if err != nil {
+			return err
+		}
+		defer response.Close()
+		if err := read(response); err != nil {
+			return fmt.Errorf("%w: %w", errBrokenBody, err)
+		}
+		return nil
+	})
+}
+
+// attemptTimeouts bound the attempts at a read. They grow, so that a stall costs little, and a slow link still succeeds.
+var attemptTimeouts = []time.Duration{5 * time.Second, 15 * time.Second, RequestTimeout}
+
+var errBrokenBody = errors.New("the response broke off")
+
+// repeatIfInterrupted repeats a request that only reads, if it stalls or its response breaks off. The SDKs repeat a
+// request after an error response or a failed connection, but not always in these two cases.
+func repeatIfInterrupted(ctx context.Context, request func(context.Context) error) (err error) {
+	for _, timeout := range attemptTimeouts {
+		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
+		err = request(attemptCtx)
+		hasStalled := attemptCtx.Err() != nil
+		cancel()
+		isInterrupted := hasStalled || errors.Is(err, errBrokenBody) || errors.Is(err, io.ErrUnexpectedEOF)
+		if err == nil || !isInterrupted || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
 }

@@ -152,8 +152,9 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 		return err
 	}
 	// For files still in use, report noncurrent versions instead of deleting them: one may be needed to restore the file.
-	return team.storage.CheckVersions(ctx, prefix, func(key string) bool {
-		return needed[key] && strings.HasSuffix(key, objstore.Extension)
+	return team.storage.CheckCopies(ctx, prefix, func(key string, isSoftDeleted bool) bool {
+		isInUse := needed[key] && strings.HasSuffix(key, objstore.Extension)
+		return isInUse || isSoftDeleted && isLeftover(key)
 	})
 }
 
