@@ -125,7 +125,7 @@ trino: ## Test with Trino, two workers, a catalog and two table servers. Needs L
 	$(call go-test,cmd/sidenote-table/internal/trino) -tags=trino -v -count=1 -timeout=1h . -installed=$(CURDIR)/bin/trino
 
 .PHONY: stores
-stores: ## Test with MinIO, Garage and Iceberg's REST fixture. Needs Linux, Java, Maven and micromamba.
+stores: ## Test with MinIO, Garage, the emulators of Google and Azure, and Iceberg's REST fixture. See test/README.md.
 	go -C cmd/sidenote-table build -o $(CURDIR)/bin/stores/ .
 	$(call go-test,cmd/sidenote-table/internal/stores) -tags=stores -v -count=1 -timeout=30m \
 		-exec='./run.sh $(CURDIR)/bin/stores' . -installed=$(CURDIR)/bin/stores

@@ -2,9 +2,9 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Runs a command beside MinIO, Garage and Iceberg's REST fixture, and installs those unless they are there. Needs Linux,
-# Java, Maven and micromamba. The data and the logs stay in DIRECTORY/run until the next run. If STORES_KEEP names
-# a directory, they go there instead, and MinIO and the fixture resume with their data.
+# Runs a command beside MinIO, Garage, fake-gcs-server, Azurite and Iceberg's REST fixture, and installs those unless
+# they are there. Needs Linux, Java, Maven, npm and micromamba. The data and the logs stay in DIRECTORY/run until the
+# next run. If STORES_KEEP names a directory, they go there instead, and MinIO and the fixture resume with their data.
 #
 # Usage: run.sh DIRECTORY COMMAND...
 
@@ -22,6 +22,12 @@ if (($$ != 1)); then
   fi
   if [[ ! -d $dir/lib ]]; then
     mvn --quiet --batch-mode --file "$(dirname "$0")/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/lib"
+  fi
+  if [[ ! -x $dir/fake-gcs-server ]]; then
+    GOBIN=$dir go install github.com/fsouza/fake-gcs-server@v1.56.1
+  fi
+  if [[ ! -d $dir/node_modules ]]; then
+    npm install --silent --prefix "$dir" --ignore-scripts azurite@3.37.0
   fi
   exec unshare --map-root-user --net --pid --mount-proc --kill-child "$0" "$@"
 fi
@@ -60,7 +66,18 @@ CATALOG_URI=jdbc:sqlite:$run/catalog.db CATALOG_CLIENTS=1 CATALOG_WAREHOUSE=s3:/
   java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx700m -cp "$dir/lib/*" org.apache.iceberg.rest.RESTCatalogServer \
   &>"$run/fixture.log" &
 
-for url in http://127.0.0.1:{9000/minio/health/cluster,8181/v1/config}; do
+export STORAGE_EMULATOR_HOST=127.0.0.1:4443
+"$dir/fake-gcs-server" -scheme http -host 127.0.0.1 -port 4443 -public-host "$STORAGE_EMULATOR_HOST" -backend memory \
+  &>"$run/fake-gcs-server.log" &
+
+AZURE_STORAGE_KEY=$(openssl rand -base64 32)
+export AZURE_STORAGE_ACCOUNT=sidenote AZURE_STORAGE_KEY
+AZURITE_ACCOUNTS=$AZURE_STORAGE_ACCOUNT:$AZURE_STORAGE_KEY "$dir/node_modules/.bin/azurite-blob" \
+  --inMemoryPersistence --disableTelemetry --skipApiVersionCheck &>"$run/azurite.log" &
+
+# Azurite refuses every request without a signature.
+curl --silent --retry 300 --retry-delay 1 --retry-connrefused --noproxy '*' --output /dev/null http://127.0.0.1:10000
+for url in http://127.0.0.1:{9000/minio/health/cluster,8181/v1/config,4443/storage/v1/b}; do
   curl --silent --fail --retry 300 --retry-delay 1 --retry-all-errors --noproxy '*' --output /dev/null "$url"
 done
 {

@@ -9,7 +9,6 @@ SPDX-License-Identifier: Apache-2.0
 package stores_test
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -25,14 +24,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
-	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	"github.com/parquet-go/parquet-go"
-	"gocloud.dev/blob"
-	_ "gocloud.dev/blob/s3blob" // s3://
-
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -41,6 +32,7 @@ import (
 const (
 	minioQuery  = "?region=us-east-1&use_path_style=true&endpoint=http://127.0.0.1:9000"
 	garageQuery = "?region=garage&use_path_style=true&endpoint=http://127.0.0.1:3900"
+	azureQuery  = "?protocol=http&localemu=true&domain=127.0.0.1:10000"
 	fixtureURL  = "http://127.0.0.1:8181?s3.endpoint=http://127.0.0.1:9000"
 )
 
@@ -54,20 +46,22 @@ var installDir = flag.String("installed", "", "absolute `directory` into which m
 
 func TestLifecycle(t *testing.T) {
 	for name, test := range map[string]struct {
-		query, catalog string
-		hasVersions    bool
-		servers        int
+		scheme, query, catalog string
+		hasVersions            bool
+		servers                int
 	}{
-		"minio-versions": {query: minioQuery, hasVersions: true, servers: 1},
-		"garage":         {query: garageQuery, servers: 1},
-		"fixture":        {query: minioQuery, hasVersions: true, catalog: fixtureURL, servers: 2},
+		"minio-versions": {scheme: "s3", query: minioQuery, hasVersions: true, servers: 1},
+		"garage":         {scheme: "s3", query: garageQuery, servers: 1},
+		"google":         {scheme: "gs", hasVersions: true, servers: 1},
+		"azure":          {scheme: "azblob", query: azureQuery, servers: 1},
+		"fixture":        {scheme: "s3", query: minioQuery, hasVersions: true, catalog: fixtureURL, servers: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bucket := createBucket(t, name, test.query, test.hasVersions)
+			bucket := createBucket(t, test.scheme, name, test.query, test.hasVersions)
 			var servers []*server
 			for shard := range test.servers {
 				servers = append(servers, newServer(t, name, shard, fmt.Sprint("--tables=", test.servers),
-					"--bucket=s3://"+name+"/ml/sidenote"+test.query, "--catalog="+test.catalog))
+					"--bucket="+test.scheme+"://"+name+"/ml/sidenote"+test.query, "--catalog="+test.catalog))
 			}
 			runLifecycle(t, bucket, servers)
 		})
@@ -125,6 +119,7 @@ func runLifecycle(t *testing.T, bucket *bucket, servers []*server) {
 	waitForUsers(3)
 
 	t.Log("expiring")
+	bucket.takeSnapshots()
 	for _, s := range servers {
 		s.stop()
 		s.start("--retention=5d")
@@ -232,82 +227,6 @@ func (s *server) send(user string, at time.Time) {
 			s.t.Fatalf("got status %s for an event", response.Status)
 		}
 	}
-}
-
-// bucket reads a store without Sidenote's code.
-type bucket struct {
-	t           *testing.T
-	client      *s3.Client
-	name        *string
-	hasVersions bool
-}
-
-func createBucket(t *testing.T, name, query string, hasVersions bool) *bucket {
-	opened, err := blob.OpenBucket(t.Context(), "s3://"+name+query+"&response_checksum_validation=when_required")
-	check(t, err)
-	b := &bucket{t: t, name: &name, hasVersions: hasVersions}
-	opened.As(&b.client)
-	_, err = b.client.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: b.name})
-	check(t, err)
-	if hasVersions {
-		_, err = b.client.PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{
-			Bucket: b.name, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"},
-		})
-		check(t, err)
-	}
-	check(t, opened.WriteAll(t.Context(), foreignKey+".parquet", []byte(foreignKey), nil))
-	return b
-}
-
-// list returns every version of every object.
-func (b *bucket) list() (objects []*s3.GetObjectInput) {
-	if b.hasVersions {
-		pages := s3.NewListObjectVersionsPaginator(b.client, &s3.ListObjectVersionsInput{Bucket: b.name})
-		for pages.HasMorePages() {
-			page, err := pages.NextPage(b.t.Context())
-			check(b.t, err)
-			for _, version := range page.Versions {
-				objects = append(objects, &s3.GetObjectInput{Bucket: b.name, Key: version.Key, VersionId: version.VersionId})
-			}
-		}
-		return objects
-	}
-	for pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{Bucket: b.name}); pages.HasMorePages(); {
-		page, err := pages.NextPage(b.t.Context())
-		check(b.t, err)
-		for _, object := range page.Contents {
-			objects = append(objects, &s3.GetObjectInput{Bucket: b.name, Key: object.Key})
-		}
-	}
-	return objects
-}
-
-// find returns the versions that have a text, and how often. In Parquet it counts the requests with the text.
-func (b *bucket) find(text string) map[string]int {
-	type row struct {
-		Request string `parquet:"request,optional"`
-	}
-	found := map[string]int{}
-	for _, input := range b.list() {
-		object, err := b.client.GetObject(b.t.Context(), input)
-		if response, isResponse := errors.AsType[*awshttp.ResponseError](err); isResponse {
-			if response.HTTPStatusCode() == http.StatusNotFound {
-				continue // It has been deleted since the listing.
-			}
-		}
-		check(b.t, err)
-		content, err := io.ReadAll(object.Body)
-		check(b.t, errors.Join(err, object.Body.Close()))
-		if bytes.HasPrefix(content, []byte("PAR1")) {
-			rows, err := parquet.Read[row](bytes.NewReader(content), int64(len(content)))
-			check(b.t, err)
-			content = fmt.Append(nil, rows)
-		}
-		if count := bytes.Count(content, []byte(text)); count > 0 {
-			found[*input.Key+" "+aws.ToString(input.VersionId)] = count
-		}
-	}
-	return found
 }
 
 func check(t *testing.T, err error) {
