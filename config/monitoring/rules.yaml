@@ -300,6 +300,14 @@ spec:
           The clock is {{ $value | humanizeDuration }} ahead of the server's own record, so retention is held back. If
           the clock is wrong, correct it before the server believes it and deletes data early.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentiondelayed
+    - alert: SidenoteTableRetentionBlocked
+      expr: max by (namespace, server) (sidenote_table_retention_unreadable_files) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} keeps expired data.
+        description: >-
+          Retention cannot read {{ $value }} files, so their expired rows or bodies remain. The server's log names them.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentionblocked
     - alert: SidenoteTableDataCorrupt
       # What is found at startup is counted before the first scrape, so a new counter counts in full.
       expr: |

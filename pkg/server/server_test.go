@@ -151,7 +151,7 @@ func TestShutdownFlushesRowsAndKeepsPendingEvents(t *testing.T) {
 	first.send("request", "turn-1", firstRequest)
 	first.send("response", "turn-1", firstResponse)
 	first.send("request", "turn-2", secondRequest)
-	if files, _ := filepath.Glob(filepath.Join(dir, "requests", "day=*", "*")); len(files) > 0 {
+	if files, _ := filepath.Glob(filepath.Join(dir, "requests", "month=*", "*")); len(files) > 0 {
 		t.Fatalf("got files %q before the shutdown, want none", files)
 	}
 	first.shutdown()

@@ -239,7 +239,7 @@ func runCorruptFileScenario(h *tableHarness) {
 	const userID = "corruption-test-user"
 	h.deliver(h.validEvents(userID, 50, sidenoteFormat, kserveFormat))
 
-	partitionDir := filepath.Join(h.dir, "requests", time.Now().UTC().Format("day=2006-01-02"))
+	partitionDir := filepath.Join(h.dir, "requests", time.Now().UTC().Format("month=2006-01"))
 	if err := os.MkdirAll(partitionDir, 0o700); err != nil {
 		h.t.Fatal(err)
 	}

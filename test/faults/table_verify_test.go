@@ -69,8 +69,8 @@ func (h *tableHarness) checkIsMerged() {
 	if !currentDay().Equal(h.startDay) {
 		return
 	}
-	day := block.DayPrefix + h.startDay.AddDate(0, 0, -h.ageDays).Format(time.DateOnly)
-	names, err := fs.Glob(os.DirFS(filepath.Join(h.dir, "requests")), day+"/*")
+	pattern := h.startDay.AddDate(0, 0, -h.ageDays).Format("month=2006-01/*.02T*")
+	names, err := fs.Glob(os.DirFS(filepath.Join(h.dir, "requests")), pattern)
 	if err != nil || len(names) != 1 {
 		h.t.Fatalf("got the files %q, want one (error: %v)", names, err)
 	}

@@ -125,7 +125,7 @@ func TestReadErrors(t *testing.T) {
 		{map[string][]byte{"1": []byte("a,b\n1,2\n3,4\n")}, "as Parquet"},
 		{map[string][]byte{"1": valid[:len(valid)-9]}, "as Parquet"},
 		{map[string][]byte{"1": valid, "2": other}, "has other columns"},
-		{map[string][]byte{"1": valid, "day=1/2": valid}, "has subdirectories"},
+		{map[string][]byte{"1": valid, "month=1/2": valid}, "has subdirectories"},
 		{map[string][]byte{"_SUCCESS": nil}, "has no Parquet files"},
 	} {
 		dir := t.TempDir()

@@ -77,7 +77,7 @@ func TestSavedDemo(t *testing.T) {
 	output, stop := startDev(t, dev.Options{Demo: true, SaveDir: dir})
 	waitForMatch(t, output, "keeps its files in")
 	for _, name := range []string{"requests", "scores"} {
-		if files, _ := filepath.Glob(filepath.Join(dir, name, "day=*", "*.parquet")); len(files) < 7 {
+		if files, _ := filepath.Glob(filepath.Join(dir, name, "month=*", "*.parquet")); len(files) < 7 {
 			t.Errorf("got the files %q while the demo runs, want %s for each day of a week", files, name)
 		}
 	}

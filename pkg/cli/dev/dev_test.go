@@ -513,7 +513,7 @@ func countParquetRows(t *testing.T, dir string) int {
 	type row struct {
 		Request string `parquet:"request"`
 	}
-	paths, err := filepath.Glob(filepath.Join(dir, "requests", "day=*", "*.parquet"))
+	paths, err := filepath.Glob(filepath.Join(dir, "requests", "month=*", "*.parquet"))
 	if err != nil {
 		t.Fatal(err)
 	}

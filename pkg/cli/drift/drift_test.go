@@ -208,7 +208,7 @@ func TestUnreadableFileIsNotChecked(t *testing.T) {
 		tt.Dir, at(0), at(150*time.Second), at(299*time.Second))
 	clitest.CheckResult(t, cli.Run(t, command), 0, "no drift")
 
-	damaged := filepath.Join(tt.Dir, "requests", "day="+start.Format(time.DateOnly), "damaged.parquet")
+	damaged := filepath.Join(tt.Dir, "requests", "month="+start.Format("2006-01"), "damaged.parquet")
 	if err := os.WriteFile(damaged, []byte("PAR1"), 0o600); err != nil {
 		t.Fatal(err)
 	}

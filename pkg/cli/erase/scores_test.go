@@ -213,12 +213,12 @@ func TestEraseNamesAnUnreadableFileOfScores(t *testing.T) {
 	source.AddChat(1, "What arrived?", "A parcel.")
 	addScore(t, source, 1, "judge", "Aardvark", table.ScoreAttached)
 	source.MustFlush()
-	paths, _ := filepath.Glob(filepath.Join(source.Dir, "scores/day=*/*.parquet"))
+	paths, _ := filepath.Glob(filepath.Join(source.Dir, "scores/month=*/*.parquet"))
 	if len(paths) != 1 || os.WriteFile(paths[0], []byte("Aardvark"), 0o600) != nil {
 		t.Fatalf("cannot damage one of the files %q", paths)
 	}
 	for range 2 {
-		clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+source.URL), 1, "\n  scores/day=")
+		clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+source.URL), 1, "\n  scores/month=")
 	}
 }
 

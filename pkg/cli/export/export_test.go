@@ -338,7 +338,7 @@ func TestExportNamesUnreadableFiles(t *testing.T) {
 		{"instances":[{"a":1}]} {"predictions":[0]} namespace=damaged
 		{"instances":[{"a":2}]} {"predictions":[1]} namespace=intact`)
 	tt.MustFlush()
-	files, err := filepath.Glob(filepath.Join(tt.Dir, "requests", "day=*", "damaged.*.parquet"))
+	files, err := filepath.Glob(filepath.Join(tt.Dir, "requests", "month=*", "damaged.*.parquet"))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("got files %q and error %v, want one file", files, err)
 	}

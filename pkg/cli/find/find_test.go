@@ -138,7 +138,7 @@ func TestFindReadsBlocksAndHeadOfADirectory(t *testing.T) {
 	checkFind(source.Dir, "2 of 2")
 
 	// A download of a bucket has only the partitions.
-	partitions, _ := filepath.Glob(filepath.Join(source.Dir, "requests", "day=*"))
+	partitions, _ := filepath.Glob(filepath.Join(source.Dir, "requests", "month=*"))
 	if len(partitions) != 1 {
 		t.Fatalf("got partitions %q, want one", partitions)
 	}
@@ -172,7 +172,7 @@ func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
 	source := clitest.NewTable(t)
 	source.AddChat(1, "my prompt", "")
 
-	const corruptPrefix = "requests/day=2026-12-21/corrupt-"
+	const corruptPrefix = "requests/month=2026-12/corrupt-"
 	if err := os.MkdirAll(filepath.Join(source.Dir, filepath.Dir(corruptPrefix)), 0o700); err != nil {
 		t.Fatal(err)
 	}

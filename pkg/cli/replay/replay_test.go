@@ -518,7 +518,7 @@ func TestReplayChecksSaveBeforeItSends(t *testing.T) {
 
 func TestReplayNamesUnreadableFilesAfterItsWork(t *testing.T) {
 	source := newReplayTable(t)
-	const corruptFile = "requests/day=2020-01-01/corrupt.parquet"
+	const corruptFile = "requests/month=2020-01/corrupt.parquet"
 	if err := os.MkdirAll(filepath.Join(source.Dir, filepath.Dir(corruptFile)), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -51,6 +51,11 @@ type bucketUsage struct {
 	Listings int
 }
 
+// openedDays returns the ages of the days whose files were opened.
+func (u bucketUsage) openedDays() []int {
+	return bucketUsage{Opened: u.Opened}.days()
+}
+
 // days returns the ages of the days that were touched.
 func (u bucketUsage) days() []int {
 	var ages []int
@@ -63,8 +68,14 @@ func (u bucketUsage) days() []int {
 }
 
 func (b *countingBucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	return b.ListFiltered(ctx, prefix, func(string) bool { return true })
+}
+
+func (b *countingBucket) ListFiltered(
+	ctx context.Context, prefix string, keep func(string) bool,
+) ([]objstore.Object, error) {
 	b.countListing()
-	objects, err := b.Storage.List(ctx, prefix)
+	objects, err := b.Storage.(objstore.FilteredLister).ListFiltered(ctx, prefix, keep)
 	for _, object := range objects {
 		b.count(&b.usage.Listed, object)
 	}
@@ -91,7 +102,7 @@ func (b *countingBucket) count(counts *[365]int, object objstore.Object) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if name, err := block.ParseName(object.Name); err == nil {
-		day, _ := name.Day()
+		day := name.Days()[0]
 		counts[today.Sub(day)/(24*time.Hour)]++
 	}
 }
@@ -127,7 +138,7 @@ func addDays(t *testing.T, bucket objstore.Storage, days, daysWithRows int) {
 				})
 			}
 			times := table.TimeRange{Min: rows[0].Time, Max: rows[len(rows)-1].Time}
-			name := block.NewName(block.Partition{Namespace: "shop", TeamBy: "team", Team: team}, times, uuid.UUID{1})
+			name := block.NewName(block.Tenant{Namespace: "shop", TeamBy: "team", Team: team}, times, uuid.UUID{1})
 			err := bucket.Create(t.Context(), name.String(), func(w io.Writer) error {
 				if age >= daysWithRows {
 					return nil
@@ -175,20 +186,20 @@ func TestQueriesDoNotPayForTheAgeOfTheTable(t *testing.T) {
 	tests := []struct {
 		// follows matches the links to follow from the requested page.
 		request, follows string
-		wantAges         []int
+		mayOpenAges      []int
 	}{
-		{request: "/", follows: `hx-get="([^"]*)"`, wantAges: []int{0, 1}},
-		{request: "/", follows: `href="(/conversation/[^"]*)"`, wantAges: []int{0, 1}},
-		{request: "/?since=all", follows: `rel="next" href="([^"]*)"`, wantAges: []int{0, 1, 2}},
-		{request: "/?search=invoice", follows: `href="(/exchange/[^"#]*)`, wantAges: []int{0, 1}},
-		{request: "/?since=2026-12-16&until=2026-12-17", follows: `hx-get="([^"]*)"`, wantAges: []int{5}},
-		{request: "/api/v1/exchanges?_limit=5", wantAges: []int{0}},
-		{request: "/api/v1/search?_limit=5&search=invoice&team!=ads", wantAges: []int{0}},
-		{request: "/api/v1/count?since=2026-12-16&until=2026-12-17&team!=ads", wantAges: []int{5}},
-		{request: "/api/v1/metadata-keys?since=2026-12-16&until=2026-12-17", wantAges: []int{5}},
+		{request: "/", follows: `hx-get="([^"]*)"`, mayOpenAges: []int{0, 1}},
+		{request: "/", follows: `href="(/conversation/[^"]*)"`, mayOpenAges: []int{0, 1}},
+		{request: "/?since=all", follows: `rel="next" href="([^"]*)"`, mayOpenAges: []int{0, 1, 2}},
+		{request: "/?search=invoice", follows: `href="(/exchange/[^"#]*)`, mayOpenAges: []int{0, 1}},
+		{request: "/?since=2026-12-16&until=2026-12-17", follows: `hx-get="([^"]*)"`, mayOpenAges: []int{5}},
+		{request: "/api/v1/exchanges?_limit=5", mayOpenAges: []int{0}},
+		{request: "/api/v1/search?_limit=5&search=invoice&team!=ads", mayOpenAges: []int{0}},
+		{request: "/api/v1/count?since=2026-12-16&until=2026-12-17&team!=ads", mayOpenAges: []int{5}},
+		{request: "/api/v1/metadata-keys?since=2026-12-16&until=2026-12-17", mayOpenAges: []int{5}},
 	}
 	usages := make(map[int][]bucketUsage)
-	for _, days := range []int{10, 365} {
+	for _, days := range []int{60, 365} {
 		options, bucket := newCountedTable(t)
 		addDays(t, bucket, days, 10)
 		options.DB.Now = func() time.Time { return today.Add(12 * time.Hour) }
@@ -197,14 +208,19 @@ func TestQueriesDoNotPayForTheAgeOfTheTable(t *testing.T) {
 		for _, test := range tests {
 			browse(t, handler, test.request, test.follows)
 			usage := bucket.take()
-			if got := usage.days(); !slices.Equal(got, test.wantAges) {
-				t.Errorf("%d days: %s %s: got the ages %v, want %v", days, test.request, test.follows, got, test.wantAges)
+			isUnwanted := func(age int) bool { return !slices.Contains(test.mayOpenAges, age) }
+			if got := usage.openedDays(); slices.ContainsFunc(got, isUnwanted) {
+				t.Errorf("%d days: %s %s: opened the ages %v, want at most %v",
+					days, test.request, test.follows, got, test.mayOpenAges)
+			}
+			if got := usage.days(); len(got) == 0 || slices.Max(got) >= today.Day() {
+				t.Errorf("%d days: %s %s: touched the ages %v, want some of this month", days, test.request, test.follows, got)
 			}
 			usages[days] = append(usages[days], usage)
 		}
 	}
-	if diff := cmp.Diff(usages[10], usages[365]); diff != "" {
-		t.Errorf("bucket operations (-10 days +365 days):\n%s", diff)
+	if diff := cmp.Diff(usages[60], usages[365]); diff != "" {
+		t.Errorf("bucket operations (-60 days +365 days):\n%s", diff)
 	}
 }
 

@@ -94,7 +94,7 @@ The port that receives events also serves /metrics and /healthz.`,
   sidenote table --otlp http://localhost:4318
 
   # Query the files with DuckDB:
-  duckdb -c "FROM 'my-table/requests/day=*/*.parquet'"`,
+  duckdb -c "FROM 'my-table/requests/month=*/*.parquet'"`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			options.hasRoutes = command.Flags().Changed("routes")

@@ -65,7 +65,7 @@ var (
 		Sort:   table.Sort{By: "model", IsDescending: true},
 		After:  &table.Position{HasValue: true, Text: "llama3:8b %", Key: sampleExchange.Key()},
 	}
-	corruptFile  = &table.UnreadableError{File: "day=2026-12-21/a.parquet", Reason: "corrupt"}
+	corruptFile  = &table.UnreadableError{File: "month=2026-12/a.parquet", Reason: "corrupt"}
 	corruptFiles = []*table.UnreadableError{corruptFile}
 )
 

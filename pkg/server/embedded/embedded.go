@@ -85,7 +85,7 @@ func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 	checkCtx, cancel := context.WithTimeout(ctx, ownerCheckTimeout)
 	err := s.DB.AcquireOwnership(checkCtx)
 	cancel()
-	if errors.Is(err, db.ErrOwned) || errors.Is(err, objstore.ErrMisplaced) {
+	if errors.Is(err, db.ErrOwned) || errors.Is(err, objstore.ErrLayout) {
 		return err
 	}
 	if err != nil && ctx.Err() == nil {
@@ -127,14 +127,19 @@ func openDatabase(options Options, given server.DatabaseOptions) (database, erro
 // readable. So this method also marks each day with a damaged file as not proven complete.
 func (d database) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	summaries, err := d.DB.Completeness(ctx, since)
-	directories := make(map[string]bool)
+	isDamaged := make(map[int64]bool)
 	for _, file := range d.damagedFiles() {
-		for directory := range strings.SplitSeq(file, "/") {
-			directories[directory] = true
+		// The path of a block ends in its name. Any other file, such as one of the head, has no days.
+		name, err := block.ParseName(file[max(strings.LastIndex(file, block.MonthPrefix), 0):])
+		if err != nil {
+			continue
+		}
+		for _, midnight := range name.Days() {
+			isDamaged[midnight.Unix()] = true
 		}
 	}
 	for i, summary := range summaries {
-		if directories[block.DayPrefix+summary.Day.Format(time.DateOnly)] {
+		if isDamaged[summary.Day.Unix()] {
 			summaries[i].ProvenUntil = summary.Day
 			summaries[i].Limit = completeness.LimitDamaged
 		}

@@ -277,7 +277,7 @@ func TestOpenFromBucket(t *testing.T) {
 	check(t, bucket.Create(t.Context(), testFile, func(output io.Writer) error {
 		return Write(t.Context(), output, rows, rowset.AllRows(rows))
 	}))
-	objects, err := bucket.List(t.Context(), DayPrefix)
+	objects, err := bucket.List(t.Context(), MonthPrefix)
 	if err != nil || len(objects) != 1 {
 		t.Fatalf("got %v, %v, want one object", objects, err)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-const testFile = "day=2026-12-21/test.parquet"
+const testFile = "month=2026-12/test.parquet"
 
 var noon = table.NewTimestamp(time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC))
 

@@ -7,10 +7,13 @@ package block
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
@@ -19,18 +22,47 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// MaxSegments bounds the segments in one merged block. The block's footer takes 37 bytes for each.
-const MaxSegments = 4096
+// MaxFlushes bounds the flushed blocks in one merged block. The block's footer takes 40 bytes for each.
+const MaxFlushes = 4096
+
+// FlushID identifies a flushed block within its partition. The segment alone would not do, because a segment with rows
+// of two days gives two blocks, of which a merge may take only one.
+type FlushID struct {
+	Segment uuid.UUID
+	// Day is the day of the month.
+	Day int
+}
+
+// String returns the form that the footer of a merged block lists, SEGMENT/DD.
+func (f FlushID) String() string {
+	return fmt.Sprintf("%s/%02d", f.Segment, f.Day)
+}
+
+func parseFlushID(text string) (FlushID, bool) {
+	segmentText, dayText, _ := strings.Cut(text, "/")
+	segment, segmentErr := uuid.Parse(segmentText)
+	dayOfMonth, dayErr := strconv.Atoi(dayText)
+	return FlushID{Segment: segment, Day: dayOfMonth}, segmentErr == nil && dayErr == nil
+}
+
+func compareFlushIDs(a, b FlushID) int {
+	return cmp.Or(CompareSegments(a.Segment, b.Segment), cmp.Compare(a.Day, b.Day))
+}
+
+// flushID requires [KindFlushed].
+func (n Name) flushID() FlushID {
+	return FlushID{Segment: n.segment, Day: n.times.Min.Time().Day()}
+}
 
 // Merge describes the block that will result from merging several blocks. [Merge.Write] writes it.
 type Merge struct {
-	name     Name
-	segments []uuid.UUID
-	rows     concatenation
+	name    Name
+	flushes []FlushID
+	rows    concatenation
 }
 
-// NewMerge prepares the merge of two or more flushed or merged blocks that one head wrote for the same day, namespace
-// and team. The blocks must stay open. The inputs must share no segment, and total at most [MaxSegments]. The error is
+// NewMerge prepares the merge of two or more flushed or merged blocks that one head wrote for the same month, namespace
+// and team. The blocks must stay open. The inputs must share no [FlushID], and total at most [MaxFlushes]. The error is
 // a [table.UnreadableError].
 func NewMerge(inputs []*Block) (*Merge, error) {
 	m := new(Merge)
@@ -39,7 +71,7 @@ func NewMerge(inputs []*Block) (*Merge, error) {
 		if err != nil {
 			return nil, err
 		}
-		segments, err := input.Segments()
+		flushes, err := input.FlushIDs()
 		if err != nil {
 			return nil, err
 		}
@@ -48,14 +80,14 @@ func NewMerge(inputs []*Block) (*Merge, error) {
 		}
 		m.name.times.Min = min(m.name.times.Min, name.times.Min)
 		m.name.times.Max = max(m.name.times.Max, name.times.Max)
-		m.segments = append(m.segments, segments...)
+		m.flushes = append(m.flushes, flushes...)
 		m.rows = append(m.rows, input)
 	}
 
-	slices.SortFunc(m.segments, CompareSegments)
+	slices.SortFunc(m.flushes, compareFlushIDs)
 	m.name.kind = KindMerged
-	m.name.numSegments = len(m.segments)
-	m.name.segment = m.segments[len(m.segments)-1]
+	m.name.numFlushes = len(m.flushes)
+	m.name.segment = m.flushes[len(m.flushes)-1].Segment
 	m.name = m.name.withText()
 	return m, nil
 }
@@ -68,9 +100,9 @@ func (m *Merge) Name() Name {
 // Write writes the rows of the inputs grouped by conversation, as [Write] does. It holds a batch of rows, a row group,
 // the index, and about 100 bytes for each row: 120 MiB for the largest file of short chats.
 func (m *Merge) Write(ctx context.Context, output io.Writer) error {
-	texts := make([]string, len(m.segments))
-	for i, segment := range m.segments {
-		texts[i] = segment.String()
+	texts := make([]string, len(m.flushes))
+	for i, flush := range m.flushes {
+		texts[i] = flush.String()
 	}
 	return write(ctx, output, m.rows, rowset.AllRows(m.rows), strings.Join(texts, ","))
 }
@@ -112,54 +144,54 @@ func HaveSameOrigin(a, b uuid.UUID) bool {
 	return bytes.Equal(a[originOffset:], b[originOffset:])
 }
 
-// Segments returns the IDs of the head segments that the rows are from, sorted by [CompareSegments]. The error is a
+// FlushIDs identifies the flushed blocks that the rows are from, sorted by [CompareSegments] and day. The error is a
 // [table.UnreadableError] if the footer of a merged block does not agree with its name.
-func (b *Block) Segments() ([]uuid.UUID, error) {
+func (b *Block) FlushIDs() ([]FlushID, error) {
 	name, err := ParseName(b.name)
 	if err != nil || !name.IsPartitioned() {
 		return nil, err
 	}
 	if name.kind == KindFlushed {
-		return []uuid.UUID{name.segment}, nil
+		return []FlushID{name.flushID()}, nil
 	}
 
-	var segments []uuid.UUID
-	for text := range strings.SplitSeq(b.segmentList(), ",") {
-		if segment, err := uuid.Parse(text); err == nil {
-			segments = append(segments, segment)
+	var flushes []FlushID
+	for text := range strings.SplitSeq(b.flushList(), ",") {
+		if flush, isValid := parseFlushID(text); isValid {
+			flushes = append(flushes, flush)
 		}
 	}
-	if len(segments) != name.numSegments || !slices.IsSortedFunc(segments, CompareSegments) {
+	if len(flushes) != name.numFlushes || !slices.IsSortedFunc(flushes, compareFlushIDs) {
 		return nil, &table.UnreadableError{File: b.path, Reason: "the merged file does not name its inputs"}
 	}
-	return segments, nil
+	return flushes, nil
 }
 
-// segmentList returns the footer's list of segments, which is empty unless the block is merged.
-func (b *Block) segmentList() string {
-	list, _ := b.file.Lookup(segmentsProperty)
+// flushList returns the footer's list of flushed blocks, which is empty unless the block is merged.
+func (b *Block) flushList() string {
+	list, _ := b.file.Lookup(flushesProperty)
 	return list
 }
 
 // Superseded returns those of the names whose rows are all in a merged block among the names. These are the inputs of
 // a merge that have not been deleted yet, and every reader must ignore them.
 //
-// readSegments returns [Block.Segments] for the name at an index. It is called only for merged blocks, and only if the
+// readFlushIDs returns [Block.FlushIDs] for the name at an index. It is called only for merged blocks, and only if the
 // names alone cannot rule out an input, which is rare. A block for which it returns a [table.UnreadableError] neither
 // supersedes nor is superseded. Other errors are passed on.
-func Superseded(names []Name, readSegments func(index int) ([]uuid.UUID, error)) (map[Name]bool, error) {
+func Superseded(names []Name, readFlushIDs func(index int) ([]FlushID, error)) (map[Name]bool, error) {
 	mergedIndexes := make(map[string][]int)
 	for i, name := range names {
 		if name.kind == KindMerged {
 			mergedIndexes[name.Partition()] = append(mergedIndexes[name.Partition()], i)
 		}
 	}
-	segments := make(map[int][]uuid.UUID)
+	flushes := make(map[int][]FlushID)
 	load := func(index int) (err error) {
 		if name := names[index]; name.kind == KindFlushed {
-			segments[index] = []uuid.UUID{name.segment}
-		} else if _, isLoaded := segments[index]; !isLoaded {
-			segments[index], err = readSegments(index)
+			flushes[index] = []FlushID{name.flushID()}
+		} else if _, isLoaded := flushes[index]; !isLoaded {
+			flushes[index], err = readFlushIDs(index)
 		}
 		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			return nil
@@ -179,14 +211,14 @@ func Superseded(names []Name, readSegments func(index int) ([]uuid.UUID, error))
 			if err := load(merged); err != nil {
 				return nil, err
 			}
-			if !containsSegment(segments[merged], name.segment) {
-				continue
-			}
 			if err := load(i); err != nil {
 				return nil, err
 			}
-			isAbsent := func(segment uuid.UUID) bool { return !containsSegment(segments[merged], segment) }
-			if len(segments[i]) > 0 && !slices.ContainsFunc(segments[i], isAbsent) {
+			isAbsent := func(flush FlushID) bool {
+				_, exists := slices.BinarySearchFunc(flushes[merged], flush, compareFlushIDs)
+				return !exists
+			}
+			if len(flushes[i]) > 0 && !slices.ContainsFunc(flushes[i], isAbsent) {
 				superseded[name] = true
 			}
 		}
@@ -196,13 +228,8 @@ func Superseded(names []Name, readSegments func(index int) ([]uuid.UUID, error))
 
 // mayHaveInput reports whether input, a block of the same partition, may have been merged into n, going by their names.
 func (n Name) mayHaveInput(input Name) bool {
-	return input.numSegments < n.numSegments && n.times.Contains(input.times) &&
+	return input.numFlushes < n.numFlushes && n.times.Contains(input.times) &&
 		HaveSameOrigin(input.segment, n.segment) && CompareSegments(input.segment, n.segment) <= 0
-}
-
-func containsSegment(sorted []uuid.UUID, segment uuid.UUID) bool {
-	_, exists := slices.BinarySearchFunc(sorted, segment, CompareSegments)
-	return exists
 }
 
 // Size measures a block, to decide how many blocks fit into one merge.

@@ -29,7 +29,7 @@ func segmentName(t *testing.T, namespace string, numbers ...int) Name {
 	if len(numbers) > 1 {
 		merged = fmt.Sprintf("m%04d.", len(numbers))
 	}
-	return mustParseName(t, fmt.Sprintf("day=2026-12-21/%s.%s120000-120000.%s.parquet",
+	return mustParseName(t, fmt.Sprintf("month=2026-12/%s.%s21T120000-21T120000.%s.parquet",
 		namespace, merged, numberedSegment(slices.Max(numbers))))
 }
 
@@ -60,10 +60,31 @@ func TestMergeKeepsEveryValue(t *testing.T) {
 	merged := mergeBlocks(t, first, flushedBlock(t, 2, rows[60:]))
 
 	assertRows(t, readAll(t, merged), readAll(t, flushedBlock(t, 1, rows)))
-	segments, err := merged.Segments()
+	flushes, err := merged.FlushIDs()
 	check(t, err)
-	if diff := cmp.Diff([]uuid.UUID{numberedSegment(1), numberedSegment(2), numberedSegment(3)}, segments); diff != "" {
-		t.Errorf("segments (-want +got):\n%s", diff)
+	want := []FlushID{{numberedSegment(1), 21}, {numberedSegment(2), 21}, {numberedSegment(3), 21}}
+	if diff := cmp.Diff(want, flushes); diff != "" {
+		t.Errorf("flushes (-want +got):\n%s", diff)
+	}
+}
+
+// One segment can have rows of three days. If the middle one is too large for a merge, its rows must stay visible.
+func TestMergeAcrossDaysSupersedesOnlyItsInputs(t *testing.T) {
+	var names []Name
+	var blocks []*Block
+	for days := range table.Timestamp(3) {
+		x := &table.Exchange{Time: noon + days*day}
+		names = append(names, nameOf(x, ""))
+		blocks = append(blocks, openNamed(t, names[days], &memoryReader{content: writeRows(t, rowset.Rows{x})}))
+	}
+	merged := mergeBlocks(t, blocks[0], blocks[2])
+
+	superseded, err := Superseded(append(names, mustParseName(t, merged.name)), func(int) ([]FlushID, error) {
+		return merged.FlushIDs()
+	})
+	check(t, err)
+	if len(superseded) != 2 || superseded[names[1]] {
+		t.Errorf("got %v, want the first and the last day", superseded)
 	}
 }
 
@@ -130,15 +151,15 @@ func TestSuperseded(t *testing.T) {
 			}
 
 			reads := 0
-			superseded, err := Superseded(names, func(index int) (segments []uuid.UUID, _ error) {
+			superseded, err := Superseded(names, func(index int) (flushes []FlushID, _ error) {
 				reads++
 				for _, number := range slices.Concat(test.files, test.otherTeam)[index] {
 					if number < 0 {
 						return nil, &table.UnreadableError{}
 					}
-					segments = append(segments, numberedSegment(number))
+					flushes = append(flushes, FlushID{numberedSegment(number), 21})
 				}
-				return segments, nil
+				return flushes, nil
 			})
 			check(t, err)
 			var got []int

@@ -22,14 +22,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// DayPrefix begins the name of every file with recorded exchanges. It is Hive's notation, so DuckDB, Spark and Polars
-// read only the days that a query asks for.
-const DayPrefix = "day="
+// MonthPrefix begins the name of every file with recorded exchanges. It is Hive's notation, so DuckDB, Spark and Polars
+// read only the months that a query asks for.
+const MonthPrefix = "month="
 
 const (
-	extension    = ".parquet"
-	anyDayPrefix = DayPrefix + "any/"
-	clockLayout  = "150405"
+	extension      = ".parquet"
+	anyMonthPrefix = MonthPrefix + "any/"
+	monthLayout    = "2006-01"
+	// timeLayout is a time within a month.
+	timeLayout = "02T150405"
 
 	second = table.Timestamp(time.Second / time.Microsecond)
 	day    = 24 * 60 * 60 * second
@@ -38,8 +40,6 @@ const (
 var (
 	allTimes = table.TimeRange{Min: math.MinInt64, Max: math.MaxInt64}
 
-	partitionedPattern = regexp.MustCompile(`^([a-z0-9-]+)(?:\.([a-z0-9-]+)_([a-z0-9-]+))?(?:\.m([0-9]{4}))?` +
-		`\.([0-9]{6})-([0-9]{6})\.([0-9a-f-]{36})\.parquet$`)
 	compactedPattern = regexp.MustCompile(`^([^/]+)\.[0-9a-f]{32}\.parquet$`)
 )
 
@@ -48,18 +48,18 @@ type Kind int
 
 // Values of Kind.
 const (
-	// KindFlushed is a block that a flush wrote: day=2026-12-21/NAMESPACE[.TEAM].FIRST-LAST.SEGMENT.parquet. TEAM is
-	// ATTRIBUTE_VALUE, and is present if the table had --team-by. FIRST and LAST are times of day in UTC, as HHMMSS.
+	// KindFlushed is a block that a flush wrote: month=2026-12/NAMESPACE[.TEAM].FIRST-LAST.SEGMENT.parquet. TEAM is
+	// ATTRIBUTE_VALUE, and is present if the table had --team-by. FIRST and LAST are times of one day in UTC, as DDTHHMMSS.
 	KindFlushed Kind = iota + 1
 	// KindMerged is a block into which a table server has merged its blocks of one partition:
-	// day=2026-12-21/NAMESPACE[.TEAM].mCOUNT.FIRST-LAST.SEGMENT.parquet. It has the rows of COUNT segments, of which
-	// SEGMENT is the newest. The name sorts after the names of all its inputs. So if an input is deleted while the bucket
-	// is being listed, the listing still reaches the merged block.
+	// month=2026-12/NAMESPACE[.TEAM].mCOUNT.FIRST-LAST.SEGMENT.parquet. It has the rows of COUNT flushed blocks, of whose
+	// segments SEGMENT is the newest. FIRST and LAST can be on different days. The name sorts after the names of all its
+	// inputs. So if an input is deleted while the bucket is being listed, the listing still reaches the merged block.
 	KindMerged
-	// KindCompacted is a file into which another engine merged the blocks of an Iceberg table. The catalog makes up
-	// its name: day=2026-12-21/TABLE.HASH.parquet, or day=any/TABLE.HASH.parquet if its partition does not tell the day.
+	// KindCompacted is a file into which another engine merged the blocks of an Iceberg table. The catalog makes up its
+	// name: month=2026-12/TABLE.HASH.parquet, or month=any/TABLE.HASH.parquet if its partition does not tell the month.
 	KindCompacted
-	// KindForeign is any other Parquet file in a day= directory, such as one that a user copied there.
+	// KindForeign is any other Parquet file in a month= directory, such as one that a user copied there.
 	KindForeign
 )
 
@@ -71,29 +71,29 @@ type Name struct {
 
 	// These fields are set for KindFlushed and KindMerged. The strings are encoded by slug. teamBy and team are empty
 	// without --team-by.
-	segment     uuid.UUID
-	numSegments int
-	namespace   string
-	teamBy      string
-	team        string
+	segment    uuid.UUID
+	numFlushes int
+	namespace  string
+	teamBy     string
+	team       string
 
 	// catalogTable is the name of the file's Iceberg table. It is set only for KindCompacted.
 	catalogTable string
 }
 
-// NewName returns the name of the block that holds a segment's rows of one partition. times must be within the
-// partition's day. Equal arguments give equal names, so a repeated flush cannot duplicate rows.
-func NewName(partition Partition, times table.TimeRange, segment uuid.UUID) Name {
+// NewName returns the name of the block that holds a segment's rows of one tenant and day. times must be within that
+// day. Equal arguments give equal names, so a repeated flush cannot duplicate rows.
+func NewName(tenant Tenant, times table.TimeRange, segment uuid.UUID) Name {
 	name := Name{
-		kind:        KindFlushed,
-		times:       table.TimeRange{Min: truncate(times.Min, second), Max: truncate(times.Max, second) + second - 1},
-		segment:     segment,
-		numSegments: 1,
-		namespace:   namespaceSlug(partition.Namespace),
+		kind:       KindFlushed,
+		times:      table.TimeRange{Min: truncate(times.Min, second), Max: truncate(times.Max, second) + second - 1},
+		segment:    segment,
+		numFlushes: 1,
+		namespace:  namespaceSlug(tenant.Namespace),
 	}
-	if partition.TeamBy != "" {
-		name.teamBy = slug(partition.TeamBy)
-		name.team = teamSlug(partition.Team)
+	if tenant.TeamBy != "" {
+		name.teamBy = slug(tenant.TeamBy)
+		name.team = teamSlug(tenant.Team)
 	}
 	return name.withText()
 }
@@ -102,19 +102,19 @@ func NewName(partition Partition, times table.TimeRange, segment uuid.UUID) Name
 func (n Name) withText() Name {
 	prefix := n.Partition()
 	if n.kind == KindMerged {
-		prefix += fmt.Sprintf(".m%04d", n.numSegments)
+		prefix += fmt.Sprintf(".m%04d", n.numFlushes)
 	}
 	n.text = fmt.Sprintf("%s.%s-%s.%s%s",
-		prefix, n.times.Min.Time().Format(clockLayout), n.times.Max.Time().Format(clockLayout), n.segment, extension)
+		prefix, n.times.Min.Time().Format(timeLayout), n.times.Max.Time().Format(timeLayout), n.segment, extension)
 	return n
 }
 
 // NewCompactedName derives a name for a file that another engine wrote to an Iceberg table, from the file's location.
-// midnight is the start of its rows' UTC day, or the zero time if the day is unknown.
-func NewCompactedName(catalogTable string, midnight time.Time, location string) Name {
-	directory := anyDayPrefix
-	if !midnight.IsZero() {
-		directory = DayPrefix + midnight.Format(time.DateOnly) + "/"
+// month is the start of its rows' UTC month, or the zero time if the month is unknown.
+func NewCompactedName(catalogTable string, month time.Time, location string) Name {
+	directory := anyMonthPrefix
+	if !month.IsZero() {
+		directory = MonthPrefix + month.Format(monthLayout) + "/"
 	}
 	hash := sha256.Sum256([]byte(location))
 	return Name{
@@ -125,21 +125,21 @@ func NewCompactedName(catalogTable string, midnight time.Time, location string) 
 	}
 }
 
-// ParseName is the inverse of [Name.String]. It accepts every name that begins with [DayPrefix] and ends in ".parquet",
+// ParseName is the inverse of [Name.String]. It accepts every name that begins with [MonthPrefix] and ends in ".parquet",
 // so that no such file is silently left out of a query or an erasure. The error matches [table.ErrInvalid].
 func ParseName(text string) (Name, error) {
-	if !strings.HasPrefix(text, DayPrefix) || !strings.HasSuffix(text, extension) {
-		return Name{}, table.Invalidf("invalid file name %.200q: must be day=DATE/FILE.parquet", text)
+	if !strings.HasPrefix(text, MonthPrefix) || !strings.HasSuffix(text, extension) {
+		return Name{}, table.Invalidf("invalid file name %.200q: must be month=YYYY-MM/FILE.parquet", text)
 	}
 
 	directory, file, _ := strings.Cut(text, "/")
 	times := DirectoryTimes(directory)
 	if times != allTimes {
-		if name, isPartitioned := parsePartitionedName(text, file, times.Min); isPartitioned {
+		if name, isPartitioned := parsePartitionedName(text, file, times); isPartitioned {
 			return name, nil
 		}
 	}
-	if times != allTimes || directory+"/" == anyDayPrefix {
+	if times != allTimes || directory+"/" == anyMonthPrefix {
 		if parts := compactedPattern.FindStringSubmatch(file); parts != nil {
 			return Name{text: text, kind: KindCompacted, times: times, catalogTable: parts[1]}, nil
 		}
@@ -147,49 +147,62 @@ func ParseName(text string) (Name, error) {
 	return Name{text: text, kind: KindForeign, times: times}, nil
 }
 
-// DirectoryTimes bounds the times in a directory such as "day=2026-12-21/", whose slash is optional. The bounds include
-// every time if the name has no date.
+// DirectoryTimes bounds the times in a directory such as "month=2026-12/", whose slash is optional. The bounds include
+// every time if the name has no month.
 func DirectoryTimes(directory string) table.TimeRange {
-	date, err := time.Parse(time.DateOnly, strings.TrimSuffix(strings.TrimPrefix(directory, DayPrefix), "/"))
+	start, err := time.Parse(monthLayout, strings.TrimSuffix(strings.TrimPrefix(directory, MonthPrefix), "/"))
 	if err != nil {
 		return allTimes
 	}
-	midnight := table.NewTimestamp(date)
-	return table.TimeRange{Min: midnight, Max: midnight + day - 1}
+	return table.TimeRange{Min: table.NewTimestamp(start), Max: table.NewTimestamp(start.AddDate(0, 1, 0)) - 1}
 }
 
-func parsePartitionedName(text, file string, midnight table.Timestamp) (Name, bool) {
-	parts := partitionedPattern.FindStringSubmatch(file)
-	if parts == nil {
+// parsePartitionedName parses NAMESPACE[.TEAM][.mCOUNT].FIRST-LAST.SEGMENT.parquet. A query parses each name of its
+// months, and a regular expression would take a third of a listing's time.
+func parsePartitionedName(text, file string, month table.TimeRange) (Name, bool) {
+	const uuidLength, countLength = 36, len("m0002")
+
+	fields := strings.Split(file, ".")
+	if len(fields) < 4 {
 		return Name{}, false
 	}
-	first, isFirstValid := parseClock(parts[5])
-	last, isLastValid := parseClock(parts[6])
-	segment, err := uuid.Parse(parts[7])
-	if !isFirstValid || !isLastValid || first > last || err != nil {
-		return Name{}, false
+	optional, timesField, segmentField := fields[1:len(fields)-3], fields[len(fields)-3], fields[len(fields)-2]
+	name := Name{text: text, kind: KindFlushed, numFlushes: 1, namespace: fields[0]}
+	isValid := isPlain(name.namespace) && isPlain(segmentField) && len(segmentField) == uuidLength
+
+	if len(optional) > 0 && strings.Contains(optional[0], "_") {
+		name.teamBy, name.team, _ = strings.Cut(optional[0], "_")
+		isValid = isValid && isPlain(name.teamBy) && isPlain(name.team)
+		optional = optional[1:]
 	}
-	name := Name{
-		text:        text,
-		kind:        KindFlushed,
-		times:       table.TimeRange{Min: midnight + first, Max: midnight + last + second - 1},
-		segment:     segment,
-		numSegments: 1,
-		namespace:   parts[1],
-		teamBy:      parts[2],
-		team:        parts[3],
+	if len(optional) > 0 && len(optional[0]) == countLength && optional[0][0] == 'm' {
+		count, err := strconv.ParseUint(optional[0][1:], 10, 16)
+		name.kind, name.numFlushes = KindMerged, int(count)
+		isValid = isValid && err == nil
+		optional = optional[1:]
 	}
-	if parts[4] != "" {
-		name.kind = KindMerged
-		name.numSegments, _ = strconv.Atoi(parts[4]) // The pattern has only digits.
-	}
-	return name, true
+
+	firstText, lastText, _ := strings.Cut(timesField, "-")
+	first, isFirstValid := parseTime(firstText, month)
+	last, isLastValid := parseTime(lastText, month)
+	name.times = table.TimeRange{Min: first, Max: last + second - 1}
+	var err error
+	name.segment, err = uuid.Parse(segmentField)
+	return name, isValid && len(optional) == 0 && isFirstValid && isLastValid && first <= last && err == nil
 }
 
-// parseClock returns the time since midnight.
-func parseClock(text string) (table.Timestamp, bool) {
-	clock, err := time.Parse(clockLayout, text)
-	return table.Timestamp(clock.Hour()*3600+clock.Minute()*60+clock.Second()) * second, err == nil
+// isPlain reports whether a field of a name consists of lower-case letters, digits and hyphens.
+func isPlain(field string) bool {
+	isOther := func(r rune) bool { return r != '-' && (r < 'a' || r > 'z') && (r < '0' || r > '9') }
+	return field != "" && !strings.ContainsFunc(field, isOther)
+}
+
+// parseTime returns false unless text is a time within the month.
+func parseTime(text string, month table.TimeRange) (table.Timestamp, bool) {
+	parsed, err := time.Parse(timeLayout, text)
+	sinceFirstDay := parsed.Sub(time.Date(0, time.January, 1, 0, 0, 0, 0, time.UTC))
+	at := month.Min + table.Timestamp(sinceFirstDay.Microseconds())
+	return at, err == nil && len(text) == len(timeLayout) && at <= month.Max
 }
 
 // String returns the name of the object in the bucket.
@@ -202,15 +215,16 @@ func (n Name) Kind() Kind {
 	return n.kind
 }
 
-// IsPartitioned reports whether this is a flushed or merged block, all of whose rows are of one [Partition].
+// IsPartitioned reports whether this is a flushed or merged block, all of whose rows are of one month and
+// [Tenant].
 func (n Name) IsPartitioned() bool {
 	return n.kind == KindFlushed || n.kind == KindMerged
 }
 
-// Partition returns the name prefix that all blocks of this day, namespace and team share, such as
-// day=2026-12-21/NAMESPACE[.TEAM]. It requires [Name.IsPartitioned].
+// Partition returns the name prefix that all blocks of this month, namespace and team share, such as
+// month=2026-12/NAMESPACE[.TEAM]. It requires [Name.IsPartitioned].
 func (n Name) Partition() string {
-	prefix := DayPrefix + n.times.Min.Time().Format(time.DateOnly) + "/" + n.namespace
+	prefix := MonthPrefix + n.times.Min.Time().Format(monthLayout) + "/" + n.namespace
 	if n.teamBy != "" {
 		prefix += "." + n.teamBy + "_" + n.team
 	}
@@ -223,28 +237,32 @@ func (n Name) Tenant() (namespace, teamBy, team string) {
 	return n.namespace, n.teamBy, n.team
 }
 
-// Directory returns the first element of the name, such as "day=2026-12-21/".
+// Directory returns the first element of the name, such as "month=2026-12/".
 func (n Name) Directory() string {
 	return strings.SplitAfterN(n.text, "/", 2)[0]
 }
 
-// TimeRange bounds the times in the file: to the second for a flushed or merged block, to the day for a foreign file,
-// and not at all for a file without a day.
+// TimeRange bounds the times in the file: to the second for a flushed or merged block, to the month for other
+// files, and not at all for a file without a month.
 func (n Name) TimeRange() table.TimeRange {
 	return n.times
 }
 
-// Day returns the midnight, in UTC, that begins the file's day. It returns false if the file can have rows of any day.
-func (n Name) Day() (time.Time, bool) {
+// Days returns the midnights, in UTC, of the days that [Name.TimeRange] touches. It is nil for a file without a month.
+func (n Name) Days() []time.Time {
 	if n.times == allTimes {
-		return time.Time{}, false
+		return nil
 	}
-	return truncate(n.times.Min, day).Time(), true
+	var days []time.Time
+	for midnight := truncate(n.times.Min, day); midnight <= n.times.Max; midnight += day {
+		days = append(days, midnight.Time())
+	}
+	return days
 }
 
-// NumSegments returns how many head segments the rows are from. It is 0 unless [Name.IsPartitioned].
-func (n Name) NumSegments() int {
-	return n.numSegments
+// NumFlushes returns how many flushed blocks the rows are from. It is 0 unless [Name.IsPartitioned].
+func (n Name) NumFlushes() int {
+	return n.numFlushes
 }
 
 // Segment returns the ID of the head segment that the block was flushed from, or of the newest segment in a merged

@@ -23,14 +23,15 @@ import (
 const segmentText = "019b4f2a-0000-7000-8000-000000000001"
 
 var (
-	segment  = uuid.MustParse(segmentText)
-	midnight = noon - day/2
-	wholeDay = table.TimeRange{Min: midnight, Max: midnight + day - 1}
+	segment    = uuid.MustParse(segmentText)
+	midnight   = noon - day/2
+	wholeDay   = table.TimeRange{Min: midnight, Max: midnight + day - 1}
+	wholeMonth = table.TimeRange{Min: midnight - 20*day, Max: midnight + 11*day - 1}
 )
 
 func nameOf(x *table.Exchange, teamBy string) Name {
-	partition := Partition{Namespace: x.Namespace, TeamBy: teamBy, Team: x.Team(teamBy)}
-	return NewName(partition, table.TimeRange{Min: x.Time, Max: x.Time}, segment)
+	tenant := Tenant{Namespace: x.Namespace, TeamBy: teamBy, Team: x.Team(teamBy)}
+	return NewName(tenant, table.TimeRange{Min: x.Time, Max: x.Time}, segment)
 }
 
 func teamRow(namespace, team string) *table.Exchange {
@@ -59,7 +60,7 @@ func TestNewName(t *testing.T) {
 	}
 	for _, test := range tests {
 		name := nameOf(teamRow(test.namespace, test.team), test.teamBy)
-		want := "day=2026-12-21/" + test.wantOwner + ".120000-120000." + segmentText + ".parquet"
+		want := "month=2026-12/" + test.wantOwner + ".21T120000-21T120000." + segmentText + ".parquet"
 		if name.String() != want || name.CatalogTable() != test.wantTable || name.Segment() != segment {
 			t.Errorf("got %s in table %s, want %s in %s", name, name.CatalogTable(), want, test.wantTable)
 		}
@@ -73,30 +74,34 @@ func TestParseName(t *testing.T) {
 		wantKind  Kind
 		wantTimes table.TimeRange
 	}{
-		{"day=2026-12-21/a.120000-120001" + suffix, KindFlushed, table.TimeRange{Min: noon, Max: noon + 2*second - 1}},
-		{"day=2026-12-21/a.team_b.000000-235959" + suffix, KindFlushed, wholeDay},
-		{"day=2026-12-21/a.120001-120000" + suffix, KindForeign, wholeDay},
-		{"day=2026-12-21/a.120000-250000" + suffix, KindForeign, wholeDay},
-		{"day=2026-12-21/copy/a.120000-120001" + suffix, KindForeign, wholeDay},
-		{"day=2026-12-21/models.fraud" + suffix, KindForeign, wholeDay},
-		{"day=2026-12-21/.parquet", KindForeign, wholeDay},
-		{"day=yesterday/mine.parquet", KindForeign, allTimes},
-		{"day=2026-12-21.parquet", KindForeign, allTimes},
-		{"day=any/mine.parquet", KindForeign, allTimes},
-		{"day=any/risk." + strings.Repeat("0", 32) + ".parquet", KindCompacted, allTimes},
+		{"month=2026-12/a.21T120000-21T120001" + suffix, KindFlushed, table.TimeRange{Min: noon, Max: noon + 2*second - 1}},
+		{"month=2026-12/a.team_b.21T000000-21T235959" + suffix, KindFlushed, wholeDay},
+		{"month=2026-12/a.21T120001-21T120000" + suffix, KindForeign, wholeMonth},
+		{"month=2026-12/a.21T120000-21T250000" + suffix, KindForeign, wholeMonth},
+		{"month=2026-12/a.m0031.01T000000-31T235959" + suffix, KindMerged, wholeMonth},
+		{"month=2026-11/a.m0031.01T000000-31T000000" + suffix, KindForeign, DirectoryTimes("month=2026-11")},
+		{"month=2026-12/copy/a.21T120000-21T120001" + suffix, KindForeign, wholeMonth},
+		{"month=2026-12/models.fraud" + suffix, KindForeign, wholeMonth},
+		{"month=2026-12/.parquet", KindForeign, wholeMonth},
+		{"month=yesterday/mine.parquet", KindForeign, allTimes},
+		{"month=2026-12.parquet", KindForeign, allTimes},
+		{"month=any/mine.parquet", KindForeign, allTimes},
+		{"month=any/risk." + strings.Repeat("0", 32) + ".parquet", KindCompacted, allTimes},
 	}
 	for _, test := range tests {
 		name := mustParseName(t, test.text)
 		if name.String() != test.text || name.Kind() != test.wantKind || name.TimeRange() != test.wantTimes {
 			t.Errorf("%s: got %+v, want kind %d and times %v", test.text, name, test.wantKind, test.wantTimes)
 		}
-		date, hasDay := name.Day()
-		if wantDay := test.wantTimes != allTimes; hasDay != wantDay || hasDay && !date.Equal(midnight.Time()) {
-			t.Errorf("%s: got day %v, %t", test.text, date, hasDay)
+		days := name.Days()
+		isCovered := len(days) > 0 && table.NewTimestamp(days[0]) == truncate(test.wantTimes.Min, day) &&
+			len(days) == int((test.wantTimes.Max-test.wantTimes.Min)/day)+1
+		if isCovered != (test.wantTimes != allTimes) {
+			t.Errorf("%s: got the days %v", test.text, days)
 		}
 	}
 
-	for _, text := range []string{"", "owner", "a.parquet", "day=2026-12-21/a.csv", "other/a.parquet"} {
+	for _, text := range []string{"", "owner", "a.parquet", "month=2026-12/a.csv", "other/a.parquet"} {
 		if name, err := ParseName(text); !errors.Is(err, table.ErrInvalid) {
 			t.Errorf("%q: got %+v, %v, want ErrInvalid", text, name, err)
 		}
@@ -105,8 +110,8 @@ func TestParseName(t *testing.T) {
 
 func TestCompactedName(t *testing.T) {
 	for date, want := range map[time.Time]table.TimeRange{
-		{}:              allTimes,
-		midnight.Time(): {Min: midnight, Max: midnight + day - 1},
+		{}:                    allTimes,
+		wholeMonth.Min.Time(): wholeMonth,
 	} {
 		compacted := NewCompactedName("risk_eu", date, "s3://bucket/1.parquet")
 		isUnique := compacted != NewCompactedName("risk_eu", date, "s3://bucket/2.parquet")
@@ -125,7 +130,7 @@ func TestMayMatch(t *testing.T) {
 		nameOf(row, ""),
 		nameOf(row, "team"),
 		nameOf(row, "unit"),
-		mustParseName(t, "day=2026-12-21/mine.parquet"),
+		mustParseName(t, "month=2026-12/mine.parquet"),
 		NewCompactedName("risk", time.Time{}, "location"),
 	}
 	where := func(name, value string) table.Filter { return table.Filter{Where: map[string][]string{name: {value}}} }
@@ -143,7 +148,7 @@ func TestMayMatch(t *testing.T) {
 		{"since its last microsecond", table.Filter{Since: (noon + second - 1).Time()}, "yyyyy"},
 		{"since the next second", table.Filter{Since: (noon + second).Time()}, "---yy"},
 		{"until its first second", table.Filter{Until: noon.Time()}, "---yy"},
-		{"since the next day", table.Filter{Since: (midnight + day).Time()}, "----y"},
+		{"since the next month", table.Filter{Since: (wholeMonth.Max + 1).Time()}, "----y"},
 		{"its namespace", where("namespace", "models"), "yyyyy"},
 		{"another namespace", where("namespace", "other"), "---yy"},
 		{"an attribute named namespace", where("metadata.namespace", "other"), "yyyyy"},
@@ -201,17 +206,17 @@ func TestPlanFlush(t *testing.T) {
 	}
 	tests := map[string]map[string]rowset.Selection{
 		"": {
-			"day=2026-12-21/a.115959-120005":                 {0, 2, 4},
-			"day=2026-12-21/b.235959-235959":                 {3},
-			"day=2026-12-21/without-namespace.120000-120000": {5},
-			"day=2026-12-22/a.000000-000000":                 {1},
+			"month=2026-12/a.21T115959-21T120005":                 {0, 2, 4},
+			"month=2026-12/b.21T235959-21T235959":                 {3},
+			"month=2026-12/without-namespace.21T120000-21T120000": {5},
+			"month=2026-12/a.22T000000-22T000000":                 {1},
 		},
 		"team": {
-			"day=2026-12-21/a.team_x.115959-120005":                            {0, 4},
-			"day=2026-12-21/a.team_y.120000-120000":                            {2},
-			"day=2026-12-21/b.team_x.235959-235959":                            {3},
-			"day=2026-12-21/without-namespace.team_without-team.120000-120000": {5},
-			"day=2026-12-22/a.team_x.000000-000000":                            {1},
+			"month=2026-12/a.team_x.21T115959-21T120005":                            {0, 4},
+			"month=2026-12/a.team_y.21T120000-21T120000":                            {2},
+			"month=2026-12/b.team_x.21T235959-21T235959":                            {3},
+			"month=2026-12/without-namespace.team_without-team.21T120000-21T120000": {5},
+			"month=2026-12/a.team_x.22T000000-22T000000":                            {1},
 		},
 	}
 	for teamBy, want := range tests {
@@ -232,7 +237,7 @@ func FuzzNewName(f *testing.F) {
 	f.Add("", "", "", int64(0))
 	f.Add("../.", "a_b", "\xff/İ", int64(table.MaxTimestamp))
 	f.Add(strings.Repeat("a", 300), strings.Repeat("B", 300), strings.Repeat("_", 300), int64(day-1))
-	safeName := regexp.MustCompile(`^day=[0-9-]{10}/[a-z0-9][a-z0-9._-]{1,254}$`)
+	safeName := regexp.MustCompile(`^month=[0-9-]{7}/[a-z0-9][a-zT0-9._-]{1,254}$`)
 	safeTable := regexp.MustCompile(`^[a-z0-9]([a-z0-9_]*[a-z0-9])?$`)
 
 	f.Fuzz(func(t *testing.T, namespace, teamBy, team string, micros int64) {
@@ -258,14 +263,14 @@ func FuzzNewName(f *testing.F) {
 }
 
 func FuzzParseName(f *testing.F) {
-	f.Add("day=2026-12-21/a.team_b.000000-235959." + segmentText + ".parquet")
-	f.Add("day=0000-01-01/a.parquet")
+	f.Add("month=2026-12/a.team_b.21T000000-21T235959." + segmentText + ".parquet")
+	f.Add("month=0000-01/a.parquet")
 	f.Add(NewCompactedName("risk", time.Time{}, "location").String())
 
 	f.Fuzz(func(t *testing.T, text string) {
 		name, err := ParseName(text)
 		if err != nil {
-			if strings.HasPrefix(text, DayPrefix) && strings.HasSuffix(text, ".parquet") {
+			if strings.HasPrefix(text, MonthPrefix) && strings.HasSuffix(text, ".parquet") {
 				t.Fatalf("%q would be left out of queries: %v", text, err)
 			}
 			return

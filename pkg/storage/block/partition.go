@@ -16,10 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// Partition is what all rows of a flushed block have in common. It can be used as a map key.
-type Partition struct {
-	// Day is the midnight, in UTC, that begins the day.
-	Day       table.Timestamp
+// Tenant is the owner of all rows of a flushed or merged block.
+type Tenant struct {
 	Namespace string
 	// TeamBy is the metadata attribute whose values are teams, and Team is its value. Both are empty if each
 	// namespace is a team.
@@ -33,8 +31,8 @@ type Plan struct {
 	Rows rowset.Selection
 }
 
-// PlanFlush divides the rows of a head segment into one block for each partition, sorted by name. It reads only the
-// time, the namespace and the metadata.
+// PlanFlush divides the rows of a head segment into one block for each day and tenant, sorted by name. It reads only
+// the time, the namespace and the metadata.
 func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uuid.UUID) ([]Plan, error) {
 	rows := rowset.AllRows(set)
 	times, err := rowset.ScanTimes(ctx, set, rows)
@@ -53,24 +51,23 @@ func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uu
 		}
 	}
 
-	selections := make(map[Partition]rowset.Selection)
+	type blockKey struct {
+		day    table.Timestamp
+		tenant Tenant
+	}
+	selections := make(map[blockKey]rowset.Selection)
 	for _, row := range rows {
-		partition := Partition{
-			Day:       truncate(times[row], day),
-			Namespace: namespaces[row],
-			TeamBy:    teamBy,
-			Team:      teams[row],
-		}
-		selections[partition] = append(selections[partition], row)
+		key := blockKey{truncate(times[row], day), Tenant{Namespace: namespaces[row], TeamBy: teamBy, Team: teams[row]}}
+		selections[key] = append(selections[key], row)
 	}
 
 	plans := make([]Plan, 0, len(selections))
-	for partition, selection := range selections {
+	for key, selection := range selections {
 		bounds := table.TimeRange{Min: times[selection[0]], Max: times[selection[0]]}
 		for _, row := range selection {
 			bounds = table.TimeRange{Min: min(bounds.Min, times[row]), Max: max(bounds.Max, times[row])}
 		}
-		plans = append(plans, Plan{Name: NewName(partition, bounds, segment), Rows: selection})
+		plans = append(plans, Plan{Name: NewName(key.tenant, bounds, segment), Rows: selection})
 	}
 	slices.SortFunc(plans, func(a, b Plan) int { return strings.Compare(a.Name.text, b.Name.text) })
 	return plans, nil

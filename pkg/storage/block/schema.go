@@ -20,9 +20,9 @@ const (
 	// ReportProperty holds the report of a replay, in the file that "sidenote replay --save" writes.
 	ReportProperty = "sidenote.report"
 
-	// segmentsProperty lists the IDs of the segments in a merged block, separated by commas.
-	segmentsProperty = "sidenote.segments"
-	versionProperty  = "sidenote.format_version"
+	// flushesProperty lists each [FlushID] in a merged block, separated by commas.
+	flushesProperty = "sidenote.flushes"
+	versionProperty = "sidenote.format_version"
 )
 
 var schema = newSchema()

@@ -23,17 +23,17 @@ import (
 // each are sorted by time. A row without a conversation stands alone. Write reads whole rows in the batches of
 // [rowset.ReadEach]. If the set is a merged [Block], the file names the same inputs.
 func Write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset.Selection) error {
-	segmentList := ""
+	flushList := ""
 	if original, isBlock := set.(*Block); isBlock {
-		segmentList = original.segmentList()
+		flushList = original.flushList()
 	}
-	return write(ctx, output, set, rows, segmentList)
+	return write(ctx, output, set, rows, flushList)
 }
 
 // WriteExpired rewrites a block as [Write] does, but removes the bodies and texts of the rows in expired.
 func WriteExpired(ctx context.Context, output io.Writer, original *Block, expired rowset.Selection) error {
 	set := expiredRows{RowSet: original, expired: expired}
-	return write(ctx, output, set, rowset.AllRows(set), original.segmentList())
+	return write(ctx, output, set, rowset.AllRows(set), original.flushList())
 }
 
 // expiredRows is a row set whose Read omits the bodies of the expired rows. Write gets bodies only through Read.
@@ -54,15 +54,15 @@ func (e expiredRows) Read(
 	return exchanges, err
 }
 
-func write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset.Selection, segmentList string) error {
+func write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset.Selection, flushList string) error {
 	ordered, err := sortRows(ctx, set, rows)
 	if err != nil {
 		return err
 	}
 
 	writer := newIndexedWriter(output)
-	if segmentList != "" {
-		writer.SetProperty(segmentsProperty, segmentList)
+	if flushList != "" {
+		writer.SetProperty(flushesProperty, flushList)
 	}
 	var hasExpiredBody, hasStoredBody bool
 	err = rowset.ReadEach(ctx, set, ordered, membudget.ThrottleRow, func(_ int, x *table.Exchange) error {

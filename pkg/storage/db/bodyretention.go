@@ -47,34 +47,34 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 	return nil
 }
 
-// expireBodiesInFiles rewrites the expired blocks that still hold bodies. It skips a day whose listing is unchanged
-// since that day was found free of bodies. Remembering only the last finished day would not do, because a late row, a
-// merge or a restore can add files to an older day.
+// expireBodiesInFiles rewrites the blocks that hold expired bodies, grouped by their last day. It skips a group that is
+// unchanged since it was found free of bodies. Remembering only the last finished day would not do, because a late
+// row, a merge or a restore can add files to an older day.
 func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	invalidate(r.files.bucket)
 	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
 	}
-	directories := make(map[string][]objstore.Object)
+	groups := make(map[calendarPeriod][]objstore.Object)
 	for _, f := range files {
-		directories[f.name.Directory()] = append(directories[f.name.Directory()], f.object)
+		groups[lastDay(f.name)] = append(groups[lastDay(f.name)], f.object)
 	}
 
 	known := r.state.get().DaysWithoutBodies
 	var digests []string
 	var errs []error
-	for _, directory := range slices.Sorted(maps.Keys(directories)) {
-		if digest := digestObjects(directories[directory]); slices.Contains(known, digest) {
+	for _, day := range slices.Sorted(maps.Keys(groups)) {
+		if digest := digestObjects(groups[day]); slices.Contains(known, digest) {
 			digests = append(digests, digest)
 			continue
 		}
-		unchanged, err := r.expireBodiesInDirectory(ctx, directory, isExpired)
+		unchanged, err := r.expireBodiesInGroup(ctx, day, isExpired)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("rewrite %s: %w", directory, err))
+			errs = append(errs, fmt.Errorf("rewrite the files of %s: %w", day, err))
 		}
-		// A directory without a date mixes all days. Its newer rows expire later, so never record it as free of bodies.
-		if block.DirectoryTimes(directory) != allTimes {
+		// A file that ends after the cutoff has bodies that expire later.
+		if isExpired.TimeRange().Contains(day.times()) {
 			digests = append(digests, digestObjects(unchanged))
 		}
 	}
@@ -84,18 +84,24 @@ func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *
 	return errors.Join(summarize(errs), r.state.update(func(s *state) { s.DaysWithoutBodies = digests }))
 }
 
-// expireBodiesInDirectory rewrites one day. It returns the files that held no expired body, also after an error.
-func (r *retentionEnforcer) expireBodiesInDirectory(
-	ctx context.Context, directory string, isExpired *rowfilter.Matcher,
+func lastDay(name block.Name) calendarPeriod {
+	return slices.Max(fileDays(name))
+}
+
+// expireBodiesInGroup rewrites the files that end on one day. It returns those that held no expired body, also after
+// an error.
+func (r *retentionEnforcer) expireBodiesInGroup(
+	ctx context.Context, day calendarPeriod, isExpired *rowfilter.Matcher,
 ) (unchanged []objstore.Object, err error) {
 	period := isExpired
-	if day := block.DirectoryTimes(directory); day != allTimes {
-		period, err = rowfilter.Compile(table.Filter{Since: day.Min.Time(), Until: (day.Max + 1).Time()})
+	if day != anyTime {
+		period, err = rowfilter.Compile(table.Filter{Since: day.times().Min.Time(), Until: (day.times().Max + 1).Time()})
 		if err != nil {
 			return nil, err
 		}
 	}
-	job := r.eraser.newJob(eraseTarget{matcher: period, directory: directory, onlyBodies: true})
+	isInGroup := func(name block.Name) bool { return lastDay(name) == day && name.MayMatch(isExpired) }
+	job := r.eraser.newJob(eraseTarget{matcher: period, includes: isInGroup, onlyBodies: true})
 	job.selectRows = func(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
 		expired, err := isExpired.Select(ctx, set, rows)
 		if err != nil {
@@ -108,9 +114,7 @@ func (r *retentionEnforcer) expireBodiesInDirectory(
 	}
 
 	err = r.flusher.catchUpAndRewrite(ctx, func() error { return job.eraseFiles(ctx) })
-	for _, unreadable := range job.result.Unreadable {
-		r.logger.Warn("cannot expire the bodies in a file; restore or delete it", zap.Error(unreadable))
-	}
+	r.skipped.Add(job.skipped...)
 	return slices.Collect(maps.Keys(job.unmatched)), err
 }
 

@@ -27,7 +27,8 @@ import (
 const (
 	// maxCompactionInterval is the time between two runs of compaction, unless flushes are more frequent.
 	maxCompactionInterval = 5 * time.Minute
-	// quietFlushes is how many flush intervals a past day must go without a flush before all its blocks are merged.
+	// quietFlushes is how many flush intervals a past day or month must go without a flush before all its blocks are
+	// merged.
 	quietFlushes = 2
 	// maxUnpurged limits how many merge inputs may wait for the deletion of their old versions, because each save of
 	// state.json lists them all. At the limit, the versions are deleted without the usual grace period for running
@@ -35,9 +36,15 @@ const (
 	maxUnpurged = 2048
 	// maxRetryRounds bounds the runs of compaction between two attempts at a merge that keeps failing.
 	maxRetryRounds = 64
+	// shortRetentionDays is the retention up to which months are not merged. Such a table has few days anyway, and
+	// retention would soon rewrite each merged file daily.
+	shortRetentionDays = 62
 )
 
 // compactor merges the blocks that this table has written. Calls of its methods must not be concurrent.
+//
+// It merges within each day, and across days only after their month has ended. Another engine that reads the files can
+// count the rows of a running merge twice, and this order keeps the ended days of the open month exact.
 //
 // A merge takes effect when the merged block is stored: readers then ignore the inputs that its footer names. Deleting
 // the inputs only frees space, and the next round repeats it after a crash.
@@ -48,12 +55,12 @@ type compactor struct {
 	lock    *bucketLock
 	flusher *flusher
 	purger  *versionPurger
-	days    *uncompactedDays
+	periods *uncompactedPeriods
 	// origin is the ID of one of this server's segments. Its last 4 bytes identify the blocks that this server wrote.
 	origin uuid.UUID
 
-	// sizes caches the sizes of the blocks of each uncompacted day.
-	sizes map[string]map[objstore.Object]block.Size
+	// sizes caches the sizes of the blocks of each uncompacted period.
+	sizes map[calendarPeriod]map[objstore.Object]block.Size
 	// refused holds the blocks that cannot be merged, because they are corrupt or contain unknown columns.
 	refused map[objstore.Object]bool
 	// retries holds the backoff of each failed merge, by the name of its oldest input.
@@ -63,8 +70,8 @@ type compactor struct {
 	// unpurged maps each file whose old versions await deletion to the start of its grace period. That is the time of the
 	// file's merge, or of the restart if the server has restarted since.
 	unpurged map[string]time.Time
-	// interruptedDay is the day whose compaction was canceled, as by a shutdown. It is empty if there is none.
-	interruptedDay string
+	// interrupted is the period whose compaction was canceled, as by a shutdown. It is empty if there is none.
+	interrupted calendarPeriod
 
 	merges, failures atomic.Uint64
 }
@@ -86,7 +93,7 @@ func (c *compactor) compactDue(ctx context.Context) error {
 	return c.runRound(ctx, time.Now().Add(-quietFlushes*c.options.FlushInterval))
 }
 
-// runRound compacts each uncompacted day once. It fully merges a past day that has had no flush since quietSince.
+// runRound compacts each uncompacted period once. It fully merges a past period that has had no flush since quietSince.
 func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	c.round++
 	var grace time.Duration
@@ -94,16 +101,25 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 		grace = objstore.MaxQueryDuration
 	}
 	errs := []error{c.purge(ctx, grace)}
-	for _, day := range c.days.list() {
-		isOver := block.DirectoryTimes(day).Max < table.NewTimestamp(c.options.Now())
-		err := c.compactDay(ctx, day, isOver && !c.days.hasFlushSince(day, quietSince))
+	for _, period := range c.periods.list() {
+		isOver := period.times().Max < table.NewTimestamp(c.options.Now())
+		isSettled := isOver && !c.periods.hasFlushSince(period, quietSince)
+		hasShortRetention := c.options.RetentionDays > 0 && c.options.RetentionDays <= shortRetentionDays
+		var err error
+		switch {
+		case period.isMonth() && !isSettled:
+		case period.isMonth() && hasShortRetention:
+			err = c.periods.remove(period)
+		default:
+			err = c.compactPeriod(ctx, period, isSettled)
+		}
 		if ctx.Err() != nil {
-			c.interruptedDay = day
+			c.interrupted = period
 			return ctx.Err()
 		}
 		if err != nil {
 			c.failures.Add(1)
-			errs = append(errs, fmt.Errorf("compact %s: %w", day, err))
+			errs = append(errs, fmt.Errorf("compact %s: %w", period, err))
 		}
 	}
 	return summarize(errs)
@@ -112,28 +128,28 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 // completeInterrupted deletes the inputs of a merge that the shutdown interrupted. Otherwise other programs would see
 // their rows twice until the next start. A failure is only logged, because a crash has the same effect.
 func (c *compactor) completeInterrupted(ctx context.Context) {
-	if c.interruptedDay == "" {
+	if c.interrupted == "" {
 		return
 	}
-	if _, err := c.listOwn(ctx, c.interruptedDay); err != nil {
+	if _, err := c.listOwn(ctx, c.interrupted); err != nil {
 		c.options.Logger.Warn("the inputs of a merge may remain until the next start", zap.Error(err))
 	}
 }
 
-// compactDay merges a day's blocks until no merge is due. After a failure, it still tries the other planned merges.
-func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) error {
+// compactPeriod merges a period's blocks until no merge is due. After a failure, it still tries the other planned merges.
+func (c *compactor) compactPeriod(ctx context.Context, period calendarPeriod, isSettled bool) error {
 	for ctx.Err() == nil {
-		own, err := c.listOwn(ctx, day)
+		own, err := c.listOwn(ctx, period)
 		if err != nil {
 			return err
 		}
-		candidates, err := c.measure(ctx, day, own.mergeable)
+		candidates, err := c.measure(ctx, period, own.mergeable)
 		if err != nil {
 			return err
 		}
 		merges := planMerges(candidates, isSettled)
 		if len(merges) == 0 && isSettled {
-			return c.finishDay(ctx, day, own)
+			return c.finishPeriod(ctx, period, own)
 		}
 		isPostponed := func(inputs []file) bool { return c.round < c.retries[inputs[0].name].notBefore }
 		if merges = slices.DeleteFunc(merges, isPostponed); len(merges) == 0 {
@@ -159,7 +175,7 @@ func (c *compactor) postpone(inputs []file) {
 	c.retries[inputs[0].name] = retry{delay: delay, notBefore: c.round + delay}
 }
 
-// ownBlocks lists the blocks of one day that this server has written, and so may merge.
+// ownBlocks lists the blocks within one period that this server has written, and so may merge.
 type ownBlocks struct {
 	mergeable fileList
 	// isFlushing means that some blocks were left out because their segment is still in the head.
@@ -168,22 +184,22 @@ type ownBlocks struct {
 	hasSuperseded bool
 }
 
-// listOwn deletes the inputs of a day's interrupted merges, and returns the blocks that this table wrote to the day.
-func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) {
-	own, err := c.readOwn(ctx, day)
+// listOwn deletes the inputs of a period's interrupted merges, and returns this table's blocks within the period.
+func (c *compactor) listOwn(ctx context.Context, period calendarPeriod) (ownBlocks, error) {
+	own, err := c.readOwn(ctx, period)
 	if err != nil || !own.hasSuperseded {
 		return own, err
 	}
 	err = c.flusher.catchUpAndRewrite(ctx, func() error {
-		listed, err := c.purger.completeMerges(ctx, block.DirectoryTimes(day), allTeams())
+		listed, err := c.purger.completeMerges(ctx, period.times(), allTeams())
 		c.purgeLater(objectNames(listed.superseded))
 		return err
 	})
 	return own, err
 }
 
-func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) {
-	listed, err := c.files.list(ctx, block.DirectoryTimes(day))
+func (c *compactor) readOwn(ctx context.Context, period calendarPeriod) (ownBlocks, error) {
+	listed, err := c.files.list(ctx, period.times())
 	if err != nil {
 		return ownBlocks{}, err
 	}
@@ -198,6 +214,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	for _, f := range listed.blocks {
 		switch segment := f.name.Segment(); {
 		case segment == uuid.Nil || !block.HaveSameOrigin(segment, c.origin):
+		case !period.times().Contains(f.name.TimeRange()):
 		case snapshot.Segment(segment) != nil:
 			own.isFlushing = true
 		default:
@@ -208,11 +225,11 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 }
 
 // measure returns the blocks with their sizes, except those that cannot be merged. It reads each footer only once.
-func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([]candidate, error) {
+func (c *compactor) measure(ctx context.Context, period calendarPeriod, blocks fileList) ([]candidate, error) {
 	var candidates []candidate
 	sizes := make(map[objstore.Object]block.Size, len(blocks))
 	for _, f := range blocks {
-		size, isKnown := c.sizes[day][f.object]
+		size, isKnown := c.sizes[period][f.object]
 		if !isKnown && !c.refused[f.object] {
 			opened, err := c.open(ctx, f)
 			if err := c.refuseIfUnreadable([]file{f}, err); err != nil {
@@ -228,7 +245,7 @@ func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([
 			candidates = append(candidates, candidate{file: f, size: size})
 		}
 	}
-	c.sizes[day] = sizes
+	c.sizes[period] = sizes
 	return candidates, nil
 }
 
@@ -302,17 +319,17 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	return nil
 }
 
-// finishDay takes a past day off the compaction list, unless the day is being flushed to, or its blocks differ from the
-// earlier listing (before).
-func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks) error {
+// finishPeriod takes a past period off the compaction list, unless it is being flushed to, or its blocks differ from
+// the earlier listing (before).
+func (c *compactor) finishPeriod(ctx context.Context, period calendarPeriod, before ownBlocks) error {
 	return c.lock.betweenFlushes(ctx, func() error {
-		own, err := c.readOwn(ctx, day)
+		own, err := c.readOwn(ctx, period)
 		if err != nil || own.isFlushing || !slices.Equal(own.mergeable, before.mergeable) {
 			return err
 		}
-		delete(c.sizes, day)
-		maps.DeleteFunc(c.retries, func(name block.Name, _ retry) bool { return name.Directory() == day })
-		return c.days.remove(day)
+		delete(c.sizes, period)
+		maps.DeleteFunc(c.retries, func(name block.Name, _ retry) bool { return period.times().Contains(name.TimeRange()) })
+		return c.periods.remove(period)
 	})
 }
 

@@ -47,7 +47,7 @@ func flushPast(t *testing.T, db *DB, numbers ...int) {
 // rowsPerFile returns the sorted numbers of rows in the readable files.
 func rowsPerFile(t *testing.T, dir string) string {
 	var counts []int
-	for _, rows := range readFiles(t, dir, block.DayPrefix) {
+	for _, rows := range readFiles(t, dir, block.MonthPrefix) {
 		counts = append(counts, len(rows))
 	}
 	slices.Sort(counts)
@@ -191,7 +191,7 @@ func TestMergeDoesNotBringBackAnErasedRow(t *testing.T) {
 			bucket := faultyDirectory(dir)
 			db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
 			flushPast(t, db, 1, 2, 3)
-			inputs, err := bucket.List(t.Context(), block.DayPrefix)
+			inputs, err := bucket.List(t.Context(), block.MonthPrefix)
 			check(t, err)
 
 			outside := objstore.NewDirectory(dir, fsync.None{})
@@ -220,7 +220,7 @@ func TestCorruptFileIsLeftOutOfAMerge(t *testing.T) {
 			dir := t.TempDir()
 			db := openTable(t, Options{Dir: dir, Now: atNoon})
 			flushPast(t, db, 1, 2, 3)
-			paths, err := filepath.Glob(filepath.Join(dir, "requests", "day=*", "*"))
+			paths, err := filepath.Glob(filepath.Join(dir, "requests", "month=*", "*"))
 			check(t, err)
 			content, err := os.ReadFile(paths[1])
 			check(t, err)
@@ -255,7 +255,7 @@ func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
 
 	earlier := make([]file, maxUnpurged)
 	for i := range earlier {
-		earlier[i].object.Name = fmt.Sprintf("day=2026-01-01/%d.parquet", i)
+		earlier[i].object.Name = fmt.Sprintf("month=2026-01/%d.parquet", i)
 	}
 	check(t, db.exchanges.purger.schedule(earlier))
 	if got, want := mergeAndCount(3), maxUnpurged+3; got != want {

@@ -219,9 +219,9 @@ func (db *DB) Flush(ctx context.Context) error {
 	return errors.Join(db.exchanges.flusher.flush(ctx), db.scores.ifOpen(flushScores))
 }
 
-// Compact merges the blocks that this table has written, and purges the inputs. Each past day ends with as few blocks
-// as possible. Unlike [DB.Run], Compact neither waits for late rows nor backs off. It must not overlap with Run or
-// itself.
+// Compact merges the blocks that this table has written, and purges the inputs. Each past day and month ends with as
+// few blocks as possible. Unlike [DB.Run], Compact neither waits for late rows nor backs off. It must not overlap
+// with Run or itself.
 func (db *DB) Compact(ctx context.Context) error {
 	compactScores := func(store *scoreStore) error { return store.table.compactor.compactAll(ctx) }
 	return errors.Join(db.exchanges.compactor.compactAll(ctx), db.scores.ifOpen(compactScores))

@@ -28,7 +28,7 @@ SPDX-License-Identifier: Apache-2.0
 //	DIR/head/         the write-ahead log: see package head
 //	DIR/state.json    the owner's name, the location, unfinished work, and the URLs of models
 //	DIR/clock.json    the last clock reading, and the trusted time
-//	BUCKET/requests/  the blocks, in day=…/: see package block
+//	BUCKET/requests/  the blocks, in month=…/: see package block
 //	BUCKET/_journal/  see below
 //	DIR/scores/, BUCKET/scores/
 //	                  the same for the scores, with waiting.jsonl: see package waiting
@@ -42,8 +42,9 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Compaction
 //
-// A merge (compactor.go) replaces blocks of one day, namespace and team with one block that names their segments.
-// Listings omit the inputs from then on (files.go), so it does not matter when the inputs are deleted.
+// A merge (compactor.go) replaces blocks of one namespace and team with one block that names them: first those of
+// one day, and after the end of a month, its small days. Listings omit the inputs from then on (files.go), so it does
+// not matter when the inputs are deleted.
 //
 // # Journal
 //
@@ -60,13 +61,14 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Query
 //
-// A query (source.go) takes a snapshot of the head, and then lists its days. It ignores the blocks of the segments
+// A query (source.go) takes a snapshot of the head, and then lists its months. It ignores the blocks of the segments
 // that were not flushed at the time of the snapshot. It therefore sees each row once, and never waits for a flush.
 //
 // # Erasure and retention
 //
-// docs/architecture/inference-table.md describes the steps of an erasure. Retention (retention.go) deletes and purges
-// whole days in the same way, by a time that is guarded against clock jumps (clock.go).
+// docs/architecture/inference-table.md describes the steps of an erasure. Retention (retention.go) removes and purges
+// whole days in the same way, by a time that is guarded against clock jumps (clock.go). It rewrites a file that also
+// spans later days.
 //
 // # Scores
 //

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -60,8 +59,8 @@ type eraseTarget struct {
 	// defaults to matcher.Select.
 	matcher    *rowfilter.Matcher
 	selectRows func(context.Context, rowset.RowSet, rowset.Selection) (rowset.Selection, error)
-	// directory, if set, restricts the search to one directory, such as "day=2026-12-21/".
-	directory string
+	// includes restricts the search to some files. It defaults to all.
+	includes func(block.Name) bool
 	// onlyBodies keeps the matching rows, and removes only their bodies.
 	onlyBodies bool
 	progress   func(erasure.Progress)
@@ -86,6 +85,9 @@ func (e *eraser) newJob(target eraseTarget) *eraseJob {
 	if target.selectRows == nil {
 		target.selectRows = target.matcher.Select
 	}
+	if target.includes == nil {
+		target.includes = func(block.Name) bool { return true }
+	}
 	if target.progress == nil {
 		target.progress = func(erasure.Progress) {}
 	}
@@ -101,6 +103,8 @@ type eraseJob struct {
 	unmatched map[objstore.Object]int
 	// isStale is set if another process has changed a listed file. Its rows may have moved, so the search repeats.
 	isStale bool
+	// skipped lists the unreadable blocks. The result also lists the unreadable files of the head.
+	skipped table.UnreadableFiles
 	result  erasure.Result
 }
 
@@ -199,7 +203,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	for _, f := range files {
 		if opaqueBodies, isKnown := e.unmatched[f.object]; isKnown {
 			e.result.OpaqueBodies += opaqueBodies
-		} else if f.name.MayMatch(e.matcher) && strings.HasPrefix(f.object.Name, e.directory) {
+		} else if f.name.MayMatch(e.matcher) && e.includes(f.name) {
 			unknown = append(unknown, f)
 		}
 	}
@@ -321,6 +325,7 @@ func (e *eraseJob) skipFile(name block.Name, err error) {
 	if unreadable, isUnreadable := table.AsUnreadable(err); !isUnreadable {
 		e.isStale = true
 	} else if e.teams.contains(name) {
+		e.skipped.Add(unreadable)
 		e.result.AddUnreadable(unreadable)
 	}
 }

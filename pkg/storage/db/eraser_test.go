@@ -72,7 +72,7 @@ func TestFlushesGoOnBesideRemovals(t *testing.T) {
 				number := 2
 				missed := slices.Clone(test.ops)
 				bucket.Before(func(op objstoretest.Op, name string) error {
-					if slices.Contains(test.ops, op) && strings.Contains(name, "120001-120002") {
+					if slices.Contains(test.ops, op) && strings.Contains(name, "120001-21T120002") {
 						missed = slices.DeleteFunc(missed, func(other objstoretest.Op) bool { return other == op })
 						number += 2
 						flushUsers(t, db, number)
@@ -172,7 +172,7 @@ func createLongFiles(t *testing.T, bucket objstore.Bucket, count int) {
 	var content bytes.Buffer
 	check(t, writeRows(rowset.Rows{row})(&content))
 	for i := range count {
-		name := fmt.Sprintf("day=2026-12-21/%d.parquet", i)
+		name := fmt.Sprintf("month=2026-12/%d.parquet", i)
 		check(t, bucket.Create(t.Context(), name, objstore.WriteBytes(content.Bytes())))
 	}
 }
@@ -215,9 +215,9 @@ func TestErasureSearchesOnlyChangedFilesAgain(t *testing.T) {
 	bucket.Before(func(op objstoretest.Op, name string) error {
 		switch {
 		case op != objstoretest.OpOpen:
-		case strings.Contains(name, "120002-120002"):
+		case strings.Contains(name, "120002-21T120002"):
 			cleanOpens.Add(1)
-		case strings.Contains(name, "120003-120004") && changedOpens.Add(1) == 1:
+		case strings.Contains(name, "120003-21T120004") && changedOpens.Add(1) == 1:
 			return table.ErrNotFound
 		}
 		return nil
@@ -269,7 +269,7 @@ func (b *uploadingBucket) Create(ctx context.Context, name string, write func(io
 }
 
 func (b *uploadingBucket) FinishPurge(_ context.Context, mayMatch func(string) bool) (errs []error) {
-	b.uploads = []string{"day=2026-12-21/abandoned.parquet"}
+	b.uploads = []string{"month=2026-12/abandoned.parquet"}
 	b.duringPurge()
 	for _, name := range b.uploads {
 		if mayMatch(name) {
@@ -286,7 +286,7 @@ func TestErasureIgnoresTheUploadsOfFlushes(t *testing.T) {
 		flushUsers(t, db, 2)
 		flushUsers(t, db, 4)
 	}
-	if diff := cmp.Diff([]string{"day=2026-12-21/abandoned.parquet"}, eraseOddUser(t, db).Remains); diff != "" {
+	if diff := cmp.Diff([]string{"month=2026-12/abandoned.parquet"}, eraseOddUser(t, db).Remains); diff != "" {
 		t.Errorf("remains (-want +got):\n%s", diff)
 	}
 }
@@ -295,13 +295,13 @@ func TestPurgeKeepsWhatIsScheduledMeanwhile(t *testing.T) {
 	named := func(name string) []file { return []file{{object: objstore.Object{Name: name}}} }
 	bucket := faultyDirectory(t.TempDir())
 	db := openTable(t, Options{Bucket: bucket, Now: atNoon})
-	check(t, db.exchanges.purger.schedule(named("day=2026-12-21/first.parquet")))
+	check(t, db.exchanges.purger.schedule(named("month=2026-12/first.parquet")))
 
 	bucket.Before(onCall(objstoretest.OpPurgeVersions, 1, func() {
-		check(t, db.exchanges.purger.schedule(named("day=2026-12-21/second.parquet")))
+		check(t, db.exchanges.purger.schedule(named("month=2026-12/second.parquet")))
 	}))
 	eraseOddUser(t, db)
-	if diff := cmp.Diff([]string{"day=2026-12-21/second.parquet"}, db.exchanges.purger.scheduled()); diff != "" {
+	if diff := cmp.Diff([]string{"month=2026-12/second.parquet"}, db.exchanges.purger.scheduled()); diff != "" {
 		t.Errorf("scheduled (-want +got):\n%s", diff)
 	}
 }

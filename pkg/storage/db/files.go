@@ -83,7 +83,7 @@ type listing struct {
 	superseded fileList
 }
 
-// listBlocks returns the blocks of the days that overlap a period, and the blocks whose names give no day.
+// listBlocks returns the blocks that may have rows of a period, going by their names.
 func (s *fileStore) listBlocks(ctx context.Context, period table.TimeRange) (fileList, error) {
 	listed, err := s.list(ctx, period)
 	return listed.blocks, err
@@ -105,8 +105,8 @@ func (s *fileStore) list(ctx context.Context, period table.TimeRange) (listing, 
 		for i, f := range files {
 			names[i] = f.name
 		}
-		isSuperseded, err := block.Superseded(names, func(i int) ([]uuid.UUID, error) {
-			return s.readSegments(ctx, files[i])
+		isSuperseded, err := block.Superseded(names, func(i int) ([]block.FlushID, error) {
+			return s.readFlushIDs(ctx, files[i])
 		})
 		if errors.Is(err, table.ErrNotFound) {
 			continue
@@ -129,9 +129,9 @@ func (s *fileStore) list(ctx context.Context, period table.TimeRange) (listing, 
 }
 
 func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (fileList, error) {
-	prefixes := []string{block.DayPrefix}
+	prefixes := []string{block.MonthPrefix}
 	if period != allTimes {
-		directories, err := s.bucket.ListDirectories(ctx, block.DayPrefix)
+		directories, err := s.bucket.ListDirectories(ctx, block.MonthPrefix)
 		if err != nil {
 			return nil, err
 		}
@@ -145,12 +145,13 @@ func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (file
 	group.SetLimit(maxParallelListings)
 	for i, prefix := range prefixes {
 		group.Go(func() error {
-			objects, err := s.bucket.List(ctx, prefix)
+			objects, err := s.listObjects(ctx, prefix, period)
 			for _, object := range objects {
-				// Compare the directory too. For a stray file such as "day=x.parquet", the prefix is the file's own name, which
-				// other names can begin with.
+				// Compare the directory too. For a stray file such as "month=x.parquet", the prefix is the file's own name,
+				// which other names can begin with.
 				name, err := block.ParseName(object.Name)
-				if err == nil && (period == allTimes || name.Directory() == prefix) {
+				isInDirectory := period == allTimes || name.Directory() == prefix
+				if err == nil && isInDirectory && name.TimeRange().Overlaps(period) {
 					parts[i] = append(parts[i], file{name: name, object: object})
 				}
 			}
@@ -163,28 +164,40 @@ func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (file
 	return slices.Concat(parts...), nil
 }
 
-// days returns the time range of each day=DATE directory, oldest first.
-func (s *fileStore) days(ctx context.Context) ([]table.TimeRange, error) {
-	directories, err := s.bucket.ListDirectories(ctx, block.DayPrefix)
+// listObjects lists a prefix. It may omit the files outside a period, which are most of a month for a page of one day.
+func (s *fileStore) listObjects(ctx context.Context, prefix string, period table.TimeRange) ([]objstore.Object, error) {
+	lister, canFilter := s.bucket.(objstore.FilteredLister)
+	if !canFilter {
+		return s.bucket.List(ctx, prefix)
+	}
+	return lister.ListFiltered(ctx, prefix, func(text string) bool {
+		name, err := block.ParseName(text)
+		return err == nil && name.TimeRange().Overlaps(period)
+	})
+}
+
+// months returns the time range of each month=YYYY-MM directory, oldest first.
+func (s *fileStore) months(ctx context.Context) ([]table.TimeRange, error) {
+	directories, err := s.bucket.ListDirectories(ctx, block.MonthPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("list the bucket: %w", err)
 	}
-	var days []table.TimeRange
+	var months []table.TimeRange
 	for _, directory := range directories {
 		if times := block.DirectoryTimes(directory); times != allTimes {
-			days = append(days, times)
+			months = append(months, times)
 		}
 	}
-	return days, nil
+	return months, nil
 }
 
-func (s *fileStore) readSegments(ctx context.Context, f file) ([]uuid.UUID, error) {
+func (s *fileStore) readFlushIDs(ctx context.Context, f file) ([]block.FlushID, error) {
 	opened, err := s.cached.acquire(ctx, f.object)
 	if err != nil {
 		return nil, err
 	}
 	defer opened.Release()
-	return opened.Segments()
+	return opened.FlushIDs()
 }
 
 // findMerged returns the segments whose rows are in a merged block among blocks. Such a segment was flushed completely,
@@ -201,11 +214,13 @@ func (s *fileStore) findMerged(
 		if f.name.Kind() != block.KindMerged || !slices.ContainsFunc(segments, mayHave) {
 			continue
 		}
-		inputs, err := s.readSegments(ctx, f)
+		flushes, err := s.readFlushIDs(ctx, f)
 		if _, isUnreadable := table.AsUnreadable(err); err != nil && !isUnreadable {
 			return nil, err
 		}
-		merged = append(merged, inputs...)
+		for _, flush := range flushes {
+			merged = append(merged, flush.Segment)
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(segments), func(id uuid.UUID) bool {
 		return !slices.ContainsFunc(merged, func(input uuid.UUID) bool { return isEqual(id, input) })

@@ -39,20 +39,20 @@ func TestQueryListsOnlyItsPeriod(t *testing.T) {
 	dir := t.TempDir()
 	var content bytes.Buffer
 	check(t, writeRows(rowset.Rows{{Time: table.NewTimestamp(noon)}})(&content))
-	for _, directory := range []string{"2026-10-31", "2026-11-01", "2026-11-31", "2026-12-01", "2026-12-21"} {
-		check(t, os.MkdirAll(filepath.Join(dir, "requests", "day="+directory), 0o700))
-		check(t, os.WriteFile(filepath.Join(dir, "requests", "day="+directory, "copy.parquet"), content.Bytes(), 0o600))
+	for _, directory := range []string{"2026-09", "2026-10", "2026-11", "2026-12", "2026-13"} {
+		check(t, os.MkdirAll(filepath.Join(dir, "requests", "month="+directory), 0o700))
+		check(t, os.WriteFile(filepath.Join(dir, "requests", "month="+directory, "copy.parquet"), content.Bytes(), 0o600))
 	}
 	bucket := faultyDirectory(dir)
 	db := openTable(t, Options{Dir: dir, Bucket: bucket})
 
-	// The 31st of November is no date, so it can have rows of any day.
+	// There is no 13th month, so that directory can have rows of any day.
 	tests := []struct {
 		since, until string
 		want         []string
 	}{
-		{"2026-12-21T00:00", "2026-12-22T00:00", []string{"2026-11-31/", "2026-12-21/"}},
-		{"2026-11-01T12:00", "2026-12-01T00:01", []string{"2026-11-01/", "2026-11-31/", "2026-12-01/"}},
+		{"2026-12-21T00:00", "2026-12-22T00:00", []string{"2026-12/", "2026-13/"}},
+		{"2026-10-31T12:00", "2026-11-01T00:01", []string{"2026-10/", "2026-11/", "2026-13/"}},
 	}
 	for _, tc := range tests {
 		var mu sync.Mutex
@@ -61,14 +61,14 @@ func TestQueryListsOnlyItsPeriod(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if op == objstoretest.OpList {
-				got = append(got, strings.TrimPrefix(prefix, "day="))
+				got = append(got, strings.TrimPrefix(prefix, "month="))
 			}
 			return nil
 		})
 		filter := table.Filter{Since: parseTime(t, tc.since), Until: parseTime(t, tc.until)}
 		_, err := db.MetadataKeys(t.Context(), filter)
 		check(t, err)
-		if slices.Sort(got); !slices.Equal(got, tc.want) {
+		if slices.Sort(got); !slices.Equal(slices.Compact(got), tc.want) {
 			t.Errorf("from %s until %s: listed %q, want %q", tc.since, tc.until, got, tc.want)
 		}
 	}
@@ -77,7 +77,7 @@ func TestQueryListsOnlyItsPeriod(t *testing.T) {
 
 func TestFileOutsideTheDirectoriesIsListedOnce(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range []string{"day=a.parquet", "day=a.parquet.parquet"} {
+	for _, name := range []string{"month=a.parquet", "month=a.parquet.parquet"} {
 		check(t, faultyDirectory(dir).Create(t.Context(), name, writeRows(rowset.Rows{{Time: table.NewTimestamp(noon)}})))
 	}
 	total, err := table.Count(t.Context(), openReadOnly(t, dir, nil), table.Filter{Since: noon})

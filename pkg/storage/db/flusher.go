@@ -37,7 +37,7 @@ type flusher struct {
 	files    *fileStore
 	lock     *bucketLock
 	viewer   *viewer
-	days     *uncompactedDays
+	periods  *uncompactedPeriods
 	receipts *receiptLog
 
 	// segmentClosed tells the flush loop that a segment is waiting for its flush.
@@ -248,7 +248,7 @@ func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 
 	plans, err := block.PlanFlush(ctx, rows, f.options.TeamBy, rows.ID)
 	if err == nil {
-		f.days.add(plans)
+		f.periods.add(plans)
 		err = f.writePlans(ctx, rows, plans)
 	}
 	// If a corrupt row was quarantined, the segment's ID has changed, and the flush must start over.

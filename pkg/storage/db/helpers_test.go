@@ -237,7 +237,7 @@ func readBucket(t testing.TB, bucket objstore.Bucket, prefix string) map[string]
 
 func flushedRows(t testing.TB, dir string) []*table.Exchange {
 	t.Helper()
-	return slices.Concat(slices.Collect(maps.Values(readFiles(t, dir, block.DayPrefix)))...)
+	return slices.Concat(slices.Collect(maps.Values(readFiles(t, dir, block.MonthPrefix)))...)
 }
 
 // readTree returns the content of every file under a directory, by its relative path.

@@ -75,7 +75,7 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			check(t, objstore.NewDirectory(dir, fsync.None{}).Create(t.Context(), "day=2026-12-21/forged.parquet",
+			check(t, objstore.NewDirectory(dir, fsync.None{}).Create(t.Context(), "month=2026-12/forged.parquet",
 				func(w io.Writer) error {
 					_, err := w.Write(forged)
 					return err

@@ -21,7 +21,7 @@ import (
 )
 
 // movedFiles lists, for error messages, the files that an operator must move to change a table's location.
-const movedFiles = "requests, scores/day=* and _journal"
+const movedFiles = "requests, scores/month=* and _journal"
 
 var (
 	// ErrOwned means that the bucket belongs to another table.
@@ -63,11 +63,11 @@ func (db *DB) checkLocation() error {
 		return fmt.Errorf("check that the files of %s have been moved: %w", from.Bucket, err)
 	}
 	// Require data files too, because an earlier start at this location may have created the owner file.
-	days, err := db.exchanges.files.days(ctx)
+	months, err := db.exchanges.files.months(ctx)
 	if err != nil {
 		return err
 	}
-	if owner != saved.ownerName(to) || len(days) == 0 {
+	if owner != saved.ownerName(to) || len(months) == 0 {
 		return fmt.Errorf("%w: they are in %s. Start with that --bucket, or move %s, and then %s, from there to %s. "+
 			"To leave the rows behind, %s",
 			ErrMoved, from.Bucket, movedFiles, objstore.OwnerName, cmp.Or(to.Bucket, db.options.Dir), override)
@@ -79,8 +79,8 @@ func (db *DB) checkLocation() error {
 // volume, even if they were copied to the bucket, because erasures would miss the local files.
 func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 	volume := objstore.NewDirectory(db.options.Dir, db.options.Syncer)
-	blocks, blocksErr := volume.List(ctx, block.DayPrefix)
-	scores, scoresErr := volume.Scores().List(ctx, block.DayPrefix)
+	blocks, blocksErr := volume.List(ctx, block.MonthPrefix)
+	scores, scoresErr := volume.Scores().List(ctx, block.MonthPrefix)
 	journal, journalErr := volume.Journal().List(ctx, "")
 	if err := errors.Join(blocksErr, scoresErr, journalErr); err != nil {
 		return fmt.Errorf("list the files in %s: %w", db.options.Dir, err)
@@ -114,14 +114,14 @@ func (db *DB) AcquireOwnership(ctx context.Context) error {
 	if saved.Location == db.options.Location {
 		return db.acquireBucket(ctx, saved)
 	}
-	days, err := db.exchanges.files.days(ctx)
+	months, err := db.exchanges.files.months(ctx)
 	if err != nil {
 		return err
 	}
 	if err := db.acquireBucket(ctx, saved); err != nil {
 		return err
 	}
-	if len(days) == 0 && db.exchanges.head.Stats().UnflushedRows == 0 {
+	if len(months) == 0 && db.exchanges.head.Stats().UnflushedRows == 0 {
 		return nil
 	}
 	return db.recordLocation()

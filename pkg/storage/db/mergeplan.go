@@ -9,18 +9,19 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // tierWidth is how many files of one tier trigger a merge while their day still receives rows. Tier 0 holds the files
-// of fewer than 16 segments, tier 1 those of fewer than 256, and so on. A row is rewritten once for each tier, and once
-// more when its day is over and receives no more rows.
+// of fewer than 16 flushes, tier 1 those of fewer than 256, and so on. A row is rewritten once for each tier, once more
+// when its day is over and receives no more rows, and a last time when its month is.
 const tierWidth = 16
 
 // maxMerge bounds the total size of the inputs of one merge.
 var maxMerge = extent{
 	// The number of files is bounded because each input stays open, with its footer in memory.
-	files:    64,
-	segments: block.MaxSegments,
+	files:   64,
+	flushes: block.MaxFlushes,
 	// The rows are bounded because a merge and a query keep a few numbers in memory for each row of a file.
 	rows:  1 << 19,
 	bytes: 256 << 20,
@@ -28,23 +29,32 @@ var maxMerge = extent{
 	rawBytes: 4 << 30,
 }
 
+// maxMultiDayBytes bounds the inputs of a merge across midnight, because retention rewrites its result once for each day.
+const maxMultiDayBytes = 32 << 20
+
 type extent struct {
-	files, segments, rows int
-	bytes, rawBytes       int64
+	files, flushes, rows int
+	bytes, rawBytes      int64
+	times                table.TimeRange
 }
 
 func (e extent) plus(other extent) extent {
 	return extent{
 		files:    e.files + other.files,
-		segments: e.segments + other.segments,
+		flushes:  e.flushes + other.flushes,
 		rows:     e.rows + other.rows,
 		bytes:    e.bytes + other.bytes,
 		rawBytes: e.rawBytes + other.rawBytes,
+		times:    table.TimeRange{Min: min(e.times.Min, other.times.Min), Max: max(e.times.Max, other.times.Max)},
 	}
 }
 
 func (e extent) fitsMerge() bool {
-	return e.files <= maxMerge.files && e.segments <= maxMerge.segments && e.rows <= maxMerge.rows &&
+	crossesMidnight := !e.times.Min.Time().Truncate(oneDay).Equal(e.times.Max.Time().Truncate(oneDay))
+	if crossesMidnight && e.bytes > maxMultiDayBytes {
+		return false
+	}
+	return e.files <= maxMerge.files && e.flushes <= maxMerge.flushes && e.rows <= maxMerge.rows &&
 		e.bytes <= maxMerge.bytes && e.rawBytes <= maxMerge.rawBytes
 }
 
@@ -56,23 +66,24 @@ type candidate struct {
 
 func (c candidate) extent() extent {
 	return extent{
-		files: 1, segments: c.name.NumSegments(), rows: c.size.Rows, bytes: c.size.Bytes, rawBytes: c.size.RawBytes,
+		files: 1, flushes: c.name.NumFlushes(), rows: c.size.Rows, bytes: c.size.Bytes, rawBytes: c.size.RawBytes,
+		times: c.name.TimeRange(),
 	}
 }
 
 func (c candidate) tier() int {
 	tier := 0
-	for count := c.name.NumSegments(); count >= tierWidth; count /= tierWidth {
+	for count := c.name.NumFlushes(); count >= tierWidth; count /= tierWidth {
 		tier++
 	}
 	return tier
 }
 
-// planMerges returns the inputs of the merges that are due among the blocks of one day. Each merge takes two or more
-// files of one partition, and no file is in two merges. Their outputs may be merged again by the next plan.
+// planMerges returns the inputs of the merges that are due among the blocks of one day or month. Each merge takes two
+// or more files of one partition, and no file is in two merges. Their outputs may be merged again by the next plan.
 //
-// A day is settled once it is over and receives no more rows. All files of a partition are then merged, up to maxMerge.
-// Until then, files are merged only when their tier holds tierWidth of them.
+// A period is settled once it is over and receives no more rows. All files of a partition are then merged, up to
+// maxMerge. Until then, files are merged only when their tier holds tierWidth of them.
 func planMerges(candidates []candidate, isSettled bool) [][]file {
 	type groupKey struct {
 		partition string
@@ -117,7 +128,7 @@ func pack(candidates []candidate) [][]file {
 		if i < 0 {
 			i = len(merges)
 			merges = append(merges, nil)
-			extents = append(extents, extent{})
+			extents = append(extents, extent{times: c.name.TimeRange()})
 		}
 		merges[i] = append(merges[i], c.file)
 		extents[i] = extents[i].plus(c.extent())

@@ -22,6 +22,8 @@ type fileGroup struct {
 	namespace string
 	segments  int
 	size      block.Size
+	// isDaily gives each file its own day.
+	isDaily bool
 }
 
 func newCandidates(t *testing.T, groups []fileGroup) (candidates []candidate, numbers map[file]int) {
@@ -33,9 +35,13 @@ func newCandidates(t *testing.T, groups []fileGroup) (candidates []candidate, nu
 				merged = fmt.Sprintf("m%04d.", group.segments)
 			}
 			number := len(candidates) + 1
+			day := 21
+			if group.isDaily {
+				day = number
+			}
 			name, err := block.ParseName(fmt.Sprintf(
-				"day=2026-12-21/%smodels.%s120000-120000.00000000-0000-7000-8000-%012d.parquet",
-				group.namespace, merged, number))
+				"month=2026-12/%smodels.%s%02dT120000-%02[3]dT120000.00000000-0000-7000-8000-%012d.parquet",
+				group.namespace, merged, day, number))
 			check(t, err)
 			candidates = append(candidates, candidate{file: file{name: name}, size: group.size})
 			numbers[file{name: name}] = number
@@ -99,9 +105,15 @@ func TestPlanMerges(t *testing.T) {
 			isSettled: true,
 			want:      []string{"2-3"},
 		},
-		"settled: files": {files: []fileGroup{{count: 66}}, isSettled: true, want: []string{"1-64", "65-66"}},
+		"a month: 32 MiB": {
+			files:     []fileGroup{{count: 31, size: mebibytes(2), isDaily: true}},
+			isSettled: true,
+			want:      []string{"1-16", "17-31"},
+		},
+		"a month: large days stay": {files: []fileGroup{{count: 3, size: mebibytes(17), isDaily: true}}, isSettled: true},
+		"settled: files":           {files: []fileGroup{{count: 66}}, isSettled: true, want: []string{"1-64", "65-66"}},
 		"settled: segments": {
-			files:     []fileGroup{{count: 3, segments: block.MaxSegments / 2}},
+			files:     []fileGroup{{count: 3, segments: block.MaxFlushes / 2}},
 			isSettled: true,
 			want:      []string{"1-2"},
 		},

@@ -32,6 +32,11 @@ import (
 
 var modelSeeds = flag.Int("model-seeds", 6, "number of random histories that TestModel tries")
 
+// newYear is the time of the simulation. Its exchanges are of that day and the two before, across the end of a month.
+var newYear = time.Date(2027, time.January, 1, 12, 0, 0, 0, time.UTC)
+
+func atNewYear() time.Time { return newYear }
+
 // TestModel compares the table with a slice in memory, under random operations. Any operation can meet a failing
 // bucket, a failing fsync or a power failure. It is then repeated, as a sender or an operator would. In between, the
 // volume is lost, restored or copied, and all events are delivered again.
@@ -69,7 +74,7 @@ func TestModel(t *testing.T) {
 type model struct {
 	exchanges []modelExchange
 	seen      []table.Digest
-	// erasedUsers lose their events from before noon. orphaned has the IDs of exchanges that were erased while pending.
+	// erasedUsers lose their events from before newYear. orphaned has the IDs of exchanges that were erased while pending.
 	erasedUsers, orphaned []string
 }
 
@@ -84,7 +89,7 @@ func (m model) append(event *table.Event) model {
 	}
 	next := m
 	next.exchanges, next.seen = slices.Clone(m.exchanges), append(slices.Clone(m.seen), event.ID)
-	isLate := event.Time.Before(noon) && slices.Contains(m.erasedUsers, event.Exchange.UserID)
+	isLate := event.Time.Before(newYear) && slices.Contains(m.erasedUsers, event.Exchange.UserID)
 	if isLate || slices.Contains(m.orphaned, event.Exchange.CorrelationID) {
 		return next
 	}
@@ -172,7 +177,7 @@ type simulation struct {
 	specs   []exchangeSpec
 	history []string
 	merges  uint64
-	// oldestDay is how many days before noon new exchanges can be.
+	// oldestDay is how many days before newYear new exchanges can be.
 	oldestDay int
 
 	// firstSpec is the first exchange whose events are still sent.
@@ -295,7 +300,7 @@ func (s *simulation) chooseOperation() operation {
 func (s *simulation) appendOperation() operation {
 	if len(s.specs) == s.firstSpec || s.random.IntN(3) == 0 {
 		spec := numberedExchange(len(s.specs) + 1)
-		spec.time = spec.time.AddDate(0, 0, -s.random.IntN(s.oldestDay+1))
+		spec.time = spec.time.Add(newYear.Sub(noon)).AddDate(0, 0, -s.random.IntN(s.oldestDay+1))
 		spec.team = s.choose("risk", "search")
 		spec.user = s.choose("ada", "bob", "eve")
 		spec.request = "question-of-" + spec.user
@@ -306,17 +311,17 @@ func (s *simulation) appendOperation() operation {
 	}
 	spec := s.specs[max(len(s.specs)-1-int(2*s.random.ExpFloat64()), s.firstSpec)]
 	kind := bothKinds[s.random.IntN(2)]
-	if !slices.Contains(s.model.seen, spec.event(kind, noon).ID) {
-		s.delivered = append(s.delivered, func() *table.Event { return spec.event(kind, noon) })
+	if !slices.Contains(s.model.seen, spec.event(kind, newYear).ID) {
+		s.delivered = append(s.delivered, func() *table.Event { return spec.event(kind, newYear) })
 	}
 	return operation{
 		name: fmt.Sprint("append ", kind, " ", spec.id, " of ", spec.user),
-		call: func() error { return s.db.Append(s.t.Context(), spec.event(kind, noon)) },
-		want: s.model.append(spec.event(kind, noon)),
+		call: func() error { return s.db.Append(s.t.Context(), spec.event(kind, newYear)) },
+		want: s.model.append(spec.event(kind, newYear)),
 	}
 }
 
-// compactOperation merges the files of the days before noon's.
+// compactOperation merges the files of the days before newYear's, which are in a month that has ended.
 func (s *simulation) compactOperation() operation {
 	call := func() error {
 		before := s.db.exchanges.compactor.merges.Load()
@@ -330,10 +335,10 @@ func (s *simulation) compactOperation() operation {
 			return
 		}
 		var partitions []string
-		for text := range readFiles(s.t, s.dir, block.DayPrefix) {
+		for text := range readFiles(s.t, s.dir, block.MonthPrefix) {
 			name, err := block.ParseName(text)
 			check(s.t, err)
-			if name.TimeRange().Max < table.NewTimestamp(noon.Add(-12*time.Hour)) && slices.Contains(partitions, name.Partition()) {
+			if name.TimeRange().Max < table.NewTimestamp(newYear.Add(-12*time.Hour)) && slices.Contains(partitions, name.Partition()) {
 				s.t.Fatalf("%s has several files", name.Partition())
 			}
 			partitions = append(partitions, name.Partition())
@@ -344,7 +349,7 @@ func (s *simulation) compactOperation() operation {
 
 // retentionOperation deletes the oldest of the three days. Its events are not sent again.
 func (s *simulation) retentionOperation() operation {
-	cutoff := noon.Add(-36 * time.Hour)
+	cutoff := newYear.Add(-36 * time.Hour)
 	call := func() error {
 		return s.db.exchanges.flusher.catchUpAndRewrite(s.t.Context(), func() error {
 			return s.db.exchanges.retention.deleteBefore(s.t.Context(), cutoff)
@@ -356,9 +361,9 @@ func (s *simulation) retentionOperation() operation {
 	return operation{name: "retention", call: call, want: want}
 }
 
-// bodyRetentionOperation removes the bodies of the rows before noon's day.
+// bodyRetentionOperation removes the bodies of the rows of the oldest day, or of the oldest two.
 func (s *simulation) bodyRetentionOperation() operation {
-	cutoff := noon.Add(-12 * time.Hour)
+	cutoff := newYear.Add(-12*time.Hour).AddDate(0, 0, -s.random.IntN(2))
 	call := func() error {
 		defer s.db.caches.purge()
 		return s.db.exchanges.retention.expireBodiesBefore(s.t.Context(), cutoff)
@@ -471,7 +476,7 @@ func (s *simulation) replaceVolume(backup string) {
 	}
 	removals, err := s.db.Removals(s.t.Context())
 	check(s.t, err)
-	if backup == "" && !slices.Contains(removals[table.RemovedWithVolume], formatDay(noon)) {
+	if backup == "" && !slices.Contains(removals[table.RemovedWithVolume], formatDay(newYear)) {
 		s.t.Fatalf("got the removals %v, want the day of the lost volume", removals)
 	}
 
@@ -486,7 +491,7 @@ func (s *simulation) runCopy() {
 	dir := s.t.TempDir()
 	copyVolume(s.t, s.backup, dir)
 	s.hasOtherVolumes = true
-	copied := openTable(s.t, Options{Dir: dir, Bucket: s.bucket, Now: atNoon})
+	copied := openTable(s.t, Options{Dir: dir, Bucket: s.bucket, Now: atNewYear})
 	// After the loss of a volume, the backup no longer owns the bucket.
 	if err := copied.Close(); !errors.Is(err, ErrOwned) {
 		check(s.t, err)
@@ -505,13 +510,13 @@ func (s *simulation) isSplit(row string) bool {
 	return len(slices.DeleteFunc(slices.Clone(s.model.exchanges), isOther)) > 1
 }
 
-// checkMissing compares the counts with the events that were delivered. The clock stands at noon, so the events of
-// earlier days are below the watermark, and the events of noon's day are not.
+// checkMissing compares the counts with the events that were delivered. The clock stands at newYear, so the events of
+// earlier days are below the watermark, and the events of newYear's day are not.
 func (s *simulation) checkMissing() {
 	var highest, highestOld, deliveredOld uint64
 	for _, event := range s.delivered {
 		highest = max(highest, event().Sequence)
-		if event().Time.Before(noon) {
+		if event().Time.Before(newYear) {
 			highestOld = max(highestOld, event().Sequence)
 		}
 	}
@@ -525,7 +530,7 @@ func (s *simulation) checkMissing() {
 	// gap before it.
 	if highestOld > 0 {
 		bySequence := func(a, b func() *table.Event) int { return int(a().Sequence) - int(b().Sequence) }
-		if lowest := slices.MinFunc(s.delivered, bySequence)(); !lowest.Time.Before(noon) {
+		if lowest := slices.MinFunc(s.delivered, bySequence)(); !lowest.Time.Before(newYear) {
 			wantMissing -= lowest.Sequence - 1
 		}
 	}
@@ -585,7 +590,7 @@ func (s *simulation) restart() {
 	options := Options{
 		TeamBy:       s.choose("", "team"),
 		SegmentBytes: int64(200 << s.random.IntN(5)),
-		Now:          atNoon,
+		Now:          atNewYear,
 	}
 	s.history = append(s.history, fmt.Sprintf("  open team-by=%s segment-bytes=%d", options.TeamBy, options.SegmentBytes))
 	check(s.t, s.start(options))

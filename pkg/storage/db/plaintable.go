@@ -125,19 +125,19 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 	t.executor.Cache = files.caches.summaries
 	t.executor.OnUnreadable = config.onUnreadable
 
-	days := &uncompactedDays{state: t.state, logger: options.Logger, flushedAt: make(map[string]time.Time)}
+	periods := &uncompactedPeriods{state: t.state, logger: options.Logger, flushedAt: make(map[calendarPeriod]time.Time)}
 	t.purger = &versionPurger{head: h, files: files, state: t.state, logger: options.Logger}
 	t.flusher = &flusher{
-		options: options, head: h, files: files, lock: t.lock, viewer: t.viewer, days: days, receipts: t.receipts,
+		options: options, head: h, files: files, lock: t.lock, viewer: t.viewer, periods: periods, receipts: t.receipts,
 		segmentClosed:  segmentClosed,
 		hasResumedRows: h.Stats().UnflushedRows > 0,
 		importErasures: config.importErasures,
 		attempts:       make(map[uuid.UUID]map[block.Name]bool),
 	}
 	t.compactor = &compactor{
-		options: options, head: h, files: files, lock: t.lock, flusher: t.flusher, purger: t.purger, days: days,
+		options: options, head: h, files: files, lock: t.lock, flusher: t.flusher, purger: t.purger, periods: periods,
 		origin:   snapshot.Segments[len(snapshot.Segments)-1].ID,
-		sizes:    make(map[string]map[objstore.Object]block.Size),
+		sizes:    make(map[calendarPeriod]map[objstore.Object]block.Size),
 		refused:  make(map[objstore.Object]bool),
 		retries:  make(map[block.Name]retry),
 		unpurged: make(map[string]time.Time),
@@ -191,6 +191,7 @@ func (t *plainTable) run(ctx context.Context) {
 
 // cleanUp deletes expired rows and bodies, and retries the purges that have failed, as under Object Lock.
 func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
+	defer t.retention.reportUnreadable()
 	err := t.flusher.catchUpAndRewrite(ctx, func() error {
 		var retentionErr error
 		if days := t.options.RetentionDays; days > 0 {

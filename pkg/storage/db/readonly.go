@@ -109,7 +109,7 @@ func (r *Reader) checkExists(dir string) error {
 		return nil
 	}
 	// The listing needs no deadline here, because a bucket sets its own.
-	directories, err := r.files.bucket.ListDirectories(context.Background(), block.DayPrefix)
+	directories, err := r.files.bucket.ListDirectories(context.Background(), block.MonthPrefix)
 	if err != nil {
 		return fmt.Errorf("list the bucket: %w", err)
 	}
@@ -123,9 +123,9 @@ func (r *Reader) checkExists(dir string) error {
 		}
 	}
 	if dir == "" {
-		return fmt.Errorf("inference table %w: the bucket has no requests/day=DATE/*.parquet files", table.ErrNotFound)
+		return fmt.Errorf("inference table %w: the bucket has no requests/month=YYYY-MM/*.parquet files", table.ErrNotFound)
 	}
-	return fmt.Errorf("inference table %w: %s has neither a head nor files in requests/day=*", table.ErrNotFound, dir)
+	return fmt.Errorf("inference table %w: %s has neither a head nor files in requests/month=*", table.ErrNotFound, dir)
 }
 
 // takeView returns the head and the blocks for a query. Another process may flush meanwhile, so takeView lists the

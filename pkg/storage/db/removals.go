@@ -177,8 +177,8 @@ func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, 
 	}
 	var times []table.Timestamp
 	for _, r := range removals {
-		if day, hasDay := r.file.name.Day(); hasDay {
-			times = append(times, table.NewTimestamp(day))
+		if days := r.file.name.Days(); len(days) == 1 {
+			times = append(times, table.NewTimestamp(days[0]))
 			continue
 		}
 		opened, err := files.openFresh(ctx, r.file)

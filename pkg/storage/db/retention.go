@@ -9,16 +9,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // retentionEnforcer deletes the days before a cutoff, or only their bodies. retentionScheduler chooses the day.
@@ -32,6 +32,10 @@ type retentionEnforcer struct {
 	logger  *zap.Logger
 	// recordExpiry receives the days that are about to be deleted. It may be nil.
 	recordExpiry dayRecorder
+
+	// skipped collects the files that the running clean-up cannot read. numUnreadable counts those of the last one.
+	skipped       table.UnreadableFiles
+	numUnreadable atomic.Int64
 }
 
 // deleteBefore deletes all data from before a midnight, and needs the rewrite lock. Every step runs even if an earlier
@@ -60,72 +64,58 @@ func (r *retentionEnforcer) flushExpired(ctx context.Context, isExpired, isDropp
 	return err
 }
 
+// deleteFiles deletes the files whose whole period has expired, without reading them. It then rewrites the files that
+// also span later days.
 func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	files, err := r.purger.listSettled(ctx, isExpired.TimeRange(), allTeams())
 	if err != nil {
 		return err
 	}
+	isPartlyExpired := func(name block.Name) bool { return !isExpired.TimeRange().Contains(name.TimeRange()) }
+	var expired []file
+	var days []string
+	for _, f := range files {
+		if !isPartlyExpired(f.name) {
+			expired = append(expired, f)
+			for _, midnight := range f.name.Days() {
+				days = append(days, formatDay(midnight))
+			}
+		}
+	}
+	if r.recordExpiry != nil {
+		if err := r.recordExpiry(ctx, days); err != nil {
+			return err
+		}
+	}
 
 	var errs []error
-	// wholeFiles are deleted. mixedFiles belong to no day, so only their expired rows are removed.
-	var wholeFiles, mixedFiles []removal
-	for _, f := range files {
-		if _, hasDay := f.name.Day(); hasDay {
-			if f.name.MayMatch(isExpired) {
-				wholeFiles = append(wholeFiles, removal{file: f})
-			}
-			continue
-		}
-		rows, err := r.selectExpired(ctx, f, isExpired)
-		if err != nil {
-			errs = append(errs, r.skipUnreadable(err))
-		} else if len(rows) > 0 {
-			mixedFiles = append(mixedFiles, removal{file: f, rows: rows})
-		}
-	}
-
-	all := slices.Concat(mixedFiles, wholeFiles)
-	if err := r.recordExpiry.recordRemovals(ctx, r.files, all); err != nil {
-		return err
-	}
-	changing := affectedFiles(all)
-	scheduleErr := r.purger.schedule(changing)
-	for _, expired := range wholeFiles {
-		if err := r.files.delete(ctx, expired.file); err != nil {
-			errs = append(errs, fmt.Errorf("delete %s: %w", expired.file.name, err))
+	scheduleErr := r.purger.schedule(expired)
+	for _, f := range expired {
+		if err := r.files.delete(ctx, f); err != nil {
+			errs = append(errs, fmt.Errorf("delete %s: %w", f.name, err))
 		}
 	}
 	if isVolumeFull(scheduleErr) {
 		// Try again to record the files for a purge, now that the deletions have freed disk space.
-		scheduleErr = r.purger.schedule(changing)
+		scheduleErr = r.purger.schedule(expired)
 	}
-	for _, mixed := range mixedFiles {
-		errs = append(errs, r.skipUnreadable(mixed.apply(ctx, r.files)))
+	if len(expired) < len(files) {
+		job := r.eraser.newJob(eraseTarget{matcher: isExpired, includes: isPartlyExpired, recordDays: r.recordExpiry})
+		errs = append(errs, job.eraseFiles(ctx))
+		r.skipped.Add(job.skipped...)
 	}
 	return errors.Join(scheduleErr, summarize(errs))
-}
-
-// selectExpired returns the expired rows of a file. It bypasses the cache, which may hold an older version.
-func (r *retentionEnforcer) selectExpired(
-	ctx context.Context, f file, isExpired *rowfilter.Matcher,
-) (rowset.Selection, error) {
-	opened, err := r.files.openFresh(ctx, f)
-	if err != nil {
-		return nil, err
-	}
-	defer opened.Close()
-	return isExpired.Select(ctx, opened, rowset.AllRows(opened))
 }
 
 func isVolumeFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// skipUnreadable logs the error of an unreadable file and returns nil, because a retry cannot help.
-func (r *retentionEnforcer) skipUnreadable(err error) error {
-	if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-		r.logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
-		return nil
+// reportUnreadable ends a clean-up. An unreadable file is no error, because only the operator can mend it.
+func (r *retentionEnforcer) reportUnreadable() {
+	for _, file := range r.skipped {
+		r.logger.Warn("cannot apply retention to a file, so its expired rows or bodies remain", zap.Error(file))
 	}
-	return err
+	r.numUnreadable.Store(int64(len(r.skipped)))
+	r.skipped = nil
 }

@@ -8,10 +8,14 @@ package db
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // retentionScheduler decides when old data is deleted, and up to which day. Calls of its methods must not be concurrent.
@@ -58,17 +62,44 @@ func (s *retentionScheduler) ensureTrustedTime(ctx context.Context, now time.Tim
 	if !s.clock.current().Trusted.IsZero() {
 		return nil
 	}
-	days, err := s.files.days(ctx)
+	trusted := now
+	newestDay, exists, err := s.findNewestDay(ctx)
 	if err != nil {
 		return err
 	}
-	trusted := now
-	if len(days) > 0 && days[len(days)-1].Max.Time().Before(now) {
-		trusted = days[len(days)-1].Max.Time()
+	if end := newestDay.AddDate(0, 0, 1).Add(-time.Microsecond); exists && end.Before(now) {
+		trusted = end
 	}
 	s.clock.begin(trusted)
 	_ = s.clock.save() // A failure must not delay retention. joinTimer saves again, and reports it.
 	return nil
+}
+
+// findNewestDay returns the midnight of the newest day that the names of the files prove. A name that gives only a month
+// counts as that month's first day.
+func (s *retentionScheduler) findNewestDay(ctx context.Context) (midnight time.Time, exists bool, err error) {
+	months, err := s.files.months(ctx)
+	if err != nil {
+		return time.Time{}, false, err
+	}
+	for _, month := range slices.Backward(months) {
+		files, err := s.files.listFiles(ctx, month)
+		if err != nil {
+			return time.Time{}, false, fmt.Errorf("list the bucket: %w", err)
+		}
+		var proven []table.Timestamp
+		for _, f := range files {
+			if f.name.IsPartitioned() {
+				proven = append(proven, f.name.TimeRange().Max)
+			} else if f.name.TimeRange() == month {
+				proven = append(proven, month.Min)
+			}
+		}
+		if len(proven) > 0 {
+			return slices.Max(proven).Time().Truncate(oneDay), true, nil
+		}
+	}
+	return time.Time{}, false, nil
 }
 
 // reportRetentionDelay exports how long a clock jump holds retention back, and logs when such a delay begins.

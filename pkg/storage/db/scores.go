@@ -94,8 +94,8 @@ func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
 		return store, nil
 	}
 	invalidate(k.files.bucket)
-	days, err := k.files.days(ctx)
-	if err != nil || len(days) == 0 {
+	months, err := k.files.months(ctx)
+	if err != nil || len(months) == 0 {
 		return nil, err
 	}
 	return k.open()

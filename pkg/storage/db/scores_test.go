@@ -139,7 +139,7 @@ func TestJudgeReadsNoOldFiles(t *testing.T) {
 		old.time = noon.AddDate(0, 0, -1)
 		check(t, errors.Join(old.appendTo(t.Context(), db), db.Flush(t.Context()), db.Compact(t.Context())))
 		bucket.Before(func(op objstoretest.Op, name string) error {
-			if op == objstoretest.OpOpen && strings.HasPrefix(name, "day=2026-12-20") {
+			if op == objstoretest.OpOpen && strings.Contains(name, ".20T") {
 				t.Errorf("opened %s", name)
 			}
 			return nil

@@ -435,7 +435,7 @@ func compact(t *testing.T, dir, part string) {
 	bucket := objstore.NewDirectory(dir, fsync.None{})
 	var rows rowset.Rows
 	var location string
-	for name, exchanges := range readFiles(t, dir, block.DayPrefix) {
+	for name, exchanges := range readFiles(t, dir, block.MonthPrefix) {
 		if strings.Contains(name, part) {
 			rows = append(rows, exchanges...)
 			location = name

@@ -45,9 +45,8 @@ type serverStatus struct {
 	FlushedUntil time.Time `json:"flushed_until"`
 	// IsDrained means that the server has stopped, and has left no event on the volume.
 	IsDrained bool `json:"drained"`
-	// Outside lists the sorted day directories with blocks that are stored outside the catalog, where Trino cannot see
-	// them.
-	Outside []string `json:"outside,omitempty"`
+	// Outside lists the sorted days of the blocks that are stored outside the catalog, where Trino cannot see them.
+	Outside []calendarPeriod `json:"outside,omitempty"`
 }
 
 // serverTracker publishes this server's flush watermark, and reads the watermarks of the other servers. It also
@@ -189,7 +188,7 @@ func (s *serverTracker) write(ctx context.Context, status serverStatus) (err err
 	if err := s.removals.save(ctx); err != nil {
 		return err
 	}
-	// List after taking the flush watermark, so that each older row is in the catalog or in a listed directory.
+	// List after taking the flush watermark, so that each older row is in the catalog or on a listed day.
 	if status.Outside, err = s.listOutside(ctx); err != nil {
 		return err
 	}
@@ -209,7 +208,7 @@ func (s *serverTracker) write(ctx context.Context, status serverStatus) (err err
 	return nil
 }
 
-func (s *serverTracker) listOutside(ctx context.Context) (directories []string, err error) {
+func (s *serverTracker) listOutside(ctx context.Context) (days []calendarPeriod, err error) {
 	for _, bucket := range []objstore.Bucket{s.options.Bucket, s.options.Bucket.Scores()} {
 		catalog, isCatalog := bucket.(objstore.Catalog)
 		if !isCatalog {
@@ -221,11 +220,11 @@ func (s *serverTracker) listOutside(ctx context.Context) (directories []string, 
 		}
 		for _, object := range objects {
 			if name, err := block.ParseName(object.Name); err == nil {
-				directories = append(directories, name.Directory())
+				days = append(days, fileDays(name)...)
 			}
 		}
 	}
-	return sortedUnion(directories, nil), nil
+	return sortedUnion(days, nil), nil
 }
 
 // checkCatalog returns the oldest flush watermark of all servers: Trino sees every older row. It fails if a server has
@@ -243,8 +242,8 @@ func (s *serverTracker) checkCatalog(ctx context.Context, period table.TimeRange
 			return 0, fmt.Errorf("%w: the table server with --shard=%d has not published what it has flushed: "+
 				"start it with the same --bucket, or see its log", table.ErrUnavailable, shard)
 		}
-		for _, directory := range status.Outside {
-			if day := block.DirectoryTimes(directory); day.Overlaps(period) {
+		for _, outside := range status.Outside {
+			if day := outside.times(); day.Overlaps(period) {
 				return 0, fmt.Errorf("%w: Trino cannot see the files of %s that the table server with --shard=%d has "+
 					"found outside the catalog: choose a period without that day",
 					table.ErrUnavailable, formatDay(day.Intersect(period).Min.Time()), shard)

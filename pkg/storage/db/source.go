@@ -29,8 +29,8 @@ type source struct {
 	teamBy   string
 }
 
-func (s *source) Days(ctx context.Context) ([]table.TimeRange, error) {
-	return s.files.days(s.files.caches.listings.Attach(ctx))
+func (s *source) Periods(ctx context.Context) ([]table.TimeRange, error) {
+	return s.files.months(s.files.caches.listings.Attach(ctx))
 }
 
 func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (query.Snapshot, error) {

@@ -46,10 +46,10 @@ type state struct {
 	// UnsupportedPurges lists one example file for each reason why the bucket cannot purge at all.
 	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
 	Models            []table.Model `json:"models,omitempty"`
-	// UncompactedDays lists, sorted, the directories that may need a merge, such as "day=2026-12-21/".
-	UncompactedDays []string `json:"uncompacted_days,omitempty"`
-	// DaysWithoutBodies holds a hash of the file list of each day whose files were found to contain no bodies. Body
-	// retention skips such a day until its files change.
+	// Uncompacted lists, sorted, the days and months that may need a merge.
+	Uncompacted []calendarPeriod `json:"uncompacted,omitempty"`
+	// DaysWithoutBodies holds a hash of the files that end on one day, for each day on which those were found to contain
+	// no bodies. Body retention skips such files until their list changes.
 	DaysWithoutBodies []string `json:"days_without_bodies,omitempty"`
 	// ErasedAttributes lists, sorted, the names of the metadata attributes by which exchanges were erased.
 	ErasedAttributes []string `json:"erased_attributes,omitempty"`
@@ -126,7 +126,7 @@ func (f *stateFile) ensureOwner(now time.Time) error {
 	})
 }
 
-func sortedUnion(a, b []string) []string {
+func sortedUnion[T ~string](a, b []T) []T {
 	union := slices.Concat(a, b)
 	slices.Sort(union)
 	return slices.Compact(union)

@@ -15,52 +15,65 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 )
 
-// uncompactedDays tracks the days that this table has flushed to and not fully compacted, so that compaction lists no
-// others. A day is a directory name, such as "day=2026-12-21/". It is safe for concurrent use.
-type uncompactedDays struct {
+// uncompactedPeriods tracks the days and months that this table has flushed to and not fully compacted, so that
+// compaction lists no others. It is safe for concurrent use.
+type uncompactedPeriods struct {
 	state  *stateFile
 	logger *zap.Logger
 
 	mu sync.Mutex
-	// flushedAt holds the time of this process's last flush to each day.
-	flushedAt map[string]time.Time
+	// flushedAt holds the time of this process's last flush to each period.
+	flushedAt map[calendarPeriod]time.Time
 }
 
-// list returns the days that may need compaction, oldest first.
-func (u *uncompactedDays) list() []string {
-	return u.state.get().UncompactedDays
+// list returns the periods that may need compaction: the days, oldest first, and then the months.
+func (u *uncompactedPeriods) list() []calendarPeriod {
+	var days, months []calendarPeriod
+	for _, period := range u.state.get().Uncompacted {
+		if period.isMonth() {
+			months = append(months, period)
+		} else {
+			days = append(days, period)
+		}
+	}
+	return append(days, months...)
 }
 
-// add records the days that a flush is about to write to. It only logs a failure, so that a full volume can be flushed.
-func (u *uncompactedDays) add(plans []block.Plan) {
+// add records the periods that a flush is about to write to. It only logs a failure, so that a full volume can be
+// flushed.
+func (u *uncompactedPeriods) add(plans []block.Plan) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	var days []string
+	var periods []calendarPeriod
 	for _, plan := range plans {
-		days = append(days, plan.Name.Directory())
-		u.flushedAt[plan.Name.Directory()] = time.Now()
+		at := plan.Name.TimeRange().Min.Time()
+		periods = append(periods, newDay(at), newMonth(at))
+	}
+	for _, period := range periods {
+		u.flushedAt[period] = time.Now()
 	}
 
-	known := u.list()
-	if days = sortedUnion(known, days); len(days) == len(known) {
+	known := u.state.get().Uncompacted
+	if periods = sortedUnion(known, periods); len(periods) == len(known) {
 		return
 	}
-	if err := u.state.update(func(s *state) { s.UncompactedDays = days }); err != nil {
+	if err := u.state.update(func(s *state) { s.Uncompacted = periods }); err != nil {
 		u.logger.Warn("failed to record a new day for compaction", zap.Error(err))
 	}
 }
 
-// hasFlushSince reports whether this process has begun a flush to a day after since.
-func (u *uncompactedDays) hasFlushSince(day string, since time.Time) bool {
+// hasFlushSince reports whether this process has begun a flush to a period after since.
+func (u *uncompactedPeriods) hasFlushSince(period calendarPeriod, since time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.flushedAt[day].After(since)
+	return u.flushedAt[period].After(since)
 }
 
-func (u *uncompactedDays) remove(day string) error {
+func (u *uncompactedPeriods) remove(period calendarPeriod) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	delete(u.flushedAt, day)
-	days := slices.DeleteFunc(slices.Clone(u.list()), func(other string) bool { return other == day })
-	return u.state.update(func(s *state) { s.UncompactedDays = days })
+	delete(u.flushedAt, period)
+	return u.state.update(func(s *state) {
+		s.Uncompacted = slices.DeleteFunc(slices.Clone(s.Uncompacted), func(other calendarPeriod) bool { return other == period })
+	})
 }

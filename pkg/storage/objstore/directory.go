@@ -62,7 +62,7 @@ func (d *Directory) Scores() Bucket {
 
 // AcquireOwnership implements [Storage].
 func (d *Directory) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
-	if err := CheckNoneMisplaced(ctx, d.parent.listObjects); err != nil {
+	if err := CheckLayout(ctx, d.parent.listObjects); err != nil {
 		return "", err
 	}
 	owner, err := os.ReadFile(d.parent.path(OwnerName))
@@ -97,15 +97,20 @@ func (d *directoryBucket) Path(object Object) string {
 
 // List implements [Bucket]. A directory that does not exist is empty.
 func (d *directoryBucket) List(ctx context.Context, prefix string) ([]Object, error) {
-	if err := CheckNoneHidden(ctx, d.parent.listObjects); err != nil {
+	return d.ListFiltered(ctx, prefix, keepAll)
+}
+
+// ListFiltered implements [FilteredLister].
+func (d *directoryBucket) ListFiltered(ctx context.Context, prefix string, keep func(string) bool) ([]Object, error) {
+	if err := CheckLayout(ctx, d.parent.listObjects); err != nil {
 		return nil, err
 	}
-	return d.listObjects(ctx, prefix)
+	return d.listFiltered(prefix, keep)
 }
 
 // ListDirectories implements [Bucket].
 func (d *directoryBucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
-	if err := CheckNoneHidden(ctx, d.parent.listObjects); err != nil {
+	if err := CheckLayout(ctx, d.parent.listObjects); err != nil {
 		return nil, err
 	}
 	names, err := d.readDir("", prefix)

@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	name    = "day=2026-12-21/a.parquet"
-	sibling = "day=2026-12-21/b.parquet"
+	name    = "month=2026-12/a.parquet"
+	sibling = "month=2026-12/b.parquet"
 )
 
 func TestDirectory(t *testing.T) {
@@ -46,7 +46,7 @@ func TestDirectoryIsOwnerOnly(t *testing.T) {
 	must(t, err)
 
 	want := []string{
-		"table", "table/requests", "table/requests/day=2026-12-21", "table/requests/" + name,
+		"table", "table/requests", "table/requests/month=2026-12", "table/requests/" + name,
 		"table/sidenote-owner",
 	}
 	wantPaths(t, root, want...)
@@ -76,7 +76,7 @@ func TestDirectoryReadsChangeNothing(t *testing.T) {
 
 func TestDirectoryListsOnlyObjects(t *testing.T) {
 	root := t.TempDir()
-	for _, path := range []string{name, "head/a.log", "day=2026-12-21/notes.txt", ".tmp-A"} {
+	for _, path := range []string{name, "head/a.log", "month=2026-12/notes.txt", ".tmp-A"} {
 		writeFile(t, root, "requests/"+path)
 	}
 	objects, err := objstore.NewDirectory(root, fsync.None{}).List(t.Context(), "")
@@ -85,19 +85,12 @@ func TestDirectoryListsOnlyObjects(t *testing.T) {
 	}
 }
 
-func TestDirectoryRefusesMisplacedDays(t *testing.T) {
-	root := t.TempDir()
-	writeFile(t, root, name)
-	bucket := objstore.NewDirectory(root, fsync.None{})
-	objstoretest.WantMisplaced(t, bucket)
-
-	// With a copy, queries are complete, but an erasure would not be.
-	writeFile(t, root, "requests/"+name)
-	if _, err := bucket.AcquireOwnership(t.Context(), "me"); !errors.Is(err, objstore.ErrMisplaced) {
-		t.Errorf("got error %v, want ErrMisplaced", err)
-	}
-	if path := bucket.Path(objstoretest.MustFind(t, bucket, name)); path != "requests/"+name {
-		t.Errorf("got the path %s, want requests/%s", path, name)
+func TestDirectoryRefusesOtherLayouts(t *testing.T) {
+	for _, path := range []string{name, "day=2026-12-21/a.parquet", "requests/day=2026-12-21/a.parquet"} {
+		root := t.TempDir()
+		writeFile(t, root, path)
+		writeFile(t, root, "requests/"+name)
+		objstoretest.WantLayoutError(t, objstore.NewDirectory(root, fsync.None{}))
 	}
 }
 
@@ -106,7 +99,7 @@ func TestDirectoryRemovesEmptyDays(t *testing.T) {
 	bucket := objstore.NewDirectory(root, fsync.None{})
 	first, second := create(t, bucket, name, "old"), create(t, bucket, sibling, "old")
 	must(t, bucket.Delete(t.Context(), first))
-	wantPaths(t, root, "requests", "requests/day=2026-12-21", "requests/"+sibling)
+	wantPaths(t, root, "requests", "requests/month=2026-12", "requests/"+sibling)
 	must(t, bucket.Delete(t.Context(), second))
 	wantPaths(t, root, "requests")
 }
@@ -134,8 +127,8 @@ func TestDirectoryListIsCompleteDuringDeletions(t *testing.T) {
 	writer, reader := objstore.NewDirectory(root, fsync.None{}), objstore.NewDirectory(root, fsync.None{})
 	var expired []objstore.Object
 	for n := range count {
-		expired = append(expired, create(t, writer, fmt.Sprintf("day=2025-01-%02d/%d.parquet", n/2, n), ""))
-		create(t, writer, fmt.Sprintf("day=2026-01-%02d/%d.parquet", n/2, n), "")
+		expired = append(expired, create(t, writer, fmt.Sprintf("month=2025-01-%02d/%d.parquet", n/2, n), ""))
+		create(t, writer, fmt.Sprintf("month=2026-01-%02d/%d.parquet", n/2, n), "")
 	}
 
 	deleted := make(chan error, 1)
@@ -148,8 +141,8 @@ func TestDirectoryListIsCompleteDuringDeletions(t *testing.T) {
 	}()
 	for done := false; !done; {
 		done = len(deleted) > 0
-		objects, err := reader.List(t.Context(), "day=")
-		kept := slices.DeleteFunc(objects, func(o objstore.Object) bool { return strings.HasPrefix(o.Name, "day=2025") })
+		objects, err := reader.List(t.Context(), "month=")
+		kept := slices.DeleteFunc(objects, func(o objstore.Object) bool { return strings.HasPrefix(o.Name, "month=2025") })
 		if err != nil || len(kept) != count {
 			t.Errorf("got %d of %d objects, %v", len(kept), count, err)
 		}

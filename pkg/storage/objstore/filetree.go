@@ -45,9 +45,15 @@ type fileTree struct {
 }
 
 func (t *fileTree) listObjects(_ context.Context, prefix string) ([]Object, error) {
+	return t.listFiltered(prefix, keepAll)
+}
+
+func keepAll(string) bool { return true }
+
+func (t *fileTree) listFiltered(prefix string, keep func(name string) bool) ([]Object, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	objects, err := t.appendObjects(nil, "", prefix)
+	objects, err := t.appendObjects(nil, "", prefix, keep)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +63,7 @@ func (t *fileTree) listObjects(_ context.Context, prefix string) ([]Object, erro
 
 // appendObjects appends the objects under dir, which is empty or ends in a slash. Another process can merge files
 // during the listing, so it rereads the directory until no new name appears.
-func (t *fileTree) appendObjects(objects []Object, dir, prefix string) ([]Object, error) {
+func (t *fileTree) appendObjects(objects []Object, dir, prefix string, keep func(string) bool) ([]Object, error) {
 	isVisited := make(map[string]bool)
 	for numVisited := -1; numVisited < len(isVisited); {
 		numVisited = len(isVisited)
@@ -71,8 +77,8 @@ func (t *fileTree) appendObjects(objects []Object, dir, prefix string) ([]Object
 			}
 			isVisited[name] = true
 			if strings.HasSuffix(name, "/") {
-				objects, err = t.appendObjects(objects, name, prefix)
-			} else {
+				objects, err = t.appendObjects(objects, name, prefix, keep)
+			} else if keep(name) {
 				objects, err = t.appendObject(objects, name)
 			}
 			if err != nil {

@@ -32,44 +32,35 @@ type Storage interface {
 	// Journal returns the journal of the table, the same one in each call. It does no I/O.
 	Journal() Journal
 	// AcquireOwnership makes candidate the owner of the storage if it has none, and returns the owner. The error
-	// matches [ErrMisplaced] if the table has any misplaced file.
+	// matches [ErrLayout] if the table has files of another layout.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
 	// TransferOwnership changes the owner to to, if it is from. It returns the resulting owner, or "" if there is none.
 	TransferOwnership(ctx context.Context, from, to string) (owner string, err error)
 }
 
-// ErrMisplaced means that a table has day= directories beside [RequestsName], where no query, retention or erasure
-// would reach their rows.
-var ErrMisplaced = errors.New("move the table's day= directories into requests/, " +
-	"or name the parent directory if this one is requests/ itself")
+// ErrLayout means that a table has files where no query, retention or erasure would reach their rows.
+var ErrLayout = errors.New("unsupported layout")
 
 // ListFunc lists objects like [Bucket.List], but from the table's root directory instead of requests/.
 type ListFunc func(ctx context.Context, prefix string) ([]Object, error)
 
-// CheckNoneMisplaced returns [ErrMisplaced] if a day= directory lies outside [RequestsName]. It fails even if the files
-// were also copied into [RequestsName], because an erasure would miss the ones outside.
-func CheckNoneMisplaced(ctx context.Context, list ListFunc) error {
-	misplaced, err := list(ctx, "day=")
-	if err == nil && len(misplaced) > 0 {
-		return fmt.Errorf("found %s: %w", misplaced[0].Name, ErrMisplaced)
-	}
-	return err
-}
+// CheckLayout returns [ErrLayout] for a month= directory outside [RequestsName], and for the day= directories of the
+// versions before 0.1.0.
+func CheckLayout(ctx context.Context, list ListFunc) error {
+	const oldRemedy = "versions before 0.1.0 wrote day= directories, and this one reads only month= directories: " +
+		"use a new, empty directory or prefix, and read the old files with the version that wrote them"
 
-// CheckNoneHidden returns [ErrMisplaced] if a file in a day= directory outside [RequestsName] has no copy inside, so
-// that a query would miss its rows.
-func CheckNoneHidden(ctx context.Context, list ListFunc) error {
-	misplaced, err := list(ctx, "day=")
-	if err != nil {
-		return err
-	}
-	for _, object := range misplaced {
-		copies, err := list(ctx, RequestsName+"/"+object.Name)
+	for _, layout := range []struct{ prefix, remedy string }{
+		{"month=", "move the month= directories into requests/, or name the parent directory if this is requests/ itself"},
+		{"day=", oldRemedy},
+		{RequestsName + "/day=", oldRemedy},
+	} {
+		found, err := list(ctx, layout.prefix)
 		if err != nil {
 			return err
 		}
-		if len(copies) == 0 {
-			return fmt.Errorf("found %s: %w", object.Name, ErrMisplaced)
+		if len(found) > 0 {
+			return fmt.Errorf("%w: found %s: %s", ErrLayout, found[0].Name, layout.remedy)
 		}
 	}
 	return nil

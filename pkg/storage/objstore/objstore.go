@@ -34,16 +34,16 @@ type Bucket interface {
 	// after they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict. If ctx comes from
 	// [ListingCache.Attach], the result can be as old as that cache allows.
 	//
-	// The error matches [ErrMisplaced] if a listing would miss files, also for ListDirectories.
+	// The error matches [ErrLayout] if a listing would miss files, also for ListDirectories.
 	//
 	// A listing is no snapshot. But if another process creates an object and then deletes one that sorts before it in the
 	// same directory, a listing has at least one of the two.
 	List(ctx context.Context, prefix string) ([]Object, error)
 	// ListDirectories returns the sorted top-level directories and objects that begin with prefix, such as
-	// "day=2026-12-21/". A directory may be empty, and its content does not affect the cost. prefix must not contain a
+	// "month=2026-12/". A directory may be empty, and its content does not affect the cost. prefix must not contain a
 	// slash.
 	ListDirectories(ctx context.Context, prefix string) ([]string, error)
-	// Path returns the name by which a user finds an object, such as "requests/day=2026-12-21/a.parquet". It does no I/O.
+	// Path returns the name by which a user finds an object, such as "requests/month=2026-12/a.parquet". It does no I/O.
 	Path(object Object) string
 	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. It is a
 	// table.UnreadableError if the object is listed but missing. The reader outlives ctx.
@@ -52,7 +52,7 @@ type Bucket interface {
 	// table.ErrConflict if the name is taken. That object is then durable too, so a retry may treat this as success.
 	// write may be called again, with another writer, after a failure.
 	Create(ctx context.Context, name string, write func(io.Writer) error) error
-	// Replace atomically replaces an object, which only an erasure does. The error matches table.ErrConflict if the object
+	// Replace atomically replaces an object, as erasure and retention do. The error matches table.ErrConflict if the object
 	// no longer has this version. write may read the object.
 	Replace(ctx context.Context, object Object, write func(io.Writer) error) error
 	// Delete deletes an object. It returns nil if the name does not exist, and an error that matches table.ErrConflict if
@@ -61,6 +61,12 @@ type Bucket interface {
 	// PurgeVersions deletes all data of a name except its current version, such as noncurrent versions, old snapshots and
 	// interrupted writes. The error says what remains and why. It is an [UnsupportedPurgeError] if no retry can help.
 	PurgeVersions(ctx context.Context, name string) error
+}
+
+// FilteredLister is a [Bucket] for which each listed object has a cost of its own, such as a system call.
+type FilteredLister interface {
+	// ListFiltered is like [Bucket.List], but only for the names that keep accepts.
+	ListFiltered(ctx context.Context, prefix string, keep func(name string) bool) ([]Object, error)
 }
 
 // UnsupportedPurgeError is a permanent failure of [Bucket.PurgeVersions]. Its text gives the reason and the remedy, but

@@ -65,7 +65,7 @@ func (a aggregation[T]) run(
 		return total, nil, err
 	}
 	planner.scansScores = a.scansScores
-	windows, err := planner.windows(ctx, planner.period, oldestFirst, maxWindowDays)
+	windows, err := planner.windows(ctx, planner.period, oldestFirst, maxWindowPeriods)
 	if err != nil {
 		return total, nil, err
 	}

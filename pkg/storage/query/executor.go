@@ -7,8 +7,8 @@ SPDX-License-Identifier: Apache-2.0
 // [rowset.RowSet], so it treats the head and the blocks alike. It knows storage only as a [Source] of partitions.
 //
 // A planner (planner.go) divides a query's period into windows of days. Each window gets a plan (plan.go): a compiled
-// filter, and the partitions of a snapshot that overlap it. Ordered queries begin with a window of one day, so they
-// list only the days that they reach. There are two ways to read a plan.
+// filter, and the partitions of a snapshot that overlap it. Ordered queries begin with a window of one month, so
+// they list only the months that they reach. There are two ways to read a plan.
 //
 // Ordered queries use late materialization. A merger (merge.go) opens partitions only when the order reaches their time
 // range, sorts the first matching rows of each open one (cursor.go), and merges these references. Select (select.go)

@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// maxWindowDays bounds the days whose partitions a query has in memory, and reads again if a file changes.
-	maxWindowDays = 32
+	// maxWindowPeriods bounds the source's periods whose partitions a query has in memory, and reads again if a file
+	// changes.
+	maxWindowPeriods = 3
 	// maxSnapshots bounds how often a query rereads the same days because their files have changed. A round of compaction
 	// moves hundreds of files.
 	maxSnapshots = 1000
@@ -39,8 +40,9 @@ type planner struct {
 	scansScores, fillsScores bool
 	unreadable               unreadableFiles
 
-	days    []table.TimeRange
-	hasDays bool
+	// sourcePeriods caches the result of Source.Periods.
+	sourcePeriods    []table.TimeRange
+	hasSourcePeriods bool
 }
 
 func (e *Executor) newPlanner(ctx context.Context, filter table.Filter) (*planner, error) {
@@ -62,35 +64,35 @@ func (e *Executor) newPlanner(ctx context.Context, filter table.Filter) (*planne
 }
 
 // windows divides a period into adjacent runs of days, called windows, in the given order. The first window spans
-// firstDays of the source's days, and each further window twice as many, up to maxWindowDays.
+// firstCount of the source's periods, and each further window twice as many, up to maxWindowPeriods. No window ends
+// within such a period, because a file that spans two windows is read twice.
 func (p *planner) windows(
-	ctx context.Context, period table.TimeRange, order direction, firstDays int,
+	ctx context.Context, period table.TimeRange, order direction, firstCount int,
 ) ([]table.TimeRange, error) {
-	isShort := period.Min > math.MinInt64 && period.Max < period.Min+table.Timestamp(firstDays)*day
-	if isShort {
+	if isShort := period.Min > math.MinInt64 && period.Max < period.Min+day; isShort {
 		return []table.TimeRange{period}, nil
 	}
-	if !p.hasDays {
-		days, err := p.executor.source.Days(ctx)
+	if !p.hasSourcePeriods {
+		listed, err := p.executor.source.Periods(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("list days: %w", err)
+			return nil, fmt.Errorf("list periods: %w", err)
 		}
-		p.days, p.hasDays = days, true
+		p.sourcePeriods, p.hasSourcePeriods = listed, true
 	}
 
-	days := slices.DeleteFunc(slices.Clone(p.days), func(d table.TimeRange) bool { return !period.Overlaps(d) })
-	slices.SortFunc(days, func(a, b table.TimeRange) int { return order.compare(a.Min, b.Min) })
+	stored := slices.DeleteFunc(slices.Clone(p.sourcePeriods), func(r table.TimeRange) bool { return !period.Overlaps(r) })
+	slices.SortFunc(stored, func(a, b table.TimeRange) int { return order.compare(a.Min, b.Min) })
 
 	var windows []table.TimeRange
-	for count := firstDays; count < len(days); count = min(2*count, maxWindowDays) {
-		window, lastDay := period, days[count-1]
+	for count := firstCount; count < len(stored); count = min(2*count, maxWindowPeriods) {
+		window, last := period, stored[count-1]
 		if order == oldestFirst {
-			window.Max, period.Min = lastDay.Max, lastDay.Max+1
+			window.Max, period.Min = last.Max, last.Max+1
 		} else {
-			window.Min, period.Max = lastDay.Min, lastDay.Min-1
+			window.Min, period.Max = last.Min, last.Min-1
 		}
 		windows = append(windows, window)
-		days = days[count:]
+		stored = stored[count:]
 	}
 	return append(windows, period), nil
 }
@@ -186,7 +188,7 @@ func collect[T any](
 	for _, period := range periods {
 		span = table.TimeRange{Min: min(span.Min, period.Min), Max: max(span.Max, period.Max)}
 	}
-	windows, err := p.windows(ctx, span.Intersect(p.period), newestFirst, maxWindowDays)
+	windows, err := p.windows(ctx, span.Intersect(p.period), newestFirst, maxWindowPeriods)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,8 @@ func dailyFiles(days int) []rowset.Rows {
 	return sets
 }
 
-func TestSelectWalksTheDaysInGrowingWindows(t *testing.T) {
+func TestSelectWalksThePeriodsInGrowingWindows(t *testing.T) {
+	threes := slices.Repeat([]int{3}, 32)
 	middle := &table.Position{Key: row("100", 50*daySeconds).Key()}
 	tests := []struct {
 		name        string
@@ -36,9 +37,9 @@ func TestSelectWalksTheDaysInGrowingWindows(t *testing.T) {
 		listed      []int
 	}{
 		{"newest rows", table.Query{Limit: 2}, 199, 198, []int{1}},
-		{"all rows", table.Query{}, 199, 0, []int{1, 2, 4, 8, 16, 32, 32, 5}},
+		{"all rows", table.Query{}, 199, 0, slices.Concat([]int{1, 2}, threes, []int{1})},
 		{"after a cursor", table.Query{After: middle, Limit: 3}, 99, 97, []int{1, 2}},
-		{"all rows, oldest first", table.Query{OldestFirst: true}, 0, 199, []int{5, 1, 2, 4, 8, 16, 32, 32}},
+		{"all rows, oldest first", table.Query{OldestFirst: true}, 0, 199, slices.Concat([]int{1, 1, 2}, threes)},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -25,7 +25,7 @@ func newRemoteSource() *remoteSource {
 	return &remoteSource{started: make(chan context.Context, 1), resumed: make(chan struct{})}
 }
 
-func (*remoteSource) Days(context.Context) ([]table.TimeRange, error) { return nil, nil }
+func (*remoteSource) Periods(context.Context) ([]table.TimeRange, error) { return nil, nil }
 
 func (s *remoteSource) Snapshot(context.Context, *rowfilter.Matcher) (Snapshot, error) {
 	return Snapshot{Partitions: []Partition{{

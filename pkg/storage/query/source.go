@@ -23,9 +23,9 @@ type Source interface {
 	// Snapshot returns partitions that together contain each matching exchange exactly once. The matcher is only a hint
 	// for omitting partitions: the executor applies it to all rows, and prunes by time itself.
 	Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (Snapshot, error)
-	// Days returns the days for which files exist, in any order. The executor uses them only to split a query into steps,
-	// so an incomplete or outdated list does not change results.
-	Days(ctx context.Context) ([]table.TimeRange, error)
+	// Periods returns the disjoint periods, such as months, into which the files are grouped, in any order. The executor
+	// uses them only to split a query into steps, so an incomplete or outdated list does not change results.
+	Periods(ctx context.Context) ([]table.TimeRange, error)
 }
 
 // Snapshot is the state of a table at one moment.

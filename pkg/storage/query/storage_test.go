@@ -119,7 +119,7 @@ func (s *storage) record(f *file, operation string) error {
 	return s.fail(f, operation)
 }
 
-func (s *storage) Days(context.Context) ([]table.TimeRange, error) {
+func (s *storage) Periods(context.Context) ([]table.TimeRange, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	days := make(map[table.TimeRange]bool)

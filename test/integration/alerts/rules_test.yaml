@@ -329,6 +329,19 @@ tests:
     eval_time: 62m
     exp_samples: [{labels: '{reason="malformed"}', value: 1}]
 
+- name: retention cannot read a file
+  interval: 1m
+  input_series:
+  - series: sidenote_table_retention_unreadable_files{server="table"}
+    values: 0x4 2x4
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRetentionBlocked", alertstate="firing"})
+    eval_time: 4m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRetentionBlocked", alertstate="firing"})
+    eval_time: 6m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+
 - name: a table server cannot be scraped
   interval: 1m
   input_series:

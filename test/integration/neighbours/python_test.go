@@ -160,7 +160,7 @@ func TestPythonGuideAgreesWithUsage(t *testing.T) {
 	}
 
 	// A merge writes its file before it deletes the old ones.
-	r.run(t, 0, "sh", "-ec", `for file in my-table/requests/day=*/*.parquet; do cp "$file" "$file.merged.parquet"; done`)
+	r.run(t, 0, "sh", "-ec", `for file in my-table/requests/month=*/*.parquet; do cp "$file" "$file.merged.parquet"; done`)
 	for _, library := range []string{"import pandas", "import duckdb"} {
 		got := parseTotals(t, r.run(t, 0, r.python, "-c", guideExample(t, pythonGuide, library)))
 		if diff := cmp.Diff(want, got); diff != "" {

@@ -13,7 +13,7 @@ import re
 import sys
 
 engine, table_dir, *queries = sys.argv[1:]
-file_pattern = table_dir + "/requests/day=*/*.parquet"
+file_pattern = table_dir + "/requests/month=*/*.parquet"
 
 # Each open_* function returns a function that runs a query and returns its rows. The engines are imported inside them,
 # because they are installed in different environments.

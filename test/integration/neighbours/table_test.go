@@ -150,7 +150,7 @@ func TestQueryEnginesReadLargePages(t *testing.T) {
 // largestRequestPage returns the uncompressed size in bytes of the largest page in the column request.
 func largestRequestPage(t *testing.T, tableDir string) int64 {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(tableDir, "requests", "day=*", "*.parquet"))
+	paths, err := filepath.Glob(filepath.Join(tableDir, "requests", "month=*", "*.parquet"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -353,7 +353,7 @@ func writeOlderSchemaFile(t *testing.T, tableDir string) {
 		CorrelationID: "older",
 	}}
 
-	partitionDir := filepath.Join(tableDir, "requests", "day=2026-12-20")
+	partitionDir := filepath.Join(tableDir, "requests", "month=2026-12")
 	if err := os.MkdirAll(partitionDir, 0o700); err != nil {
 		t.Fatal(err)
 	}

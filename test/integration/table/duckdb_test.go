@@ -52,6 +52,7 @@ func TestDocumentedQueries(t *testing.T) {
 	wantRows := [][]string{
 		nil, // The first block creates the view.
 		{"Hello Hi"},
+		{"5"},
 		{"2026-12-21 14:02:00 Hello Hi", "2026-12-21 14:03:00 What came? A kettle"},
 		{"risk 6 4", "search <nil> <nil>"},
 		{"2026-12-21 14:02:00 1 2 Hello", "2026-12-21 14:03:00 1 2 What came?"},

@@ -33,7 +33,7 @@ func TestRowsSurviveRewrite(t *testing.T) {
 	}
 	want := selectAll()
 
-	pattern := filepath.Join(server.dir, "requests", "day=2026-12-21", "*.parquet")
+	pattern := filepath.Join(server.dir, "requests", "month=2026-12", "*.parquet")
 	originals, err := filepath.Glob(pattern)
 	if err != nil {
 		t.Fatal(err)

@@ -182,7 +182,7 @@ func assertDisplayedWordsSearchable(
 // countRowsWithSQL counts the rows in the table's Parquet files that contain word in any column, ignoring case.
 func countRowsWithSQL(t *testing.T, db *sql.DB, tableDir, word string) int {
 	t.Helper()
-	query := "SELECT count(*) FROM '" + tableDir + "/requests/day=*/*.parquet' exchanges WHERE exchanges::VARCHAR ILIKE ?"
+	query := "SELECT count(*) FROM '" + tableDir + "/requests/month=*/*.parquet' exchanges WHERE exchanges::VARCHAR ILIKE ?"
 	var count int
 	if err := db.QueryRow(query, "%"+word+"%").Scan(&count); err != nil {
 		t.Fatalf("count rows containing %q: %v", word, err)

@@ -8,6 +8,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html"
 	"log"
@@ -55,7 +56,10 @@ var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 			"--since", t.chats.Start.Format(time.RFC3339), "--until", t.chats.End().Format(time.RFC3339)))
 	},
 	"page": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.inBucket, t.pageOfDay("the last day", 0), t.pageOfDay("an old day", 25))
+		return errors.Join(
+			t.serve(ctx, t.inBucket, t.pageOfDay("the last day", 0), t.pageOfDay("an old day", 25)),
+			t.serve(ctx, t.inDirectory, t.pageOfDay("the last day, in a directory", 0)),
+		)
 	},
 	// Most files have this word, so their indexes do not help.
 	"common": func(t *bucketTurn, ctx context.Context) error {

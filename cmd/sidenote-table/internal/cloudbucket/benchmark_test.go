@@ -42,7 +42,7 @@ func BenchmarkErase(b *testing.B) {
 			server.EnableVersioning()
 			bucket := openBucket(b, server.URL())
 			for i := range files {
-				name := fmt.Sprintf("%s%s/%d.parquet", block.DayPrefix, rowTime.Format(time.DateOnly), i)
+				name := fmt.Sprintf("%s%s/%d.parquet", block.MonthPrefix, rowTime.Format("2006-01"), i)
 				must(b, bucket.Create(b.Context(), name, objstore.WriteBytes(content.Bytes())))
 			}
 			database := openTable(b, b.TempDir(), bucket)

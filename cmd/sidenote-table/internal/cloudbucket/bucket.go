@@ -50,8 +50,8 @@ type Bucket struct {
 
 	// parent is the inference table's root directory, which holds the owner file and the journal.
 	parent *Bucket
-	// isNoneHidden is set on the parent bucket once checkNoneHidden has passed, so that the check is not repeated.
-	isNoneHidden atomic.Bool
+	// hasValidLayout is set on the parent bucket once checkLayout has passed, so that the check is not repeated.
+	hasValidLayout atomic.Bool
 
 	// changeMu makes checking a version and replacing or deleting it one step.
 	changeMu sync.Mutex
@@ -119,16 +119,15 @@ func (b *Bucket) Path(object objstore.Object) string {
 	return b.prefix + object.Name
 }
 
-// checkNoneHidden fails if a file in a day= directory outside requests/ has no copy inside requests/, where queries
-// look for it. Once the check has passed, it is not repeated.
-func (b *Bucket) checkNoneHidden(ctx context.Context) error {
-	if b.parent == nil || b.parent.isNoneHidden.Load() {
+// checkLayout calls [objstore.CheckLayout] until it has passed once.
+func (b *Bucket) checkLayout(ctx context.Context) error {
+	if b.parent == nil || b.parent.hasValidLayout.Load() {
 		return nil
 	}
-	if err := objstore.CheckNoneHidden(ctx, b.parent.listObjects); err != nil {
+	if err := objstore.CheckLayout(ctx, b.parent.listObjects); err != nil {
 		return err
 	}
-	b.parent.isNoneHidden.Store(true)
+	b.parent.hasValidLayout.Store(true)
 	return nil
 }
 
@@ -157,7 +156,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 }
 
 func (b *Bucket) listObjects(ctx context.Context, prefix string) ([]objstore.Object, error) {
-	if err := b.checkNoneHidden(ctx); err != nil {
+	if err := b.checkLayout(ctx); err != nil {
 		return nil, err
 	}
 	var objects []objstore.Object
@@ -179,7 +178,7 @@ func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, 
 }
 
 func (b *Bucket) listDirectories(ctx context.Context, prefix string) ([]string, error) {
-	if err := b.checkNoneHidden(ctx); err != nil {
+	if err := b.checkLayout(ctx); err != nil {
 		return nil, err
 	}
 	var directories []string
@@ -332,7 +331,7 @@ func includeSnapshots(as func(any) bool) error {
 
 // AcquireOwnership implements objstore.Storage.
 func (s *Storage) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
-	if err := objstore.CheckNoneMisplaced(ctx, s.parent.List); err != nil {
+	if err := s.checkLayout(ctx); err != nil {
 		return "", err
 	}
 	owner, err := s.parent.ReadAll(ctx, objstore.OwnerName)

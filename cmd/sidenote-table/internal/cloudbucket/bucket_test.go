@@ -27,7 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-const name = "day=2026-12-21/a.parquet"
+const name = "month=2026-12/a.parquet"
 
 func TestS3(t *testing.T) {
 	objstoretest.Suite{NewBucket: func(t *testing.T) objstore.Storage {
@@ -74,19 +74,19 @@ func TestURLNamesTheDirectory(t *testing.T) {
 	}
 }
 
-func TestMisplacedDaysAreRefused(t *testing.T) {
+func TestMisplacedMonthsAreRefused(t *testing.T) {
 	server := s3test.Start(t)
 	create(t, openBucket(t, server.URL()), name, []byte("exchanges"))
-	objstoretest.WantMisplaced(t, openBucket(t, server.URL()+"&prefix=requests"))
+	objstoretest.WantLayoutError(t, openBucket(t, server.URL()+"&prefix=requests"))
 }
 
 func TestListHasAllPages(t *testing.T) {
 	const count = 1001
 	bucket := openBucket(t, "mem://")
 	for n := range count {
-		must(t, bucket.Create(t.Context(), fmt.Sprintf("day=2026-12-21/%d.parquet", n), objstore.WriteBytes(nil)))
+		must(t, bucket.Create(t.Context(), fmt.Sprintf("month=2026-12/%d.parquet", n), objstore.WriteBytes(nil)))
 	}
-	if objects, err := bucket.List(t.Context(), "day="); len(objects) != count || err != nil {
+	if objects, err := bucket.List(t.Context(), "month="); len(objects) != count || err != nil {
 		t.Errorf("got %d objects, %v, want %d", len(objects), err, count)
 	}
 }
@@ -174,7 +174,7 @@ func TestOutageIsUnavailable(t *testing.T) {
 	defer reader.Close()
 
 	write := objstore.WriteBytes([]byte("new"))
-	errs := map[string]error{"upload": bucket.Create(t.Context(), "day=2026-12-21/b.parquet", func(w io.Writer) error {
+	errs := map[string]error{"upload": bucket.Create(t.Context(), "month=2026-12/b.parquet", func(w io.Writer) error {
 		server.Down.Store(true)
 		return write(w)
 	})}
@@ -244,7 +244,7 @@ func TestPurgeVersions(t *testing.T) {
 		if got := server.CountVersions(name) - 2; got != step.wantVersions {
 			t.Errorf("%s: got %d versions, want %d", step.name, got, step.wantVersions)
 		}
-		if objects, err := bucket.List(t.Context(), "day="); len(objects) != step.wantListed || err != nil {
+		if objects, err := bucket.List(t.Context(), "month="); len(objects) != step.wantListed || err != nil {
 			t.Errorf("%s: got %v, %v, want %d objects", step.name, objects, err, step.wantListed)
 		}
 	}

@@ -34,7 +34,7 @@ func TestErasureReportsVersionsThatOthersLeft(t *testing.T) {
 	database := openTable(t, t.TempDir(), bucket)
 	addRows(t, database, "one", "two")
 	must(t, database.Flush(t.Context()))
-	object := objstoretest.MustFind(t, bucket, block.DayPrefix)
+	object := objstoretest.MustFind(t, bucket, block.MonthPrefix)
 	must(t, bucket.Delete(t.Context(), object))
 
 	for range 2 {
@@ -72,7 +72,7 @@ func TestErasureOfScoresUnderObjectLock(t *testing.T) {
 		result, err := database.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "one"}})
 		must(t, err)
 		isReported := strings.Contains(strings.Join(result.Remains, ""), "scores/")
-		if versions := server.CountVersions("scores/" + block.DayPrefix); isReported != isLocked || versions > 0 != isLocked {
+		if versions := server.CountVersions("scores/" + block.MonthPrefix); isReported != isLocked || versions > 0 != isLocked {
 			t.Errorf("locked = %t: got %+v and %d versions", isLocked, result, versions)
 		}
 	}

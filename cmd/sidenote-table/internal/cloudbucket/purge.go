@@ -68,7 +68,7 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
 	match := func(name string, _ bool) bool { return mayMatch(name) }
-	if err := b.CheckCopies(ctx, block.DayPrefix, match); err != nil {
+	if err := b.CheckCopies(ctx, block.MonthPrefix, match); err != nil {
 		return []error{err}
 	}
 	return nil

@@ -35,7 +35,7 @@ func TestQueryMakesFewRequests(t *testing.T) {
 		RequestBinary: randomBytes(5 << 20),
 	}}
 	for n := range files {
-		must(t, bucket.Create(t.Context(), fmt.Sprintf("day=2026-12-21/%d.parquet", n), func(w io.Writer) error {
+		must(t, bucket.Create(t.Context(), fmt.Sprintf("month=2026-12/%d.parquet", n), func(w io.Writer) error {
 			return block.Write(t.Context(), w, rows, rowset.AllRows(rows))
 		}))
 	}
@@ -82,7 +82,7 @@ func TestSecondTableIsRefused(t *testing.T) {
 			t.Errorf("%s: got error %v, want ErrOwned", method, err)
 		}
 	}
-	if blocks := len(server.Objects(block.DayPrefix)); blocks != 1 {
+	if blocks := len(server.Objects(block.MonthPrefix)); blocks != 1 {
 		t.Errorf("got %d blocks, want only the owner's block", blocks)
 	}
 
@@ -101,14 +101,14 @@ func TestErasureUnderObjectLock(t *testing.T) {
 	result, err := database.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "one"}})
 	must(t, err)
 	namesLock := len(result.Remains) == 1 && strings.Contains(result.Remains[0], "locked until "+s3test.RetainUntil)
-	if versions := server.CountVersions(block.DayPrefix); result.Exchanges != 1 || !namesLock || versions != 2 {
+	if versions := server.CountVersions(block.MonthPrefix); result.Exchanges != 1 || !namesLock || versions != 2 {
 		t.Errorf("locked: got %+v and %d versions, want one exchange, the lock, and 2 versions", result, versions)
 	}
 
 	server.Locked.Store(false)
 	result, err = database.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "one"}})
 	must(t, err)
-	if versions := server.CountVersions(block.DayPrefix); len(result.Remains) > 0 || versions != 1 {
+	if versions := server.CountVersions(block.MonthPrefix); len(result.Remains) > 0 || versions != 1 {
 		t.Errorf("unlocked: got %+v and %d versions, want no remains and 1 version", result, versions)
 	}
 	wantCount(t, database, table.Filter{}, 1)

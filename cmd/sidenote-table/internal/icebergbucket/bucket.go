@@ -11,7 +11,7 @@ SPDX-License-Identifier: Apache-2.0
 // them. A commit succeeds only on the snapshot that it was prepared for, so several table servers can share a table,
 // and other engines can compact it. Only Sidenote deletes rows: a table with delete files is unreadable.
 //
-// Tables are partitioned by day. Listings and commits read only the manifests of their days, and remember them.
+// Tables are partitioned by month. Listings and commits read only the manifests of their months, and remember them.
 //
 // The blocks that were flushed before the catalog was configured stay in a fallback bucket. That also takes the blocks
 // of a table that keeps failing while others work.
@@ -157,7 +157,7 @@ func (s *Storage) Scores() objstore.Bucket {
 	return s.scores
 }
 
-// Path implements objstore.Bucket. The path of a block in a table begins with the table, as in "sidenote.risk/day=…".
+// Path implements objstore.Bucket. The path of a block in a table begins with the table, as in "sidenote.risk/month=…".
 func (b *Bucket) Path(object objstore.Object) string {
 	if identifier := b.Identifier(object); identifier != nil {
 		return strings.Join(identifier, ".") + "/" + object.Name
@@ -166,7 +166,7 @@ func (b *Bucket) Path(object objstore.Object) string {
 }
 
 // List implements objstore.Bucket. The commits of other processes show within a minute. An unreadable table does not
-// fail the listing. It appears as one placeholder object per requested day, and opening a placeholder returns a
+// fail the listing. It appears as one placeholder object per requested month, and opening a placeholder returns a
 // table.UnreadableError. So only the callers that need that table's rows fail.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	// List the fallback bucket before the catalog. A concurrent merge commits its result to the catalog before it deletes
@@ -190,8 +190,8 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 		objects = append(objects, objstore.Object{Name: file.name, Version: file.version(), Size: file.size})
 	}
 	for tableName, fault := range faults {
-		for _, day := range prefixDays(prefix).split() {
-			if object := faultObject(tableName, day, fault); strings.HasPrefix(object.Name, prefix) {
+		for _, month := range prefixMonths(prefix).split() {
+			if object := faultObject(tableName, month, fault); strings.HasPrefix(object.Name, prefix) {
 				objects = append(objects, object)
 			}
 		}
@@ -202,27 +202,27 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 	return slices.CompactFunc(objects, func(a, b objstore.Object) bool { return a.Name == b.Name }), nil
 }
 
-// ListDirectories implements objstore.Bucket. It lists every day in each Iceberg manifest's range, even empty days.
+// ListDirectories implements objstore.Bucket. It lists every month in each Iceberg manifest's range, even empty months.
 func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
 	directories, err := b.fallback.ListDirectories(ctx, prefix)
 	if err != nil || !mayMatchBlocks(prefix) {
 		return directories, err
 	}
-	ranges, faults, err := collect(ctx, b.tables, func(team *teamTable) ([]dayRange, error) { return team.listDays(ctx) })
+	ranges, faults, err := collect(ctx, b.tables, func(team *teamTable) ([]monthRange, error) { return team.listMonths(ctx) })
 	if err != nil {
 		return nil, err
 	}
 	if len(faults) > 0 {
-		ranges = append(ranges, allDays)
+		ranges = append(ranges, allMonths)
 	}
-	days := map[dayRange]bool{}
+	months := map[monthRange]bool{}
 	for _, r := range ranges {
-		for _, day := range r.split() {
-			days[day] = true
+		for _, month := range r.split() {
+			months[month] = true
 		}
 	}
-	for day := range days {
-		if directory := day.directory(); strings.HasPrefix(directory, prefix) {
+	for month := range months {
+		if directory := month.directory(); strings.HasPrefix(directory, prefix) {
 			directories = append(directories, directory)
 		}
 	}
@@ -280,8 +280,10 @@ func (b *Bucket) readDataFile(
 
 	err = read(team.storage, objectKey(file.location))
 	if errors.Is(err, table.ErrNotFound) {
-		reason := fmt.Sprintf("Iceberg table %s lists this file, but it is missing or has changed: restore it", team.name)
-		return b.unlessReplaced(ctx, name, version, &table.UnreadableError{File: file.location, Reason: reason})
+		return b.unlessReplaced(ctx, name, version, &table.UnreadableError{
+			File:   b.Path(objstore.Object{Name: name.String(), Version: version}),
+			Reason: fmt.Sprintf("the Iceberg table lists %s, but that is missing or has changed: restore it", file.location),
+		})
 	}
 	return err
 }
@@ -341,7 +343,7 @@ func (r reader) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 func mayMatchBlocks(prefix string) bool {
-	return strings.HasPrefix(prefix, block.DayPrefix) || strings.HasPrefix(block.DayPrefix, prefix)
+	return strings.HasPrefix(prefix, block.MonthPrefix) || strings.HasPrefix(block.MonthPrefix, prefix)
 }
 
 func isInCatalog(version string) bool {
@@ -371,5 +373,5 @@ func (b *Bucket) Identifier(object objstore.Object) []string {
 
 // ListOutside implements objstore.Catalog.
 func (b *Bucket) ListOutside(ctx context.Context) ([]objstore.Object, error) {
-	return b.fallback.List(ctx, block.DayPrefix)
+	return b.fallback.List(ctx, block.MonthPrefix)
 }

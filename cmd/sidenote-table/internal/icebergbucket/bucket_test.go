@@ -206,7 +206,7 @@ func TestFailedRefreshIsRemembered(t *testing.T) {
 	bucket := w.newBucket()
 	w.listErr = errTimeout
 	for range 2 {
-		_, err := bucket.List(t.Context(), "day=")
+		_, err := bucket.List(t.Context(), "month=")
 		wantError(t, err, table.ErrUnavailable)
 	}
 	if lists := w.lists.Load(); lists != 1 {

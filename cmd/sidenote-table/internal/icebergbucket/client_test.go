@@ -29,7 +29,7 @@ func openREST(t *testing.T, query string, handler http.HandlerFunc) (list func()
 	must(t, err)
 	return func() error {
 		bucket.(objstore.Catalog).Invalidate()
-		_, err := bucket.List(t.Context(), "day=")
+		_, err := bucket.List(t.Context(), "month=")
 		return err
 	}
 }

@@ -187,8 +187,8 @@ func (t *teamTable) describeFile(ctx context.Context, location string, u *upload
 		FilePath:   location,
 		FileSize:   content.Size(),
 	}
-	if days := nameDays(u.name); days != allDays {
-		args.PartitionValues = map[int]any{args.Spec.Field(0).FieldID: days.first}
+	if months := nameMonths(u.name); months != allMonths {
+		args.PartitionValues = map[int]any{args.Spec.Field(0).FieldID: months.first}
 	}
 	return icebergtable.DataFileFromMetadata(args)
 }

@@ -311,7 +311,7 @@ func TestUploadThatIsCommittedMeanwhileDoesNotRemain(t *testing.T) {
 		if isUpload {
 			must(t, lateCommit())
 		}
-		return isUpload || strings.HasPrefix(name, "day=any/")
+		return isUpload || strings.HasPrefix(name, "month=any/")
 	})
 	must(t, errors.Join(errs...))
 	w.wantRequests("risk", "one two")

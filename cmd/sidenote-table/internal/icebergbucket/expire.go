@@ -148,7 +148,7 @@ func (t *teamTable) addExpiredManifests(
 		isRemaining[m.FilePath()] = true
 	}
 
-	var days []dayRange
+	var months []monthRange
 	for _, snapshot := range snapshots {
 		manifests, err := t.readManifestLists(ctx, nil, snapshot)
 		if err != nil && !errors.Is(err, errMetadataMissing) {
@@ -168,12 +168,12 @@ func (t *teamTable) addExpiredManifests(
 			for _, location := range append(content.locations(), m.FilePath()) {
 				expired[location] = true
 			}
-			days = append(days, m.days)
+			months = append(months, m.months)
 		}
 	}
 
 	for _, m := range remaining {
-		if !slices.ContainsFunc(days, m.days.overlaps) {
+		if !slices.ContainsFunc(months, m.months.overlaps) {
 			continue
 		}
 		content, err := t.readManifest(ctx, m)

@@ -28,10 +28,10 @@ const (
 	divertAfter = 5 * time.Minute
 )
 
-// faultObject returns a placeholder that stands for one day of an unreadable table in a listing. Opening it fails.
-func faultObject(tableName string, day dayRange, fault error) objstore.Object {
+// faultObject returns a placeholder that stands for one month of an unreadable table in a listing. Opening it fails.
+func faultObject(tableName string, month monthRange, fault error) objstore.Object {
 	cause := strings.TrimPrefix(fault.Error(), table.ErrUnavailable.Error()+": ")
-	name := block.NewCompactedName(tableName, day.midnight(), "")
+	name := block.NewCompactedName(tableName, month.start(), "")
 	return objstore.Object{Name: name.String(), Version: faultPrefix + cause}
 }
 

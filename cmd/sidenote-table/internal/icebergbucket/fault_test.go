@@ -52,7 +52,7 @@ func (s server) wantUnreadable(filter table.Filter, wantExchanges int, wantFile 
 	s.t.Helper()
 	got, err := table.Count(s.t.Context(), s, filter)
 	must(s.t, err)
-	if got.Exchanges != wantExchanges || len(got.Unreadable) != 1 || !strings.Contains(got.Unreadable[0].File, wantFile) {
+	if got.Exchanges != wantExchanges || len(got.Unreadable) != 1 || !strings.Contains(got.Unreadable[0].Error(), wantFile) {
 		s.t.Errorf("got %d requests and unreadable files %v, want %d and %q",
 			got.Exchanges, got.Unreadable, wantExchanges, wantFile)
 	}

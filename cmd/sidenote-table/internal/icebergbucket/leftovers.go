@@ -88,7 +88,7 @@ func (b *Bucket) dropMatchingHistory(
 ) (*teamTable, error) {
 	var removed, revealing []string
 	team, err := b.tables.read(ctx, team, func(team *teamTable) (err error) {
-		if removed, err = team.removedFiles(ctx, team.oldSnapshots(team.snapshotID()), allDays); err != nil {
+		if removed, err = team.removedFiles(ctx, team.oldSnapshots(team.snapshotID()), allMonths); err != nil {
 			return err
 		}
 		revealing, err = team.findRevealing(ctx)
@@ -125,14 +125,14 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 	}
 	bucketURL := strings.TrimSuffix(team.Location(), objectKey(team.Location()))
 	isLeftover := func(key string) bool {
-		name, _ := parseLocation(team.name, bucketURL+key, allDays)
+		name, _ := parseLocation(team.name, bucketURL+key, allMonths)
 		return !needed[key] && mayMatch(name.String())
 	}
 
 	var remainsErr error
 	for _, file := range files {
 		location := bucketURL + file.Name
-		switch _, uploaded := parseLocation(team.name, location, allDays); {
+		switch _, uploaded := parseLocation(team.name, location, allMonths); {
 		case !isLeftover(file.Name):
 		case !team.allowsDeletion():
 			return errDeletionDisabled

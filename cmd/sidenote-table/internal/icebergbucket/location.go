@@ -19,7 +19,7 @@ import (
 
 // uploadPattern matches the location of a data file that Sidenote wrote. It ends in the name of the block, with the
 // time of the upload in Unix nanoseconds before the extension.
-var uploadPattern = regexp.MustCompile(`^.*/(` + block.DayPrefix + `.+)\.([0-9]{1,19})\.parquet$`)
+var uploadPattern = regexp.MustCompile(`^.*/(` + block.MonthPrefix + `.+)\.([0-9]{1,19})\.parquet$`)
 
 // parseBlockName parses an object's name. It returns false if the object is not a block. The catalog holds only blocks.
 func parseBlockName(text string) (block.Name, bool) {
@@ -28,17 +28,17 @@ func parseBlockName(text string) (block.Name, bool) {
 }
 
 // parseLocation returns the name of a data file in a table, and when Sidenote uploaded it. The time is zero for the
-// file of another engine. days is the file's partition, or allDays if that is unknown.
-func parseLocation(tableName, location string, days dayRange) (block.Name, time.Time) {
+// file of another engine. months is the file's partition, or allMonths if that is unknown.
+func parseLocation(tableName, location string, months monthRange) (block.Name, time.Time) {
 	if parts := uploadPattern.FindStringSubmatch(location); parts != nil {
 		name, isBlock := parseBlockName(parts[1] + objstore.Extension)
 		nanoseconds, err := strconv.ParseInt(parts[2], 10, 64)
-		isInPlace := isBlock && name.CatalogTable() == tableName && (days == allDays || days == nameDays(name))
+		isInPlace := isBlock && name.CatalogTable() == tableName && (months == allMonths || months == nameMonths(name))
 		if isInPlace && err == nil {
 			return name, time.Unix(0, nanoseconds)
 		}
 	}
-	return block.NewCompactedName(tableName, days.midnight(), location), time.Time{}
+	return block.NewCompactedName(tableName, months.start(), location), time.Time{}
 }
 
 // uploadPrefix returns the location prefix that all uploads of a block share.

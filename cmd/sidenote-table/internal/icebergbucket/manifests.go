@@ -30,7 +30,7 @@ var errDeleteFiles = errors.New("another engine has added delete files, which Si
 // manifest is an entry of a manifest list.
 type manifest struct {
 	iceberg.ManifestFile
-	days dayRange
+	months monthRange
 	// cache holds the content, or nil until it is first needed. The channel also acts as a lock while the file is read.
 	// Manifests are immutable, so all states of a table share the cache.
 	cache chan *manifestContent
@@ -47,7 +47,7 @@ type manifestContent struct {
 // dataFile is an object in a table. The zero value means that the object does not exist.
 type dataFile struct {
 	name, location string
-	days           dayRange
+	months         monthRange
 	size           int64
 }
 
@@ -86,12 +86,12 @@ func (c *manifestContent) locations() []string {
 }
 
 // list returns the data files of the current snapshot whose names begin with prefix. It reads only the manifests of
-// the days that the prefix allows.
+// the months that the prefix allows.
 func (t *teamTable) list(ctx context.Context, prefix string) ([]dataFile, error) {
-	days := prefixDays(prefix)
+	months := prefixMonths(prefix)
 	var files []dataFile
 	for _, m := range t.manifests {
-		if m.hasDeletes() || !m.days.overlaps(days) {
+		if m.hasDeletes() || !m.months.overlaps(months) {
 			continue
 		}
 		content, err := t.readManifest(ctx, m)
@@ -120,12 +120,12 @@ func (t *teamTable) find(ctx context.Context, name block.Name) (dataFile, error)
 	return dataFile{}, err
 }
 
-// listDays returns ranges that include the day of each data file, and allDays if a file's day is unknown.
-func (t *teamTable) listDays(ctx context.Context) ([]dayRange, error) {
-	var days []dayRange
+// listMonths returns ranges that include the month of each data file, and allMonths if a file's month is unknown.
+func (t *teamTable) listMonths(ctx context.Context) ([]monthRange, error) {
+	var months []monthRange
 	for _, m := range t.manifests {
-		if m.days != allDays {
-			days = append(days, m.days)
+		if m.months != allMonths {
+			months = append(months, m.months)
 			continue
 		}
 		content, err := t.readManifest(ctx, m)
@@ -133,10 +133,10 @@ func (t *teamTable) listDays(ctx context.Context) ([]dayRange, error) {
 			return nil, err
 		}
 		for _, file := range content.files {
-			days = append(days, file.days)
+			months = append(months, file.months)
 		}
 	}
-	return days, nil
+	return months, nil
 }
 
 func (t *teamTable) hasManifest(location string) bool {
@@ -167,7 +167,7 @@ func (t *teamTable) readManifestLists(
 				continue
 			}
 			seen[file.FilePath()] = true
-			m := manifest{ManifestFile: file, days: manifestDays(file, t.spec(file)), cache: caches[file.FilePath()]}
+			m := manifest{ManifestFile: file, months: manifestMonths(file, t.spec(file)), cache: caches[file.FilePath()]}
 			if m.cache == nil {
 				m.cache = make(chan *manifestContent, 1)
 				m.cache <- nil
@@ -213,18 +213,18 @@ func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestCon
 	content := &manifestContent{}
 	spec := t.spec(m.ManifestFile)
 	err = visitEntries(reader, func(entry iceberg.ManifestEntry) error {
-		location, days := entry.DataFile().FilePath(), partitionDays(entry.DataFile(), spec)
+		location, months := entry.DataFile().FilePath(), partitionMonths(entry.DataFile(), spec)
 		switch {
 		case entry.Status() == iceberg.EntryStatusDELETED:
 			content.isRevealing = content.isRevealing || hasValues(entry)
-		case days.first < m.days.first || days.last > m.days.last:
-			return fmt.Errorf("the day of %s is outside the bounds in the manifest list", location)
+		case months.first < m.months.first || months.last > m.months.last:
+			return fmt.Errorf("the month of %s is outside the bounds in the manifest list", location)
 		default:
-			name, _ := parseLocation(t.name, location, days)
+			name, _ := parseLocation(t.name, location, months)
 			content.files = append(content.files, dataFile{
 				name:     name.String(),
 				location: location,
-				days:     nameDays(name),
+				months:   nameMonths(name),
 				size:     entry.DataFile().FileSizeBytes(),
 			})
 		}

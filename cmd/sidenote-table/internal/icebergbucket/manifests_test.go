@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	icebergtable "github.com/apache/iceberg-go/table"
 
@@ -126,7 +125,7 @@ func TestExpiryKeepsWhatSnapshotsNeed(t *testing.T) {
 				replace()
 				w.wantOnlyNeededFiles()
 			}
-			must(t, bucket.PurgeVersions(t.Context(), strings.Replace(blockName(1), "-21", "-20", 1)))
+			must(t, bucket.PurgeVersions(t.Context(), strings.Replace(blockName(1), "-12", "-11", 1)))
 			w.wantOnlyNeededFiles()
 			w.wantRequests("risk", "kept next")
 		})
@@ -148,13 +147,13 @@ func TestRequestsDoNotGrowWithTheTable(t *testing.T) {
 			counts[name] = w.s3.Requests.Load() - before
 		}
 		bucket := w.newBucket()
-		measure("list the days", func() {
-			if days, err := bucket.ListDirectories(t.Context(), block.DayPrefix); len(days) != 1+files/64 || err != nil {
-				t.Errorf("got days %q, %v", days, err)
+		measure("list the months", func() {
+			if months, err := bucket.ListDirectories(t.Context(), block.MonthPrefix); len(months) != 1+files/64 || err != nil {
+				t.Errorf("got months %q, %v", months, err)
 			}
 		})
-		measure("list a day", func() {
-			if objects, err := bucket.List(t.Context(), "day=2026-12-21/"); len(objects) != 64 || err != nil {
+		measure("list a month", func() {
+			if objects, err := bucket.List(t.Context(), "month=2026-12/"); len(objects) != 64 || err != nil {
 				t.Errorf("got %d objects, %v, want 64", len(objects), err)
 			}
 		})
@@ -183,7 +182,7 @@ func TestRemovalFromFullManifest(t *testing.T) {
 	create(t, bucket, 1, "one")
 	w.addHistory(2*128, 1)
 	bucket.Invalidate()
-	oldest := objstoretest.MustFind(t, bucket, "day="+noon.AddDate(0, 0, -255).Format(time.DateOnly))
+	oldest := objstoretest.MustFind(t, bucket, "month="+noon.AddDate(0, -255, 0).Format("2006-01"))
 	must(t, bucket.Delete(t.Context(), oldest))
 
 	tasks, err := w.load(riskTable).Scan().PlanFiles(t.Context())
@@ -205,27 +204,27 @@ func TestListAfterAnotherServerHasExpiredItsSnapshot(t *testing.T) {
 
 	// The reader loses first the manifest list, and then the manifest.
 	w.afterLoad = func() error { return advance(2) }
-	days, err := reader.ListDirectories(t.Context(), block.DayPrefix)
-	if want := []string{"day=2026-12-21/"}; !slices.Equal(days, want) || err != nil {
-		t.Errorf("got directories %q, %v, want %q", days, err, want)
+	months, err := reader.ListDirectories(t.Context(), block.MonthPrefix)
+	if want := []string{"month=2026-12/"}; !slices.Equal(months, want) || err != nil {
+		t.Errorf("got directories %q, %v, want %q", months, err, want)
 	}
 	must(t, advance(3))
 	wantListed(t, reader, 3)
 }
 
-func TestCompactedFileHasItsDay(t *testing.T) {
+func TestCompactedFileHasItsMonth(t *testing.T) {
 	w := newWarehouse(t)
 	create(t, w.newBucket(), 1, "one")
 	w.compact()
 	bucket := w.newBucket()
-	name, err := block.ParseName(objstoretest.MustFind(t, bucket, "day=2026-12-21/").Name)
+	name, err := block.ParseName(objstoretest.MustFind(t, bucket, "month=2026-12/").Name)
 	if name.Kind() != block.KindCompacted || name.CatalogTable() != "risk" || err != nil {
 		t.Errorf("got name %s, %v, want a compacted file of the table risk", name, err)
 	}
 }
 
-// Rows that are too far apart for a directory for each day between them must still be found.
-func TestManifestWithDistantDays(t *testing.T) {
+// Rows that are too far apart for a directory for each month between them must still be found.
+func TestManifestWithDistantMonths(t *testing.T) {
 	w := newWarehouse(t)
 	var change objstore.Change
 	for _, name := range []string{strings.Replace(blockName(1), "2026", "2020", 1), blockName(2)} {
@@ -234,9 +233,9 @@ func TestManifestWithDistantDays(t *testing.T) {
 	must(t, w.newBucket().Commit(t.Context(), change))
 
 	bucket := w.newBucket()
-	days, err := bucket.ListDirectories(t.Context(), block.DayPrefix)
-	if want := []string{"day=2020-12-21/", "day=2026-12-21/"}; !slices.Equal(days, want) || err != nil {
-		t.Fatalf("got directories %q, %v, want %q", days, err, want)
+	months, err := bucket.ListDirectories(t.Context(), block.MonthPrefix)
+	if want := []string{"month=2020-12/", "month=2026-12/"}; !slices.Equal(months, want) || err != nil {
+		t.Fatalf("got directories %q, %v, want %q", months, err, want)
 	}
-	objstoretest.MustFind(t, bucket, days[0])
+	objstoretest.MustFind(t, bucket, months[0])
 }

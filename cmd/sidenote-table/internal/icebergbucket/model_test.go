@@ -26,7 +26,7 @@ var modelSeeds = flag.Int("model-seeds", 2, "number of random histories that Tes
 
 // TestModel goes from one server to two and back. Meanwhile one agent's events reach any server, are lost, are delivered
 // again and are erased, and volumes are replaced. A ledger of the events judges the files and the count of missing events.
-// Each step also queries all servers, so the next one meets full caches.
+// Each step also queries all servers, so the next one meets full caches. The month ends while two servers run.
 func TestModel(t *testing.T) {
 	for seed := range *modelSeeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestModel(t *testing.T) {
 				warehouse: newWarehouse(t),
 				t:         t,
 				random:    rand.New(rand.NewPCG(uint64(seed), 0)),
-				now:       noon,
+				now:       time.Date(2026, time.December, 30, 12, 0, 0, 0, time.UTC),
 				shown:     make(map[*db.DB]map[string]int),
 				dirs:      [2]string{t.TempDir(), t.TempDir()},
 			}
@@ -48,7 +48,7 @@ func TestModel(t *testing.T) {
 			s.sendExchange(1, 0)
 			s.checkCounts()
 			s.run(s.servers)
-			s.settle()
+			s.endMonth()
 			s.run(s.servers)
 			for shard := range s.servers {
 				s.settle()
@@ -140,6 +140,26 @@ func (s *simulation) restart(servers int) {
 	s.servers = nil
 	for shard := range servers {
 		s.servers = append(s.servers, s.start(shard, servers))
+	}
+}
+
+// endMonth gives each server rows of both remaining days of the month, and then has each merge its days into one file.
+func (s *simulation) endMonth() {
+	for range 2 {
+		for shard := range s.servers {
+			s.sendExchange(shard, shard)
+		}
+		s.settle()
+		s.now = s.now.Add(20 * time.Hour)
+	}
+	for _, server := range s.servers {
+		must(s.t, server.Compact(s.t.Context()))
+		s.checkQueries(false)
+	}
+	s.checkFiles()
+	objects, err := s.newBucket().List(s.t.Context(), "month=2026-12/")
+	if err != nil || len(objects) != len(s.servers) {
+		s.t.Fatalf("got the files %v, %v, want one for each server", objects, err)
 	}
 }
 

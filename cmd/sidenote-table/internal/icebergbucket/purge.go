@@ -77,7 +77,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		if current, err = team.find(ctx, name); err != nil {
 			return err
 		}
-		return team.checkOldSnapshots(ctx, keptID, nameDays(name))
+		return team.checkOldSnapshots(ctx, keptID, nameMonths(name))
 	})
 	if err != nil {
 		return err
@@ -105,10 +105,10 @@ func (t *teamTable) oldSnapshots(keptID int64) []icebergtable.Snapshot {
 	return old
 }
 
-// checkOldSnapshots fails if one of [teamTable.oldSnapshots] still references a removed data file within days.
-func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days dayRange) error {
+// checkOldSnapshots fails if one of [teamTable.oldSnapshots] still references a removed data file within months.
+func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, months monthRange) error {
 	old := t.oldSnapshots(keptID)
-	removed, err := t.removedFiles(ctx, old, days)
+	removed, err := t.removedFiles(ctx, old, months)
 	if err == nil && len(removed) > 0 {
 		return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it",
 			len(old), t.name)
@@ -116,15 +116,15 @@ func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days da
 	return err
 }
 
-// removedFiles returns the data files within days that old snapshots reference, but the current snapshot does not.
-func (t *teamTable) removedFiles(ctx context.Context, old []icebergtable.Snapshot, days dayRange) ([]string, error) {
+// removedFiles returns the data files within months that old snapshots reference, but the current snapshot does not.
+func (t *teamTable) removedFiles(ctx context.Context, old []icebergtable.Snapshot, months monthRange) ([]string, error) {
 	manifests, err := t.readManifestLists(ctx, t.manifests, old...)
 	if err != nil {
 		return nil, err
 	}
 	var names []string
 	for _, m := range manifests {
-		if !m.days.overlaps(days) || t.hasManifest(m.FilePath()) {
+		if !m.months.overlaps(months) || t.hasManifest(m.FilePath()) {
 			continue
 		}
 		content, err := t.readManifest(ctx, m)
@@ -132,7 +132,7 @@ func (t *teamTable) removedFiles(ctx context.Context, old []icebergtable.Snapsho
 			return nil, err
 		}
 		for _, file := range content.files {
-			if !file.days.overlaps(days) {
+			if !file.months.overlaps(months) {
 				continue
 			}
 			current, err := t.list(ctx, file.name)
@@ -159,7 +159,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		prefix = commonPrefix(prefix, team.Location()+"/")
 	}
 	hasName := func(key string) bool {
-		candidate, _ := parseLocation(team.name, bucketURL+key, nameDays(name))
+		candidate, _ := parseLocation(team.name, bucketURL+key, nameMonths(name))
 		return candidate == name
 	}
 
@@ -175,7 +175,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		if !team.allowsDeletion() {
 			return errDeletionDisabled
 		}
-		_, uploaded := parseLocation(team.name, bucketURL+file.Name, nameDays(name))
+		_, uploaded := parseLocation(team.name, bucketURL+file.Name, nameMonths(name))
 		if b.now().Sub(uploaded) < cloudbucket.WriteTimeout {
 			recentErr = errors.New("an interrupted or ongoing write may still contain it: erase again in ten minutes")
 			continue

@@ -49,7 +49,7 @@ func TestPurgeVersions(t *testing.T) {
 			tc.prepare(w)
 
 			bucket := w.newBucket()
-			object := objstoretest.MustFind(t, bucket, "day=")
+			object := objstoretest.MustFind(t, bucket, "month=")
 			must(t, bucket.Replace(t.Context(), object, writeBlock(t, "two")))
 			objstoretest.MustFind(t, bucket, object.Name)
 			if err := bucket.PurgeVersions(t.Context(), object.Name); tc.wantErr == "" {

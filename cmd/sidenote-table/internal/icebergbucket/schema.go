@@ -136,7 +136,7 @@ func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable
 	maps.Copy(properties, metricsProperties)
 	identifier := b.tables.identifier(name)
 	_, err = b.catalog.CreateTable(ctx, identifier, initialSchema(b.schema),
-		catalog.WithProperties(properties), catalog.WithPartitionSpec(&daySpec))
+		catalog.WithProperties(properties), catalog.WithPartitionSpec(&monthSpec))
 	if errors.Is(err, catalog.ErrNoSuchNamespace) {
 		err = errors.Join(err, namespaceErr)
 	}
@@ -149,8 +149,8 @@ func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable
 // upgradeTable gives a table the columns and the properties that a new data file needs, and returns its new state.
 func (b *Bucket) upgradeTable(ctx context.Context, team *teamTable) (*teamTable, error) {
 	for attempt := 1; ; attempt++ {
-		if !isByDay(new(team.Spec())) {
-			return nil, fmt.Errorf("the Iceberg table %s must be partitioned by day(time) and nothing else: "+
+		if !isByMonth(new(team.Spec())) {
+			return nil, fmt.Errorf("the Iceberg table %s must be partitioned by month(time) and nothing else: "+
 				"restore the partitioning, or use another namespace", team.name)
 		}
 		updates, err := upgrades(team.Metadata(), b.schema)

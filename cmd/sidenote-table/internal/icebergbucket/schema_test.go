@@ -17,6 +17,7 @@ import (
 	"github.com/apache/iceberg-go/catalog"
 	icebergtable "github.com/apache/iceberg-go/table"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -39,9 +40,13 @@ func withColumns(ids map[string]int) []*table.Column {
 }
 
 func (w *warehouse) createManagedTable(fields ...iceberg.NestedField) {
+	w.createPartitionedTable(iceberg.MonthTransform{}, fields...)
+}
+
+func (w *warehouse) createPartitionedTable(transform iceberg.Transform, fields ...iceberg.NestedField) {
 	must(w.t, w.CreateNamespace(w.t.Context(), namespace, nil))
 	spec := iceberg.NewPartitionSpec(iceberg.PartitionField{
-		SourceIDs: []int{timeField.ID}, FieldID: iceberg.PartitionDataIDStart, Name: "day", Transform: iceberg.DayTransform{},
+		SourceIDs: []int{timeField.ID}, FieldID: iceberg.PartitionDataIDStart, Name: "period", Transform: transform,
 	})
 	properties := catalog.WithProperties(iceberg.Properties{"sidenote": "inference table"})
 	_, err := w.CreateTable(w.t.Context(), riskTable, iceberg.NewSchema(0, fields...), properties,
@@ -155,9 +160,11 @@ func TestConflictingSchemaIsRefused(t *testing.T) {
 			name: "not partitioned",
 			prepare: func(w *warehouse) {
 				create(w.t, w.newBucket(), 1, "one")
-				w.alter(func(tx *icebergtable.Transaction) error { return tx.UpdateSpec(true).RemoveField("time_day").Commit() })
+				w.alter(func(tx *icebergtable.Transaction) error {
+					return tx.UpdateSpec(true).RemoveField("time_month").Commit()
+				})
 			},
-			wantErr: "must be partitioned by day(time)",
+			wantErr: "must be partitioned by month(time)",
 		},
 	}
 	for _, tc := range tests {
@@ -237,4 +244,14 @@ func fieldIDs(t *testing.T, schema *iceberg.Schema) map[string]int {
 	ids, err := iceberg.IndexByName(schema)
 	must(t, err)
 	return ids
+}
+
+func TestTableOfTheOldLayoutIsRefused(t *testing.T) {
+	w := newWarehouse(t)
+	w.createPartitionedTable(iceberg.DayTransform{}, timeField)
+	bucket := w.newBucket()
+	const want = "partitioned tables by day"
+	wantMessage(t, bucket.Create(t.Context(), blockName(1), writeBlock(t, "one")), want)
+	_, err := bucket.Open(t.Context(), objstoretest.MustFind(t, bucket, "month="))
+	wantMessage(t, err, want)
 }

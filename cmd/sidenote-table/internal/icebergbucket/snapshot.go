@@ -22,12 +22,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// New files are merged into manifests with fewer than fullManifestFiles files and a day within nearbyDays. This keeps
-// commits cheap, manifests few, and each manifest's range of days narrow.
-const (
-	fullManifestFiles = 128
-	nearbyDays        = 31
-)
+// New files are merged into manifests of their month that have fewer than fullManifestFiles files. This keeps commits
+// cheap, manifests few, and each manifest's range of months narrow.
+const fullManifestFiles = 128
 
 // snapshotWriter writes the manifests and the manifest list of one snapshot, as https://iceberg.apache.org/spec/
 // defines them. It replaces the transactions of iceberg-go 0.7.0, which read all manifests of the table to remove one
@@ -97,13 +94,12 @@ func (w *snapshotWriter) writeManifests(ctx context.Context) ([]iceberg.Manifest
 			return nil, err
 		}
 		isSmall := int(m.AddedDataFiles()+m.ExistingDataFiles())-removals < fullManifestFiles
-		isNearby := slices.ContainsFunc(w.added, func(file iceberg.DataFile) bool {
-			day := partitionDays(file, &spec)
-			return m.days.overlaps(dayRange{day.first - nearbyDays, day.last + nearbyDays})
+		isOfSameMonth := slices.ContainsFunc(w.added, func(file iceberg.DataFile) bool {
+			return m.months.overlaps(partitionMonths(file, &spec))
 		})
 		switch {
 		case m.isEmpty():
-		case isSmall && isNearby && !m.hasDeletes() && int(m.PartitionSpecID()) == spec.ID():
+		case isSmall && isOfSameMonth && !m.hasDeletes() && int(m.PartitionSpecID()) == spec.ID():
 			joined = append(joined, m.ManifestFile)
 		case removals > 0:
 			rewritten, err := w.writeManifest(ctx, w.team.spec(m.ManifestFile), nil, m.ManifestFile)
@@ -123,7 +119,7 @@ func (w *snapshotWriter) writeManifests(ctx context.Context) ([]iceberg.Manifest
 }
 
 func (w *snapshotWriter) countRemovals(ctx context.Context, m manifest) (int, error) {
-	mayHave := func(file dataFile) bool { return m.days.overlaps(file.days) }
+	mayHave := func(file dataFile) bool { return m.months.overlaps(file.months) }
 	if m.hasDeletes() || !slices.ContainsFunc(w.removed, mayHave) {
 		return 0, nil
 	}

@@ -252,8 +252,8 @@ func (w *warehouse) compact() {
 	})
 }
 
-// addHistory gives the table "risk" entries for files that do not exist, in the days that end with noon's.
-func (w *warehouse) addHistory(files, filesPerDay int) {
+// addHistory gives the table "risk" entries for files that do not exist, in the months that end with noon's.
+func (w *warehouse) addHistory(files, filesPerMonth int) {
 	w.t.Helper()
 	const filesPerManifest = 128
 	loaded := w.load(riskTable)
@@ -263,8 +263,8 @@ func (w *warehouse) addHistory(files, filesPerDay int) {
 
 	var entries []iceberg.DataFile
 	for n := range files {
-		day := noon.AddDate(0, 0, -(files-1-n)/filesPerDay)
-		name := strings.NewReplacer("2026-12-21", day.Format(time.DateOnly), ".parquet", ".1.parquet").
+		month := noon.AddDate(0, -(files-1-n)/filesPerMonth, 0)
+		name := strings.NewReplacer("2026-12", month.Format("2006-01"), ".parquet", ".1.parquet").
 			Replace(blockName(1_000_000 + n))
 		entry, err := icebergtable.DataFileFromMetadata(icebergtable.DataFileArgs{
 			Schema:          loaded.Schema(),
@@ -274,7 +274,7 @@ func (w *warehouse) addHistory(files, filesPerDay int) {
 			Metadata:        reader.MetaData(),
 			FilePath:        loaded.Location() + "/data/" + name,
 			FileSize:        int64(len(content)),
-			PartitionValues: map[int]any{iceberg.PartitionDataIDStart: iceberg.Date(day.Unix() / 86400)},
+			PartitionValues: map[int]any{iceberg.PartitionDataIDStart: int32((month.Year()-1970)*12 + int(month.Month()) - 1)},
 		})
 		must(w.t, err)
 		entries = append(entries, entry)
@@ -298,7 +298,7 @@ func (w *warehouse) tag() {
 
 // blockName returns the name of the nth block of the team "risk".
 func blockName(n int) string {
-	return fmt.Sprintf("day=2026-12-21/risk.120000-120000.01900000-0000-7000-8000-%012d.parquet", n)
+	return fmt.Sprintf("month=2026-12/risk.21T120000-21T120000.01900000-0000-7000-8000-%012d.parquet", n)
 }
 
 // blockContent returns a block with one row for each request. The request is also its user ID and a metadata value.
@@ -332,7 +332,7 @@ func create(t testing.TB, bucket objstore.Bucket, n int, requests ...string) obj
 
 func wantListed(t testing.TB, bucket objstore.Bucket, want int) {
 	t.Helper()
-	if objects, err := bucket.List(t.Context(), block.DayPrefix); len(objects) != want || err != nil {
+	if objects, err := bucket.List(t.Context(), block.MonthPrefix); len(objects) != want || err != nil {
 		t.Errorf("got objects %v, %v, want %d", objects, err, want)
 	}
 }

@@ -232,9 +232,7 @@ func (b *Bucket) deleteInFallback(ctx context.Context, name block.Name, object o
 
 // mayHaveRows reports whether f may contain rows of source, either as that block or as the result of a merge.
 func (f dataFile) mayHaveRows(source block.Name) bool {
-	if !f.days.overlaps(nameDays(source)) {
-		return false
-	}
 	name, _ := parseBlockName(f.name)
-	return name == source || name.Kind() == block.KindMerged || name.Kind() == block.KindCompacted
+	mayBeMerged := name.Kind() == block.KindMerged || name.Kind() == block.KindCompacted
+	return name == source || mayBeMerged && name.TimeRange().Overlaps(source.TimeRange())
 }

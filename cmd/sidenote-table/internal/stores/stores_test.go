@@ -84,12 +84,14 @@ func runLifecycle(t *testing.T, bucket *bucket, servers []*server) {
 	for _, s := range servers {
 		s.start()
 	}
-	now := time.Now()
+	year, month, _ := time.Now().UTC().Date()
+	// The rows are of an ended month, so that retention and the erasure have to rewrite the month's file.
+	noonOf := func(day int) time.Time { return time.Date(year, month-1, day, 12, 0, 0, 0, time.UTC) }
 	for range flushes {
 		for _, s := range servers {
-			s.send(expiredUser, now.AddDate(0, 0, -10))
-			s.send(erasedUser, now.AddDate(0, 0, -1))
-			s.send(keptUser, now.AddDate(0, 0, -1))
+			s.send(expiredUser, noonOf(10))
+			s.send(erasedUser, noonOf(20))
+			s.send(keptUser, noonOf(20))
 		}
 		for _, s := range servers {
 			agenttest.Eventually(t, "a flush", func() bool {
@@ -102,12 +104,12 @@ func runLifecycle(t *testing.T, bucket *bucket, servers []*server) {
 	for _, user := range []string{expiredUser, erasedUser} {
 		agenttest.Eventually(t, "a merged file with all flushes of each server", func() bool {
 			merged := 0
-			for _, rows := range bucket.find(user) {
-				if rows == flushes {
+			for name, rows := range bucket.find(user) {
+				if rows == flushes && strings.Contains(name, ".10T120000-20T120000.") {
 					merged++
 				}
 			}
-			return merged == len(servers)
+			return merged >= len(servers)
 		})
 	}
 
@@ -122,7 +124,11 @@ func runLifecycle(t *testing.T, bucket *bucket, servers []*server) {
 	bucket.takeSnapshots()
 	for _, s := range servers {
 		s.stop()
-		s.start("--retention=5d")
+		s.start(fmt.Sprintf("--retention=%dd", time.Since(noonOf(15))/(24*time.Hour)))
+		// Take turns. A purge postpones the fresh files that another server is deleting at that moment, for minutes.
+		agenttest.Eventually(t, "the end of retention", func() bool {
+			return s.count() == 2*rowsPerUser && !s.hasDuePurges()
+		})
 	}
 	waitForUsers(2)
 	agenttest.Eventually(t, "a purge of the expired day", func() bool { return len(bucket.find(expiredUser)) == 0 })
@@ -146,22 +152,22 @@ func runLifecycle(t *testing.T, bucket *bucket, servers []*server) {
 
 // server is a process of the real binary. The network namespace keeps its ports free.
 type server struct {
-	t                        *testing.T
-	eventsAddress, uiAddress string
-	args                     []string
-	log                      *os.File
-	process                  *exec.Cmd
+	t                             *testing.T
+	dir, eventsAddress, uiAddress string
+	args                          []string
+	log                           *os.File
+	process                       *exec.Cmd
 }
 
 func newServer(t *testing.T, name string, shard int, flags ...string) *server {
 	log, err := os.Create(filepath.Join(*installDir, "run", fmt.Sprintf("table-%s-%d.log", name, shard)))
 	check(t, err)
 	s := &server{
-		t: t, log: log,
+		t: t, log: log, dir: t.TempDir(),
 		eventsAddress: fmt.Sprint("127.0.0.1:", 8080+shard), uiAddress: fmt.Sprint("127.0.0.1:", 9080+shard),
 	}
 	s.args = append([]string{
-		"table", "--dir=" + t.TempDir(), fmt.Sprint("--shard=", shard), "--flush-interval=1s", "--drift-interval=0",
+		"table", "--dir=" + s.dir, fmt.Sprint("--shard=", shard), "--flush-interval=1s", "--drift-interval=0",
 		"--listen=" + s.eventsAddress, "--ui-address=" + s.uiAddress, "--ui-token=false",
 	}, flags...)
 	t.Cleanup(func() {
@@ -186,6 +192,12 @@ func (s *server) start(flags ...string) {
 
 func (s *server) stop() {
 	check(s.t, errors.Join(s.process.Process.Signal(syscall.SIGTERM), s.process.Wait()))
+}
+
+func (s *server) hasDuePurges() bool {
+	state, err := os.ReadFile(filepath.Join(s.dir, "state.json"))
+	check(s.t, err)
+	return strings.Contains(string(state), `"purges"`)
 }
 
 // get returns the body, or the text of an error.

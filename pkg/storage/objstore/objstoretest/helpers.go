@@ -38,15 +38,15 @@ func MustRead(t testing.TB, bucket objstore.Bucket, object objstore.Object) []by
 	return content
 }
 
-// WantMisplaced fails the test unless List, ListDirectories and AcquireOwnership all return objstore.ErrMisplaced.
-func WantMisplaced(t testing.TB, bucket objstore.Storage) {
+// WantLayoutError fails the test unless List, ListDirectories and AcquireOwnership all return objstore.ErrLayout.
+func WantLayoutError(t testing.TB, bucket objstore.Storage) {
 	t.Helper()
-	_, listErr := bucket.List(t.Context(), "day=")
-	_, directoriesErr := bucket.ListDirectories(t.Context(), "day=")
+	_, listErr := bucket.List(t.Context(), "month=")
+	_, directoriesErr := bucket.ListDirectories(t.Context(), "month=")
 	_, ownerErr := bucket.AcquireOwnership(t.Context(), "me")
 	for _, err := range []error{listErr, directoriesErr, ownerErr} {
-		if !errors.Is(err, objstore.ErrMisplaced) {
-			t.Errorf("got error %v, want ErrMisplaced", err)
+		if !errors.Is(err, objstore.ErrLayout) {
+			t.Errorf("got error %v, want ErrLayout", err)
 		}
 	}
 }

@@ -23,9 +23,9 @@ import (
 
 // These are names of blocks as the table writes them, in sorted order.
 const (
-	firstName  = "day=2026-12-21/team-a.120000-120059.01900000-0000-7000-8000-000000000001.parquet"
-	secondName = "day=2026-12-21/team-b.120000-120059.01900000-0000-7000-8000-000000000001.parquet"
-	laterName  = "day=2026-12-22/team-a.120000-120059.01900000-0000-7000-8000-000000000002.parquet"
+	firstName  = "month=2026-12/team-a.21T120000-21T120059.01900000-0000-7000-8000-000000000001.parquet"
+	secondName = "month=2026-12/team-b.21T120000-21T120059.01900000-0000-7000-8000-000000000001.parquet"
+	laterName  = "month=2027-01/team-a.22T120000-22T120059.01900000-0000-7000-8000-000000000002.parquet"
 	// otherName is a name that no block can have. A catalog stores such a file outside its tables.
 	otherName = "other/copy.parquet"
 )
@@ -80,22 +80,22 @@ func testList(f *fixture) {
 		f.create(name, "old")
 	}
 	f.wantNames("", firstName, secondName, laterName, otherName)
-	f.wantNames("d", firstName, secondName, laterName)
-	f.wantNames("day=", firstName, secondName, laterName)
-	f.wantNames("day=2026-12-21/", firstName, secondName)
-	f.wantNames("day=2026-12-21/team-b", secondName)
+	f.wantNames("m", firstName, secondName, laterName)
+	f.wantNames("month=", firstName, secondName, laterName)
+	f.wantNames("month=2026-12/", firstName, secondName)
+	f.wantNames("month=2026-12/team-b", secondName)
 	f.wantNames(laterName, laterName)
 	f.wantNames("other/", otherName)
-	f.wantNames("day=2027")
+	f.wantNames("month=2028")
 }
 
 func testListDirectories(f *fixture) {
 	for _, name := range []string{laterName, otherName, secondName, firstName} {
 		f.create(name, "old")
 	}
-	got, err := f.bucket.ListDirectories(f.Context(), "day=2")
+	got, err := f.bucket.ListDirectories(f.Context(), "month=2")
 	f.wantError("ListDirectories", err, nil)
-	if want := []string{"day=2026-12-21/", "day=2026-12-22/"}; !slices.Equal(got, want) {
+	if want := []string{"month=2026-12/", "month=2027-01/"}; !slices.Equal(got, want) {
 		f.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -228,7 +228,7 @@ func testPurgeVersionsKeepsCurrentVersion(f *fixture) {
 }
 
 func testInvalidNames(f *fixture) {
-	for _, name := range []string{"", "../a.parquet", "/a.parquet", "day=2026-12-21/../../a.parquet", objstore.OwnerName} {
+	for _, name := range []string{"", "../a.parquet", "/a.parquet", "month=2026-12/../../a.parquet", objstore.OwnerName} {
 		if err := f.bucket.Create(f.Context(), name, f.write("bad")); err == nil {
 			f.Errorf("Create(%q): got no error", name)
 		}
@@ -269,7 +269,7 @@ func testScoresAreApart(f *fixture) {
 	scores.wantNames("")
 	scores.wantContent(scores.create(firstName, "new"), "new")
 	scores.create(secondName, "new")
-	f.wantNames("day=", firstName)
+	f.wantNames("month=", firstName)
 
 	scores.wantError("Delete", scores.bucket.Delete(f.Context(), scores.current(firstName)), nil)
 	scores.purge(firstName)

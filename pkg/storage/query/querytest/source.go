@@ -40,8 +40,8 @@ func (f SourceFunc) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (q
 	return f(ctx, matcher)
 }
 
-// Days implements [query.Source]. It returns none, so a query reads its whole period from one snapshot.
-func (SourceFunc) Days(context.Context) ([]table.TimeRange, error) {
+// Periods implements [query.Source]. It returns none, so a query reads its whole period from one snapshot.
+func (SourceFunc) Periods(context.Context) ([]table.TimeRange, error) {
 	return nil, nil
 }
 
