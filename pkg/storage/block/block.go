@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -60,6 +61,8 @@ type Block struct {
 	numRows   int
 	layout    layout
 	rowGroups []rowGroup
+	// partBounds are the sorted offsets between the parts of the file: see findPartBounds.
+	partBounds []int64
 
 	mu       sync.Mutex
 	readers  int
@@ -140,7 +143,41 @@ func (b *Block) readFooter(src *source) error {
 			return err
 		}
 	}
+	b.partBounds = b.findPartBounds()
 	return nil
+}
+
+// findPartBounds divides the file into the parts that a cloud bucket downloads separately: each large column chunk,
+// each run of small column chunks, the search index, and Parquet's page index.
+func (b *Block) findPartBounds() []int64 {
+	// A smaller column chunk costs less to download with its neighbours than with a request of its own.
+	const largeChunkBytes = 64 << 10
+
+	bounds := []int64{0, b.size}
+	if at, exists := readLocator(b.tail); exists {
+		bounds = append(bounds, at.Offset, at.Offset+int64(at.Granules.Offset))
+	}
+	for _, group := range b.rowGroups {
+		for i := range group.metadata.Columns {
+			column := &group.metadata.Columns[i].MetaData
+			if column.TotalCompressedSize >= largeChunkBytes {
+				start := cmp.Or(column.DictionaryPageOffset, column.DataPageOffset)
+				bounds = append(bounds, start, start+column.TotalCompressedSize)
+			}
+		}
+	}
+	slices.Sort(bounds)
+	return bounds
+}
+
+// partAt returns the part that contains an offset within the file. Until the footer is decoded, that is the rest of the
+// file.
+func (b *Block) partAt(offset int64) objstore.Range {
+	if b.partBounds == nil {
+		return objstore.Range{Start: offset, End: b.size}
+	}
+	next, _ := slices.BinarySearch(b.partBounds, offset+1)
+	return objstore.Range{Start: b.partBounds[next-1], End: b.partBounds[next]}
 }
 
 // checkFooter verifies the lengths of the lists in the footer. parquet-go allocates a list before it reads it, and a

@@ -12,7 +12,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"slices"
 	"sync"
 
@@ -33,9 +32,9 @@ const (
 var indexVersion = crc32.ChecksumIEEE(
 	fmt.Appendf(nil, "sidenote %d index 2 vocabulary %s", FormatVersion, search.VocabularyVersion))
 
-// locator tells where the search index is. The index consists of compressed lists of words and IDs, followed by a table
-// of granules (runs of rows) that point to those lists. The locator is the last field of the footer, and has a fixed
-// size, so a reader finds it without decoding the footer.
+// locator tells where the search index is. The index consists of compressed lists of words and IDs, grouped by kind,
+// followed by a table of granules (runs of rows) that point to those lists. The locator is the last field of the
+// footer, and has a fixed size, so a reader finds it without decoding the footer.
 type locator struct {
 	Offset   int64
 	Granules span
@@ -55,6 +54,13 @@ func (l locator) appendTo(footer []byte) []byte {
 	return append(footer, stopField)
 }
 
+// readLocator returns false unless the last bytes of a file point to an index of this version.
+func readLocator(tail []byte) (at locator, exists bool) {
+	start := len(tail) - trailerBytes - 1 - locatorBytes // One byte ends the footer.
+	_, err := binary.Decode(tail[max(start, 0):], binary.LittleEndian, &at)
+	return at, err == nil && at.Version == indexVersion
+}
+
 // span is a range of bytes from the start of the index, with their CRC-32.
 type span struct {
 	Offset, Length, Checksum uint32
@@ -66,6 +72,61 @@ type span struct {
 type granule struct {
 	FirstRow, EndRow     uint32
 	Words, HexWords, IDs span
+}
+
+// listKind says what a list of the index holds.
+type listKind int
+
+// The kinds are in their order in the file. Words are last, because most searches need only those, and the download of
+// the footer often includes them.
+const (
+	hexWordList listKind = iota
+	idList
+	wordList
+	numListKinds
+)
+
+func (g *granule) list(kind listKind) *span {
+	return [...]*span{hexWordList: &g.HexWords, idList: &g.IDs, wordList: &g.Words}[kind]
+}
+
+// directory says where the lists of a search index are. The zero value stands for a file without a usable index.
+type directory struct {
+	// offset is where the index begins in the file.
+	offset   int64
+	granules []granule
+	// parts are the ranges of the file that hold all lists of each kind.
+	parts [numListKinds]objstore.Range
+}
+
+// readDirectory returns the zero value unless the index is intact and of this version.
+func readDirectory(src *source) directory {
+	at, exists := readLocator(src.block.tail)
+	if !exists {
+		return directory{}
+	}
+	reader := &indexReader{ctx: src.ctx, read: src.readPart, directory: directory{offset: at.Offset}}
+	if !reader.readSpan(at.Granules, reader.fileRange(at.Granules)) {
+		return directory{}
+	}
+	d := directory{offset: at.Offset, granules: make([]granule, len(reader.raw)/binary.Size(granule{}))}
+	if _, err := binary.Decode(reader.raw, binary.LittleEndian, d.granules); err != nil {
+		return directory{}
+	}
+	for kind := range numListKinds {
+		part := &d.parts[kind]
+		for i := range d.granules {
+			if list := d.fileRange(*d.granules[i].list(kind)); list.End > list.Start {
+				*part = objstore.Range{Start: cmp.Or(part.Start, list.Start), End: list.End}
+			}
+		}
+	}
+	return d
+}
+
+func (d directory) fileRange(at span) objstore.Range {
+	start := d.offset + int64(at.Offset)
+	return objstore.Range{Start: start, End: start + int64(at.Length)}
 }
 
 // appendIDHash appends an ID's 4-byte hash to a list. A lookup searches the list as plain bytes, which yields about one
@@ -91,8 +152,8 @@ func (b indexedRows) Candidates(
 ) (rowset.Selection, error) {
 	var kept rowset.Selection
 	err := b.withSource(ctx, func(src *source) error {
-		reader := &indexReader{ctx: ctx, file: src}
-		for _, g := range reader.readGranules(b.tail) {
+		reader := newIndexReader(src)
+		for _, g := range reader.granules {
 			first, _ := slices.BinarySearch(rows, int(g.FirstRow))
 			end, _ := slices.BinarySearch(rows, int(g.EndRow))
 			if first < end && reader.rulesOut(g, lookup) {
@@ -113,21 +174,22 @@ func (b indexedRows) Candidates(
 
 // indexRulesOut reports whether the index shows that no row of the file matches a lookup. It needs no footer.
 func indexRulesOut(src *source, lookup rowset.Lookup) bool {
-	reader := &indexReader{ctx: src.ctx, file: src}
-	return reader.rulesOutAll(reader.readGranules(src.block.tail), lookup)
+	return newIndexReader(src).rulesOutAll(lookup)
 }
 
-// Index is an in-memory copy of a file's search index, which lets a query skip the file without I/O. It contains words
-// from the rows, so drop it after an erasure. The zero value rules out nothing. It is safe for concurrent use.
+// Index is what the tail of a remote file tells about its search index. For a small file, that lets a query skip the
+// file without I/O. It contains words from the rows, so drop it after an erasure. The zero value rules out nothing. It
+// is safe for concurrent use.
 type Index struct {
-	granules []granule
-	lists    []byte
+	directory
+	// lastLists is a copy of the lists, as far as they are within [objstore.TailBytes] of the file's end. It begins at
+	// lastListsOffset in the file.
+	lastLists       []byte
+	lastListsOffset int64
 }
 
-// ReadIndex copies the index of an object. It returns the zero Index if that is invalid, or larger than 2 MiB.
+// ReadIndex returns the zero Index if the index of the object is invalid.
 func ReadIndex(ctx context.Context, bucket objstore.Bucket, object objstore.Object) (Index, error) {
-	const maxBytes = 2 << 20
-
 	file, err := bucket.Open(ctx, object)
 	if err != nil {
 		return Index{}, bucketError(bucket.Path(object), err)
@@ -141,14 +203,14 @@ func ReadIndex(ctx context.Context, bucket objstore.Bucket, object objstore.Obje
 		if err := b.readTail(src); err != nil {
 			return err
 		}
-		reader := &indexReader{ctx: ctx, file: src}
-		granules := reader.readGranules(b.tail)
-		listBytes := reader.locator.Granules.Offset
-		if len(granules) == 0 || listBytes > maxBytes {
+		if index.directory = readDirectory(src); len(index.granules) == 0 {
 			return cmp.Or(src.readErr, ctx.Err())
 		}
-		index = Index{granules: granules, lists: make([]byte, listBytes)}
-		_, err := src.ReadAt(index.lists, reader.locator.Offset)
+		at, _ := readLocator(b.tail)
+		end := index.fileRange(at.Granules).Start
+		index.lastListsOffset = min(max(index.offset, b.size-objstore.TailBytes), end)
+		index.lastLists = make([]byte, end-index.lastListsOffset)
+		_, err := src.ReadAt(index.lastLists, index.lastListsOffset)
 		return err
 	})
 	return index, err
@@ -156,62 +218,58 @@ func ReadIndex(ctx context.Context, bucket objstore.Bucket, object objstore.Obje
 
 // SizeBytes estimates the memory that the index takes.
 func (i Index) SizeBytes() int64 {
-	return int64(len(i.lists) + binary.Size(i.granules))
+	return int64(len(i.lastLists) + binary.Size(i.granules))
 }
 
-// RulesOut reports whether no row of the file matches all lookups.
-func (i Index) RulesOut(ctx context.Context, lookups []rowset.Lookup) bool {
-	reader := &indexReader{ctx: ctx, file: bytes.NewReader(i.lists)}
-	return slices.ContainsFunc(lookups, func(lookup rowset.Lookup) bool { return reader.rulesOutAll(i.granules, lookup) })
-}
-
-func (r *indexReader) rulesOutAll(granules []granule, lookup rowset.Lookup) bool {
-	var ruledOutRows uint32
-	for _, g := range granules {
-		if g.FirstRow == ruledOutRows && r.rulesOut(g, lookup) {
-			ruledOutRows = g.EndRow
-		}
+// RulesOut reports whether no row of the file matches all lookups. It reads from the file only the kinds of lists that
+// the lookups need, and that were not in the tail. After a failure it returns false.
+func (i Index) RulesOut(ctx context.Context, file objstore.Reader, lookups []rowset.Lookup) bool {
+	read := func(buffer []byte, offset int64, part objstore.Range) error {
+		missing := buffer[:min(max(i.lastListsOffset-offset, 0), int64(len(buffer)))]
+		// The checksum of the list reveals a span that ends after the copy.
+		copy(buffer[len(missing):], i.lastLists[min(max(offset-i.lastListsOffset, 0), int64(len(i.lastLists))):])
+		_, err := objstore.ReadPart(ctx, file, missing, offset, part)
+		return err
 	}
-	return len(granules) > 0 && ruledOutRows == granules[len(granules)-1].EndRow
+	reader := &indexReader{ctx: ctx, read: read, directory: i.directory}
+	return slices.ContainsFunc(lookups, reader.rulesOutAll)
 }
 
 // indexReader reads a block's search index for one lookup of words or IDs.
 type indexReader struct {
-	ctx     context.Context
-	file    io.ReaderAt
-	locator locator
+	directory
+	ctx  context.Context
+	read func(buffer []byte, offset int64, part objstore.Range) error
 	// hasFailed is set once a part of the index cannot be read. From then on, the index rules out no rows.
 	hasFailed bool
 	// These buffers are reused for each part of the index that is read.
 	raw, list, hexWords []byte
 }
 
-// readGranules returns the entries of the search index, or none unless the index is intact and of this version.
-func (r *indexReader) readGranules(tail []byte) []granule {
-	start := len(tail) - trailerBytes - 1 - locatorBytes // One byte ends the footer.
-	if _, err := binary.Decode(tail[max(start, 0):], binary.LittleEndian, &r.locator); err != nil {
-		return nil
+func newIndexReader(src *source) *indexReader {
+	return &indexReader{ctx: src.ctx, read: src.readPart, directory: readDirectory(src)}
+}
+
+func (r *indexReader) rulesOutAll(lookup rowset.Lookup) bool {
+	var ruledOutRows uint32
+	for _, g := range r.granules {
+		if g.FirstRow == ruledOutRows && r.rulesOut(g, lookup) {
+			ruledOutRows = g.EndRow
+		}
 	}
-	if r.locator.Version != indexVersion || !r.readSpan(r.locator.Granules) {
-		return nil
-	}
-	granules := make([]granule, len(r.raw)/binary.Size(granule{}))
-	if _, err := binary.Decode(r.raw, binary.LittleEndian, granules); err != nil {
-		return nil
-	}
-	return granules
+	return len(r.granules) > 0 && ruledOutRows == r.granules[len(r.granules)-1].EndRow
 }
 
 func (r *indexReader) rulesOut(g granule, lookup rowset.Lookup) bool {
 	mayMatch := true
 	switch {
 	case len(lookup.IDHashes) > 0 && g.IDs.Length > 0:
-		r.list = r.readList(g.IDs, r.list)
+		r.list = r.readList(g, idList, r.list)
 		mayMatch = listHasAny(r.list, lookup.IDHashes)
 	case len(lookup.Terms) > 0 && g.Words.Length > 0:
-		r.list = r.readList(g.Words, r.list)
+		r.list = r.readList(g, wordList, r.list)
 		mayMatch = lookup.Terms.MayOccurIn(r.list, sync.OnceValue(func() []byte {
-			r.hexWords = r.readList(g.HexWords, r.hexWords)
+			r.hexWords = r.readList(g, hexWordList, r.hexWords)
 			return r.hexWords
 		}))
 	}
@@ -236,9 +294,9 @@ func listHasAny(list []byte, hashes map[uint32]bool) bool {
 // listDecoder decompresses the search index's lists. zstd.NewReader fails only for invalid options.
 var listDecoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxSpanBytes))
 
-// readList decompresses a byte range of the search index into a buffer.
-func (r *indexReader) readList(at span, buffer []byte) []byte {
-	if !r.readSpan(at) {
+// readList decompresses one of a granule's lists into a buffer.
+func (r *indexReader) readList(g granule, kind listKind, buffer []byte) []byte {
+	if !r.readSpan(*g.list(kind), r.parts[kind]) {
 		return nil
 	}
 	list, err := listDecoder.DecodeAll(r.raw, buffer[:0])
@@ -247,11 +305,11 @@ func (r *indexReader) readList(at span, buffer []byte) []byte {
 }
 
 // readSpan reads a byte range of the search index into r.raw, and reports whether it is intact.
-func (r *indexReader) readSpan(at span) bool {
+func (r *indexReader) readSpan(at span, part objstore.Range) bool {
 	r.hasFailed = r.hasFailed || at.Length > maxSpanBytes || r.ctx.Err() != nil
 	if !r.hasFailed {
 		r.raw = slices.Grow(r.raw[:0], int(at.Length))[:at.Length]
-		_, err := r.file.ReadAt(r.raw, r.locator.Offset+int64(at.Offset))
+		err := r.read(r.raw, r.fileRange(at).Start, part)
 		r.hasFailed = err != nil || crc32.ChecksumIEEE(r.raw) != at.Checksum
 	}
 	return !r.hasFailed

@@ -197,7 +197,10 @@ func TestRowsAfterAFullIndexAreScanned(t *testing.T) {
 	writer := newIndexedWriter(&file)
 	for i, x := range numberedRows(4) {
 		if i == 2 {
-			writer.index.addSpan(make([]byte, maxIndexBytes))
+			incompressible := make([]byte, maxIndexBytes)
+			writer.index.lists[wordList] = [][]byte{incompressible}
+			writer.index.granules = []granule{{Words: newSpan(0, incompressible)}}
+			writer.index.size = maxIndexBytes
 		}
 		check(t, writer.Append(x))
 	}
@@ -248,11 +251,11 @@ func TestFileWithoutAUsableIndexIsScanned(t *testing.T) {
 func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
 	rows := numberedRows(3)
 	b, _ := openBytes(t, writeRows(t, rows))
-	reader := &indexReader{ctx: t.Context(), file: &source{ctx: t.Context(), block: b}}
-	if len(reader.readGranules(b.tail)) == 0 || int64(len(b.tail)) != b.size {
+	reader := newIndexReader(&source{ctx: t.Context(), block: b})
+	if len(reader.granules) == 0 || int64(len(b.tail)) != b.size {
 		t.Fatal("want a file that is in memory, and has an index")
 	}
-	index := b.tail[reader.locator.Offset:openParquet(t, b.tail).Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
+	index := b.tail[reader.offset:openParquet(t, b.tail).Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
 
 	id := rows[1].CorrelationID
 	lookups := []rowset.Lookup{textLookup(t, "ticket1x"), textLookup(t, id), rowset.NewIDLookup(id)}

@@ -48,8 +48,8 @@ type indexWriter struct {
 	// setRows counts the non-NULL values of each indexed column, in the rows from firstIDRow on.
 	setRows map[*table.Column]uint32
 
-	// spans are the encoded parts of the search index so far. size is their total length.
-	spans    [][]byte
+	// lists holds the compressed lists of each kind, in the order of their granules. size is their total length.
+	lists    [numListKinds][][]byte
 	size     uint32
 	granules []granule
 }
@@ -108,8 +108,8 @@ func (w *indexWriter) cutWords() {
 		w.granules = append(w.granules, granule{
 			FirstRow: w.firstWordRow,
 			EndRow:   w.numRows,
-			Words:    w.addList(w.vocabulary.Words),
-			HexWords: w.addList(w.vocabulary.HexWords),
+			Words:    w.addList(wordList, w.vocabulary.Words),
+			HexWords: w.addList(hexWordList, w.vocabulary.HexWords),
 		})
 	}
 	w.vocabulary.Reset()
@@ -127,30 +127,43 @@ func (w *indexWriter) cutIDs() {
 		}
 	}
 	if w.numRows > w.firstIDRow {
-		w.granules = append(w.granules, granule{FirstRow: w.firstIDRow, EndRow: w.numRows, IDs: w.addList(w.ids)})
+		ids := w.addList(idList, w.ids)
+		w.granules = append(w.granules, granule{FirstRow: w.firstIDRow, EndRow: w.numRows, IDs: ids})
 	}
 	w.ids = w.ids[:0]
 	clear(w.setRows)
 	w.firstIDRow = w.numRows
 }
 
-func (w *indexWriter) addList(list []byte) span {
+// addList returns a span without an offset, which only finish knows.
+func (w *indexWriter) addList(kind listKind, list []byte) span {
 	// Clone the result, because the encoder's buffer is as large as the uncompressed list.
-	return w.addSpan(slices.Clone(compress(nil, list)))
+	compressed := slices.Clone(compress(nil, list))
+	w.lists[kind] = append(w.lists[kind], compressed)
+	w.size += uint32(len(compressed))
+	return newSpan(0, compressed)
 }
 
-func (w *indexWriter) addSpan(data []byte) span {
-	added := span{Offset: w.size, Length: uint32(len(data)), Checksum: crc32.ChecksumIEEE(data)}
-	w.spans = append(w.spans, data)
-	w.size += added.Length
-	return added
+func newSpan(offset uint32, data []byte) span {
+	return span{Offset: offset, Length: uint32(len(data)), Checksum: crc32.ChecksumIEEE(data)}
 }
 
-// finish completes the search index, which will be stored at offset in the file, and returns its locator.
-func (w *indexWriter) finish(offset int64) locator {
+// finish completes the search index, which will be stored at offset in the file. It returns the index in pieces, and
+// its locator.
+func (w *indexWriter) finish(offset int64) ([][]byte, locator) {
 	w.cutWords()
 	w.cutIDs()
+	var listBytes uint32
+	for kind := range numListKinds {
+		for i := range w.granules {
+			list := w.granules[i].list(kind)
+			list.Offset = listBytes
+			listBytes += list.Length
+		}
+	}
 	w.granules = append(w.granules, granule{FirstRow: w.fileRows, EndRow: w.fileRows})
 	granules, _ := binary.Append(nil, binary.LittleEndian, w.granules) // It fails only for types without a fixed size.
-	return locator{Offset: offset, Granules: w.addSpan(granules), Version: indexVersion}
+	w.size += uint32(len(granules))
+	pieces := append(slices.Concat(w.lists[:]...), granules)
+	return pieces, locator{Offset: offset, Granules: newSpan(listBytes, granules), Version: indexVersion}
 }

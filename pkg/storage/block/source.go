@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -68,22 +69,34 @@ func (s *source) release() {
 
 // ReadAt implements [io.ReaderAt].
 func (s *source) ReadAt(buffer []byte, offset int64) (int, error) {
-	size := s.block.size
-	if offset < 0 || offset >= size {
-		return 0, io.EOF
+	n := 0
+	for n < len(buffer) {
+		position := offset + int64(n)
+		if position < 0 || position >= s.block.size {
+			return n, io.EOF
+		}
+		part := s.block.partAt(position)
+		length := int(min(int64(len(buffer)-n), part.End-position))
+		if err := s.readPart(buffer[n:n+length], position, part); err != nil {
+			return n, err
+		}
+		n += length
 	}
-	available := buffer[:min(int64(len(buffer)), size-offset)]
+	return n, nil
+}
 
-	if tailOffset := size - int64(len(s.block.tail)); offset >= tailOffset {
-		copy(available, s.block.tail[offset-tailOffset:])
-	} else if n, err := s.block.reader.ReadAt(available, offset); n < len(available) {
+// readPart fills buffer from within a part of the file: see [objstore.PartReader].
+func (s *source) readPart(buffer []byte, offset int64, part objstore.Range) error {
+	if offset < 0 || offset > s.block.size-int64(len(buffer)) {
+		return io.EOF
+	}
+	if tailOffset := s.block.size - int64(len(s.block.tail)); offset >= tailOffset {
+		copy(buffer, s.block.tail[offset-tailOffset:])
+	} else if n, err := objstore.ReadPart(s.ctx, s.block.reader, buffer, offset, part); n < len(buffer) {
 		s.readErr = err
-		return n, err
+		return err
 	}
-	if len(available) < len(buffer) {
-		return len(available), io.EOF
-	}
-	return len(buffer), nil
+	return nil
 }
 
 // decode calls run, and replaces its panics and errors with errors that never quote the file. run must only call

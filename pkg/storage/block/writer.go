@@ -152,7 +152,7 @@ func (w *Writer) Close() error {
 // the footer. parquet-go cannot leave a gap, so its last output is buffered, and the footer's offsets are corrected.
 func (w *Writer) closeWithIndex() error {
 	indexOffset := w.file.File().Size()
-	indexLocator := w.index.finish(indexOffset)
+	index, indexLocator := w.index.finish(indexOffset)
 
 	output := w.output.Writer
 	var tail bytes.Buffer
@@ -179,7 +179,7 @@ func (w *Writer) closeWithIndex() error {
 	footer = indexLocator.appendTo(footer)
 	binary.LittleEndian.PutUint32(trailer, uint32(len(footer)))
 
-	for _, part := range slices.Concat([][]byte{rowGroupEnd}, w.index.spans, [][]byte{pageIndexes, footer, trailer}) {
+	for _, part := range slices.Concat([][]byte{rowGroupEnd}, index, [][]byte{pageIndexes, footer, trailer}) {
 		if _, err := output.Write(part); err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ type caches struct {
 	tails, chunks *membudget.Cache
 	// blocks holds open files with their decoded footers.
 	blocks *membudget.Cache
-	// summaries holds what lets a query skip a file: its index, its conversation filter, and partial results.
+	// summaries holds what lets a query skip a file: the end of its index, its conversation filter, and partial results.
 	summaries *membudget.Cache
 
 	isClosed atomic.Bool
@@ -128,7 +128,7 @@ func (b cachedBucket) conversationFilter(ctx context.Context, object objstore.Ob
 	return membudget.Load(ctx, b.caches.summaries, conversationFilterKey(object), read)
 }
 
-// rulesOut reports whether a copy of a file's index shows that no row matches. After a failure it returns false.
+// rulesOut reports whether a file's index shows that no row matches. After a failure it returns false.
 func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, lookups []rowset.Lookup) bool {
 	if len(lookups) == 0 {
 		return false
@@ -137,7 +137,23 @@ func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, look
 		index, err := block.ReadIndex(ctx, b, object)
 		return index, index.SizeBytes(), err
 	})
-	return err == nil && index.RulesOut(ctx, lookups)
+	if err != nil {
+		return false
+	}
+	file, err := b.Open(ctx, object)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	return index.RulesOut(ctx, file, lookups)
+}
+
+// prefetchTail downloads the tail of a remote file into the cache. It ignores errors.
+func (b cachedBucket) prefetchTail(ctx context.Context, object objstore.Object) {
+	if file, err := b.Open(ctx, object); err == nil {
+		defer file.Close()
+		_, _ = objstore.ReadPart(ctx, file, make([]byte, 1), object.Size-1, objstore.Range{End: object.Size})
+	}
 }
 
 // Open implements [objstore.Bucket]. It evicts an object once a read shows that another process has replaced or deleted
@@ -160,6 +176,12 @@ type observedReader struct {
 
 func (r observedReader) ReadAt(buffer []byte, offset int64) (int, error) {
 	n, err := r.Reader.ReadAt(buffer, offset)
+	r.observe(err)
+	return n, err
+}
+
+func (r observedReader) ReadPart(ctx context.Context, buffer []byte, offset int64, part objstore.Range) (int, error) {
+	n, err := objstore.ReadPart(ctx, r.Reader, buffer, offset, part)
 	r.observe(err)
 	return n, err
 }

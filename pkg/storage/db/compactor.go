@@ -231,7 +231,7 @@ func (c *compactor) measure(ctx context.Context, period calendarPeriod, blocks f
 	for _, f := range blocks {
 		size, isKnown := c.sizes[period][f.object]
 		if !isKnown && !c.refused[f.object] {
-			opened, err := c.open(ctx, f)
+			opened, err := c.open(ctx, f, someColumns)
 			if err := c.refuseIfUnreadable([]file{f}, err); err != nil {
 				return nil, err
 			}
@@ -250,8 +250,8 @@ func (c *compactor) measure(ctx context.Context, period calendarPeriod, blocks f
 }
 
 // open opens a merge input. It bypasses the cache, which may hold an older version.
-func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
-	opened, err := c.files.openFresh(ctx, f)
+func (c *compactor) open(ctx context.Context, f file, needed access) (*block.Block, error) {
+	opened, err := c.files.openFresh(ctx, f, needed)
 	if err == nil && opened.HasUnknownColumns() {
 		_ = opened.Close() // The file was only read, so an error loses nothing.
 		return nil, &table.UnreadableError{File: c.files.bucket.Path(f.object), Reason: "a merge would drop some columns"}
@@ -285,7 +285,7 @@ func (c *compactor) merge(ctx context.Context, inputs []file) error {
 	err := c.flusher.catchUpAndRewrite(ctx, func() error {
 		blocks := make([]*block.Block, len(inputs))
 		for i, input := range inputs {
-			opened, err := c.open(ctx, input)
+			opened, err := c.open(ctx, input, mostColumns)
 			if err != nil {
 				return c.refuseIfUnreadable([]file{input}, err)
 			}

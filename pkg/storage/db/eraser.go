@@ -245,7 +245,7 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	group.SetLimit(maxParallelFiles)
 	for i := 0; i < len(files) && searchCtx.Err() == nil; i++ {
 		group.Go(func() error {
-			chunkBytes := min(files[i].object.Size, objstore.ChunkBytes)
+			chunkBytes := e.files.fresh(e.searchAccess()).TailBytes(files[i].object)
 			if err := chunks.Acquire(searchCtx, chunkBytes); err != nil {
 				return err
 			}
@@ -264,9 +264,16 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	return findings, cmp.Or(group.Wait(), ctx.Err())
 }
 
+func (e *eraseJob) searchAccess() access {
+	if e.matcher.Filter().HasWords() {
+		return mostColumns
+	}
+	return someColumns
+}
+
 // searchFile finds a file's rows to erase. It bypasses the caches and the search index, which may be stale or forged.
 func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
-	opened, err := e.files.openFresh(ctx, f)
+	opened, err := e.files.openFresh(ctx, f, e.searchAccess())
 	if err != nil {
 		return finding{err: err}
 	}
@@ -354,7 +361,7 @@ func (e *eraseJob) inspectHead(ctx context.Context) (opaqueBodies int, err error
 
 // apply rewrites the file without the rows, or deletes it if none is left. Call versionPurger.schedule for it first.
 func (r removal) apply(ctx context.Context, files *fileStore) error {
-	opened, err := files.openFresh(ctx, r.file)
+	opened, err := files.openFresh(ctx, r.file, mostColumns)
 	if err != nil {
 		return err
 	}

@@ -65,9 +65,19 @@ func newFileStore(bucket objstore.Bucket, caches *caches) *fileStore {
 	return &fileStore{bucket: bucket, caches: caches, cached: cachedBucket{Chunked: shared, caches: caches}}
 }
 
-// openFresh opens a file without using anything that was read before. The caller must close the block.
-func (s *fileStore) openFresh(ctx context.Context, f file) (*block.Block, error) {
-	return block.Open(ctx, objstore.Chunked{Bucket: s.bucket, Chunks: s.caches.chunks}, f.object)
+// access says how much of a file its reader needs.
+type access bool
+
+const someColumns, mostColumns access = false, true
+
+// fresh reads the bucket without using anything that was read before.
+func (s *fileStore) fresh(needed access) objstore.Chunked {
+	return objstore.Chunked{Bucket: s.bucket, Chunks: s.caches.chunks, ReadsAll: needed == mostColumns}
+}
+
+// openFresh opens a file through fresh. The caller must close the block.
+func (s *fileStore) openFresh(ctx context.Context, f file, needed access) (*block.Block, error) {
+	return block.Open(ctx, s.fresh(needed), f.object)
 }
 
 // invalidate makes the next listing show what other processes have changed, also for a query.

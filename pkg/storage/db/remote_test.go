@@ -7,21 +7,29 @@ package db
 
 import (
 	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // remoteDirectory is a directory that behaves like a cloud bucket which several servers share.
 type remoteDirectory struct {
 	objstore.Storage
 	listings, downloads atomic.Int64
+	downloadedBytes     atomic.Int64
 	// afterDownload, if set, runs when the bytes of a download have been read.
 	afterDownload atomic.Pointer[func()]
 }
@@ -50,6 +58,7 @@ func (d *remoteDirectory) List(ctx context.Context, prefix string) ([]objstore.O
 
 func (d *remoteDirectory) Download(ctx context.Context, object objstore.Object, offset int64, buffer []byte) error {
 	d.downloads.Add(1)
+	d.downloadedBytes.Add(int64(len(buffer)))
 	reader, err := d.Open(ctx, object)
 	if err != nil {
 		return err
@@ -85,6 +94,49 @@ func TestIndexIsDownloadedOnce(t *testing.T) {
 	}
 	if downloads, listings := bucket.downloads.Load(), bucket.listings.Load(); downloads != files || listings != 1 {
 		t.Errorf("got %d downloads and %d listings, want %d and 1", downloads, listings, files)
+	}
+}
+
+func TestQueryDownloadsOnlyWhatItReads(t *testing.T) {
+	const rows = 6000
+	dir := t.TempDir()
+	random := rand.New(rand.NewPCG(1, 2))
+	var exchanges rowset.Rows
+	for i := range rows {
+		x := &table.Exchange{Time: table.NewTimestamp(noon), CorrelationID: uuid.NewString(), UserID: fmt.Sprint("u", i%2)}
+		for range 100 {
+			x.Request += strconv.FormatInt(36*36*36+random.Int64N(30_000), 36) + "x "
+		}
+		exchanges = append(exchanges, x)
+	}
+	bucket := newRemoteDirectory(dir)
+	check(t, bucket.Create(t.Context(), "month=2026-12/large.parquet", writeRows(exchanges)))
+	size := objstoretest.MustFind(t, bucket, "month=").Size
+	db := openTable(t, Options{Dir: t.TempDir(), Bucket: bucket})
+
+	for name, test := range map[string]struct {
+		filter   table.Filter
+		want     int
+		maxShare float64
+	}{
+		"a column":       {table.Filter{Where: map[string][]string{"user_id": {"u1"}}}, rows / 2, 0.15},
+		"an absent ID":   {table.Filter{IDs: []string{"absent"}}, 0, 0.1},
+		"an absent word": {table.Filter{Text: "zebrafish"}, 0, 0.15},
+	} {
+		db.caches.purge()
+		bucket.downloadedBytes.Store(0)
+		checkCount(t, name, db, test.filter, test.want)
+		if got := bucket.downloadedBytes.Load(); float64(got) > test.maxShare*float64(size) {
+			t.Errorf("%s: got %d of %d bytes, want at most %.0f %%", name, got, size, 100*test.maxShare)
+		}
+	}
+
+	checkCount(t, "the first word", db, table.Filter{Text: "zebrafish"}, 0)
+	db.caches.tails.Purge()
+	bucket.downloads.Store(0)
+	checkCount(t, "another word", db, table.Filter{Text: "pufferfish"}, 0)
+	if got := bucket.downloads.Load(); got != 0 {
+		t.Errorf("got %d downloads for another word, want none", got)
 	}
 }
 

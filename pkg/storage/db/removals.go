@@ -181,7 +181,7 @@ func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, 
 			times = append(times, table.NewTimestamp(days[0]))
 			continue
 		}
-		opened, err := files.openFresh(ctx, r.file)
+		opened, err := files.openFresh(ctx, r.file, someColumns)
 		if err == nil {
 			err = opened.Scan(ctx, table.TimeColumn, r.rows, func(_ int, value table.Value) {
 				times = append(times, table.Timestamp(value.Int))

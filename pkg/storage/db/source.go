@@ -142,19 +142,21 @@ func (s *source) remotePartition(partition query.Partition, f file, lookups []ro
 		}
 		return partition.Open(ctx)
 	}
+	bytes := s.files.cached.TailBytes(f.object)
+	if len(lookups) > 0 {
+		// One kind of the index's lists takes about a fiftieth of a file.
+		bytes += min(f.object.Size/50, objstore.ChunkBytes)
+	}
 	remote.Download = &query.Download{
-		Bytes: min(f.object.Size, objstore.ChunkBytes),
+		Bytes: bytes,
 		Run: func(ctx context.Context, conversationIDs []string) {
 			if conversationIDs != nil {
 				if mayContain, _ := s.mayContain(ctx, f, conversationIDs); !mayContain {
 					return
 				}
 			}
-			if !mayMatch(ctx) {
-				return
-			}
-			if reader, err := s.files.cached.Open(ctx, f.object); err == nil {
-				_ = reader.Close() // The chunk stays in the cache.
+			if mayMatch(ctx) {
+				s.files.cached.prefetchTail(ctx, f.object)
 			}
 		},
 	}

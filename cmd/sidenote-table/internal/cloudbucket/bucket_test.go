@@ -95,7 +95,7 @@ func TestReadsAreChunkedAndCached(t *testing.T) {
 	server := s3test.Start(t)
 	budget := membudget.New(1<<30, nil)
 	tails := budget.NewCache(0.5)
-	bucket := objstore.Chunked{Bucket: openBucket(t, server.URL()), Chunks: budget.NewCache(0.5)}
+	bucket := objstore.Chunked{Bucket: openBucket(t, server.URL()), Chunks: budget.NewCache(0.5), ReadsAll: true}
 	content := randomBytes(5 << 19)
 	object := create(t, bucket, name, content)
 
