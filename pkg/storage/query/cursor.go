@@ -28,6 +28,8 @@ type timedRow struct {
 
 // cursor iterates over an open partition's matching rows in time order. It sorts them lazily, in batches.
 type cursor struct {
+	// rest is the part of a split partition that remains to be opened, or nil.
+	rest      *Partition
 	partition *Partition
 	set       rowset.RowSet
 	release   func()

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
+	"math"
 	"slices"
 	"strings"
 
@@ -59,10 +60,8 @@ type merger struct {
 	unopened []Partition
 	// openCount is how many partitions are opened next. It grows, so that a short query opens few.
 	openCount int
-	// opened counts the partitions opened so far.
-	opened  int
-	cursors cursorHeap
-	queue   []reference
+	cursors   cursorHeap
+	queue     []reference
 }
 
 func newMerger(p *plan, order direction, after *table.Key) *merger {
@@ -72,12 +71,16 @@ func newMerger(p *plan, order direction, after *table.Key) *merger {
 			m.unopened = append(m.unopened, partition)
 		}
 	}
-	slices.SortStableFunc(m.unopened, func(a, b Partition) int {
-		firstA, _ := order.ends(a.Times)
-		firstB, _ := order.ends(b.Times)
-		return order.compare(firstA, firstB)
-	})
+	m.sortUnopened()
 	return m
+}
+
+func (m *merger) sortUnopened() {
+	slices.SortStableFunc(m.unopened, func(a, b Partition) int {
+		firstA, _ := m.direction.ends(a.Times)
+		firstB, _ := m.direction.ends(b.Times)
+		return m.direction.compare(firstA, firstB)
+	})
 }
 
 // peek returns references to the next matching rows, at most count. An empty result means that no rows are left. It
@@ -155,21 +158,52 @@ func (m *merger) mustOpen() bool {
 func (m *merger) openNext(ctx context.Context) error {
 	// Prefetch in proportion to the partitions opened so far, because a long query probably needs many more.
 	const prefetchFactor = 8
-	if err := m.plan.prefetcher.advance(m.unopened[:min(prefetchFactor*m.opened, len(m.unopened))]); err != nil {
+	opened := m.plan.opened
+	upcoming := m.unopened[:min(*opened*prefetchFactor, len(m.unopened))]
+	if err := m.plan.prefetcher.advance(upcoming); err != nil {
 		return err
 	}
 	partitions := m.unopened[:min(m.openCount, len(m.unopened))]
 	m.unopened = m.unopened[len(partitions):]
-	m.opened += len(partitions)
+	*opened += len(partitions)
 	m.openCount = min(2*m.openCount, m.plan.parallelism())
 
-	return mapPartitions(ctx, m.plan, partitions, m.openCursor, func(c *cursor) {
+	numUnopened := len(m.unopened)
+	err := mapPartitions(ctx, m.plan, partitions, m.openCursor, func(c *cursor) {
+		if c.rest != nil {
+			m.unopened = append(m.unopened, *c.rest)
+		}
 		if len(c.unmerged) == 0 {
 			c.release()
 			return
 		}
 		heap.Push(&m.cursors, c)
 	})
+	if len(m.unopened) > numUnopened {
+		m.sortUnopened()
+	}
+	return err
+}
+
+// splitFirstDays divides a partition of many days into the days that the query reaches first, and the rest. A search
+// for a common word fills its page from one day, and should not read the texts of a whole month. Each further split
+// takes four times as many days. rest is nil if the partition stays whole.
+func (m *merger) splitFirstDays(partition *Partition) (first, rest *Partition) {
+	times := partition.Times.Intersect(m.plan.matcher.TimeRange())
+	length := max(4*partition.splitLength, day)
+	isUnbounded := times.Min == math.MinInt64 || times.Max == math.MaxInt64
+	if isUnbounded || times.Max-times.Min < length {
+		return partition, nil
+	}
+	first, rest = new(*partition), new(*partition)
+	first.Times, rest.Times = times, times
+	first.splitLength, rest.splitLength = length, length
+	if m.direction == oldestFirst {
+		first.Times.Max, rest.Times.Min = times.Min+length-1, times.Min+length
+	} else {
+		first.Times.Min, rest.Times.Max = times.Max-length+1, times.Max-length
+	}
+	return first, rest
 }
 
 func (m *merger) openCursor(ctx context.Context, partition *Partition) (*cursor, error) {
@@ -178,7 +212,10 @@ func (m *merger) openCursor(ctx context.Context, partition *Partition) (*cursor,
 		return nil, err
 	}
 	c := &cursor{partition: partition, set: set, release: release}
-	rows, err := m.matchingRows(ctx, partition, set)
+	if set.NumRows() > 0 && m.plan.matcher.Filter().ReadsTexts() {
+		c.partition, c.rest = m.splitFirstDays(partition)
+	}
+	rows, err := m.matchingRows(ctx, c.partition, set)
 	if err == nil {
 		err = c.sortNext(ctx, m.direction, rows)
 	}
@@ -192,6 +229,14 @@ func (m *merger) openCursor(ctx context.Context, partition *Partition) (*cursor,
 func (m *merger) matchingRows(ctx context.Context, partition *Partition, set rowset.RowSet) (rowset.Selection, error) {
 	rows := rowset.AllRows(set)
 	var err error
+	if partition.splitLength > 0 {
+		rows, err = set.Match(ctx, table.TimeColumn, rows, func(value table.Value) bool {
+			return partition.Times.Min <= table.Timestamp(value.Int) && table.Timestamp(value.Int) <= partition.Times.Max
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
 	if m.after != nil {
 		isAfter := func(order int) bool { return int(m.direction)*order > 0 }
 		rows, err = selectByKey(ctx, partition, set, rows, *m.after, isAfter)

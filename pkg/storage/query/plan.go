@@ -49,6 +49,8 @@ type plan struct {
 	// purged is canceled when the cache is next purged, which means that the plan's snapshot may hold erased rows.
 	purged     context.Context
 	unreadable *unreadableFiles
+	// opened counts the partitions that an ordered query has opened, in this plan and in its earlier ones.
+	opened *int
 }
 
 func (p *plan) close() {

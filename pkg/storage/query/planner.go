@@ -39,6 +39,7 @@ type planner struct {
 	// scansScores is set if the query groups by scores or sums them. fillsScores is set if it returns Exchange.Scores.
 	scansScores, fillsScores bool
 	unreadable               unreadableFiles
+	opened                   int
 
 	// sourcePeriods caches the result of Source.Periods.
 	sourcePeriods    []table.TimeRange
@@ -128,6 +129,7 @@ func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, e
 		cache:          p.executor.Cache,
 		purged:         p.executor.Cache.NextPurge(),
 		unreadable:     &p.unreadable,
+		opened:         &p.opened,
 	}
 	if err := p.listPartitions(ctx, result); err != nil {
 		result.close()

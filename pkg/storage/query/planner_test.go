@@ -6,14 +6,19 @@ SPDX-License-Identifier: Apache-2.0
 package query_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
@@ -80,4 +85,70 @@ func TestFirstPageSumsUpTurnsSinceTheDayBefore(t *testing.T) {
 	expectEqual(t, "page", formatPages([][]table.Conversation{page.Conversations}), "199:2 |")
 	expectEqual(t, "since", page.Since, noon.AddDate(0, 0, 98).Truncate(24*time.Hour))
 	expectEqual(t, "files in each snapshot", s.listed, []int{1, 2})
+}
+
+func TestSearchReadsTheDaysOfAMonthlyFileAsItReachesThem(t *testing.T) {
+	const days = 30
+	rows := wordRows(days, days)
+	var texts atomic.Int64
+	partition := querytest.NewPartition("month", rows)
+	partition.Open = func(context.Context) (rowset.RowSet, func(), error) { return textCounter{rows, &texts}, nil, nil }
+	executor := query.NewExecutor(monthlySource{partition})
+
+	for _, test := range []struct {
+		query               table.Query
+		wantFirst, wantLast int
+		wantTexts           int64
+	}{
+		{table.Query{Limit: 1}, 29, 29, 1},
+		{table.Query{Limit: 2, OldestFirst: true}, 0, 1, 5},
+		{table.Query{}, 29, 0, days},
+	} {
+		texts.Store(0)
+		test.query.Filter.Text = "word"
+		var want []string
+		for i := min(test.wantFirst, test.wantLast); i <= max(test.wantFirst, test.wantLast); i++ {
+			want = append(want, strconv.Itoa(i))
+		}
+		if !test.query.OldestFirst {
+			slices.Reverse(want)
+		}
+		expectEqual(t, "rows", must(selectIDs(t.Context(), executor, test.query, nil)), strings.Join(want, " "))
+		expectEqual(t, "searched texts", texts.Load(), test.wantTexts)
+	}
+}
+
+// monthlySource has one file, whose days are one period.
+type monthlySource struct{ partition query.Partition }
+
+func (s monthlySource) Periods(context.Context) ([]table.TimeRange, error) {
+	return []table.TimeRange{s.partition.Times}, nil
+}
+
+func (s monthlySource) Snapshot(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+	return query.Snapshot{Partitions: []query.Partition{s.partition}}, nil
+}
+
+// textCounter counts the rows whose input is searched.
+type textCounter struct {
+	rowset.RowSet
+	count *atomic.Int64
+}
+
+func (c textCounter) Match(
+	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
+) (rowset.Selection, error) {
+	if column.Name == "input" {
+		c.count.Add(int64(len(rows)))
+	}
+	return c.RowSet.Match(ctx, column, rows, predicate)
+}
+
+func (c textCounter) Scan(
+	ctx context.Context, column *table.Column, rows rowset.Selection, visit func(int, table.Value),
+) error {
+	if column.Name == "input" {
+		c.count.Add(int64(len(rows)))
+	}
+	return c.RowSet.Scan(ctx, column, rows, visit)
 }

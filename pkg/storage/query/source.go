@@ -78,6 +78,9 @@ type Partition struct {
 	MayContainConversations func(ctx context.Context, ids []string) (bool, error)
 	// Download prefetches a partition from a cloud bucket. It is nil for a local partition.
 	Download *Download
+
+	// splitLength is set if the partition stands only for the rows within Times: see merger.splitFirstDays.
+	splitLength table.Timestamp
 }
 
 // Download fetches a remote partition into a cache before the executor opens it.

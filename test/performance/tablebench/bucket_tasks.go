@@ -64,8 +64,8 @@ var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 	// Most files have this word, so their indexes do not help.
 	"common": func(t *bucketTurn, ctx context.Context) error {
 		until := t.chats.End().AddDate(0, 0, -25).Format(time.RFC3339)
-		return t.serve(ctx, t.inBucket,
-			t.command("a common word before an old day", "buffer", "find", "buffer", "--output=json", "--until", until))
+		find := []string{"find", "buffer", "--output=json", "--limit=50", "--until", until}
+		return t.serve(ctx, t.inBucket, t.command("a common word before an old day", "correlation_id", find...))
 	},
 	// The server applies retention at its start. The year then loses its oldest day, from a month that is half gone.
 	"retention": func(t *bucketTurn, ctx context.Context) error {
