@@ -301,12 +301,13 @@ spec:
           the clock is wrong, correct it before the server believes it and deletes data early.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentiondelayed
     - alert: SidenoteTableRetentionBlocked
-      expr: max by (namespace, server) (sidenote_table_retention_unreadable_files) > 0
+      expr: max by (namespace, server) (sidenote_table_retention_blocked_files) > 0
+      for: 15m
       labels: {severity: warning}
       annotations:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} keeps expired data.
         description: >-
-          Retention cannot read {{ $value }} files, so their expired rows or bodies remain. The server's log names them.
+          Retention fails on {{ $value }} files, so their expired rows or bodies remain. The server's log says why.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentionblocked
     - alert: SidenoteTableDataCorrupt
       # What is found at startup is counted before the first scrape, so a new counter counts in full.

@@ -177,7 +177,7 @@ func (b *Block) flushList() string {
 // a merge that have not been deleted yet, and every reader must ignore them.
 //
 // readFlushIDs returns [Block.FlushIDs] for the name at an index. It is called only for merged blocks, and only if the
-// names alone cannot rule out an input, which is rare. A block for which it returns a [table.UnreadableError] neither
+// names alone cannot rule out an input. A block for which it returns a [table.UnreadableError] neither
 // supersedes nor is superseded. Other errors are passed on.
 func Superseded(names []Name, readFlushIDs func(index int) ([]FlushID, error)) (map[Name]bool, error) {
 	mergedIndexes := make(map[string][]int)

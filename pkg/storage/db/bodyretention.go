@@ -23,8 +23,8 @@ import (
 )
 
 // expireBodiesBefore removes the bodies of the rows from before a midnight, and purges their old copies. Every step
-// runs even if an earlier one fails. The first call can rewrite a year, so it takes the rewrite lock for one day at a
-// time.
+// runs even if an earlier one fails. The first call can rewrite a year, so it takes the rewrite lock for one group of
+// files at a time.
 func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.Time) error {
 	isExpired, err := rowfilter.Compile(table.Filter{Until: cutoff})
 	if err != nil {
@@ -113,21 +113,21 @@ func (r *retentionEnforcer) expireBodiesInGroup(
 		return expired, nil
 	}
 
-	err = r.flusher.catchUpAndRewrite(ctx, func() error { return job.eraseFiles(ctx) })
-	r.skipped.Add(job.skipped...)
+	err = r.flusher.catchUpAndRewrite(ctx, func() error { return r.rewriteFiles(ctx, job) })
 	return slices.Collect(maps.Keys(job.unmatched)), err
 }
 
-// purgeBodies deletes the old versions of the rewritten blocks. It needs the rewrite lock. Versions that cannot be
-// deleted, as under Object Lock, are logged and retried the next day.
+// purgeBodies deletes the inputs of interrupted merges, and the old versions of the rewritten blocks. It needs the
+// rewrite lock. Versions that cannot be deleted, as under Object Lock, are logged and retried the next day.
 func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) error {
+	_, mergeErr := r.purger.completeMerges(ctx, isExpired.TimeRange(), allTeams())
 	job := r.eraser.newJob(eraseTarget{matcher: isExpired})
 	err := job.purge(ctx)
 	if remains := job.result.Remains; len(remains) > 0 {
 		r.logger.Warn("expired bodies may remain in old versions of files",
 			zap.Int("places", len(remains)), zap.String("first", remains[0]))
 	}
-	return err
+	return errors.Join(mergeErr, err)
 }
 
 // hasLongValues reports whether any of the rows holds a text or a body. For a block with none, it reads only the

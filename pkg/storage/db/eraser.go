@@ -63,7 +63,9 @@ type eraseTarget struct {
 	includes func(block.Name) bool
 	// onlyBodies keeps the matching rows, and removes only their bodies.
 	onlyBodies bool
-	progress   func(erasure.Progress)
+	// triesAllFiles goes on after a rewrite has failed, so that one team's broken table does not hold up the others.
+	triesAllFiles bool
+	progress      func(erasure.Progress)
 	// recordDays records in the journal which days will lose rows. It is called before any block changes.
 	recordDays dayRecorder
 }
@@ -105,7 +107,9 @@ type eraseJob struct {
 	isStale bool
 	// skipped lists the unreadable blocks. The result also lists the unreadable files of the head.
 	skipped table.UnreadableFiles
-	result  erasure.Result
+	// failures holds the errors of the rewrites that triesAllFiles has passed over.
+	failures []error
+	result   erasure.Result
 }
 
 // removal names a file, and the rows to remove from that file.
@@ -175,13 +179,13 @@ func (e *eraseJob) purge(ctx context.Context) (err error) {
 func (e *eraseJob) eraseFiles(ctx context.Context) error {
 	e.unmatched = make(map[objstore.Object]int)
 	for range maxEraseAttempts {
-		e.isStale = false
+		e.isStale, e.failures = false, nil
 		removals, err := e.findRemovals(ctx)
 		if err == nil {
 			err = e.applyRemovals(ctx, removals)
 		}
 		if err != nil || !e.isStale {
-			return err
+			return errors.Join(err, summarize(e.failures))
 		}
 	}
 	return errFilesChanging
@@ -245,7 +249,7 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	group.SetLimit(maxParallelFiles)
 	for i := 0; i < len(files) && searchCtx.Err() == nil; i++ {
 		group.Go(func() error {
-			chunkBytes := e.files.fresh(e.searchAccess()).TailBytes(files[i].object)
+			chunkBytes := min(files[i].object.Size, objstore.ChunkBytes)
 			if err := chunks.Acquire(searchCtx, chunkBytes); err != nil {
 				return err
 			}
@@ -264,16 +268,13 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	return findings, cmp.Or(group.Wait(), ctx.Err())
 }
 
-func (e *eraseJob) searchAccess() access {
-	if e.matcher.Filter().HasWords() {
-		return mostColumns
-	}
-	return someColumns
-}
-
 // searchFile finds a file's rows to erase. It bypasses the caches and the search index, which may be stale or forged.
 func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
-	opened, err := e.files.openFresh(ctx, f, e.searchAccess())
+	needed := someColumns
+	if e.matcher.Filter().HasWords() {
+		needed = mostColumns
+	}
+	opened, err := e.files.openFresh(ctx, f, needed)
 	if err != nil {
 		return finding{err: err}
 	}
@@ -313,6 +314,8 @@ func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error 
 			e.result.Files++
 		case concernsOneFile(err):
 			e.skipFile(r.file.name, err)
+		case e.triesAllFiles && ctx.Err() == nil:
+			e.failures = append(e.failures, err)
 		default:
 			return err
 		}

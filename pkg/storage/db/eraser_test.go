@@ -305,3 +305,47 @@ func TestPurgeKeepsWhatIsScheduledMeanwhile(t *testing.T) {
 		t.Errorf("scheduled (-want +got):\n%s", diff)
 	}
 }
+
+func TestRetentionGoesOnAfterAFailedRewrite(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	now := noon
+	db, err := Open(Options{Dir: dir, Bucket: bucket, Now: func() time.Time { return now }, RetentionDays: 100})
+	check(t, err)
+	defer db.Close()
+	for _, namespace := range []string{"broken", "working"} {
+		for age := range 2 {
+			id, at := fmt.Sprint(namespace, age), noon.AddDate(0, 0, -age)
+			check(t, db.Append(t.Context(), &table.Event{
+				Kind: table.KindRequest, ID: table.NewDigest(id), Time: at, ReceivedAt: noon,
+				Exchange: table.Exchange{Time: table.NewTimestamp(at), CorrelationID: id, Namespace: namespace},
+			}))
+		}
+	}
+	check(t, db.ExpirePending())
+	check(t, db.Flush(t.Context()))
+	now = noon.AddDate(0, 0, 100)
+	check(t, db.Compact(t.Context()))
+
+	bucket.Before(func(op objstoretest.Op, name string) error {
+		if op == objstoretest.OpReplace && strings.Contains(name, "broken") {
+			return table.ErrUnavailable
+		}
+		return nil
+	})
+	if err := db.cleanUp(t.Context(), now.Truncate(oneDay)); !errors.Is(err, table.ErrUnavailable) {
+		t.Errorf("got the error %v, want that of the failed rewrite", err)
+	}
+	var left []string
+	for x, err := range db.Select(t.Context(), table.Query{}) {
+		check(t, err)
+		left = append(left, x.CorrelationID)
+	}
+	slices.Sort(left)
+	if diff := cmp.Diff([]string{"broken0", "broken1", "working0"}, left); diff != "" {
+		t.Errorf("rows differ (-want, +got): %s", diff)
+	}
+	if got := db.exchanges.retention.numBlocked.Load(); got != 1 {
+		t.Errorf("got %d blocked files, want 1", got)
+	}
+}

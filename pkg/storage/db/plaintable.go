@@ -191,7 +191,7 @@ func (t *plainTable) run(ctx context.Context) {
 
 // cleanUp deletes expired rows and bodies, and retries the purges that have failed, as under Object Lock.
 func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
-	defer t.retention.reportUnreadable()
+	defer t.retention.reportBlocked()
 	err := t.flusher.catchUpAndRewrite(ctx, func() error {
 		var retentionErr error
 		if days := t.options.RetentionDays; days > 0 {

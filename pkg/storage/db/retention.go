@@ -33,9 +33,11 @@ type retentionEnforcer struct {
 	// recordExpiry receives the days that are about to be deleted. It may be nil.
 	recordExpiry dayRecorder
 
-	// skipped collects the files that the running clean-up cannot read. numUnreadable counts those of the last one.
-	skipped       table.UnreadableFiles
-	numUnreadable atomic.Int64
+	// skipped collects the files that the running clean-up cannot read, and numFailed counts those that it cannot rewrite.
+	skipped   table.UnreadableFiles
+	numFailed int
+	// numBlocked counts both kinds of files for the last clean-up.
+	numBlocked atomic.Int64
 }
 
 // deleteBefore deletes all data from before a midnight, and needs the rewrite lock. Every step runs even if an earlier
@@ -101,21 +103,29 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 	}
 	if len(expired) < len(files) {
 		job := r.eraser.newJob(eraseTarget{matcher: isExpired, includes: isPartlyExpired, recordDays: r.recordExpiry})
-		errs = append(errs, job.eraseFiles(ctx))
-		r.skipped.Add(job.skipped...)
+		errs = append(errs, r.rewriteFiles(ctx, job))
 	}
 	return errors.Join(scheduleErr, summarize(errs))
+}
+
+// rewriteFiles runs a job on as many files as it can, and remembers the others. It needs the rewrite lock.
+func (r *retentionEnforcer) rewriteFiles(ctx context.Context, job *eraseJob) error {
+	job.triesAllFiles = true
+	err := job.eraseFiles(ctx)
+	r.skipped.Add(job.skipped...)
+	r.numFailed += len(job.failures)
+	return err
 }
 
 func isVolumeFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// reportUnreadable ends a clean-up. An unreadable file is no error, because only the operator can mend it.
-func (r *retentionEnforcer) reportUnreadable() {
+// reportBlocked ends a clean-up. An unreadable file is no error, because only the operator can mend it.
+func (r *retentionEnforcer) reportBlocked() {
 	for _, file := range r.skipped {
 		r.logger.Warn("cannot apply retention to a file, so its expired rows or bodies remain", zap.Error(file))
 	}
-	r.numUnreadable.Store(int64(len(r.skipped)))
-	r.skipped = nil
+	r.numBlocked.Store(int64(len(r.skipped) + r.numFailed))
+	r.skipped, r.numFailed = nil, 0
 }

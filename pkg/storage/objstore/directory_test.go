@@ -86,7 +86,8 @@ func TestDirectoryListsOnlyObjects(t *testing.T) {
 }
 
 func TestDirectoryRefusesOtherLayouts(t *testing.T) {
-	for _, path := range []string{name, "day=2026-12-21/a.parquet", "requests/day=2026-12-21/a.parquet"} {
+	const oldName = "day=2026-12-21/a.parquet"
+	for _, path := range []string{name, oldName, "requests/" + oldName, "scores/" + oldName} {
 		root := t.TempDir()
 		writeFile(t, root, path)
 		writeFile(t, root, "requests/"+name)

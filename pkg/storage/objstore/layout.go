@@ -54,6 +54,7 @@ func CheckLayout(ctx context.Context, list ListFunc) error {
 		{"month=", "move the month= directories into requests/, or name the parent directory if this is requests/ itself"},
 		{"day=", oldRemedy},
 		{RequestsName + "/day=", oldRemedy},
+		{ScoresName + "/day=", oldRemedy},
 	} {
 		found, err := list(ctx, layout.prefix)
 		if err != nil {

@@ -106,7 +106,7 @@ func (p *plan) selectRows(
 	ctx context.Context, partition *Partition, set rowset.RowSet, rows rowset.Selection,
 ) (rowset.Selection, error) {
 	// Apply the sample first, because a filter with search words has to read bodies.
-	rows, err := rowset.SelectSample(ctx, set, rows, p.sample)
+	rows, err := rowset.SelectSample(ctx, set, rows, p.sample, p.matcher.TimeRange())
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ package rowset
 
 import (
 	"context"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -37,8 +38,11 @@ func (s Selection) Without(other Selection) Selection {
 	return remaining
 }
 
-// SelectSample narrows a selection to the rows that are in a sample. It reads only the columns of their keys.
-func SelectSample(ctx context.Context, set RowSet, rows Selection, s table.Sample) (Selection, error) {
+// SelectSample narrows a selection to the rows that are in a sample. It may also drop the rows outside a period. It
+// reads only the columns of their keys.
+func SelectSample(
+	ctx context.Context, set RowSet, rows Selection, s table.Sample, period table.TimeRange,
+) (Selection, error) {
 	if s == (table.Sample{}) || s == (table.Sample{To: 1}) || len(rows) == 0 {
 		return rows, nil
 	}
@@ -48,6 +52,9 @@ func SelectSample(ctx context.Context, set RowSet, rows Selection, s table.Sampl
 	if err != nil {
 		return nil, err
 	}
+	// A day is a small part of a monthly file, and hashing costs more than the rest.
+	isOutside := func(row int) bool { return times[row] < period.Min || times[row] > period.Max }
+	rows = slices.DeleteFunc(slices.Clone(rows), isOutside)
 	var selected Selection
 	err = set.Scan(ctx, table.CorrelationIDColumn, rows, func(row int, value table.Value) {
 		position := table.Key{Time: times[row], CorrelationID: value.Text}.Hash(0)

@@ -332,14 +332,14 @@ tests:
 - name: retention cannot read a file
   interval: 1m
   input_series:
-  - series: sidenote_table_retention_unreadable_files{server="table"}
-    values: 0x4 2x4
+  - series: sidenote_table_retention_blocked_files{server="table"}
+    values: 0x4 2x20
   promql_expr_test:
   - expr: count by (server) (ALERTS{alertname="SidenoteTableRetentionBlocked", alertstate="firing"})
-    eval_time: 4m
+    eval_time: 15m
     exp_samples: []
   - expr: count by (server) (ALERTS{alertname="SidenoteTableRetentionBlocked", alertstate="firing"})
-    eval_time: 6m
+    eval_time: 22m
     exp_samples: [{labels: '{server="table"}', value: 1}]
 
 - name: a table server cannot be scraped

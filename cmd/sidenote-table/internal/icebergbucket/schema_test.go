@@ -7,6 +7,7 @@ package icebergbucket_test
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"slices"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/apache/iceberg-go/catalog"
 	icebergtable "github.com/apache/iceberg-go/table"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -254,4 +256,7 @@ func TestTableOfTheOldLayoutIsRefused(t *testing.T) {
 	wantMessage(t, bucket.Create(t.Context(), blockName(1), writeBlock(t, "one")), want)
 	_, err := bucket.Open(t.Context(), objstoretest.MustFind(t, bucket, "month="))
 	wantMessage(t, err, want)
+	if _, err := bucket.AcquireOwnership(t.Context(), "volume"); !errors.Is(err, objstore.ErrLayout) {
+		t.Errorf("got the error %v at the start, want ErrLayout", err)
+	}
 }
