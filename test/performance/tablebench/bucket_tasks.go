@@ -73,7 +73,7 @@ var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 		if err != nil {
 			return err
 		}
-		days := t.chats.End().Sub(t.chats.Start) / day
+		days := t.chats.End().Sub(t.chats.Start)/day - 1
 		return t.measure(ctx, append(flags, fmt.Sprintf("--retention=%dd", days)))
 	},
 	"directory": (*bucketTurn).measureDirectory,
