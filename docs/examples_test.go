@@ -94,6 +94,8 @@ func validateExample(t *testing.T, example string) error {
 		return yaml.UnmarshalStrict([]byte(example), &networkingv1.NetworkPolicy{})
 	case strings.Contains(example, "kind: ConfigMap\n"):
 		return yaml.UnmarshalStrict([]byte(example), &corev1.ConfigMap{})
+	case strings.Contains(example, "name: team-retention"):
+		return nil // TestTableChart applies it to a cluster.
 	case strings.HasPrefix(example, "currency:"):
 		_, err := usage.ParsePrices([]byte(example))
 		return err

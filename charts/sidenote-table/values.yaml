@@ -11,10 +11,6 @@ catalog: ""
 # https://sidenote@trino.example.com:8443/company. The path is Trino's name for the catalog.
 trino: ""
 
-# The name of a Secret with environment variables for the table server, such as ICEBERG_CREDENTIAL,
-# AWS_ACCESS_KEY_ID, TRINO_PASSWORD or TRINO_TOKEN, and TRINO_CA_CERTS.
-secret: ""
-
 # The event attribute that identifies the team, such as "team". By default, each namespace is a
 # team.
 teamBy: ""
@@ -49,7 +45,7 @@ broker: default
 # Each Trigger delivers to a secret path of the table server, which accepts only the events of the
 # Trigger's own namespace there. The Secret sidenote-table-routes lists the paths.
 routes:
-  # If false, any sender can claim any namespace, unless args has --sender.
+  # If false, any sender can claim any namespace, unless extraArgs has --sender.
   enabled: true
   # The secret from which the paths are derived, of at least 32 characters. By default, it is
   # generated at installation, and read from the Secret at each upgrade. Set it if your tool renders
@@ -98,20 +94,62 @@ drift:
   # the first one checks all models.
   interval: ""
 
-# The size of each table server's persistent volume. It holds the data that has not yet been written
-# to the bucket or catalog, or all data if there is neither.
-storage: 10Gi
+# By default, the image is that of the chart's release, by its digest.
+image:
+  # Where you have mirrored the release's images, such as your.registry/sidenote. It replaces all but
+  # the last part of the repository.
+  registry: ""
+  # Another image, such as your.registry/table.
+  repository: ""
+  # Another tag, in place of the release's tag and digest. It may end in @sha256:DIGEST.
+  tag: ""
+  pullPolicy: ""
+
+# Image pull secrets, such as [{name: my-secret}].
+imagePullSecrets: []
+
+serviceAccount:
+  # If false, a service account of this name must exist.
+  create: true
+  name: sidenote-table
+  # For workload identity (docs/guides/company-cluster.md).
+  annotations: {}
+
+# Each table server's volume. It holds the data that has not yet been written to the bucket or
+# catalog, or all data if there is neither.
+persistence:
+  size: 10Gi
+  # By default, the cluster's default class. It cannot change after the installation.
+  storageClass: ""
+
+# Resource requests and limits of each table server. It adapts to its memory limit.
+resources:
+  requests: {cpu: 50m, memory: 128Mi}
+  limits: {memory: 1Gi}
+
+podLabels: {}
+podAnnotations: {}
+
+# Scheduling options for the table servers' pods, as in a PodSpec.
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
 
 # Extra arguments for the table server. See "sidenote table --help". Write one on each line, such as
 # "- --redact-values=email,card": --set and a list in brackets split an argument at its commas.
-args: []
+extraArgs: []
 
-# Extra containers for the table server's pod, such as an authenticating proxy for the per-team web
-# UI.
-containers: []
+# Extra environment variables for the table server, such as [{name: AZURE_STORAGE_ACCOUNT, value: company}].
+extraEnv: []
 
-# Extra volumes for those containers.
-volumes: []
+# Sources of further variables, such as [{secretRef: {name: my-secret}}] for ICEBERG_CREDENTIAL,
+# AWS_ACCESS_KEY_ID or TRINO_PASSWORD.
+extraEnvFrom: []
 
-# Resource requests and limits of each table server, merged over the defaults.
-resources: {}
+# Extra containers for the pod, such as an authenticating proxy for the team UI.
+extraContainers: []
+
+# Extra volumes for the pod, and their mounts in the table server's container.
+extraVolumes: []
+extraVolumeMounts: []

@@ -5,8 +5,9 @@ inferenceService: false
 # sets KUBERNETES_MIN_VERSION. By default, Knative's libraries demand 1.34.0.
 kubernetesMinVersion: ""
 
-# The repository to pull the images from if you have mirrored them, such as your.registry/sidenote.
-repository: ""
+image:
+  # Where you have mirrored the release's images, such as your.registry/sidenote.
+  registry: ""
 
 # Image pull secrets for the controllers and the webhook, such as [{name: my-secret}]. The sidecar
 # image is pulled with the image pull secrets of each model's pod.

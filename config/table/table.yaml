@@ -5,6 +5,11 @@
 # serves a web UI. It believes the namespace that an event claims. Before tenants
 # share it, give each a route: see docs/install/inference-table.md.
 apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: sidenote-table
+---
+apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: sidenote-table
@@ -33,6 +38,7 @@ spec:
     spec:
       # A shutdown takes up to 10 s to drain requests, 20 s to flush the head, and 10 s to send spans and events.
       terminationGracePeriodSeconds: 60
+      serviceAccountName: sidenote-table
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
@@ -52,7 +58,7 @@ spec:
           resources:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 1Gi}
-          env: [{name: GOMEMLIMIT, value: 800MiB}, {name: TMPDIR, value: /data}]
+          env: [{name: TMPDIR, value: /data}]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -45,15 +45,18 @@ add_licenses_to_images() {
   done
 }
 
-# package_chart NAME MANIFEST... packages a chart, whose templates apply the values to the manifests.
-package_chart() {
-  local chart=$work_dir/$1
-  cp -r "charts/$1" "$chart"
-  shift
-  mkdir "$chart/manifests"
-  cp "$@" "$chart/manifests"
-  cp LICENSE "$chart"
-  helm package --version="${VERSION#v}" --app-version="$VERSION" --destination=dist "$chart"
+# package_charts packages both charts. The control plane's applies its values to the manifests, and the table's needs
+# only the name of its image.
+package_charts() {
+  local chart
+  cp -r charts "$work_dir"
+  mkdir "$work_dir/charts/sidenote/manifests"
+  cp dist/{release,inferenceservice}.yaml "$work_dir/charts/sidenote/manifests"
+  sed -n 's/^ *image: //p' dist/table.yaml >"$work_dir/charts/sidenote-table/image.txt"
+  for chart in "$work_dir"/charts/*; do
+    cp LICENSE "$chart"
+    helm package --version="${VERSION#v}" --app-version="$VERSION" --destination=dist "$chart"
+  done
 }
 
 # build_cli OS_ARCH writes an archive and its SBOM. ko pushes the SBOM of an image beside it.
@@ -94,8 +97,7 @@ log_step "Building the images for $KO_DEFAULTPLATFORMS, the manifests and the ch
 rm -rf dist
 add_licenses_to_images
 ./hack/release/manifests.sh dist
-package_chart sidenote dist/{release,inferenceservice}.yaml
-package_chart sidenote-table dist/table*.yaml
+package_charts
 
 if [[ ${1:-} != manifests ]]; then
   install_tools tool

@@ -10,7 +10,6 @@ package e2e
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 // hack/e2e-release.sh writes the files of v0.1.0 and v0.1.1 to these directories.
@@ -115,34 +114,4 @@ func findCommand(t *testing.T, page, prefix string) string {
 		t.Fatalf("%s has no command that starts with %q", page, prefix)
 	}
 	return prefix + rest[:strings.IndexAny(rest, "`\n")]
-}
-
-func (s *pageShell) mustRun(commands string) (stdout string) {
-	s.t.Helper()
-	stdout, err := s.execute(commands)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return stdout
-}
-
-func (s *pageShell) expect(commands string, words ...string) {
-	s.t.Helper()
-	if stdout := s.mustRun(commands); !containsAll(stdout, words) {
-		s.t.Errorf("%s: got this output, want %q:\n%s", commands, words, stdout)
-	}
-}
-
-// underLoad makes a change while the models get requests, none of which may fail. It returns their request IDs.
-func underLoad(models []*testModel, change func()) map[*testModel][]string {
-	sent := make(map[*testModel][]string)
-	for _, model := range models {
-		stop := model.startLoad(2, 100*time.Millisecond)
-		defer func() {
-			sent[model] = stop()
-			model.t.Logf("%s got %d requests", model.name, len(sent[model]))
-		}()
-	}
-	change()
-	return sent
 }

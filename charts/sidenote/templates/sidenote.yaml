@@ -11,7 +11,7 @@ The chart bundles the unmodified release manifests in its manifests directory. T
 {{- $manifests = printf "%s\n---\n%s" $manifests ($.Files.Get "manifests/inferenceservice.yaml") }}
 {{- end }}
 {{- $manifests = replace "sidenote-system" .Release.Namespace $manifests }}
-{{- with .Values.repository }}
+{{- with (.Values.image).registry }}
 {{- $manifests = regexReplaceAll "[^\\s\"]+/([^\\s/]+@sha256:)" $manifests (printf "%s/${1}" .) }}
 {{- end }}
 {{- $data := dict "config-agent" .Values.agent "config-logger" .Values.logger }}

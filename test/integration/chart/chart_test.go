@@ -26,6 +26,9 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
+// releaseRegistry has a port, whose colon does not begin a tag.
+const releaseRegistry = "registry.example.com:5000/sidenote"
+
 // imageVersion is the tag and digest that every image has in these tests.
 const imageVersion = "v0.1.0@sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
@@ -65,7 +68,7 @@ func releaseManifests(t *testing.T, name string) string {
 		// ko also writes a separator after the last file, so the charts must handle an empty document.
 		manifests.WriteString("---\n")
 	}
-	return koImagePattern.ReplaceAllString(manifests.String(), "registry.example.com/sidenote/$1:"+imageVersion)
+	return koImagePattern.ReplaceAllString(manifests.String(), releaseRegistry+"/$1:"+imageVersion)
 }
 
 // objectSet holds Kubernetes objects, keyed by "Kind namespace/name".
@@ -108,7 +111,7 @@ func nestedField(value any, path ...string) any {
 	return value
 }
 
-// renderChart renders charts/<name> with the manifests that a release packages into it. It returns an error if the
+// renderChart renders charts/<name> with the files that a release packages into it. It returns an error if the
 // chart's schema or templates reject the values.
 func renderChart(t *testing.T, name, namespace, valuesYAML string) (string, error) {
 	t.Helper()
@@ -124,10 +127,12 @@ func renderWith(t *testing.T, render renderFunc, name, namespace, valuesYAML str
 		t.Fatalf("load chart %s: %v", name, err)
 	}
 
-	for _, file := range []string{"release", "inferenceservice", "table", "table-direct"} {
+	for _, file := range []string{"release", "inferenceservice"} {
 		data := []byte(releaseManifests(t, file))
 		chart.Files = append(chart.Files, &common.File{Name: "manifests/" + file + ".yaml", Data: data})
 	}
+	tableImage := []byte(releaseRegistry + "/sidenote-table:" + imageVersion + "\n")
+	chart.Files = append(chart.Files, &common.File{Name: "image.txt", Data: tableImage})
 
 	userValues, err := common.ReadValues([]byte(valuesYAML))
 	if err != nil {
@@ -141,7 +146,7 @@ func renderWith(t *testing.T, render renderFunc, name, namespace, valuesYAML str
 	}
 
 	files, err := render(chart, values)
-	return strings.Join(slices.Collect(maps.Values(files)), "---\n"), err
+	return strings.Join(slices.Collect(maps.Values(files)), "\n---\n"), err
 }
 
 // renderControlPlane renders the chart "sidenote", which must accept the values.
@@ -212,7 +217,7 @@ func TestCustomNamespace(t *testing.T) {
 
 func TestValues(t *testing.T) {
 	objects := parseManifests(t, renderControlPlane(t, "sidenote-system", `
-repository: your.registry/copies
+image: {registry: your.registry/copies}
 imagePullSecrets: [{name: my-secret}]
 logger: {payload: None}
 agent: {memory-limit: 256Mi}

@@ -113,16 +113,16 @@ func TestTableOnOpenShift(t *testing.T) {
 // TestTableSharding verifies that every event is routed to exactly one table server, for every number of shards.
 func TestTableSharding(t *testing.T) {
 	const (
-		// sharedObjects counts the Secret of the routes.
-		sharedObjects = 1
+		// sharedObjects counts the ServiceAccount, and the Secret of the routes.
+		sharedObjects = 2
 		broker        = "other"
 		catalogURL    = "https://catalog.example.com/api?warehouse=company"
 	)
-	objectsPerShard := len(renderTable(t, withoutSecrets))
+	objectsPerShard := len(renderTable(t, "")) - sharedObjects
 
 	for shards := 1; shards <= maxShards; shards++ {
 		t.Run(fmt.Sprintf("%d shards", shards), func(t *testing.T) {
-			values := fmt.Sprintf("{tables: %d, bucket: 's3://journal', catalog: '%s', secret: keys, broker: %s}",
+			values := fmt.Sprintf("{tables: %d, bucket: 's3://journal', catalog: '%s', broker: %s}",
 				shards, catalogURL, broker)
 			objects := renderTable(t, values)
 			if got, want := len(objects), shards*objectsPerShard+sharedObjects; got != want {
@@ -249,7 +249,8 @@ func TestDrainingServerOnlyLosesItsTrigger(t *testing.T) {
 
 func TestEveryTableServerGetsTrino(t *testing.T) {
 	const trino = "https://sidenote@trino.example.com:8443/company"
-	objects := renderTable(t, fmt.Sprintf("{trino: %q, bucket: 's3://b', catalog: 'https://catalog', tables: 2, secret: login}", trino))
+	objects := renderTable(t, fmt.Sprintf("{trino: %q, bucket: 's3://b', catalog: 'https://catalog', tables: 2, "+
+		"extraEnvFrom: [{secretRef: {name: login}}]}", trino))
 
 	for _, name := range []string{"sidenote-table", "sidenote-table-1"} {
 		container := nestedField(objects["Deployment /"+name], "spec", "template", "spec", "containers").([]any)[0]
@@ -281,18 +282,26 @@ func TestTableSinkValues(t *testing.T) {
 
 func TestTableChartRejectsInvalidValues(t *testing.T) {
 	tests := map[string]string{
-		"shards without a catalog":  "{tables: 2, bucket: 's3://journal'}",
-		"shards without a bucket":   "{tables: 2, catalog: 'https://catalog.example.com'}",
-		"shards without a Broker":   "{tables: 2, bucket: 's3://journal', catalog: 'https://catalog.example.com', broker: ''}",
-		"too many shards":           "tables: 17",
-		"short route key":           "routes: {key: guessable}",
-		"route without a namespace": "routes: {namespaces: {central: []}}",
-		"route with a pattern":      "routes: {namespaces: {central: ['team-*']}}",
-		"route with a line break":   `routes: {namespaces: {"a\nb": [team-a]}}`,
-		"no routes":                 "routes: null",
-		"sink without a scheme":     "sink: broker",
-		"drift interval in days":    "drift: {interval: 1d}",
-		"unknown key":               "table: 1",
+		"shards without a catalog":   "{tables: 2, bucket: 's3://journal'}",
+		"shards without a bucket":    "{tables: 2, catalog: 'https://catalog.example.com'}",
+		"shards without a Broker":    "{tables: 2, bucket: 's3://journal', catalog: 'https://catalog.example.com', broker: ''}",
+		"too many shards":            "tables: 17",
+		"short route key":            "routes: {key: guessable}",
+		"route without a namespace":  "routes: {namespaces: {central: []}}",
+		"route with a pattern":       "routes: {namespaces: {central: ['team-*']}}",
+		"route with a line break":    `routes: {namespaces: {"a\nb": [team-a]}}`,
+		"no routes":                  "routes: null",
+		"sink without a scheme":      "sink: broker",
+		"drift interval in days":     "drift: {interval: 1d}",
+		"unknown key":                "table: 1",
+		"a name of earlier versions": "storage: 20Gi",
+		"misspelled storage class":   "persistence: {storageClassName: fast}",
+		"misspelled tag":             "image: {version: v1}",
+		"misspelled annotations":     "serviceAccount: {annotation: {a: b}}",
+		"misspelled limits":          "resources: {limit: {memory: 2Gi}}",
+		"annotations of nothing":     "serviceAccount: {create: false, annotations: {a: b}}",
+		"a label of the selector":    "podLabels: {app: mine}",
+		"a label that is no string":  "podLabels: {azure.workload.identity/use: true}",
 	}
 	for name, values := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -303,11 +312,77 @@ func TestTableChartRejectsInvalidValues(t *testing.T) {
 	}
 }
 
-func TestTableExtraVolumes(t *testing.T) {
-	objects := renderTable(t, "volumes: [{name: proxy, configMap: {name: my-config}}]")
-	volumes := fmt.Sprint(nestedField(objects["Deployment /sidenote-table"], "spec", "template", "spec", "volumes"))
-	if !strings.Contains(volumes, "my-config") || !strings.Contains(volumes, "persistentVolumeClaim") {
-		t.Errorf("got volumes %s, want the data volume and the extra one", volumes)
+func TestTablePodValues(t *testing.T) {
+	objects := renderTable(t, `
+tables: 2
+bucket: s3://journal
+catalog: https://catalog
+routes: {enabled: false}
+image: {pullPolicy: Always}
+imagePullSecrets: [{name: pull}]
+serviceAccount: {name: logs, annotations: {role: writer}}
+persistence: {size: 50Gi, storageClass: fast}
+resources: {limits: {memory: 2Gi}}
+podLabels: {identity: "true"}
+podAnnotations: {mesh: "off"}
+nodeSelector: {pool: infra}
+tolerations: [{key: infra}]
+affinity: {nodeAffinity: {}}
+priorityClassName: high
+extraArgs: ["--redact=a,b"]
+extraEnv: [{name: A, value: b}]
+extraContainers: [{name: proxy, image: proxy}]
+extraVolumes: [{name: ca, configMap: {name: ca}}]
+extraVolumeMounts: [{name: ca, mountPath: /ca}]
+`)
+	assertField(t, objects["ServiceAccount /logs"], "metadata.annotations.role", "writer")
+	for _, name := range []string{"sidenote-table", "sidenote-table-1"} {
+		claim := nestedField(objects["PersistentVolumeClaim /"+name], "spec")
+		pod := nestedField(objects["Deployment /"+name], "spec", "template")
+		containers := nestedField(pod, "spec", "containers").([]any)
+		last := func(list any) any { return list.([]any)[len(list.([]any))-1] }
+
+		assertField(t, claim, "storageClassName", "fast")
+		assertField(t, claim, "resources.requests.storage", "50Gi")
+		assertField(t, pod, "metadata.labels.identity", "true")
+		assertField(t, pod, "metadata.labels.app", name)
+		assertField(t, pod, "metadata.annotations.mesh", "off")
+		assertField(t, pod, "spec.serviceAccountName", "logs")
+		assertField(t, pod, "spec.imagePullSecrets", []any{map[string]any{"name": "pull"}})
+		assertField(t, pod, "spec.nodeSelector.pool", "infra")
+		assertField(t, pod, "spec.tolerations", []any{map[string]any{"key": "infra"}})
+		assertField(t, pod, "spec.affinity.nodeAffinity", map[string]any{})
+		assertField(t, pod, "spec.priorityClassName", "high")
+		assertField(t, last(nestedField(pod, "spec", "volumes")), "configMap.name", "ca")
+		assertField(t, last(containers), "name", "proxy")
+		assertField(t, containers[0], "imagePullPolicy", "Always")
+		assertField(t, containers[0], "resources.limits.memory", "2Gi")
+		assertField(t, containers[0], "resources.requests.cpu", "50m")
+		assertField(t, last(nestedField(containers[0], "env")), "name", "A")
+		assertField(t, last(nestedField(containers[0], "volumeMounts")), "mountPath", "/ca")
+		if got := last(nestedField(containers[0], "args")); got != "--redact=a,b" {
+			t.Errorf("%s: got the last argument %q, want the extra one", name, got)
+		}
+	}
+}
+
+func TestTableUsesAnExistingServiceAccount(t *testing.T) {
+	objects := renderTable(t, "serviceAccount: {create: false, name: mine}")
+	assertField(t, objects["Deployment /sidenote-table"], "spec.template.spec.serviceAccountName", "mine")
+	if account := objects["ServiceAccount /mine"]; account != nil {
+		t.Errorf("got %v, want no service account", account)
+	}
+}
+
+func TestTableImage(t *testing.T) {
+	for values, want := range map[string]string{
+		"{registry: mirror/copies}":           "mirror/copies/sidenote-table:" + imageVersion,
+		"{repository: mirror/table}":          "mirror/table:" + imageVersion,
+		"{tag: v0.2.0}":                       releaseRegistry + "/sidenote-table:v0.2.0",
+		"{repository: mine/table, tag: test}": "mine/table:test",
+	} {
+		pod := nestedField(renderTable(t, "image: "+values)["Deployment /sidenote-table"], "spec", "template", "spec")
+		assertField(t, nestedField(pod, "containers").([]any)[0], "image", want)
 	}
 }
 
