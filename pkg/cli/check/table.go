@@ -361,11 +361,15 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 	unflushed := metrics["oldest_unflushed_row_age_seconds"]
 
 	switch {
+	case metrics["volume_full"] > 0:
+		return failuref("%s refuses events, because its volume is full", name).
+			withRemedy("Expand the claim %s, or shorten --retention, or delete old days:\nsidenote erase -n %s --until DATE",
+				server.Name, server.Namespace)
 	case isRefusing("unauthorized", http.StatusUnauthorized, http.StatusForbidden):
 		return failuref("%s refuses events whose sender it does not know", name).
 			withRemedy("Give the sender its route, or allow it with --sender. The log says which:\n%s", readLog)
 	case isRefusing("rejected", http.StatusServiceUnavailable):
-		return failuref("%s cannot store events", name).withRemedy("Its volume may be full. The log says why:\n%s", readLog)
+		return failuref("%s cannot store events", name).withRemedy("The log says why:\n%s", readLog)
 	case unflushed > metrics["flush_interval_seconds"]+flushGraceSeconds:
 		return warningf("%s has not flushed its rows for %s", name, formatAge(seconds(unflushed))).
 			withRemedy("Its bucket may be unavailable. The log says why:\n%s", readLog)

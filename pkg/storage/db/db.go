@@ -44,6 +44,7 @@ type DB struct {
 	losses             *lossCounter
 	models             *modelRegistry
 	router             *router
+	space              *spaceGuard
 
 	journalFailures atomic.Uint64
 	isClosed        atomic.Bool
@@ -105,6 +106,7 @@ func (db *DB) assemble() error {
 	db.retentionScheduler = &retentionScheduler{
 		options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp,
 	}
+	db.space = &spaceGuard{options: options, headBytes: func() int64 { return db.takeSample().headBytes }}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.servers = &serverTracker{
 		options: options, table: exchanges, journal: db.journal, removals: db.removals, lock: semaphore.NewWeighted(1),
@@ -190,9 +192,15 @@ func (db *DB) Close() error {
 	return errors.Join(err, db.exchanges.head.Close())
 }
 
-// Append implements [table.Appender]. It fails while the journal contains an object of a later release.
+// CheckSpace returns an error while the volume has no more room than an erasure or retention needs.
+func (db *DB) CheckSpace() error {
+	return db.space.check()
+}
+
+// Append implements [table.Appender]. It fails while the journal contains an object of a later release, and while
+// [DB.CheckSpace] does.
 func (db *DB) Append(ctx context.Context, event *table.Event) error {
-	if err := db.journal.checkFormat(); err != nil {
+	if err := cmp.Or(db.journal.checkFormat(), db.CheckSpace()); err != nil {
 		return err
 	}
 	return db.exchanges.head.Append(ctx, event)
@@ -200,7 +208,7 @@ func (db *DB) Append(ctx context.Context, event *table.Event) error {
 
 // AddScores implements [table.Scorer]. The error matches [table.ErrBusy] if too many scores wait for their lookup.
 func (db *DB) AddScores(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
-	if err := db.journal.checkFormat(); err != nil {
+	if err := cmp.Or(db.journal.checkFormat(), db.CheckSpace()); err != nil {
 		return nil, err
 	}
 	return db.attacher.add(ctx, request)

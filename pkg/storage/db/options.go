@@ -39,6 +39,8 @@ type Options struct {
 	Location objstore.Location
 	// Syncer makes files durable. It defaults to fsync.Disk.
 	Syncer fsync.Syncer
+	// MeasureVolume returns the size of the file system of a directory. It defaults to statfs(2).
+	MeasureVolume func(dir string) VolumeSpace
 	// Budget provides the memory for the DB's caches. No other cache may use it. It may be nil.
 	Budget *membudget.Budget
 
@@ -116,6 +118,9 @@ func (o *Options) applyDefaults() {
 	o.Servers = cmp.Or(o.Servers, 1)
 	if o.Syncer == nil {
 		o.Syncer = fsync.Disk{}
+	}
+	if o.MeasureVolume == nil {
+		o.MeasureVolume = measureVolume
 	}
 	if o.Bucket == nil {
 		o.Bucket = objstore.NewDirectory(o.Dir, o.Syncer)

@@ -352,8 +352,7 @@ func TestTornTailIsTruncated(t *testing.T) {
 			dir := t.TempDir()
 			check(t, os.WriteFile(filepath.Join(dir, name), slices.Concat(content[:size], make([]byte, zeros)), 0o600))
 
-			// A cut writes a reserve, which is 8 MiB for segments of the default size.
-			h := openHead(t, head.Options{Dir: dir, SegmentBytes: 1 << 20})
+			h := openHead(t, head.Options{Dir: dir})
 			appendEvents(t, h, exchangeEvents(2)[1])
 			check(t, h.CutSegment())
 			check(t, h.Close())

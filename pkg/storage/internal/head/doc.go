@@ -12,7 +12,6 @@ SPDX-License-Identifier: Apache-2.0
 //	0000000008-UUID.log         a closed segment, waiting to be flushed
 //	0000000009-UUID.log         the open segment: always the last one
 //	checkpoint.db               the ledger as of the last closed segment, and the writer's lock (bbolt)
-//	reserve                     disk space that is reserved while flushes lag behind
 //	quarantine/UUID-OFFSET      a copy of corrupt bytes
 //
 // The segments form one append-only log. The first event of an exchange is written as a pending event. When the second

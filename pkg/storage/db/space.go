@@ -1,0 +1,89 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+const (
+	// A twentieth of the volume, up to maxMarginBytes, stays free for small files and for the events in flight.
+	marginDivisor  = 20
+	maxMarginBytes = 256 << 20
+	// flushGrowth is how many times its size a segment can need while it is flushed: for its blocks and their search
+	// index, and for the copies of its pending events.
+	flushGrowth = 2
+	// largestFileMaxAge is how long the size of the largest file is remembered.
+	largestFileMaxAge = time.Second
+)
+
+// VolumeSpace is the size of a file system, in bytes. It is zero if the size is unknown.
+type VolumeSpace struct {
+	Free, Capacity int64
+}
+
+// spaceGuard keeps the room that deleting data needs: an erasure or retention first flushes the head, and then writes
+// a new version of one file at a time. It is safe for concurrent use.
+type spaceGuard struct {
+	options *Options
+	// headBytes returns the size of the heads of all tables.
+	headBytes func() int64
+
+	mu          sync.Mutex
+	largestFile int64
+	listedAt    time.Time
+}
+
+// check returns an error if the volume has no room for events.
+func (g *spaceGuard) check() error {
+	space := g.options.MeasureVolume(g.options.Dir)
+	reserved := func(headBytes, fileBytes int64) int64 {
+		margin := min(space.Capacity/marginDivisor, maxMarginBytes)
+		return margin + flushGrowth*min(headBytes, g.options.SegmentBytes) + fileBytes
+	}
+	// Most volumes have room for the worst case, and need no listing.
+	if space.Capacity == 0 || space.Free >= reserved(g.options.SegmentBytes, maxMerge.bytes) {
+		return nil
+	}
+	needed := reserved(g.headBytes(), g.measureLargestFile())
+	if space.Free >= needed {
+		return nil
+	}
+	return fmt.Errorf("volume is full: it has %s free, and keeps %s for flushes and deletions. Expand the volume, "+
+		"shorten --retention, or delete old days with sidenote erase --until", format.Bytes(space.Free), format.Bytes(needed))
+}
+
+// measureLargestFile returns the size of the largest block on the volume. If a listing fails, the last size stays.
+func (g *spaceGuard) measureLargestFile() int64 {
+	if g.options.Location != (objstore.Location{}) {
+		return 0 // A rewrite goes straight to the bucket.
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.listedAt) < largestFileMaxAge {
+		return g.largestFile
+	}
+	defer func() { g.listedAt = time.Now() }()
+
+	var largest int64
+	for _, bucket := range []objstore.Bucket{g.options.Bucket, g.options.Bucket.Scores()} {
+		objects, err := bucket.List(context.Background(), "")
+		if err != nil {
+			return g.largestFile
+		}
+		for _, object := range objects {
+			largest = max(largest, object.Size)
+		}
+	}
+	g.largestFile = largest
+	return largest
+}
