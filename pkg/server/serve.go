@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"time"
 
 	"github.com/oklog/run"
@@ -65,8 +66,12 @@ type Listeners struct {
 	// TeamUI optionally serves the web UI for teams. It accepts only clients in TeamProxy, and UIGuard's host names.
 	TeamUI    net.Listener
 	TeamProxy netip.Prefix
-	// PlainGroups means that the proxy sends the user's group names without encoding them. See web.TeamOptions.
-	PlainGroups bool
+	// TeamURL is the URL under which users reach TeamUI. Its host is accepted too. It may be zero.
+	TeamURL url.URL
+	// PlainGroups means that the proxy sends the user's group names without encoding them. TeamsByGroup lists the teams
+	// that each group grants, or "*" for all. See web.TeamOptions.
+	PlainGroups  bool
+	TeamsByGroup map[string][]string
 }
 
 // Serve runs the table until ctx is done or a port fails. It returns once no request is in flight, and the caller then

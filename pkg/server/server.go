@@ -17,6 +17,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
 	"net/http"
 	"runtime/debug"
@@ -58,6 +59,9 @@ type Database interface {
 	// LatestTime returns the last wall clock time that the database recorded, possibly before a restart, or zero for a
 	// new table. It ignores a suspicious backward jump of the clock.
 	LatestTime() time.Time
+	// CheckSpace returns an error while the database refuses events because its volume is full. The message begins with
+	// "volume is full", and gives the remedy.
+	CheckSpace() error
 	// Run does the database's background work until ctx is done.
 	Run(ctx context.Context)
 	// Close flushes the rows, and releases the database. Run must have returned.
@@ -321,7 +325,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		Replays:       s.replays,
 		Notice:        s.options.Notice,
 		Drift:         s.Drift.Checks,
-		Refusal:       s.Ingest.Refusal,
+		Refusal:       func() string { return cmp.Or(s.explainFullVolume(), s.Ingest.Refusal()) },
 		Prices:        s.options.Prices,
 		TeamBy:        s.options.TeamBy,
 		Budget:        s.budget,
@@ -332,17 +336,29 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	return guard.Wrap(mux)
 }
 
+// explainFullVolume says what to do about a full volume. It returns "" if the volume has room.
+func (s *Server) explainFullVolume() string {
+	if err := s.Database.CheckSpace(); err != nil {
+		return fmt.Sprintf("Its %v.", err)
+	}
+	return ""
+}
+
 // teamUIHandler serves the read-only web UI for teams, to an authenticating proxy.
 func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
 	return web.NewForTeams(s.Database, web.TeamOptions{
-		TeamBy:      s.options.TeamBy,
-		Prices:      s.options.Prices,
-		Drift:       s.Drift.Checks,
-		Proxy:       listeners.TeamProxy,
-		Hosts:       listeners.UIGuard.Hosts,
-		PlainGroups: listeners.PlainGroups,
-		Budget:      s.budget,
-		Now:         s.options.Now,
-		Logger:      s.options.Logger,
+		TeamBy:       s.options.TeamBy,
+		Prices:       s.options.Prices,
+		Drift:        s.Drift.Checks,
+		Proxy:        listeners.TeamProxy,
+		Hosts:        listeners.UIGuard.Hosts,
+		ExternalURL:  listeners.TeamURL,
+		PlainGroups:  listeners.PlainGroups,
+		TeamsByGroup: listeners.TeamsByGroup,
+		// The other reasons for a refusal can name another team.
+		Refusal: s.explainFullVolume,
+		Budget:  s.budget,
+		Now:     s.options.Now,
+		Logger:  s.options.Logger,
 	})
 }

@@ -19,13 +19,19 @@ import (
 // details unless they are about the caller's input.
 func Scoped(inner Querier, scope Scope) Querier {
 	scope.Teams = slices.Clone(scope.Teams)
-	return scopedQuerier{inner: inner, scope: scope}
+	return scopedQuerier{inner: inner, scope: &scope}
+}
+
+// WithoutDetails returns a Querier that reads the exchanges of all teams, and hides what [Scoped] hides besides them.
+func WithoutDetails(inner Querier) Querier {
+	return scopedQuerier{inner: inner}
 }
 
 // scopedQuerier restricts queries to some teams. It must not embed inner, or new methods would bypass the scope.
 type scopedQuerier struct {
 	inner Querier
-	scope Scope
+	// scope is nil for all teams.
+	scope *Scope
 }
 
 func (s scopedQuerier) Select(ctx context.Context, query Query) iter.Seq2[*Exchange, error] {
@@ -80,6 +86,9 @@ func (s scopedQuerier) Removals(ctx context.Context) (Removals, error) {
 }
 
 func (s scopedQuerier) restrict(filter Filter) Filter {
+	if s.scope == nil {
+		return filter
+	}
 	requested := filter.Scope
 	filter.Scope = &Scope{TeamBy: s.scope.TeamBy}
 	for _, team := range s.scope.Teams {

@@ -15,7 +15,9 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"net/url"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strconv"
@@ -73,6 +75,8 @@ type tableOptions struct {
 	requiresToken bool
 	teamUIAddress string
 	teamProxy     string
+	teamUIURL     string
+	teamGroups    []string
 	plainGroups   bool
 }
 
@@ -191,9 +195,15 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 		"`hostname` under which the web UIs may be accessed, in addition to localhost. Can be repeated")
 	flags.StringVar(&o.teamUIAddress, "team-ui-address", "",
 		"`host:port` of a second, read-only web UI that shows users only the requests of their teams. "+
-			"An authenticating proxy must pass the encoded teams in X-Forwarded-Groups. Requires --team-proxy")
+			"An authenticating proxy must pass the encoded groups in X-Forwarded-Groups. Requires --team-proxy")
 	flags.StringVar(&o.teamProxy, "team-proxy", "",
 		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
+	flags.StringVar(&o.teamUIURL, "team-ui-url", "",
+		"external `URL` of the team UI, such as https://ml.example.com/sidenote/. The proxy must pass the path on. "+
+			"Its host needs no --ui-host, and must not serve users' code")
+	flags.StringArrayVar(&o.teamGroups, "team-group", nil,
+		"`GROUP=TEAM` lets the members of a group read a team in the team UI, and GROUP=* all teams. Can be repeated. "+
+			"Without it, each group reads the team of the same name")
 	flags.BoolVar(&o.plainGroups, "team-plain-groups", false,
 		"expect unencoded group names in X-Forwarded-Groups. Safe only if no group's name can contain a comma, or begin or "+
 			"end with white space")
@@ -290,6 +300,8 @@ func (o *tableOptions) validate() error {
 		return fmt.Errorf("invalid --shard %d: must be from 0 to %d, or set --tables", storage.Shard, storage.Servers-1)
 	case o.trinoURL != "" && o.catalogURL == "":
 		return errors.New("--trino requires --catalog")
+	case o.teamUIAddress == "" && (o.teamUIURL != "" || len(o.teamGroups) > 0):
+		return errors.New("--team-ui-url and --team-group require --team-ui-address")
 	case o.server.OTLPContent && o.server.OTLPEndpoint == "":
 		return errors.New("--otlp-content requires --otlp")
 	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0):
@@ -388,6 +400,12 @@ func (o *tableOptions) listen(listeners *server.Listeners) (err error) {
 	if listeners.TeamProxy, err = parseTeamProxy(o.teamProxy); err != nil {
 		return err
 	}
+	if listeners.TeamURL, err = parseTeamURL(o.teamUIURL); err != nil {
+		return err
+	}
+	if listeners.TeamsByGroup, err = parseTeamGroups(o.teamGroups); err != nil {
+		return err
+	}
 	listeners.TeamUI, err = listenOn("--team-ui-address", o.teamUIAddress)
 	return err
 }
@@ -422,4 +440,35 @@ func parseTeamProxy(value string) (netip.Prefix, error) {
 			"invalid --team-proxy %q: must be an IP address or a CIDR range, such as 10.1.0.0/16", value)
 	}
 	return prefix, nil
+}
+
+// teamURLPattern allows only paths that are clean and need no escaping.
+var teamURLPattern = regexp.MustCompile(`^https?://[^/?#@]+(/[\w~-][\w.~-]*)*/?$`)
+
+// parseTeamURL parses --team-ui-url. It returns the zero URL for an empty value.
+func parseTeamURL(value string) (url.URL, error) {
+	parsed, err := url.Parse(value)
+	if err != nil || value != "" && !teamURLPattern.MatchString(value) {
+		return url.URL{}, fmt.Errorf("invalid --team-ui-url %q: must be an http or https URL with only a host and a "+
+			"plain path, such as https://ml.example.com/sidenote/", value)
+	}
+	return *parsed, nil
+}
+
+// parseTeamGroups parses the values of --team-group. The last "=" divides each, because a group from LDAP has a name
+// such as "cn=risk,ou=groups".
+func parseTeamGroups(values []string) (map[string][]string, error) {
+	teamsByGroup := make(map[string][]string)
+	for _, value := range values {
+		divider := strings.LastIndexByte(value, '=')
+		if divider <= 0 || divider == len(value)-1 {
+			return nil, fmt.Errorf("invalid --team-group %q: must be GROUP=TEAM, or GROUP=* for all teams", value)
+		}
+		group, team := value[:divider], value[divider+1:]
+		if group == "*" {
+			return nil, fmt.Errorf("invalid --team-group %q: the group * grants nothing, so name each group", value)
+		}
+		teamsByGroup[group] = append(teamsByGroup[group], team)
+	}
+	return teamsByGroup, nil
 }

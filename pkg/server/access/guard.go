@@ -18,6 +18,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -27,9 +28,12 @@ const TokenParameter = "token"
 
 // Guard rejects requests for unknown hosts, from other sites, or without the token.
 type Guard struct {
-	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses. Rejecting all others
-	// prevents DNS rebinding.
+	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses. Their ports and
+	// capitals are ignored. Rejecting all others prevents DNS rebinding.
 	Hosts []string
+	// ExternalURL is optional. Its host is allowed too, and its origin is no other site even if a proxy replaces the Host
+	// header.
+	ExternalURL url.URL
 	// Token must be presented as a bearer token or in a cookie. If it is empty, no token is required.
 	Token string
 }
@@ -45,7 +49,7 @@ func (g Guard) Wrap(next http.Handler) http.Handler {
 		case !g.allowsHost(host):
 			message := fmt.Sprintf("host %q is not allowed: use localhost, or add it to --ui-host", host)
 			http.Error(w, message, http.StatusForbidden)
-		case isCrossSite(r):
+		case g.isCrossSite(r):
 			http.Error(w, "cross-site requests are not allowed", http.StatusForbidden)
 		case g.Token == "":
 			next.ServeHTTP(w, r)
@@ -77,7 +81,9 @@ func Cookie(hostPort, token string) *http.Cookie {
 }
 
 func (g Guard) allowsHost(host string) bool {
-	return host == "localhost" || net.ParseIP(host).IsLoopback() || slices.Contains(g.Hosts, host)
+	isListed := slices.ContainsFunc(g.Hosts, func(allowed string) bool { return hostname(allowed) == host })
+	isExternal := host != "" && host == hostname(g.ExternalURL.Host)
+	return host == "localhost" || net.ParseIP(host).IsLoopback() || isListed || isExternal
 }
 
 func (g Guard) isToken(candidate string) bool {
@@ -105,15 +111,20 @@ func (g Guard) exchangeTokenForCookie(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, location, http.StatusSeeOther)
 }
 
+// hostname returns the host of "HOST" or "HOST:PORT", in lower case.
 func hostname(hostPort string) string {
+	hostPort = strings.ToLower(hostPort)
 	if host, _, err := net.SplitHostPort(hostPort); err == nil {
 		return host
 	}
 	return strings.Trim(hostPort, "[]")
 }
 
-func isCrossSite(r *http.Request) bool {
+func (g Guard) isCrossSite(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
+	if g.ExternalURL.Host != "" && strings.EqualFold(origin, g.ExternalURL.Scheme+"://"+g.ExternalURL.Host) {
+		return false
+	}
 	return origin != "" && origin != "http://"+r.Host && origin != "https://"+r.Host
 }
 

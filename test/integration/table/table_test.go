@@ -37,6 +37,7 @@ const (
 type testServer struct {
 	t        testing.TB
 	dir      string
+	server   *embedded.Server
 	table    *db.DB
 	ingest   *ingest.Handler
 	uiServer *httptest.Server
@@ -66,6 +67,7 @@ func newTestServer(t testing.TB) *testServer {
 	return &testServer{
 		t:        t,
 		dir:      dir,
+		server:   tableServer,
 		table:    tableServer.DB,
 		ingest:   tableServer.Ingest,
 		uiServer: uiServer,

@@ -119,7 +119,7 @@ type timeAxis struct {
 	Bounds []time.Time `json:"bounds"`
 	Since  time.Time   `json:"since"`
 	Until  time.Time   `json:"until"`
-	// ZoomURL is the page's URL without its time range. Zooming into the chart adds the new range.
+	// ZoomURL is the page's query, from "?", without its time range. Zooming into the chart adds the new range.
 	ZoomURL string `json:"zoomURL"`
 	// StepName describes the length of one step, such as "5 minutes".
 	StepName string `json:"-"`
@@ -146,7 +146,7 @@ const (
 // newTimeAxis divides the filter's time range into steps. Until must be set. Since defaults to the first request.
 func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxis, error) {
 	axis := &timeAxis{Since: filter.Since.UTC(), Until: filter.Until.UTC()}
-	axis.ZoomURL = r.filter.url(r.filter.page, table.SinceParameter, "", table.UntilParameter, "")
+	axis.ZoomURL = "?" + r.filter.query(table.SinceParameter, "", table.UntilParameter, "").Encode()
 	if filter.Since.IsZero() {
 		first, err := usage.FindFirstRequest(ctx, r.querier, filter)
 		if err != nil {

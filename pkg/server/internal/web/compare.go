@@ -269,7 +269,7 @@ func (s *operatorServer) handleCompare(w http.ResponseWriter, r *request) error 
 		end.ReplayURL = r.filter.withoutConditions().url(replayPath(name))
 	}
 	write("compare-end", end)
-	write("footer", nil)
+	write("footer", footerView{})
 	return nil
 }
 

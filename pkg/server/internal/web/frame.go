@@ -47,6 +47,11 @@ type frameView struct {
 	Picker         rangePicker
 }
 
+// footerView tells a member of teams why a page may be empty.
+type footerView struct {
+	Groups, Teams []string
+}
+
 type tabLink struct {
 	Label, URL string
 	// Current is the value of aria-current, if any.
@@ -80,5 +85,5 @@ func (s *Server) newFrame(r *request, title string) frameView {
 func (s *Server) renderPage(w http.ResponseWriter, r *request, status int, title, templateName string, view any) {
 	s.render(w, status, "header", s.newFrame(r, title))
 	s.write(w, templateName, view)
-	s.write(w, "footer", nil)
+	s.write(w, "footer", footerView{Groups: r.groups, Teams: r.teams})
 }

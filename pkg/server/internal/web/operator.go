@@ -9,7 +9,6 @@ import (
 	"net/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
@@ -27,7 +26,7 @@ func New(options Options) *Server {
 		Server: newServer(options), store: options.Store, replays: options.Replays, allowLoopback: options.AllowLoopback,
 	}
 	s.isOperator = true
-	s.authorize = func(*http.Request) (table.Querier, string, error) { return options.Store, "", nil }
+	s.authorize = func(*http.Request) (viewer, error) { return viewer{querier: options.Store}, nil }
 	s.addLosses = func(view *listView, r *request) { view.Losses = s.lossesLink(r) }
 
 	s.handle("GET "+lossesPath, s.handleLosses)

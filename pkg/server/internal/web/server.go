@@ -88,9 +88,11 @@ type Server struct {
 	// downloadTemplates returns the templates for standalone HTML downloads.
 	downloadTemplates func() *template.Template
 
-	// authorize returns a Querier limited to what the request's user may read, and the team to charge memory to. The team
-	// is empty for the operator.
-	authorize func(*http.Request) (querier table.Querier, team string, err error)
+	// pathPrefix precedes every path in a link, as in "/sidenote". Handlers see paths without it.
+	pathPrefix string
+
+	// authorize identifies the user of a request.
+	authorize func(*http.Request) (viewer, error)
 	teamBy    string
 	prices    *usage.Prices
 	budget    *membudget.Budget
@@ -141,7 +143,7 @@ func newServer(options Options) *Server {
 
 	// Static files bypass the memory budget, because the "server busy" page needs its style sheet too.
 	s.mux.HandleFunc("GET /static/{name}", func(w http.ResponseWriter, r *http.Request) {
-		if _, _, err := s.authorize(r); err != nil {
+		if _, err := s.authorize(r); err != nil {
 			http.Error(w, err.Error(), statusCode(err))
 			return
 		}
@@ -156,8 +158,16 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-// explainRefusal returns why the table refuses all events, or "". A team is not told, because the reason can name
-// another team.
+// externalURL turns a URL that begins with a path into the one that a browser must use. Every link of a template goes
+// through it, as the function "url".
+func (s *Server) externalURL(url string) string {
+	if strings.HasPrefix(url, "/") {
+		return s.pathPrefix + url
+	}
+	return url
+}
+
+// explainRefusal returns why the table refuses all events, or "".
 func (s *Server) explainRefusal() string {
 	if s.refusal == nil {
 		return ""
@@ -165,11 +175,20 @@ func (s *Server) explainRefusal() string {
 	return s.refusal()
 }
 
+// viewer is the user of a page.
+type viewer struct {
+	// querier reads only the exchanges that the user may see.
+	querier table.Querier
+	// account is charged for the memory of the user's pages.
+	account string
+	// groups are the user's groups, and teams the teams that those grant. The operator has neither.
+	groups, teams []string
+}
+
 // request is an authorized HTTP request.
 type request struct {
 	*http.Request
-	// querier reads only the exchanges that the user may see.
-	querier table.Querier
+	viewer
 	// filter is the page's time range and conditions. A page that ignores them still passes them on in its links.
 	filter urlFilter
 	// now is the current time in the user's time zone.
@@ -209,14 +228,14 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 
 func (s *Server) handleRoute(pattern string, route route) {
 	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-		querier, team, err := s.authorize(r)
+		user, err := s.authorize(r)
 		if err != nil {
 			// Respond in plain text, because an unauthorized user cannot load the error page's style sheet.
 			http.Error(w, err.Error(), statusCode(err))
 			return
 		}
 
-		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, team)
+		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, user.account)
 		defer lease.Close()
 		if isFragment := r.Header.Get("HX-Request") != ""; err != nil && isFragment {
 			w.Header().Set("Retry-After", admission.RetryAfter)
@@ -224,17 +243,17 @@ func (s *Server) handleRoute(pattern string, route route) {
 			return
 		}
 
-		page := &request{Request: r, querier: querier, now: s.now().In(userTimeZone(r))}
+		page := &request{Request: r, viewer: user, now: s.now().In(userTimeZone(r))}
 		var filterErr error
 		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
 		page.filter.page = findTab(r.URL.Path).path
 		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
-			err = table.CheckFields(r.Context(), querier, page.filter.Filter)
+			err = table.CheckFields(r.Context(), user.querier, page.filter.Filter)
 		}
 		if err == nil {
-			page.filter.Filter, err = table.ResolveShortIDs(r.Context(), querier, page.filter.Filter)
+			page.filter.Filter, err = table.ResolveShortIDs(r.Context(), user.querier, page.filter.Filter)
 		}
-		if err == nil && !page.redirectToPortableRange(w) {
+		if err == nil && !s.redirectToPortableRange(w, page) {
 			err = route.handler(w, page)
 		}
 		switch {
@@ -248,7 +267,7 @@ func (s *Server) handleRoute(pattern string, route route) {
 
 // redirectToPortableRange redirects a typed time range to a URL that means the same in every time zone, for sharing. It
 // does nothing until app.js has set the time zone cookie and reloaded the page.
-func (r *request) redirectToPortableRange(w http.ResponseWriter) (isRedirected bool) {
+func (s *Server) redirectToPortableRange(w http.ResponseWriter, r *request) (isRedirected bool) {
 	query := r.URL.Query()
 	typed := filterParameters(query)
 	portable := r.filter.period.parameters().Encode()
@@ -259,12 +278,13 @@ func (r *request) redirectToPortableRange(w http.ResponseWriter) (isRedirected b
 	target := r.filter
 	target.options = query
 	maps.DeleteFunc(query, func(name string, _ []string) bool { return !strings.HasPrefix(name, "_") })
-	http.Redirect(w, r.Request, target.url(r.URL.EscapedPath()), http.StatusSeeOther)
+	http.Redirect(w, r.Request, s.externalURL(target.url(r.URL.EscapedPath())), http.StatusSeeOther)
 	return true
 }
 
 func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
+		"url":         s.externalURL,
 		"isOperator":  func() bool { return s.isOperator },
 		"notice":      func() string { return s.notice },
 		"refusal":     s.explainRefusal,

@@ -12,6 +12,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +35,7 @@ var testProxy = netip.MustParsePrefix("192.0.2.0/24")
 // newTeamClient encodes the groups as OAuth2 Proxy does, unless the options ask for plain groups.
 func newTeamClient(t *testing.T, store *memoryStore, options web.TeamOptions, groups ...string) client {
 	options.Now = fixedClock
-	options.Hosts = []string{"example.com"}
+	options.Hosts = []string{"Example.com:8443"}
 	var values []string
 	for _, group := range groups {
 		if !options.PlainGroups {
@@ -70,12 +74,31 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 		maxPages    = 200
 	)
 	isBlue := func(x *table.Exchange) bool { return x.Input == "blue" }
-	for teamBy, teamField := range map[string]string{"": "namespace", "team": "team"} {
-		t.Run(teamField, func(t *testing.T) {
-			store := newTeamStore(teamBy)
-			options := web.TeamOptions{TeamBy: teamBy, Proxy: testProxy}
-			sales := newTeamClient(t, store, options, "sales")
-			user := newTeamClient(t, store, options, "risk", "other", "legal")
+	const guid = "8f2b6c1e-0d3a-4b7e-9c55-1a2b3c4d5e6f"
+	for name, tc := range map[string]struct {
+		options    web.TeamOptions
+		teamField  string
+		salesGroup string
+		groups     []string
+	}{
+		"namespaces": {teamField: "namespace", salesGroup: "sales", groups: []string{"risk", "other", "legal", "*"}},
+		"an attribute": {
+			options: web.TeamOptions{TeamBy: "team"}, teamField: "team", salesGroup: "sales",
+			groups: []string{"risk", "other", "legal"},
+		},
+		"a mapping": {
+			options: web.TeamOptions{TeamsByGroup: map[string][]string{
+				guid: {"risk", "legal"}, "cn=sales,ou=groups": {"sales"}, "auditors": {web.AllTeams},
+			}},
+			teamField: "namespace", salesGroup: "cn=sales,ou=groups", groups: []string{guid, "sales", "cn=sales", "*"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			options, teamField := tc.options, tc.teamField
+			options.Proxy = testProxy
+			store := newTeamStore(options.TeamBy)
+			sales := newTeamClient(t, store, options, tc.salesGroup)
+			user := newTeamClient(t, store, options, tc.groups...)
 
 			sales.get("/").assertContains("secret", "2 requests")
 			user.get("/conversation/shared").assertContains("blue", "green", "4 requests")
@@ -101,6 +124,67 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 			}
 			assertEqual(t, "visited pages", len(isVisited), maxPages)
 		})
+	}
+}
+
+func TestAuditorReadsAllTeamsAndNothingElse(t *testing.T) {
+	store := newTeamStore("team")
+	store.rows = append(store.rows, newChat(9, "without a team", "ok"))
+	options := web.TeamOptions{TeamBy: "team", Proxy: testProxy, TeamsByGroup: map[string][]string{"audit": {web.AllTeams}}}
+	auditor := newTeamClient(t, store, options, "audit")
+
+	auditor.get("/conversation/shared").assertContains("blue", "secret", "green")
+	auditor.get("/").assertContains("without a team")
+	auditor.do(http.MethodGet, "/replays", nil).assertStatus(http.StatusNotFound)
+	store.err = errors.New("cannot list the bucket takeover")
+	auditor.do(http.MethodGet, "/", nil).assertLacks("takeover")
+}
+
+func TestEmptyPageNamesTheGroups(t *testing.T) {
+	options := web.TeamOptions{Proxy: testProxy, TeamsByGroup: map[string][]string{"risk": {"risk"}}}
+	p := newTeamClient(t, newTeamStore(""), options, "/risk", "<b>").get("/")
+	p.assertContains("No requests yet", "<code>/risk</code>", "<code>&lt;b&gt;</code>", "you see: none")
+}
+
+func TestTeamUIUnderAPath(t *testing.T) {
+	external := url.URL{Scheme: "https", Host: "ML.example.org:8443", Path: "/ml/logs/"}
+	c := newTeamClient(t, newTeamStore(""), web.TeamOptions{Proxy: testProxy, ExternalURL: external}, "risk")
+	c.header.Set("X-Forwarded-Prefix", "/forged")
+	c.header.Set("Cookie", "sidenote-time-zone=UTC")
+
+	c.get("http://ml.example.org/ml/logs/").assertContains(`href="/ml/logs/static/app.css"`)
+	for _, outside := range []string{"/", "/static/app.css", "/ml/logsusage"} {
+		p := c.do(http.MethodGet, outside, nil)
+		p.assertStatus(http.StatusNotFound)
+		p.assertContains("under /ml/logs/")
+	}
+	for target, want := range map[string]string{
+		"/ml/logs":                  "/ml/logs/",
+		"/ml/logs/usage?time=today": "/ml/logs/usage?",
+	} {
+		if got := c.do(http.MethodGet, target, nil).header.Get("Location"); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got a redirect to %q, want one to %s", target, got, want)
+		}
+	}
+}
+
+// A crawler reaches only the links that its data brings out.
+func TestEveryLinkOfATemplateGetsThePathPrefix(t *testing.T) {
+	paths, err := filepath.Glob("templates/*.html")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("got the templates %v and the error %v", paths, err)
+	}
+	link := regexp.MustCompile(`\b(?:href|src|action|hx-get|hx-post)="([^"]*)`)
+	for _, path := range paths {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range link.FindAllStringSubmatch(string(content), -1) {
+			if !strings.HasPrefix(match[1], "{{url ") && !strings.HasPrefix(match[1], "#") {
+				t.Errorf("%s: got %s, want the function url", path, match[0])
+			}
+		}
 	}
 }
 
@@ -172,6 +256,7 @@ func TestPlainGroupsNeedAnOption(t *testing.T) {
 func TestTeamsNeedAKnownHost(t *testing.T) {
 	c := newTeamClient(t, newTeamStore(""), web.TeamOptions{Proxy: testProxy}, "sales")
 	c.get("http://example.com/").assertContains("secret")
+	c.get("http://EXAMPLE.com:443/").assertContains("secret")
 	c.get("http://127.0.0.1:9090/").assertContains("secret")
 
 	p := c.do(http.MethodGet, "http://rebound.example.org/", nil)

@@ -57,7 +57,8 @@ function setUpTimeZone() {
   const cookie = `sidenote-time-zone=${zone}`;
   const isSet = () => document.cookie.split("; ").includes(cookie);
   if (isSet()) return;
-  document.cookie = `${cookie}; path=/; max-age=31536000; samesite=lax`;
+  const root = document.querySelector(".brand").pathname;
+  document.cookie = `${cookie}; path=${root}; max-age=31536000; samesite=lax`;
   if (isSet() && document.getElementById("range").dataset.zone !== zone) location.reload();
 }
 

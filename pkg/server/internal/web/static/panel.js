@@ -4,8 +4,11 @@
 // The panel shows the page of a request or a conversation beside the list. The address says which one: the parameter
 // _open has the path of that page. Each action changes the address, and render() then follows it, as it does for Back.
 
+// The list is at the root of the UI, such as / or /sidenote/.
+const root = location.pathname;
 // The panel loads no other path, because a body must never be read as HTML.
-const pagePath = /^\/(exchange|conversation)\/[^/\\?#]+$/;
+const pagePath = /^(exchange|conversation)\/[^/\\?#]+$/;
+const isPage = (path) => path.startsWith(root) && pagePath.test(path.slice(root.length));
 // The parameters that belong to the page in the panel. It shares all others with the list.
 const pageParameters = ["_format", "_day", "_page"];
 const wideScreen = matchMedia("(width > 64rem)");
@@ -28,7 +31,7 @@ function pageURL() {
   const query = new URLSearchParams(location.search);
   const path = query.get("_open") ?? "";
   query.delete("_open");
-  return pagePath.test(path) ? new URL(`${path}?${query}${location.hash}`, location.origin) : null;
+  return isPage(path) ? new URL(`${path}?${query}${location.hash}`, location.origin) : null;
 }
 
 // navigate opens the target of a link. Without a link it closes the panel.
@@ -39,7 +42,7 @@ function navigate(link, row) {
   for (const [name, value] of new URLSearchParams(link?.search)) {
     if (pageParameters.includes(name)) query.set(name, value);
   }
-  const address = new URL(link?.hash || "/", location.origin);
+  const address = new URL(root + (link?.hash ?? ""), location.origin);
   address.search = query.toString().replaceAll("%2F", "/");
   if (address.href !== location.href) history.pushState({ row }, "", address);
   render();
@@ -160,7 +163,7 @@ async function step(direction) {
 function handleClick(event) {
   const link = event.target.closest("#exchanges .row-input, #panel-content a[href]");
   const isModified = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
-  if (!link || isModified || event.defaultPrevented || !wideScreen.matches || !pagePath.test(link.pathname)) return;
+  if (!link || isModified || event.defaultPrevented || !wideScreen.matches || !isPage(link.pathname)) return;
   event.preventDefault();
   navigate(link, content.contains(link) ? rowID : link.id);
 }
