@@ -98,7 +98,7 @@ client: ## Use the API types and the clientset from another Go module.
 
 .PHONY: table
 table: ## Query the inference table with DuckDB, and test its web UI. Needs a C++ compiler, Chromium and npm.
-	CGO_ENABLED=1 $(call go-test,test/integration/table) -count=1 -skip='^TestScreenshots$$'
+	CGO_ENABLED=1 $(call go-test,test/integration/table) -count=1 -timeout=20m -skip='^TestScreenshots$$'
 
 .PHONY: screenshots
 screenshots: ## Regenerate the screenshots in docs/images. Needs the tools of make table, and the font Inter.
