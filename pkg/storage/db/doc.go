@@ -42,8 +42,10 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Compaction
 //
-// A merge (compactor.go) replaces blocks of one namespace and team with one block that names them: first those of
-// one day, and after the end of a month, its small days. Listings omit the inputs from then on (files.go), so it does
+// A merge (compactor.go) replaces blocks of one namespace and team with one block that names them. It takes one
+// day's blocks, or the small daily blocks of a month that has ended.
+//
+// Listings omit the inputs from then on (files.go), so it does
 // not matter when the inputs are deleted.
 //
 // # Journal

@@ -48,7 +48,7 @@ type build struct {
 	serverPath string
 }
 
-// newBuilds returns the build of the working tree, after that of the Git reference baselineRef unless that is empty.
+// newBuilds returns the build of the Git reference baselineRef, if one is given, and then the working tree's build.
 func newBuilds(ctx context.Context, dir, baselineRef string) ([]*build, error) {
 	builds := []*build{{name: current}}
 	if baselineRef != "" {
