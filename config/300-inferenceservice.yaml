@@ -1008,11 +1008,12 @@ spec:
                       metadata:
                         description: 'Metadata lists CloudEvents attributes to add
                           to every event. Each value comes from an annotation, a label,
-                          a request header or a literal. Default: none.'
+                          a request header, a field of the request or a literal. Default:
+                          none.'
                         items:
                           description: MetadataSource defines one event attribute
                             and the source of its value. Exactly one of annotation,
-                            label, header and value must be set.
+                            label, header, field and value must be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
@@ -1024,12 +1025,22 @@ spec:
                                 must not be reserved by CloudEvents, Knative or Sidenote.
                                 Required.
                               type: string
+                            field:
+                              description: Field is the dotted path of a string, number
+                                or boolean in a JSON request, such as metadata.feature.
+                                If the request has the field, its value is added to
+                                both the request and the response event, unless payload
+                                is None. Field values count toward the 4 KiB limit,
+                                after header values. The attribute cannot be used
+                                in sampling.by, or with the mode response. A path
+                                that matches the cluster's deny list is rejected.
+                              type: string
                             header:
                               description: 'Header is the case-insensitive name of
                                 a request header. If the request has the header, its
                                 value is added to both the request and the response
                                 event. Header values count toward the 4 KiB limit,
-                                after all other attributes. Headers that carry credentials
+                                after the fixed values. Headers that carry credentials
                                 are rejected: Authorization, Proxy-Authorization,
                                 Cookie, Set-Cookie, and any that match the cluster''s
                                 deny list.'
@@ -3634,11 +3645,12 @@ spec:
                       metadata:
                         description: 'Metadata lists CloudEvents attributes to add
                           to every event. Each value comes from an annotation, a label,
-                          a request header or a literal. Default: none.'
+                          a request header, a field of the request or a literal. Default:
+                          none.'
                         items:
                           description: MetadataSource defines one event attribute
                             and the source of its value. Exactly one of annotation,
-                            label, header and value must be set.
+                            label, header, field and value must be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
@@ -3650,12 +3662,22 @@ spec:
                                 must not be reserved by CloudEvents, Knative or Sidenote.
                                 Required.
                               type: string
+                            field:
+                              description: Field is the dotted path of a string, number
+                                or boolean in a JSON request, such as metadata.feature.
+                                If the request has the field, its value is added to
+                                both the request and the response event, unless payload
+                                is None. Field values count toward the 4 KiB limit,
+                                after header values. The attribute cannot be used
+                                in sampling.by, or with the mode response. A path
+                                that matches the cluster's deny list is rejected.
+                              type: string
                             header:
                               description: 'Header is the case-insensitive name of
                                 a request header. If the request has the header, its
                                 value is added to both the request and the response
                                 event. Header values count toward the 4 KiB limit,
-                                after all other attributes. Headers that carry credentials
+                                after the fixed values. Headers that carry credentials
                                 are rejected: Authorization, Proxy-Authorization,
                                 Cookie, Set-Cookie, and any that match the cluster''s
                                 deny list.'
@@ -5928,11 +5950,12 @@ spec:
                       metadata:
                         description: 'Metadata lists CloudEvents attributes to add
                           to every event. Each value comes from an annotation, a label,
-                          a request header or a literal. Default: none.'
+                          a request header, a field of the request or a literal. Default:
+                          none.'
                         items:
                           description: MetadataSource defines one event attribute
                             and the source of its value. Exactly one of annotation,
-                            label, header and value must be set.
+                            label, header, field and value must be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
@@ -5944,12 +5967,22 @@ spec:
                                 must not be reserved by CloudEvents, Knative or Sidenote.
                                 Required.
                               type: string
+                            field:
+                              description: Field is the dotted path of a string, number
+                                or boolean in a JSON request, such as metadata.feature.
+                                If the request has the field, its value is added to
+                                both the request and the response event, unless payload
+                                is None. Field values count toward the 4 KiB limit,
+                                after header values. The attribute cannot be used
+                                in sampling.by, or with the mode response. A path
+                                that matches the cluster's deny list is rejected.
+                              type: string
                             header:
                               description: 'Header is the case-insensitive name of
                                 a request header. If the request has the header, its
                                 value is added to both the request and the response
                                 event. Header values count toward the 4 KiB limit,
-                                after all other attributes. Headers that carry credentials
+                                after the fixed values. Headers that carry credentials
                                 are rejected: Authorization, Proxy-Authorization,
                                 Cookie, Set-Cookie, and any that match the cluster''s
                                 deny list.'
@@ -6611,6 +6644,15 @@ spec:
                               description: URL is the resolved URL.
                               type: string
                           type: object
+                        fieldAttributes:
+                          description: FieldAttributes lists the names of the metadata
+                            attributes that are read from fields of JSON requests.
+                            Each is added only if the request has its field. The list
+                            is empty if payload is None.
+                          items:
+                            type: string
+                          type: array
+                          x-kubernetes-list-type: atomic
                         headerAttributes:
                           description: HeaderAttributes lists the names of the metadata
                             attributes that are read from request headers. Each is
@@ -6833,6 +6875,15 @@ spec:
                         description: URL is the resolved URL.
                         type: string
                     type: object
+                  fieldAttributes:
+                    description: FieldAttributes lists the names of the metadata attributes
+                      that are read from fields of JSON requests. Each is added only
+                      if the request has its field. The list is empty if payload is
+                      None.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
                   headerAttributes:
                     description: HeaderAttributes lists the names of the metadata
                       attributes that are read from request headers. Each is added

@@ -210,11 +210,12 @@ spec:
                   metadata:
                     description: 'Metadata lists CloudEvents attributes to add to
                       every event. Each value comes from an annotation, a label, a
-                      request header or a literal. Default: none.'
+                      request header, a field of the request or a literal. Default:
+                      none.'
                     items:
                       description: MetadataSource defines one event attribute and
                         the source of its value. Exactly one of annotation, label,
-                        header and value must be set.
+                        header, field and value must be set.
                       properties:
                         annotation:
                           description: Annotation is the key of an annotation on the
@@ -225,11 +226,21 @@ spec:
                             It must match ^[a-z][a-z0-9]{0,19}$ and must not be reserved
                             by CloudEvents, Knative or Sidenote. Required.
                           type: string
+                        field:
+                          description: Field is the dotted path of a string, number
+                            or boolean in a JSON request, such as metadata.feature.
+                            If the request has the field, its value is added to both
+                            the request and the response event, unless payload is
+                            None. Field values count toward the 4 KiB limit, after
+                            header values. The attribute cannot be used in sampling.by,
+                            or with the mode response. A path that matches the cluster's
+                            deny list is rejected.
+                          type: string
                         header:
                           description: 'Header is the case-insensitive name of a request
                             header. If the request has the header, its value is added
                             to both the request and the response event. Header values
-                            count toward the 4 KiB limit, after all other attributes.
+                            count toward the 4 KiB limit, after the fixed values.
                             Headers that carry credentials are rejected: Authorization,
                             Proxy-Authorization, Cookie, Set-Cookie, and any that
                             match the cluster''s deny list.'

@@ -75,7 +75,7 @@ const (
 	Unpaired             = "unpaired"             // "true" if the exchange has no other event.
 	Unsplit              = "unsplit"              // Why a connection's messages were not logged one by one.
 	EncodedAttributes    = "encodedattributes"    // The values that are unsafe in a header, as a URL query.
-	OmittedAttributes    = "omittedattributes"    // The attributes that were too large or invalid.
+	OmittedAttributes    = "omittedattributes"    // The attributes that were too large, invalid or unreadable.
 )
 
 // The extensions that describe the request.
@@ -92,7 +92,7 @@ const (
 	SessionID         = "sessionid"         // The user's session.
 	ThreadID          = "threadid"          // One history within a session, such as a sub-agent's.
 	ParentThreadID    = "parentthreadid"    // The ThreadID or SessionID of a sub-agent's caller.
-	BodyAttributes    = "bodyattributes"    // What an omitted body has claimed: userid=metadata.user_id.
+	BodyAttributes    = "bodyattributes"    // The attributes from the request body: userid=metadata.user_id.
 )
 
 // The extensions that describe the outcome.

@@ -82,7 +82,7 @@ var attributes = map[string]Properties{
 	SessionID:         {Kinds: both, FollowsSettings: true, IsMetadata: true},
 	ThreadID:          {Kinds: both, FollowsSettings: true, IsMetadata: true},
 	ParentThreadID:    {Kinds: both, FollowsSettings: true, IsMetadata: true},
-	BodyAttributes:    {Kinds: requests, IsEssential: true, FollowsSettings: true},
+	BodyAttributes:    {Kinds: both, IsEssential: true, FollowsSettings: true},
 
 	StatusCode: {Kinds: outcomes, IsEssential: true},
 	GRPCStatus: {Kinds: outcomes},

@@ -129,9 +129,12 @@ func (a2a) observe(frame gjson.Result, s *summary) {
 	}
 }
 
+// A2ASessionField is the field of an A2A message that names its session.
+const A2ASessionField = "contextId"
+
 func (a2a) readClaims(request gjson.Result) Claims {
 	message := jsonview.FirstField(request, "params.message", "message")
-	return Claims{Session: newClaim("contextId", jsonview.Label(message.Get("contextId")))}
+	return Claims{Session: newClaim(A2ASessionField, jsonview.Label(message.Get(A2ASessionField)))}
 }
 
 func (a a2a) decodeRequest(_ Decoder, body Body, p *Payload) {

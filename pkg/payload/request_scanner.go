@@ -19,8 +19,8 @@ const (
 	maxScannedFormBytes = 128 << 10
 )
 
-// RequestScanner finds the metadata, user and session of a request that is too large to keep. Many clients send them
-// after the messages or the file, so the beginning of such a request is not enough.
+// RequestScanner finds the metadata, user, session and fields of a request that is too large to keep. Many clients send
+// them after the messages or the file, so the beginning of such a request is not enough.
 //
 // A RequestScanner is not safe for concurrent use.
 type RequestScanner struct {
@@ -79,15 +79,24 @@ func (s *RequestScanner) writeForm(piece []byte) {
 
 // Result returns the metadata, user and session found so far. If necessary, it detects the protocol from the body.
 func (s *RequestScanner) Result() (Metadata, Claims) {
-	body := Body{ContentType: s.contentType, Data: s.form}
-	if s.abridger != nil {
-		body.Data = s.abridger.Bytes()
-	}
+	body := Body{ContentType: s.contentType, Data: s.keptData()}
 	decoder := s.decoder
 	if !decoder.HasMetadata() {
 		decoder = decoder.ForRequest(nil, body)
 	}
 	return decoder.RequestMetadata(body), decoder.RequestClaims(body)
+}
+
+// Fields is [ReadFields] for the request so far.
+func (s *RequestScanner) Fields(paths []string) FieldValues {
+	return ReadPartialFields(s.keptData(), paths)
+}
+
+func (s *RequestScanner) keptData() []byte {
+	if s.abridger != nil {
+		return s.abridger.Bytes()
+	}
+	return s.form
 }
 
 // MemoryBytes returns an upper estimate of the memory that the RequestScanner holds. It is at most 256 KiB.

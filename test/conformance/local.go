@@ -127,11 +127,10 @@ func (l Local) RunSteps(t *testing.T) {
 func (l Local) RunRoundTrip(t *testing.T) {
 	deploy := func(t *testing.T, deployment Deployment) RoutedEnvironment {
 		// JSON is valid YAML.
-		headers, err := json.Marshal(deployment.Headers)
-		if err != nil {
-			t.Fatal("failed to encode the headers setting:", err)
-		}
-		return l.startAgent(t, deployment.Annotations, deployment.Filters, "headers: "+string(headers))
+		headers, _ := json.Marshal(deployment.Headers)
+		fields, _ := json.Marshal(deployment.Fields)
+		settings := []string{"headers: " + string(headers), "fields: " + string(fields)}
+		return l.startAgent(t, deployment.Annotations, deployment.Filters, settings...)
 	}
 	rounds := 8
 	if testing.Short() {

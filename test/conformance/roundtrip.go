@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package conformance
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
@@ -26,6 +27,8 @@ const (
 	// filteredExchanges is the number of exchanges in a round that get a Trigger for their own values.
 	filteredExchanges = 6
 	headerAttributes  = 3
+	// fieldAttribute takes its value from the field at fieldPath, which every third request has.
+	fieldAttribute, fieldPath = "feature", "metadata.feature"
 
 	// minSubjectBudgetBytes is free for the path even if the metadata is at its limit. The agent may omit a path that
 	// does not fit in metadata.MaxHeaderBytes, and names it in omittedattributes.
@@ -40,6 +43,8 @@ type Deployment struct {
 	Annotations map[string]string
 	// Headers maps attribute names to the request headers that provide their values.
 	Headers map[string]string
+	// Fields maps attribute names to the fields of the request that provide their values.
+	Fields map[string]string
 	// Filters holds the filter of each Trigger. The first one is empty.
 	Filters []Filter
 }
@@ -81,7 +86,7 @@ var annotationProfiles = []annotationProfile{
 	},
 	// As many values as an event can have.
 	func(g generator) map[string]string {
-		return g.annotations(metadata.MaxAttributes-headerAttributes, 120, func() int { return g.valueSize(100) })
+		return g.annotations(metadata.MaxAttributes-headerAttributes-1, 120, func() int { return g.valueSize(100) })
 	},
 	// A value whose only difficulty is the spaces around it.
 	func(g generator) map[string]string {
@@ -94,7 +99,7 @@ type randomExchange struct {
 	requestID   string
 	contentType string
 	body        string
-	// attributes holds the real values that come from the request: subject, and one for each header attribute.
+	// attributes holds the real values that come from the request: subject, and those of headers and fields.
 	attributes map[string]string
 }
 
@@ -115,17 +120,21 @@ func (r RoundTrip) Run(t *testing.T) {
 }
 
 func (r RoundTrip) runRound(t *testing.T, g generator, profile annotationProfile) {
-	deployment := Deployment{Annotations: profile(g), Headers: make(map[string]string)}
+	deployment := Deployment{
+		Annotations: profile(g),
+		Headers:     make(map[string]string),
+		Fields:      map[string]string{fieldAttribute: fieldPath},
+	}
 	for i := range headerAttributes {
 		deployment.Headers[headerAttributeName(i)] = fmt.Sprintf("X-Value-%d", i)
 	}
 
 	exchanges := make([]randomExchange, exchangesPerRound)
 	for i := range exchanges {
-		exchanges[i] = r.newExchange(g, fmt.Sprint(requestIDPrefix, i), deployment.Annotations)
+		exchanges[i] = r.newExchange(g, fmt.Sprint(requestIDPrefix, i), deployment.Annotations, i%3 == 0)
 	}
 
-	filters := []Filter{{}, deployment.Annotations}
+	filters := []Filter{{}, deployment.Annotations, {fieldAttribute: exchanges[0].attributes[fieldAttribute]}}
 	for _, exchange := range exchanges[:filteredExchanges] {
 		filters = append(filters, exchange.attributes)
 	}
@@ -158,7 +167,9 @@ func headerAttributeName(index int) string {
 	return fmt.Sprintf("h%d", index)
 }
 
-func (r RoundTrip) newExchange(g generator, requestID string, annotations map[string]string) randomExchange {
+func (r RoundTrip) newExchange(
+	g generator, requestID string, annotations map[string]string, hasField bool,
+) randomExchange {
 	// One alphabet for the whole exchange, because a single value outside ASCII would decide the content mode.
 	alphabet := pick(g, [][]string{asciiTokens, pick(g, alphabets)})
 	attributes := make(map[string]string)
@@ -166,6 +177,13 @@ func (r RoundTrip) newExchange(g generator, requestID string, annotations map[st
 	remainingBytes := metadata.MaxTotalBytes
 	for name, value := range annotations {
 		remainingBytes -= metadata.Size(name, value)
+	}
+	body := g.body()
+	if hasField {
+		value := g.headerValue(alphabet, shortValueBytes)
+		encoded, _ := json.Marshal(map[string]any{"metadata": map[string]string{"feature": value}})
+		body, attributes[fieldAttribute] = string(encoded), value
+		remainingBytes -= metadata.Size(fieldAttribute, value) + len(fieldAttribute+"="+fieldPath+"&")
 	}
 	fillsLimit := g.IntN(8) == 0
 	for i := range headerAttributes {
@@ -189,7 +207,7 @@ func (r RoundTrip) newExchange(g generator, requestID string, annotations map[st
 	return randomExchange{
 		requestID:   requestID,
 		contentType: pick(g, contentTypes),
-		body:        g.body(),
+		body:        body,
 		attributes:  attributes,
 	}
 }

@@ -71,7 +71,8 @@ var Steps = []Step{
 	{Row: "requestid, traceparent, clienttraceparent", Check: checkTraceContext},
 	{Row: "derivedfrom", Check: checkDerivedFrom},
 	{Row: "sessionid, threadid, parentthreadid", Check: checkSessionID},
-	{Row: "userid, bodyattributes", Check: checkBodyAttributes},
+	{Row: "userid", Check: checkUserID},
+	{Row: "bodyattributes", Settings: []string{"fields: {feature: metadata.feature}"}, Check: checkBodyAttributes},
 	{Row: "sampledrate, shedevents", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
 	{Row: "unsplit", Check: checkUnsplit},
@@ -435,6 +436,12 @@ func checkSessionID(f *Fixture) {
 }
 
 func checkBodyAttributes(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"feature": "", "bodyattributes": "", "omittedattributes": ""})
+	events := f.Call(echoExchange(predictPath, `{"instances":[1],"metadata":{"feature":"検索"}}`))
+	f.ExpectAll(events, map[string]string{"feature": "検索", "bodyattributes": "feature=metadata.feature"})
+}
+
+func checkUserID(f *Fixture) {
 	oversized := echoExchange(chatPath, `{"prompt":"`+strings.Repeat(" ", 800_000)+`","user":"u-1"}`)
 	f.Expect(f.Call(oversized)["request"], map[string]string{"userid": "u-1", "bodyattributes": "userid=user"})
 }

@@ -52,9 +52,12 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 	}
 	ns.createRecorder(filters)
 
-	var headers []string
+	var sources []string
 	for attribute, header := range deployment.Headers {
-		headers = append(headers, fmt.Sprintf("{attribute: %s, header: %s}", attribute, header))
+		sources = append(sources, fmt.Sprintf("{attribute: %s, header: %s}", attribute, header))
+	}
+	for attribute, field := range deployment.Fields {
+		sources = append(sources, fmt.Sprintf("{attribute: %s, field: %s}", attribute, field))
 	}
 	const predictor = "minReplicas: 1, logger: {metadataAnnotations: ['example.com/*'], metadata: [%s]}"
 	// Without this annotation, Knative's activator can abort a response that begins as soon as the request has ended.
@@ -65,7 +68,7 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 	model := ns.deployInferenceService(inferenceServiceOptions{
 		name:        "round-trip",
 		annotations: yamlPairs(annotations),
-		predictor:   fmt.Sprintf(predictor, strings.Join(headers, ", ")),
+		predictor:   fmt.Sprintf(predictor, strings.Join(sources, ", ")),
 	})
 	env := clusterEnvironment{model: model}
 	env.waitForTriggers(len(filters))

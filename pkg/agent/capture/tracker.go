@@ -45,6 +45,7 @@ func (t *settingsTracker) recordApplied(now time.Time, settings agentconfig.Sett
 	isEmpty := func(name string) bool { return settings.Metadata[name] == "" }
 	t.status.Metadata = slices.DeleteFunc(slices.Sorted(maps.Keys(settings.Metadata)), isEmpty)
 	t.status.Headers = slices.Sorted(maps.Keys(settings.Headers))
+	t.status.Fields = settings.FieldAttributes()
 }
 
 func (t *settingsTracker) setInvalid(isInvalid bool) {

@@ -49,6 +49,8 @@ type Body struct {
 	ScannedMetadata *payload.Metadata
 	// ScannedClaims holds the user and session IDs found in a request that was not captured in full, or is nil.
 	ScannedClaims *payload.Claims
+	// ScannedFields holds the values of Builder.FieldPaths in a request that was not captured in full, or is nil.
+	ScannedFields payload.FieldValues
 	// Size is the number of bytes that passed through the agent.
 	Size int64
 	// UnseenBytes is the known size of the body beyond Size, such as the rest of a request that the model refused.

@@ -7,6 +7,7 @@ package event
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
@@ -36,13 +37,15 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 		return e
 	}
 	attributes, omitted := splitAttributes(e)
-	fields := url.Values{}
+	// Extend the bodyattributes that name the configured fields.
+	configured, _ := extensions(e)[cloudevent.BodyAttributes].(string)
+	fields, _ := url.ParseQuery(configured) // This package has encoded it.
+	attributes = slices.DeleteFunc(attributes, func(a Attribute) bool { return a.Name == cloudevent.BodyAttributes })
 	byName := map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session}
 	for name, claim := range byName {
 		_, isSet := extensions(e)[name]
-		_, isDenied := b.deniedValues.Match(claim.Value)
 		switch {
-		case claim.Value == "", isSet, isDenied:
+		case claim.Value == "", isSet, b.isDenied(claim.Value):
 		case isConfigured(&b.settings, name):
 			// Never fill a configured attribute from the client's body, because subscribers may trust it.
 		case metadata.ValidateValue(claim.Value) != nil:
@@ -56,11 +59,12 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	return New(b.limitAttributes(attributes, omitted, ""), "", nil)
 }
 
-// isConfigured reports whether the settings define the named attribute, with a fixed value or from a request header.
+// isConfigured reports whether the settings define the named attribute, from any source.
 func isConfigured(settings *agentconfig.Settings, name string) bool {
 	_, isMetadata := settings.Metadata[name]
 	_, isHeader := settings.Headers[name]
-	return isMetadata || isHeader
+	_, isField := settings.Fields[name]
+	return isMetadata || isHeader || isField
 }
 
 // splitAttributes returns the attributes of e and, separately, the names that its omittedattributes lists.

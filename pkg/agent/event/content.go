@@ -37,6 +37,8 @@ type content struct {
 	decoded payload.Metadata
 	// claims are the user and session IDs from a request body that is omitted. They are empty with payload: None.
 	claims payload.Claims
+	// fields are the values of the request's fields that become attributes.
+	fields payload.FieldValues
 	// stream is the incremental decoder that has read the response, or nil if the body was parsed in one piece.
 	stream *payload.Stream
 	// mergedReason says why a stream is logged as one merged response although the settings ask for its raw frames. It is
@@ -48,6 +50,9 @@ func (b *Builder) decodeRequest(exchange *Exchange, body *Body) content {
 	data, contentType, err := body.decode(b.settings.MaxPayloadBytes)
 	c := content{data: data, contentType: contentType}
 	c.classify(body, err)
+	if len(b.fieldPaths) > 0 {
+		c.fields = b.readFields(body, data, c.omittedReason)
+	}
 
 	decoder, request := exchange.decoder, payload.Body{ContentType: contentType, Data: data}
 	// Detect the protocol again. The first try skips compressed bodies, and reads only the start of unsampled ones.

@@ -66,6 +66,12 @@ type Exchange struct {
 	headerAttributes []Attribute
 	// omittedHeaderAttributes names the attributes whose request header was invalid or too large.
 	omittedHeaderAttributes []string
+	// fieldAttributes come from fields of the request, and omittedFieldAttributes names those that are missing although
+	// the request may have their field. Builder.Request sets both. Until then, every such attribute counts as omitted.
+	fieldAttributes        []Attribute
+	omittedFieldAttributes []string
+	// maxFieldBytes limits the total size of fieldAttributes.
+	maxFieldBytes int
 	// kserveMetadata is the value of the metadata attribute of the kserve profile, or empty.
 	kserveMetadata string
 	// mcpAttributes describe an MCP call. Builder.Request sets them, and Builder.Response repeats them.
@@ -116,7 +122,8 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		Path:   cmp.Or(exchange.Path, "/"), // An empty path would mean that it is unknown.
 		Header: request.Header,
 	})
-	exchange.headerAttributes, exchange.omittedHeaderAttributes = b.extractHeaderAttributes(request)
+	var remainingBytes int
+	exchange.headerAttributes, exchange.omittedHeaderAttributes, remainingBytes = b.extractHeaderAttributes(request)
 	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
 	}
@@ -127,6 +134,11 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	exchange.maxExtensions = baseExtensions + len(b.metadataAttributes) + len(exchange.headerAttributes)
 	// Count omitted attributes too. That more than covers the memory for their names in omittedattributes.
 	exchange.maxExtensions += len(exchange.omittedHeaderAttributes)
+	if len(b.fieldNames) > 0 {
+		exchange.omittedFieldAttributes = b.fieldNames
+		exchange.maxFieldBytes = remainingBytes
+		exchange.maxExtensions += len(b.fieldNames) + 1 // With bodyattributes.
+	}
 	if request.URL.RawQuery != "" {
 		exchange.maxExtensions++ // urlquerypartial
 	}
@@ -188,8 +200,10 @@ func (x *Exchange) MayDecode(body *Body, head []byte) bool {
 
 // extractHeaderAttributes returns the attributes for the tracing and session headers, and for the headers that the
 // settings name. It skips denied values. omitted names those that are invalid, or too large for the remaining metadata
-// size limit.
-func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []Attribute, omitted []string) {
+// size limit. remainingBytes is what the attributes leave of that limit.
+func (b *Builder) extractHeaderAttributes(
+	request *http.Request,
+) (attributes []Attribute, omitted []string, remainingBytes int) {
 	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, cloudevent.RequestID, requestID)
 	}
@@ -214,7 +228,7 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 		}
 	}
 
-	remainingBytes := b.maxHeaderAttributeBytes
+	remainingBytes = b.maxRequestAttributeBytes
 	for _, mapping := range mappings {
 		value := headerValue(request, mapping.header)
 		if value == "" {
@@ -224,7 +238,7 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 			omitted = append(omitted, mapping.attribute)
 			continue
 		}
-		if _, isDenied := b.deniedValues.Match(value); isDenied {
+		if b.isDenied(value) {
 			continue
 		}
 		size := metadata.Size(mapping.attribute, value)
@@ -236,7 +250,7 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 		remainingBytes -= size
 		attributes = appendAttribute(attributes, mapping.attribute, strings.Clone(value))
 	}
-	return attributes, omitted
+	return attributes, omitted, remainingBytes
 }
 
 // headerValue returns the comma-separated values of a header, given its canonical name.
@@ -291,22 +305,26 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions
 	}
-	return Overhead(extensions) + x.stringBytes()
+	return Overhead(extensions) + x.stringBytes() + int64(x.maxFieldBytes)
 }
 
 // BuiltEventOverhead is like EventOverhead, but counts the actual extensions of e instead of an upper bound.
 func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 	const laterExtensions = 1 // agentsequence
-	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes()
+	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes() + valueBytes(x.fieldAttributes)
 }
 
 func (x *Exchange) stringBytes() int64 {
 	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
 	stringBytes += len(x.kserveMetadata)
-	for _, attribute := range x.headerAttributes {
-		stringBytes += len(attribute.Value)
+	return int64(stringBytes) + valueBytes(x.headerAttributes)
+}
+
+func valueBytes(attributes []Attribute) (size int64) {
+	for _, attribute := range attributes {
+		size += int64(len(attribute.Value))
 	}
-	return int64(stringBytes)
+	return size
 }
 
 // HasSuccessStatus reports whether the response is known to be a success without parsing its body. It is false for

@@ -76,7 +76,7 @@ func (b *Builder) formatKServeMetadata(request *http.Request) (encoded string, i
 	}
 
 	headers := make(map[string][]string)
-	remainingBytes := b.maxHeaderAttributeBytes
+	remainingBytes := b.maxRequestAttributeBytes
 	for _, name := range b.kserveHeaders {
 		values := headerValues(request, name)
 		if len(values) == 0 {

@@ -8,6 +8,7 @@ package agentconfig
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -34,11 +35,14 @@ type Settings struct {
 	Annotations map[string]string `yaml:"-"`
 	// Headers maps the name of an extension attribute to the request header that provides its value.
 	Headers map[string]string `yaml:"headers,omitempty"`
+	// Fields maps the name of an extension attribute to the field of a JSON request that provides its value, as a dotted
+	// path such as metadata.feature. A field is a part of the body, so these attributes are sent only with PayloadAll.
+	Fields map[string]string `yaml:"fields,omitempty"`
 	// KServeHeaders lists request headers that the kserve profile copies into the "metadata" attribute, in addition to
 	// Headers. It is set only from KServe's command-line arguments, which can list a header without naming an attribute.
 	KServeHeaders []string `yaml:"-"`
-	// DeniedValues are regular expressions. An attribute from Metadata or Headers is dropped if its value matches one
-	// of them. Defaults to metadata.DefaultDeniedValues.
+	// DeniedValues are regular expressions. An attribute from Metadata, Headers or Fields is dropped if its value
+	// matches one of them. Defaults to metadata.DefaultDeniedValues.
 	DeniedValues []string `yaml:"deniedValues,omitempty"`
 	// DeniedHeaders are the session headers of coding agents that must not become attributes.
 	DeniedHeaders []string `yaml:"deniedHeaders,omitempty"`
@@ -204,6 +208,9 @@ func (s Settings) Validate() error {
 	for name, header := range s.Headers {
 		errs = append(errs, metadata.ValidateName(name), metadata.ValidateHeader(header))
 	}
+	if err := s.validateFields(); err != nil {
+		errs = append(errs, fmt.Errorf("fields: %w", err))
+	}
 
 	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
 		if err := deadLetterSink.validateURL(); err != nil {
@@ -234,6 +241,39 @@ func (s Settings) Validate() error {
 	return errors.Join(errs...)
 }
 
+// ErrFieldWithoutRequest means that an attribute comes from a field of the request, which ModeResponse does not read.
+var ErrFieldWithoutRequest = errors.New(
+	"the mode response does not read requests; to fix: use the mode all, or take the attribute from a header")
+
+func (s Settings) validateFields() error {
+	var errs []error
+	for name, path := range s.Fields {
+		errs = append(errs, metadata.ValidateName(name), metadata.ValidateField(path))
+		if _, isHeader := s.Headers[name]; isHeader {
+			errs = append(errs, fmt.Errorf("attribute %q is also in headers; to fix: remove one of the two", name))
+		}
+	}
+	if len(s.Fields) > metadata.MaxAttributes {
+		errs = append(errs, fmt.Errorf("must have at most %d attributes", metadata.MaxAttributes))
+	}
+	if len(s.Fields) > 0 && s.Mode == ModeResponse {
+		errs = append(errs, ErrFieldWithoutRequest)
+	}
+	return errors.Join(errs...)
+}
+
+// FieldAttributes returns the sorted names of the attributes in Fields that events can carry: none without bodies, and
+// none that Metadata defines too, because a client cannot override the owner.
+func (s Settings) FieldAttributes() []string {
+	if s.Payload != "" && s.Payload != PayloadAll {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Fields)), func(name string) bool {
+		_, isFixed := s.Metadata[name]
+		return isFixed
+	})
+}
+
 // SamplingHeaders returns the request headers that can provide the value of Sampling.By, in order of precedence, or nil
 // if By is empty. It returns an error if no header provides the attribute.
 //
@@ -250,7 +290,8 @@ func (s Settings) SamplingHeaders() ([]string, error) {
 		headers = []string{header}
 	}
 	_, isFixed := s.Metadata[attribute]
-	if isFixed || len(headers) == 0 {
+	_, isField := s.Fields[attribute]
+	if isFixed || isField || len(headers) == 0 {
 		return nil, errors.New("the attribute must come from a request header, because a request is sampled on arrival: " +
 			"map a header to it, or use sessionid, threadid, requestid, clientrequestid or traceparent")
 	}

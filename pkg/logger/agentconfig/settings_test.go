@@ -30,6 +30,10 @@ func TestParseSettings(t *testing.T) {
 		{name: "unknown mode", yaml: "mode: both", wantErr: true},
 		{name: "reserved attribute name", yaml: "metadata: {id: x}", wantErr: true},
 		{name: "credential header", yaml: "headers: {user: Authorization}", wantErr: true},
+		{name: "field with an index", yaml: "fields: {a: 'b[0]'}", wantErr: true},
+		{name: "field without requests", yaml: "{fields: {a: b}, mode: response}", wantErr: true},
+		{name: "field and header", yaml: "{fields: {a: b}, headers: {a: X-A}}", wantErr: true},
+		{name: "sampling by a field", yaml: "{fields: {sessionid: b}, sampling: {percent: 1, by: sessionid}}", wantErr: true},
 		{name: "sink without scheme", yaml: "sink: {url: broker}", wantErr: true},
 		{
 			name:    "dead letter sink with credentials",

@@ -35,8 +35,8 @@ var metadataKeyPattern = regexp.MustCompile(
 // may be a pattern, in which case Attribute is empty.
 type metadataEntry struct {
 	MetadataSource
-	// field is the path of the element relative to the logger, such as "metadata[0]".
-	field string
+	// position is the path of the element relative to the logger, such as "metadata[0]".
+	position string
 	// isShorthand is true for an element of metadataAnnotations, which consists of an annotation key only.
 	isShorthand bool
 }
@@ -47,7 +47,7 @@ func (s Spec) metadataEntries() []metadataEntry {
 	for i, key := range s.MetadataAnnotations {
 		entry := metadataEntry{
 			MetadataSource: MetadataSource{Annotation: key},
-			field:          fmt.Sprintf("metadataAnnotations[%d]", i),
+			position:       fmt.Sprintf("metadataAnnotations[%d]", i),
 			isShorthand:    true,
 		}
 		if !entry.isPattern() {
@@ -56,7 +56,7 @@ func (s Spec) metadataEntries() []metadataEntry {
 		entries = append(entries, entry)
 	}
 	for i, source := range s.Metadata {
-		entries = append(entries, metadataEntry{MetadataSource: source, field: fmt.Sprintf("metadata[%d]", i)})
+		entries = append(entries, metadataEntry{MetadataSource: source, position: fmt.Sprintf("metadata[%d]", i)})
 	}
 	return entries
 }
@@ -69,6 +69,8 @@ func (e metadataEntry) String() string {
 		return "label " + e.Label
 	case e.Header != "":
 		return "header " + e.Header
+	case e.Field != "":
+		return "field " + e.Field
 	case e.Annotation != "":
 		return e.Annotation
 	default:
@@ -88,23 +90,26 @@ func (e metadataEntry) sourceKinds() []string {
 	if e.Header != "" {
 		kinds = append(kinds, "header")
 	}
+	if e.Field != "" {
+		kinds = append(kinds, "field")
+	}
 	if e.Value != "" {
 		kinds = append(kinds, "value")
 	}
 	return kinds
 }
 
-// sourceKey returns the annotation key, label key or header name of an entry with a single source. It is empty for a
-// literal value.
+// sourceKey returns the annotation key, label key, header name or field of an entry with a single source. It is empty
+// for a literal value.
 func (e metadataEntry) sourceKey() string {
-	return cmp.Or(e.Annotation, e.Label, e.Header)
+	return cmp.Or(e.Annotation, e.Label, e.Header, e.Field)
 }
 
 // subfields returns the paths of the named fields of the entry, relative to the logger.
 func (e metadataEntry) subfields(names ...string) []string {
 	var fields []string
 	for _, name := range names {
-		fields = append(fields, e.field+"."+name)
+		fields = append(fields, e.position+"."+name)
 	}
 	return fields
 }
@@ -135,7 +140,7 @@ func (r *resolver) resolveMetadata() {
 		}
 		if first, isDuplicate := entryByAttribute[entry.Attribute]; isDuplicate {
 			message := fmt.Sprintf("%s and %s both map to attribute %q", first, entry, entry.Attribute)
-			r.reject(AttributeMissing, message, "remove one, or "+r.renameRemedy(entry), first.field, entry.field)
+			r.reject(AttributeMissing, message, "remove one, or "+r.renameRemedy(entry), first.position, entry.position)
 			continue
 		}
 		entryByAttribute[entry.Attribute] = entry
@@ -151,8 +156,10 @@ func (r *resolver) resolveMetadata() {
 
 	r.addPatternMatches(attributes, patterns)
 
-	// Drop the placeholders of header attributes. The agent reads header attributes from Settings.Headers.
-	maps.DeleteFunc(attributes, func(name, _ string) bool { return r.settings.Headers[name] != "" })
+	// Drop the placeholders of the attributes that the agent reads from each request.
+	maps.DeleteFunc(attributes, func(name, _ string) bool {
+		return r.settings.Headers[name] != "" || r.settings.Fields[name] != ""
+	})
 	r.settings.Metadata = attributes
 	r.settings.DeniedValues = deniedValuePatterns(r.policy.DeniedValues)
 
@@ -185,15 +192,15 @@ func (r *resolver) validateEntry(entry metadataEntry) bool {
 
 	switch {
 	case len(kinds) == 0 && entry.isShorthand:
-		r.reject(AttributeMissing, "annotation key is empty", "specify a key, or remove the entry", entry.field)
+		r.reject(AttributeMissing, "annotation key is empty", "specify a key, or remove the entry", entry.position)
 	case len(kinds) == 0:
-		r.reject(AttributeMissing, entry.String()+" has no source", "set one of annotation, label, header or value",
-			entry.subfields("annotation", "label", "header", "value")...)
+		r.reject(AttributeMissing, entry.String()+" has no source", "set one of annotation, label, header, field or value",
+			entry.subfields("annotation", "label", "header", "field", "value")...)
 	case len(kinds) > 1:
 		r.reject(AttributeMissing, entry.String()+" has multiple sources", "set only one", entry.subfields(kinds...)...)
 	case isDenied && entry.Value == "":
 		message := fmt.Sprintf("%s: %v", entry, deniedKeyError(denyPattern))
-		r.reject(AttributeMissing, message, "use a different "+kinds[0], entry.field)
+		r.reject(AttributeMissing, message, "use a different "+kinds[0], entry.position)
 	case entry.isShorthand && entry.isPattern():
 		return r.validatePattern(entry)
 	case strings.Contains(entry.Annotation+entry.Label, "*"):
@@ -212,21 +219,27 @@ func (r *resolver) validatePattern(entry metadataEntry) bool {
 		return true
 	}
 	r.reject(AttributeMissing, fmt.Sprintf("invalid pattern %q", entry.Annotation),
-		"use the form prefix/*, such as example.com/*, or list each key", entry.field)
+		"use the form prefix/*, such as example.com/*, or list each key", entry.position)
 	return false
 }
 
-// validateNames checks the attribute name of an entry, and its header name if it has one.
+// validateNames checks the attribute name of an entry, and its header name or field if it has one.
 func (r *resolver) validateNames(entry metadataEntry) bool {
 	if err := metadata.ValidateName(entry.Attribute); err != nil {
-		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), r.renameRemedy(entry), entry.field)
+		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), r.renameRemedy(entry), entry.position)
 		return false
 	}
-	if entry.Header == "" {
-		return true
+	var err error
+	switch {
+	case entry.Header != "":
+		err = metadata.ValidateHeader(entry.Header)
+	case entry.Field != "" && r.spec.Mode == agentconfig.ModeResponse:
+		err = agentconfig.ErrFieldWithoutRequest
+	case entry.Field != "":
+		err = metadata.ValidateField(entry.Field)
 	}
-	if err := metadata.ValidateHeader(entry.Header); err != nil {
-		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), "", entry.field)
+	if err != nil {
+		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), "", entry.position)
 		return false
 	}
 	return true
@@ -244,7 +257,11 @@ func (r *resolver) renameRemedy(entry metadataEntry) string {
 // addEntry adds the attribute of a valid entry that is not a pattern, or records why it cannot be added.
 func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
 	if entry.Header != "" {
-		r.addHeaderEntry(attributes, entry)
+		addRequestEntry(attributes, &r.settings.Headers, entry.Attribute, http.CanonicalHeaderKey(entry.Header))
+		return
+	}
+	if entry.Field != "" {
+		addRequestEntry(attributes, &r.settings.Fields, entry.Attribute, entry.Field)
 		return
 	}
 
@@ -255,7 +272,7 @@ func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
 	}
 
 	if err := r.addAttribute(attributes, entry.Attribute, value); err != nil {
-		fields := []string{r.fieldPath(entry.field)}
+		fields := []string{r.fieldPath(entry.position)}
 		if objectField != "" {
 			fields = slices.Insert(fields, 0, objectField)
 		}
@@ -269,14 +286,14 @@ func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
 	}
 }
 
-// addHeaderEntry configures an attribute whose value comes from each request. An empty placeholder in attributes makes
-// the attribute count toward the maximum number of attributes.
-func (r *resolver) addHeaderEntry(attributes metadata.Set, entry metadataEntry) {
-	if r.settings.Headers == nil {
-		r.settings.Headers = make(map[string]string)
+// addRequestEntry adds to sources an attribute whose value comes from each request. An empty placeholder in attributes
+// makes the attribute count toward the maximum number of attributes.
+func addRequestEntry(attributes metadata.Set, sources *map[string]string, name, source string) {
+	if *sources == nil {
+		*sources = make(map[string]string)
 	}
-	r.settings.Headers[entry.Attribute] = http.CanonicalHeaderKey(entry.Header)
-	_ = attributes.Add(entry.Attribute, "") // The caller has checked the name and the count.
+	(*sources)[name] = source
+	_ = attributes.Add(name, "") // The caller has checked the name and the count.
 }
 
 // lookupValue returns the value of an annotation, label or literal entry. objectField is the path of the annotation
@@ -297,7 +314,7 @@ func (r *resolver) lookupValue(entry metadataEntry) (value, objectField string, 
 // warnKeyNotFound records a non-blocking problem for an annotation or label that the object does not have.
 func (r *resolver) warnKeyNotFound(entry metadataEntry) {
 	problem := Problem{
-		Fields:  []string{r.fieldPath(entry.field)},
+		Fields:  []string{r.fieldPath(entry.position)},
 		Reason:  AttributeMissing,
 		Message: entry.String() + ": not found on the object",
 	}
@@ -349,7 +366,7 @@ func (r *resolver) addPatternMatches(attributes metadata.Set, patterns []metadat
 		}
 		if err := r.addPatternMatch(attributes, sourceByAttribute, key); err != nil {
 			r.problems = append(r.problems, Problem{
-				Fields:  []string{r.fieldPath(patterns[i].field)},
+				Fields:  []string{r.fieldPath(patterns[i].position)},
 				Reason:  AttributeMissing,
 				Message: fmt.Sprintf("%s: %v", key, err),
 			})

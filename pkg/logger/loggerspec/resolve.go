@@ -18,7 +18,7 @@ import (
 
 // Policy holds the cluster-wide defaults and restrictions that apply to every logger.
 type Policy struct {
-	// DeniedAnnotations matches the annotation keys, label keys and header names that must not become attributes.
+	// DeniedAnnotations matches the annotation keys, label keys, header names and fields that must not become attributes.
 	DeniedAnnotations metadata.Denylist
 	// DeniedValues matches the values that must not become attributes.
 	DeniedValues metadata.DeniedValues
@@ -109,7 +109,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 	r.validateSinks()
 	r.resolveDelivery()
 	r.resolveMetadata()
-	r.resolveSampling() // Needs the header attributes.
+	r.resolveSampling() // Needs the attributes from headers and fields.
 	if r.hasInvalidField() {
 		return nil, r.problems
 	}

@@ -266,6 +266,30 @@ metadata:
 			wantSettings: `{}`,
 			wantErrors:   []string{"logger.metadata[0]"},
 		},
+		"field": {
+			logger:       `metadata: [{attribute: feature, field: metadata.feature}]`,
+			wantSettings: `fields: {feature: metadata.feature}`,
+		},
+		"field as JSONPath": {
+			logger:       `metadata: [{attribute: a, field: "$.messages[0]"}]`,
+			wantSettings: `{}`,
+			wantErrors:   []string{"logger.metadata[0]"},
+		},
+		"denied field": {
+			logger:       `metadata: [{attribute: a, field: metadata.api_key}]`,
+			wantSettings: `{}`,
+			wantErrors:   []string{"logger.metadata[0]"},
+		},
+		"field without requests": {
+			logger:       `{mode: response, metadata: [{attribute: a, field: a}]}`,
+			wantSettings: `mode: response`,
+			wantErrors:   []string{"logger.metadata[0]"},
+		},
+		"sampling by a field": {
+			logger:       `{sampling: {percent: "1", by: sessionid}, metadata: [{attribute: sessionid, field: a}]}`,
+			wantSettings: `{sampling: {percent: 1}, fields: {sessionid: a}}`,
+			wantErrors:   []string{"logger.sampling.by"},
+		},
 		"invalid header name": {
 			logger:       `metadata: [{attribute: a, header: "x y"}]`,
 			wantSettings: `{}`,
@@ -278,6 +302,7 @@ metadata:
 				"logger.metadata[0].annotation",
 				"logger.metadata[0].label",
 				"logger.metadata[0].header",
+				"logger.metadata[0].field",
 				"logger.metadata[0].value",
 			},
 		},

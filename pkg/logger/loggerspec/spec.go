@@ -55,7 +55,8 @@ type EventSpec struct {
 	// +listType=atomic
 	MetadataAnnotations []string `json:"metadataAnnotations,omitempty"`
 	// Metadata lists CloudEvents attributes to add to every event. Each value comes
-	// from an annotation, a label, a request header or a literal. Default: none.
+	// from an annotation, a label, a request header, a field of the request or a
+	// literal. Default: none.
 	// +optional
 	// +listType=atomic
 	Metadata []MetadataSource `json:"metadata,omitempty"`
@@ -116,7 +117,7 @@ type Sampling struct {
 }
 
 // MetadataSource defines one event attribute and the source of its value. Exactly
-// one of annotation, label, header and value must be set.
+// one of annotation, label, header, field and value must be set.
 //
 // +k8s:deepcopy-gen=true
 type MetadataSource struct {
@@ -133,11 +134,17 @@ type MetadataSource struct {
 	// +optional
 	Label string `json:"label,omitempty"`
 	// Header is the case-insensitive name of a request header. If the request has the header, its value is added to both
-	// the request and the response event. Header values count toward the 4 KiB limit, after all other attributes. Headers
+	// the request and the response event. Header values count toward the 4 KiB limit, after the fixed values. Headers
 	// that carry credentials are rejected: Authorization, Proxy-Authorization, Cookie, Set-Cookie, and any that match the
 	// cluster's deny list.
 	// +optional
 	Header string `json:"header,omitempty"`
+	// Field is the dotted path of a string, number or boolean in a JSON request, such as metadata.feature. If the request
+	// has the field, its value is added to both the request and the response event, unless payload is None. Field values
+	// count toward the 4 KiB limit, after header values. The attribute cannot be used in sampling.by, or with the mode
+	// response. A path that matches the cluster's deny list is rejected.
+	// +optional
+	Field string `json:"field,omitempty"`
 	// Value is a literal value: a single line of at most 1 KiB.
 	// +optional
 	Value string `json:"value,omitempty"`

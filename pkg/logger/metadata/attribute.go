@@ -4,8 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package metadata validates the user-defined CloudEvents extension attributes that a logger derives from
-// annotations, labels, request headers and literal values. The webhook, the reconcilers and the agent share it, so
-// that they apply the same rules. It does no I/O.
+// annotations, labels, request headers, request fields and literal values. The webhook, the reconcilers and the agent
+// share it, so that they apply the same rules. It does no I/O.
 package metadata
 
 import (
@@ -34,6 +34,11 @@ const (
 const MaxHeaderBytes = 6 << 10
 
 var namePattern = regexp.MustCompile(fmt.Sprintf(`^[a-z][a-z0-9]{0,%d}$`, MaxNameLength-1))
+
+// maxFieldBytes limits the path of a field.
+const maxFieldBytes = 128
+
+var fieldPattern = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
 
 // Object holds the annotations and labels of the Kubernetes object that attribute values are read from.
 type Object struct {
@@ -67,6 +72,16 @@ func ValidateName(name string) error {
 	}
 	if IsReserved(name) {
 		return fmt.Errorf("attribute name %q is reserved by CloudEvents, Knative or Sidenote", name)
+	}
+	return nil
+}
+
+// ValidateField returns an error unless path names a field of a JSON request: at most 128 bytes of names that are
+// separated by dots, and consist of ASCII letters, digits, underscores and hyphens.
+func ValidateField(path string) error {
+	if len(path) > maxFieldBytes || !fieldPattern.MatchString(path) {
+		return fmt.Errorf("invalid field %q; to fix: join the names of JSON objects and of their field with dots, "+
+			"as in metadata.feature, in at most %d bytes", path, maxFieldBytes)
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/wildcard"
 )
 
-// Denylist holds wildcard patterns for the annotation keys, label keys and header names whose values must not be
-// added to an event. "*" matches any sequence of characters, including slashes. Matching is case-insensitive.
+// Denylist holds wildcard patterns for the annotation keys, label keys, header names and fields whose values must not
+// be added to an event. "*" matches any sequence of characters, including slashes. Matching is case-insensitive.
 type Denylist []string
 
 // DefaultDenylist returns the default patterns, which match kubectl's annotations and keys that suggest credentials.

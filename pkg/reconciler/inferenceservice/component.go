@@ -109,6 +109,7 @@ func (r *componentReconciler) reconcileLogger(ctx context.Context) (*sidecar.Age
 	if settings != nil {
 		status.Attributes = slices.Sorted(maps.Keys(settings.Metadata))
 		status.HeaderAttributes = slices.Sorted(maps.Keys(settings.Headers))
+		status.FieldAttributes = settings.FieldAttributes()
 	}
 	isvc.Status.SetLogger(r.Type, status)
 	if loggedService.Sink == nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
@@ -270,6 +271,14 @@ func TestIdentityComesFromTheBodyIfNoAttributeHasIt(t *testing.T) {
 			path: chatPath, request: `{"user":"ada"}`, attributes: []string{"userid", "bob"},
 			want: identity{user: "bob"},
 		},
+		"user and session from fields": {
+			path: "/predict", request: `{"u":"ada","s":"7"}`, want: identity{user: "ada", session: "7"},
+			attributes: []string{"userid", "ada", "sessionid", "7", "bodyattributes", "sessionid=s&userid=u"},
+		},
+		"user and session from redacted fields": {
+			path: "/predict", request: `{"caller":{"u":"ada","s":"7"}}`, redact: []string{"caller"},
+			attributes: []string{"userid", "ada", "sessionid", "7", "bodyattributes", "sessionid=caller.s&userid=caller.u"},
+		},
 		"contextId of a request": {
 			path: "/", request: `{"jsonrpc":"2.0","method":"SendMessage","params":{"message":{"contextId":"c"}}}`,
 			want: identity{session: "c"},
@@ -308,6 +317,44 @@ func TestClaimedUserDoesNotDecideTheTeam(t *testing.T) {
 	x := newFixture(t, PipelineOptions{TeamBy: "userid"}).row(newExchange(1, chatPath, `{"user":"ada"}`, `{}`)...)
 	if x.UserID != "ada" || x.Team("userid") != "" {
 		t.Errorf("user = %q, team = %q", x.UserID, x.Team("userid"))
+	}
+}
+
+func TestAttributeFromAFieldIsRedactedLikeTheBody(t *testing.T) {
+	for name, test := range map[string]struct {
+		field, value string
+		options      redact.Options
+		teamBy       string
+		want         string
+	}{
+		"no redaction": {field: "metadata.customer", value: "ada@example.com", want: "ada@example.com"},
+		"nothing to hide": {
+			field: "metadata.customer", value: "<a&b>", options: redact.Options{Names: []string{"dob"}}, want: "<a&b>",
+		},
+		"by name": {
+			field: "metadata.customer", value: "Ada L", options: redact.Options{Names: []string{"customer"}}, want: "***",
+		},
+		"by its parent": {
+			field: "metadata.customer", value: "7", options: redact.Options{Names: []string{"metadata"}}, want: "***",
+		},
+		"by value": {
+			field: "metadata.customer", value: "ada@example.com", options: redact.Options{Values: []string{"email"}},
+			want: "<EMAIL_ADDRESS>",
+		},
+		"by value and name": {
+			field: "metadata.phone", value: "2025550143", options: redact.Options{Values: []string{"phone"}},
+			want: "<PHONE_NUMBER>",
+		},
+		"never the team": {field: "metadata.team", value: "risk", teamBy: "caller"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			attributes := []string{"caller", test.value, "bodyattributes", "caller=" + test.field}
+			f := newFixture(t, PipelineOptions{Redact: test.options, TeamBy: test.teamBy})
+			x := f.row(newExchange(1, chatPath, `{}`, `{}`, attributes...)...)
+			if got := x.Metadata["caller"]; got != test.want {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+		})
 	}
 }
 

@@ -67,8 +67,8 @@ func (r *Recorder) reclaimHeldRequests(tryReserve func() bool) bool {
 	return false
 }
 
-// releaseHeldBody frees the body of an unsampled request, and keeps only its model name, user ID and session ID. It
-// skips an exchange that is locked, because the caller may be the one that holds the lock.
+// releaseHeldBody frees the body of an unsampled request, and keeps only what a requestScanner finds in it. It skips
+// an exchange that is locked, because the caller may be the one that holds the lock.
 func (x *exchange) releaseHeldBody() {
 	if !x.mu.TryLock() {
 		return

@@ -14,7 +14,7 @@ import (
 // detectionBytes is how much of a body is captured only to recognise its protocol.
 const detectionBytes = 4 << 10
 
-// requestScanner finds the model, the user and the session of a request that is not captured in full.
+// requestScanner finds the model, the user, the session and the fields of a request that is not captured in full.
 type requestScanner struct {
 	// scanner is created once the request can no longer be captured in full. It is nil if there is no memory for it.
 	scanner     *payload.RequestScanner
@@ -55,14 +55,15 @@ func (x *exchange) recordRequestChunkLocked(chunk []byte) {
 	x.scanLocked(chunk)
 }
 
-// startScanningLocked starts to extract the model, user and session from a request that cannot be kept in full. head is
-// the start of the body.
+// startScanningLocked starts to extract the model, user, session and fields from a request that cannot be kept in full.
+// head is the start of the body.
 func (x *exchange) startScanningLocked(head []byte) {
 	body, scan := &x.requestBody, &x.requestScanner
 	scan.hasStarted = true
 	x.detectProtocolLocked(head)
 	mayHaveMetadata := x.info.Decoder().MayDecode(head) || payload.Body{Data: head}.IsForm()
-	if x.config.mayHaveRequestEvent(x.info) && !body.IsCompressed() && mayHaveMetadata {
+	needsFields := len(x.config.builder.FieldPaths()) > 0
+	if x.config.mayHaveRequestEvent(x.info) && !body.IsCompressed() && (mayHaveMetadata || needsFields) {
 		scan.reservation = x.recorder.reserveForRequest(x.config, x.info)
 		scan.scanner = x.info.Decoder().NewRequestScanner(body.ContentType)
 		scan.scanner.Write(body.Data)
@@ -83,6 +84,7 @@ func (x *exchange) finishScanningLocked() {
 	if scanner := x.requestScanner.scanner; scanner != nil {
 		scanned, claims := scanner.Result()
 		x.requestBody.ScannedMetadata, x.requestBody.ScannedClaims = &scanned, &claims
+		x.requestBody.ScannedFields = scanner.Fields(x.config.builder.FieldPaths())
 	}
 	x.requestScanner.stop()
 }

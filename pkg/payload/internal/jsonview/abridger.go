@@ -8,6 +8,9 @@ package jsonview
 // Ellipsis is the value that an Abridger gives a long string.
 const Ellipsis = "..."
 
+// IntactLevels is the number of levels, counting the root, at which an Abridger never empties an object.
+const IntactLevels = 2
+
 const (
 	maxAbridgedDepth       = 32
 	maxAbridgedStringBytes = 256

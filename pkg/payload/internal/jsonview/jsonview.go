@@ -21,7 +21,9 @@ const (
 	// ByteOrderMark is what some Windows clients write at the start of a UTF-8 body.
 	ByteOrderMark = "\uFEFF"
 	// LeadingSpace is the set of characters that may precede a JSON value.
-	LeadingSpace = " \t\r\n" + ByteOrderMark
+	LeadingSpace = whiteSpace + ByteOrderMark
+
+	whiteSpace = " \t\r\n"
 )
 
 // View returns data as a string without copying it. No substring may outlive the call that received data.

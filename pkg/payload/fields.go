@@ -1,0 +1,75 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+)
+
+// FieldValues maps dotted paths into a JSON request, such as metadata.feature, to what the request has there. A string
+// is unescaped, and a number or a boolean is as it was sent. A field that is absent or null has the value "".
+//
+// A path has no entry if it cannot be read: its value is an object, a list or longer than 1 KiB, or may be in a part of
+// the body that is missing.
+type FieldValues map[string]string
+
+// ReadFields returns the values at the paths, which lead through objects only. A body has no fields unless it is a JSON
+// object. The caller removes any binary tensors after it. Of two fields with one name, either may count.
+func ReadFields(body []byte, paths []string) FieldValues {
+	return readFields(body, paths, false)
+}
+
+// ReadPartialFields is [ReadFields] for what is left of a body that was too large to keep: its beginning, or a form in
+// which long strings, lists and objects are shortened.
+func ReadPartialFields(body []byte, paths []string) FieldValues {
+	return readFields(body, paths, true)
+}
+
+func readFields(body []byte, paths []string, isPartial bool) FieldValues {
+	values := make(FieldValues, len(paths))
+	root := strings.TrimLeft(jsonview.View(body), jsonview.LeadingSpace)
+	for _, path := range paths {
+		if value, isRead := readField(root, path, isPartial); isRead {
+			values[path] = value
+		}
+	}
+	return values
+}
+
+func readField(text, path string, isPartial bool) (value string, isRead bool) {
+	for depth, name := range strings.Split(path, ".") {
+		mayBeEmptied := isPartial && depth >= jsonview.IntactLevels && strings.HasPrefix(text, "{}")
+		if text == "" || mayBeEmptied {
+			return "", false
+		}
+		seek := jsonview.SeekField
+		if depth == 0 && !isPartial {
+			seek = jsonview.SeekTopLevelField
+		}
+		var isAbsent bool
+		text, isAbsent = seek(text, name)
+		if isAbsent {
+			return "", true
+		}
+	}
+
+	field := gjson.Parse(text)
+	// The end of the enclosing object follows a whole value.
+	isTruncated := len(field.Raw) == len(text)
+	isShortened := isPartial && field.Str == jsonview.Ellipsis
+	value = field.Raw
+	if field.Type == gjson.String || field.Type == gjson.Null {
+		value = field.Str
+	}
+	if field.Type == gjson.JSON || isTruncated || isShortened || len(value) > jsonview.MaxLabelBytes {
+		return "", false
+	}
+	return strings.Clone(value), true
+}
