@@ -48,6 +48,17 @@ func (d Decoder) isImageRequest() bool {
 	return hasAnySuffix(d.path, "/images/generations", "/images/edits")
 }
 
+// UserWithoutSession returns the user that a request's claim names. Claude Code 2.1 writes a JSON object, such as
+// {"device_id":"5e","account_uuid":"","session_id":"c4"}, which would make each session another user. The user of an
+// object with a session_id is its account, or else its device, or else "". Other values stay as they are.
+func UserWithoutSession(value string) string {
+	object := gjson.Parse(value)
+	if !object.IsObject() || !object.Get("session_id").Exists() || !jsonview.IsValid(value) {
+		return value
+	}
+	return jsonview.Label(jsonview.FirstField(object, "account_uuid", "device_id"))
+}
+
 // userFields collects the top-level fields that can name the end user of an LLM.
 type userFields struct {
 	user, safetyIdentifier, inMetadata Claim
@@ -56,11 +67,12 @@ type userFields struct {
 func (u *userFields) read(name string, value gjson.Result) {
 	switch name {
 	case "user":
-		u.user = newClaim("user", jsonview.Label(value))
+		// A gateway that translates to this API may copy metadata.user_id here.
+		u.user = newClaim("user", UserWithoutSession(jsonview.Label(value)))
 	case "safety_identifier":
 		u.safetyIdentifier = newClaim("safety_identifier", jsonview.Label(value))
 	case "metadata":
-		u.inMetadata = newClaim("metadata.user_id", jsonview.Label(value.Get("user_id")))
+		u.inMetadata = newClaim("metadata.user_id", UserWithoutSession(jsonview.Label(value.Get("user_id"))))
 	}
 }
 

@@ -7,6 +7,7 @@ package payload_test
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -20,11 +21,17 @@ func TestScannerFindsTheClaimsOfTheWholeBody(t *testing.T) {
 	part := func(name, value string) string {
 		return "--b\r\nContent-Disposition: form-data; name=" + name + "\r\n\r\n" + value + "\r\n"
 	}
+	structuredUser := func(fields string) string { return `"metadata":{"user_id":` + strconv.Quote("{"+fields+"}") + `}}` }
 	form := part("prompt", text) + part("model", "m")
 	for name, test := range map[string]struct{ path, body, want string }{
 		"user":           {chatPath, chat + `"safety_identifier":"bob","user":"ada"}`, "m/ada/"},
 		"unknown path":   {"/invocations", chat + `"user":"ada"}`, "m/ada/"},
 		"long user":      {"/v1/messages", chat + `"metadata":{"user_id":"` + longID + `"}}`, "m/" + longID + "/"},
+		"account":        {"/v1/messages", chat + structuredUser(`"device_id":"d","account_uuid":"a","session_id":"s"`), "m/a/"},
+		"device":         {"/v1/messages", chat + structuredUser(`"device_id":"d","account_uuid":"","session_id":"s"`), "m/d/"},
+		"only a session": {"/v1/messages", chat + structuredUser(`"session_id":"s"`), "m//"},
+		"via a gateway":  {chatPath, chat + `"user":"{\"device_id\":\"d\",\"session_id\":\"s\"}"}`, "m/d/"},
+		"other object":   {"/v1/messages", chat + structuredUser(`"device_id":"d"`), `m/{"device_id":"d"}/`},
 		"too long":       {chatPath, chat + `"user":"` + text + `","safety_identifier":"bob"}`, "m/bob/"},
 		"unknown API":    {"/predict", `{"user":"ada"}`, "//"},
 		"A2A":            {"/message:send", `{"message":{"parts":[{"text":"` + text + `"}],"contextId":"c"}}`, "//c"},

@@ -275,6 +275,10 @@ func TestIdentityComesFromTheBodyIfNoAttributeHasIt(t *testing.T) {
 			path: "/predict", request: `{"u":"ada","s":"7"}`, want: identity{user: "ada", session: "7"},
 			attributes: []string{"userid", "ada", "sessionid", "7", "bodyattributes", "sessionid=s&userid=u"},
 		},
+		"user with a session from a field": {
+			path: anthropicPath, request: `{}`, want: identity{user: "d"},
+			attributes: []string{"userid", `{"device_id":"d","session_id":"s"}`, "bodyattributes", "userid=metadata.user_id"},
+		},
 		"user and session from redacted fields": {
 			path: "/predict", request: `{"caller":{"u":"ada","s":"7"}}`, redact: []string{"caller"},
 			attributes: []string{"userid", "ada", "sessionid", "7", "bodyattributes", "sessionid=caller.s&userid=caller.u"},
