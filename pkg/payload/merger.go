@@ -22,8 +22,10 @@ const (
 	// maxMergedItems limits an array whose items later frames extend, because finding an item takes a linear search.
 	maxMergedItems = 1000
 	// nodeBytes bounds the memory of one node, including its entry in its parent. mapBytes bounds a small map's memory.
-	nodeBytes = 192
+	nodeBytes = 216
 	mapBytes  = 320
+	// pieceBytes bounds the memory of an element of node.pieceSizes.
+	pieceBytes = 16
 	// maxOverheadBytes limits the memory of a merger's tree nodes, not counting the text in them.
 	maxOverheadBytes = 8 << 20
 
@@ -48,6 +50,9 @@ type node struct {
 	data   []byte
 	fields map[string]*node
 	items  []*node
+	// pieceSizes has the size of what each frame sent of a list of numbers, for as long as the list may be cumulative.
+	// Each of these pieces is a prefix of the list's only item.
+	pieceSizes []int
 }
 
 func (n *node) field(name string) *node {
@@ -174,7 +179,7 @@ func (m *merger) newNode(kind nodeKind, data string) *node {
 
 // release subtracts a removed node from the memory counters.
 func (m *merger) release(n *node) {
-	m.overheadBytes -= nodeBytes
+	m.overheadBytes -= nodeBytes + pieceBytes*int64(len(n.pieceSizes))
 	m.contentBytes -= int64(len(n.data))
 	if n.kind == nodeObject {
 		m.overheadBytes -= mapBytes
@@ -331,6 +336,9 @@ func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDel
 		case rule == mergeWhole:
 			m.extendArray(m.set(target, name, nodeArray, ""), value)
 			return
+		case isNumberList(value):
+			m.extendNumbers(array, value)
+			return
 		default:
 			m.extendArray(array, value)
 			return
@@ -361,6 +369,62 @@ func (m *merger) extendArray(array *node, value gjson.Result) {
 	if added != "" {
 		m.appendRaw(array, added)
 	}
+}
+
+// isNumberList reports whether a list begins with a number or null, possibly within further lists.
+func isNumberList(list gjson.Result) bool {
+	return strings.IndexAny(strings.TrimLeft(list.Raw, "["+jsonview.LeadingSpace), "-0123456789n") == 0
+}
+
+// extendNumbers adds a frame's piece of an unknown list of numbers, such as token IDs, in which a repetition is
+// content. The list is cumulative if every changed frame strictly extends the previous one: [1] [1,0] [1,0] is [1,0].
+// Otherwise the pieces are appended: [1] [0] [0] is [1,0,0]. So are those of one element that never changes: [0] [0].
+func (m *merger) extendNumbers(array *node, value gjson.Result) {
+	m.template.recordChange()
+	piece := jsonview.View(jsonview.AppendCompact(nil, value.Raw[1:len(value.Raw)-1]))
+	if len(array.items) == 0 {
+		m.appendRaw(array, piece)
+		m.addPieceSize(array, piece)
+		return
+	}
+	if len(array.pieceSizes) == 0 || len(array.items) > 1 {
+		m.appendRaw(array, piece)
+		return
+	}
+
+	earlier := array.items[0].text()
+	previous := earlier[:array.pieceSizes[len(array.pieceSizes)-1]]
+	switch {
+	case piece == previous && !value.Get("1").Exists():
+		m.appendRaw(array, piece)
+		m.addPieceSize(array, piece)
+	case strings.HasPrefix(piece+",", previous+","):
+		m.removeItems(array)
+		m.appendRaw(array, piece)
+		m.addPieceSize(array, piece)
+	default:
+		m.removeItems(array)
+		for _, size := range array.pieceSizes {
+			if m.checkLimits() {
+				m.appendRaw(array, earlier[:size])
+			}
+		}
+		m.appendRaw(array, piece)
+		m.overheadBytes -= pieceBytes * int64(len(array.pieceSizes))
+		array.pieceSizes = nil
+	}
+}
+
+func (m *merger) addPieceSize(array *node, piece string) {
+	array.pieceSizes = append(array.pieceSizes, len(piece))
+	m.overheadBytes += pieceBytes
+}
+
+func (m *merger) removeItems(array *node) {
+	for _, item := range array.items {
+		m.release(item)
+	}
+	array.items = nil
 }
 
 func (m *merger) appendItem(array *node, kind nodeKind, data string, index int64) *node {

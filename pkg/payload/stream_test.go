@@ -145,10 +145,10 @@ func TestSourcesSurviveMerging(t *testing.T) {
 		name: "a list of an unknown name",
 		path: chatPath,
 		frames: []string{
-			`{"choices":[],"pages":[1]}`, `{"choices":[],"pages":[12]}`, `{"choices":[],"pages":[12]}`,
-			`{"choices":[],"pages":[2]}`, stop,
+			`{"choices":[],"pages":["1"]}`, `{"choices":[],"pages":["12"]}`, `{"choices":[],"pages":["12"]}`,
+			`{"choices":[],"pages":["2"]}`, stop,
 		},
-		wantMerged: `"pages":[1,12,2]`,
+		wantMerged: `"pages":["1","12","2"]`,
 	}, {
 		name: "Anthropic sends one citation in each frame",
 		path: "/v1/messages",
@@ -512,6 +512,29 @@ func TestOutputIsOnlyTheAnswer(t *testing.T) {
 	} {
 		if got := payload.ForPath(test.path).DecodeResponse(payload.Body{Data: []byte(test.body)}).Output(); got != "At 9." {
 			t.Errorf("%s: got output %q", test.body, got)
+		}
+	}
+}
+
+func TestMergingKeepsUnknownListsOfNumbers(t *testing.T) {
+	for name, test := range map[string]struct{ pieces, want string }{
+		"pieces":                      {"[33] [32] [32] [32] [2]", "[33,32,32,32,2]"},
+		"one repeated element":        {"[32] [32] [32]", "[32,32,32]"},
+		"longer number":               {"[3] [32]", "[3,32]"},
+		"empty pieces":                {"[] [1] [] null [0] [0]", "[1,0,0]"},
+		"nested":                      {"[[-0.5,7]] [[-0.5,7]] [[-1,2]]", "[[-0.5,7],[-0.5,7],[-1,2]]"},
+		"cumulative":                  {"[1] [1,0] [1,0,0]", "[1,0,0]"},
+		"cumulative with repetitions": {"[1] [1] [1,0] [1,0]", "[1,0]"},
+		"cumulative only at first":    {"[1] [1] [1,0] [1,0] [0] [1,0]", "[1,1,1,0,1,0,0,1,0]"},
+		"constant":                    {"[57,744] [57,744] [57,744]", "[57,744]"},
+	} {
+		var frames []string
+		for piece := range strings.FieldsSeq(test.pieces) {
+			frames = append(frames, `{"choices":[{"index":0,"delta":{"content":"0"}}],"nvext":{"ids":`+piece+`}}`)
+		}
+		merged, err := payload.ForPath(chatPath).Merge(textBody(events(append(frames, "[DONE]")...)))
+		if err != nil || !strings.Contains(string(merged), `"ids":`+test.want) {
+			t.Errorf("%s: got %s and error %v, want the list %s", name, merged, err, test.want)
 		}
 	}
 }
