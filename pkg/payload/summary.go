@@ -83,7 +83,7 @@ func (c *tokenCounts) lookup(name string) *int64 {
 		return &c.total
 	case "cached_tokens", "total_cached_tokens":
 		return &c.cached
-	case "cache_write_tokens", "cache_creation_tokens":
+	case "cache_write_tokens", "cache_creation_tokens", "created_cache_tokens":
 		return &c.cacheWrite
 	case "cache_read_input_tokens":
 		return &c.cacheRead
