@@ -27,7 +27,9 @@ import (
 const (
 	// recordedCaseFiles are shared with the unit tests of the decoders.
 	recordedCaseFiles = "../payload/testdata/*/*.json"
-	minRecordedCases  = 23
+	// tableCaseFiles expect what the decoders alone do not decide, such as inference_status.
+	tableCaseFiles   = "testdata/exchanges/*.json"
+	minRecordedCases = 23
 )
 
 var agentURLPattern = regexp.MustCompile(`instead: (\S+)\s`)
@@ -206,7 +208,11 @@ func TestRecordedCases(t *testing.T) {
 	if err != nil || len(files) < minRecordedCases {
 		t.Fatalf("got %d cases and error %v, want at least %d cases", len(files), err, minRecordedCases)
 	}
-	for _, file := range files {
+	tableFiles, err := filepath.Glob(tableCaseFiles)
+	if err != nil || len(tableFiles) == 0 {
+		t.Fatalf("got no cases in %s: %v", tableCaseFiles, err)
+	}
+	for _, file := range append(files, tableFiles...) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".json"), func(t *testing.T) {
 			t.Parallel()
 			c := loadRecordedCase(t, file)

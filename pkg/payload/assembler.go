@@ -8,6 +8,7 @@ package payload
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -46,6 +47,10 @@ type fragment struct {
 	// id, name and namespace identify a call, or the call to which a result belongs.
 	id, name, namespace string
 	text                []byte
+	// cumulativeText is the latest piece of text, if each piece has begun with the previous one, and otherwise empty.
+	cumulativeText string
+	// hasGrown is set once a piece was longer than the cumulative text before it.
+	hasGrown bool
 	// customInput is the JSON string that the call of a custom tool contains in place of arguments.
 	customInput string
 	// result is the sequence number of the latest tool result. It groups the fragments that belong to the same result.
@@ -53,6 +58,17 @@ type fragment struct {
 	inexact llm.Inexactness
 	// isEmptyResult marks a tool result without text. Such a result is kept, because it shows that the call has returned.
 	isEmptyResult bool
+}
+
+// appendPiece appends a frame's piece of the text, which must not be empty.
+func (f *fragment) appendPiece(piece string) {
+	isCumulative := len(f.text) == 0 || f.cumulativeText != "" && strings.HasPrefix(piece, f.cumulativeText)
+	f.hasGrown = f.hasGrown || f.cumulativeText != "" && len(piece) > len(f.cumulativeText)
+	f.cumulativeText = ""
+	if isCumulative {
+		f.cumulativeText = piece
+	}
+	f.text = append(f.text, piece...)
 }
 
 func (f *fragment) isEmpty() bool {
@@ -117,6 +133,17 @@ func (a *assembler) join(f fragment, limit int) *fragment {
 func (a *assembler) beginCall(at position, key itemKey) {
 	if i, isOpen := a.open[at]; isOpen && !key.continues(a.fragments[i].id) {
 		delete(a.open, at)
+	}
+}
+
+// dropRepeatedPrefixes keeps only the last piece of each cumulative text, such as "On", "On Fri", "On Friday.". Pieces
+// that never change stay, because "0", "0", "0" is more likely to be "000".
+func (a *assembler) dropRepeatedPrefixes() {
+	for i := range a.fragments {
+		f := &a.fragments[i]
+		if f.cumulativeText != "" && f.hasGrown {
+			f.text = []byte(f.cumulativeText)
+		}
 	}
 }
 

@@ -297,8 +297,7 @@ func (c *collector) addText(at cursor, text string) {
 	if text == "" || isDataURL && !c.isVerbatim {
 		return
 	}
-	f := c.fragmentAt(at)
-	f.text = append(f.text, text...)
+	c.fragmentAt(at).appendPiece(text)
 }
 
 func (c *collector) addArguments(at cursor, arguments gjson.Result) {

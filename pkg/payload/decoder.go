@@ -48,6 +48,9 @@ type Body struct {
 	// JSONBytes is the value of the header Inference-Header-Content-Length, or 0 if there is none.
 	JSONBytes int64
 	Data      []byte
+
+	// mayBeCumulative means that the body is a stream of an unknown API, whose frames may repeat the text so far.
+	mayBeCumulative bool
 }
 
 // Decoder decodes the bodies of one exchange. It is a small, immutable value that Detect returns.
@@ -127,8 +130,8 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 }
 
 // ForResponse refines a guessed protocol by the response body. The exchange is LLM traffic if the body matches an LLM
-// API, or contains token counts or an OpenAI error. Any other successful JSON response rules LLM traffic out.
-// ForResponse also recognises A2A, which can be served at any path.
+// API, or contains token counts, a finish reason or an OpenAI error. Any other successful JSON response rules LLM
+// traffic out. ForResponse also recognises A2A, which can be served at any path.
 func (d Decoder) ForResponse(body Body) Decoder {
 	text := jsonview.View(body.Data)
 	mayBeA2A := d.Family() == FamilyGeneric && strings.Contains(text, `"jsonrpc"`)
@@ -157,7 +160,7 @@ func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 	case api != nil:
 		d.protocol, d.operation, d.isTentative = api, operation, false
 	case isEvent && d.Family() == FamilyLLM: // A stream may begin with a ping, or with the results of a filter.
-	case response.hasTokenUsage(), d.Family() != FamilyLLM && response.isOpenAIError():
+	case response.reportsGeneration(), d.Family() != FamilyLLM && response.isOpenAIError():
 		d.isClassifier = !isEvent && response.isClassification(d.operation)
 		d.protocol, d.operation = openAIEmbeddings{}, OperationNone
 	case d.Family() == FamilyLLM && !isErrorResponse(frame) && jsonview.IsValid(frame.Raw):
@@ -263,6 +266,7 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	}
 	stream := d.readStream(body, 0)
 	p := Payload{Metadata: stream.Metadata()}
+	body.mayBeCumulative = stream.isUnknownAPI() && p.IsStream
 	stream.protocol.decodeResponse(d, body, &p)
 	// Skip the generic fallback for an empty LLM answer, because it would show the frames' metadata as output.
 	isEmptyAnswer := stream.isRecognized && p.Operation.GeneratesText() || p.HasMedia

@@ -383,6 +383,9 @@ func collectResponse(body Body, p *Payload, collect func(c *collector, frame gjs
 	for frame := range frames.All(jsonview.Terminated(body.Data)) {
 		collect(&c, frame)
 	}
+	if body.mayBeCumulative {
+		c.dropRepeatedPrefixes()
+	}
 	c.flushResponse(p)
 	p.SearchText = strutil.JoinLines(p.SearchText, c.unknown.splitTexts())
 }

@@ -167,8 +167,8 @@ func isJSONLines(data []byte) bool {
 }
 
 // joinFrames extracts the text from a stream of an unknown API. It concatenates the strings at the same JSON path
-// across frames, so that split words become searchable, and returns one line per path. Non-JSON data is concatenated
-// too. Fields named "type" are skipped.
+// across frames, so that split words become searchable, and returns one line per path. If each string begins with the
+// previous one, as a model's name does, only the last is kept. Non-JSON data is concatenated too. Fields named "type" are skipped.
 func joinFrames(data []byte) string {
 	joiner := newFrameJoiner()
 	text := string(data)
@@ -183,16 +183,12 @@ func joinFrames(data []byte) string {
 
 	lines := make([]string, len(joiner.fragments))
 	for i, f := range joiner.fragments {
-		lines[i] = string(f.text)
-		if isRepetition(lines[i], f.id) {
-			lines[i] = f.id
-		}
+		lines[i] = cmp.Or(f.cumulativeText, string(f.text))
 	}
 	return strutil.ValidUTF8(strings.Join(lines, "\n"))
 }
 
-// frameJoiner joins the strings at the same JSON path across frames, in one assembler fragment per path. It uses the
-// fragment's id field to remember the first string, so that a value that merely repeats can be detected.
+// frameJoiner joins the strings at the same JSON path across frames, in one assembler fragment per path.
 type frameJoiner struct {
 	assembler
 	seed maphash.Seed
@@ -202,17 +198,13 @@ func newFrameJoiner() *frameJoiner {
 	return &frameJoiner{seed: maphash.MakeSeed()}
 }
 
-func isRepetition(text, piece string) bool {
-	return strings.Count(text, piece)*len(piece) == len(text)
-}
-
-// splitTexts returns the joined texts, one per line. It skips fields that have the same value in every frame, such as a
-// model name.
+// splitTexts returns the joined texts, one per line. It skips those that the last frame holds in full, such as a model
+// name.
 func (j *frameJoiner) splitTexts() string {
 	var lines []string
 	for _, f := range j.fragments {
-		if text := string(f.text); !isRepetition(text, f.id) {
-			lines = append(lines, strutil.ValidUTF8(text))
+		if f.cumulativeText == "" {
+			lines = append(lines, strutil.ValidUTF8(string(f.text)))
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -262,9 +254,7 @@ func (j *frameJoiner) addString(pathHash int, text string) {
 	if text == "" {
 		return
 	}
-	f := j.join(fragment{position: position{item: pathHash}}, maxFragments)
-	f.id = cmp.Or(f.id, text)
-	f.text = append(f.text, text...)
+	j.join(fragment{position: position{item: pathHash}}, maxFragments).appendPiece(text)
 }
 
 // embeddedStrings returns the runs of printable characters in binary data, one per line, as strings(1) does.

@@ -61,7 +61,7 @@ func mentionsLLMField(text string) bool {
 		switch name {
 		case "messages", "contents", "prompt", "role", "system", "instructions", "tools",
 			"object", "choices", "candidates", "usage", "usageMetadata", "done", "stop", "stop_reason", "embeddings",
-			"billed_units", "param":
+			"billed_units", "param", "finish_reason", "completion_tokens", "output_tokens":
 			return true
 		case "type":
 			if hasAnyPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), `"response.`, `"message`) {
@@ -179,12 +179,19 @@ func (s shape) responseAPI() (llmProtocol, Operation) {
 	return nil, OperationNone
 }
 
-// hasTokenUsage reports whether a response counts tokens as one of the LLM APIs does.
-func (s shape) hasTokenUsage() bool {
-	var counts tokenCounts
-	counts.read(s["usage"], maxUsageDepth)
-	counts.read(s["interaction"].Get("usage"), maxUsageDepth)
-	return counts != tokenCounts{}
+// reportsGeneration reports whether a response counts tokens as one of the LLM APIs does. Any other top-level object
+// needs a count of output or a finish_reason, because a predictive model may count its input, or predict a stop_reason.
+func (s shape) reportsGeneration() bool {
+	var usage, others tokenCounts
+	usage.read(s["usage"], maxUsageDepth)
+	usage.read(s["interaction"].Get("usage"), maxUsageDepth)
+	for _, value := range s {
+		others.read(value, 1)
+		if value.IsObject() && value.Get("finish_reason").Type != gjson.Null {
+			return true
+		}
+	}
+	return usage != tokenCounts{} || others.completion+others.output > 0
 }
 
 // isClassification reports whether a response looks like a classifier's: its usage has input tokens but no output

@@ -180,7 +180,7 @@ func (s *Stream) Metadata() Metadata {
 	// created. A background response is the exception: its usage was not known then.
 	requested, isLLM := s.decoder.protocol.(llmProtocol)
 	if metadata.BackgroundID != "" || !isLLM || !requested.fetchesResponse(s.decoder.path) {
-		metadata.Usage = s.summary.usage
+		metadata.Usage = s.summary.totalUsage()
 	}
 	return metadata
 }
@@ -198,6 +198,11 @@ func (s *Stream) lacksChoice() bool {
 func (s *Stream) hasDefinedEnd() bool {
 	family := s.protocol.family()
 	return family == FamilyLLM || family == FamilyAgent
+}
+
+// isUnknownAPI reports whether an LLM answers in a form that no decoder knows, at a path that none knows either.
+func (s *Stream) isUnknownAPI() bool {
+	return s.protocol.family() == FamilyLLM && !s.isRecognized && !s.decoder.isPathKnown
 }
 
 func (s *Stream) hasUnknownPath() bool {
@@ -294,6 +299,12 @@ func (s *Stream) consumeFrame(data string, state frames.State) {
 	}
 	s.frameCount++
 	s.protocol.observe(frame, &s.summary)
+	if s.isUnknownAPI() {
+		s.summary.observeUnknownAPI(frame)
+		if s.splitter.IsArray {
+			s.summary.endBatchElement()
+		}
+	}
 	if s.merger.accepts(data) {
 		s.merger.template.reset()
 		s.merger.protocol.merge(frame, &s.merger)

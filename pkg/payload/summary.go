@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -40,6 +41,8 @@ type summary struct {
 	hasUsage bool
 	// perChoice adds up the output of a server that reports each choice separately.
 	perChoice choiceOutput
+	// batchUsage adds up the usage of the finished elements of a list of answers, which usage does not include.
+	batchUsage Usage
 
 	hasFinalEvent bool
 	// hasTextAfterFinish is set if text followed a finish reason, so finish reasons do not prove that the stream ended.
@@ -175,6 +178,54 @@ func (s *summary) observeCommon(name string, value gjson.Result) {
 		s.observeUsage(value)
 	case "error":
 		s.observeError(value)
+	}
+}
+
+// observeUnknownAPI reads the known names of token counts and finish reasons from every top-level object of a frame,
+// such as the meta_info of SGLang's /generate. The counts in "usage" take precedence.
+func (s *summary) observeUnknownAPI(frame gjson.Result) {
+	counts, reason := s.counts, ""
+	hasUsage := false
+	for name, value := range jsonview.Fields(frame) {
+		hasUsage = hasUsage || name == "usage" && !jsonview.IsEmpty(value)
+		counts.read(value, 1)
+		reason = cmp.Or(reason, finishReason(value))
+	}
+	if counts != s.counts && !hasUsage {
+		s.counts = counts
+		s.setUsage(counts.normalize())
+	}
+	if reason != "" {
+		s.observeChoice(0, reason)
+	}
+}
+
+// finishReason returns the finish reason in an object, or "". SGLang's is itself an object, such as {"type":"stop"}.
+func finishReason(object gjson.Result) string {
+	if !object.IsObject() {
+		return ""
+	}
+	reason := jsonview.FirstField(object, "finish_reason", "finishReason", "stop_reason", "done_reason")
+	return cmp.Or(reason.Str, reason.Get("type").Str)
+}
+
+// endBatchElement makes the next counts add to those so far, instead of replacing them.
+func (s *summary) endBatchElement() {
+	s.batchUsage = s.totalUsage()
+	s.counts, s.usage = tokenCounts{}, Usage{}
+}
+
+func (s *summary) totalUsage() Usage {
+	add := func(a, b int64) int64 { return min(a+b, maxTokens) }
+	if s.batchUsage == (Usage{}) {
+		return s.usage
+	}
+	return Usage{
+		InputTokens:      add(s.batchUsage.InputTokens, s.usage.InputTokens),
+		CachedTokens:     add(s.batchUsage.CachedTokens, s.usage.CachedTokens),
+		CacheWriteTokens: add(s.batchUsage.CacheWriteTokens, s.usage.CacheWriteTokens),
+		OutputTokens:     add(s.batchUsage.OutputTokens, s.usage.OutputTokens),
+		ReasoningTokens:  add(s.batchUsage.ReasoningTokens, s.usage.ReasoningTokens),
 	}
 }
 

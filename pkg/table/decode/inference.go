@@ -39,7 +39,8 @@ func InferenceStatus(x *table.Exchange) string {
 	namesLLM := x.NamesLLM()
 	switch {
 	case operation != payload.OperationNone:
-	case x.Model != "" && x.FinishReason != "": // A predictive model has only a model, and MCP only a finish reason.
+	case (x.Model != "" || hasOutputTokens) && x.FinishReason != "":
+		// A predictive model has only a model, and MCP only a finish reason.
 		operation = payload.OperationTextCompletion
 	case namesLLM || x.FinishReason != "":
 		operation = x.Decoder().Operation()
