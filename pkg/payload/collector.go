@@ -39,6 +39,8 @@ type collector struct {
 	// results counts the results of tools so far, and hasMedia is set once audio or an image has been read.
 	results  int
 	hasMedia bool
+	// tokenIDs becomes Payload.TokenIDs.
+	tokenIDs int64
 }
 
 // cursor describes the JSON value that is being read. It is passed by value, so a change applies to that value and to

@@ -55,7 +55,7 @@ func (c *collector) flushResponse(p *Payload) {
 		errorLines = append(errorLines, part.String())
 	}
 	p.ErrorMessage = strings.Join(errorLines, "\n")
-	p.HasMedia = c.hasMedia
+	p.HasMedia, p.TokenIDs = c.hasMedia, c.tokenIDs
 }
 
 // renderReadable converts fragments into message parts for display. All tool results form one extra message.

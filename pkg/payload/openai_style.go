@@ -404,6 +404,8 @@ func collectFrame(c *collector, frame gjson.Result) {
 			if value.Get("0").Exists() { // Some servers send the output only in the events of its items.
 				c.replace(cursor{}, value)
 			}
+		case "token_ids", "output_ids", "nvext":
+			c.countTokenIDs(frame)
 		case "error", "detail":
 			c.readError(value)
 		case "message", "response", "content", "text", "thinking", "results", "content_block", "delta", "stop_details":
@@ -413,6 +415,13 @@ func collectFrame(c *collector, frame gjson.Result) {
 				c.read(at, value)
 			}
 		}
+	}
+}
+
+// countTokenIDs counts the generated token IDs in a frame or a choice of vLLM, SGLang, LMDeploy or Dynamo.
+func (c *collector) countTokenIDs(answer gjson.Result) {
+	if len(c.fragments) == 0 { // Spare the frames after the first text another search.
+		c.tokenIDs += jsonview.FirstField(answer, "token_ids", "output_ids", "nvext.completion_token_ids").Get("#").Int()
 	}
 }
 

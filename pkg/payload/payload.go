@@ -187,6 +187,8 @@ type Payload struct {
 	Messages []llm.Message
 	// HasMedia reports that a response has audio or an image, whose data is not in Messages.
 	HasMedia bool
+	// TokenIDs counts the token IDs that a response has before any text. They are not in Messages either.
+	TokenIDs int64
 	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAgent, or among gRPC messages.
 	ErrorMessage string
 	// Tools are the tools that a request offers, and Parameters its other settings, sorted by name.

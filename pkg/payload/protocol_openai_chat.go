@@ -218,6 +218,7 @@ func collectChoices(c *collector, choices gjson.Result) {
 		if jsonview.IsEmpty(message) && jsonview.IsEmpty(delta) {
 			c.read(at, choice.Get("text"))
 		}
+		c.countTokenIDs(choice)
 	}
 }
 

@@ -86,5 +86,5 @@ func (s *Stream) hasOutput(frame gjson.Result) bool {
 	// may come from the server rather than the model, as mcp_list_tools does.
 	isGenerated := func(part llm.Part) bool { return part.Kind != llm.PartReasoning || part.Inexact != llm.Unsupported }
 	hasGenerated := func(message llm.Message) bool { return slices.ContainsFunc(message.Parts, isGenerated) }
-	return p.HasMedia || slices.ContainsFunc(p.Messages, hasGenerated)
+	return p.HasMedia || p.TokenIDs > 0 || slices.ContainsFunc(p.Messages, hasGenerated)
 }

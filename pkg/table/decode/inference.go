@@ -113,5 +113,8 @@ func isEmptyAnswer(x *table.Exchange) bool {
 		return false
 	}
 	response := x.Decoder().DecodeResponse(x.ResponseBody())
-	return !response.HasMedia && response.BackgroundID == ""
+	// One token ID is only the end of the answer. Redaction removes the IDs, so their count must then stand in for them.
+	mayHaveLostIDs := x.Redacted && len(response.Messages) == 0 && x.OutputTokens != nil && *x.OutputTokens > 1
+	hasTokenIDs := response.TokenIDs > 1 || mayHaveLostIDs
+	return !response.HasMedia && !hasTokenIDs && response.BackgroundID == ""
 }
