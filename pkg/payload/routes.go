@@ -84,13 +84,37 @@ var auxiliarySuffixes = []string{
 	":countTokens", ":computeTokens", "/utils/token_counter", // Gemini and LiteLLM
 }
 
+// derenderPaths are vLLM's routes that turn generated token IDs into text. Their responses repeat the generation's
+// usage, which is not billed again. So they are matched as whole paths, or a client could append a suffix to evade a bill.
+var derenderPaths = []string{"/v1/chat/completions/derender", "/v1/completions/derender"}
+
+// minStoredIDBytes is the length from which a response's ID cannot be a word of a path by chance.
+const minStoredIDBytes = 16
+
+// ReturnsStoredObject reports whether a request addresses an object that an earlier request has created, because a
+// segment of its path is the response's own long ID, as in /v1/agents/sessions/ID or /v1/responses/ID/cancel. The
+// object's usage is not new. At the paths of inference, a client may choose both the ID and a segment, so they never count.
+func ReturnsStoredObject(requestPath, responseID string) bool {
+	isInPath := len(responseID) >= minStoredIDBytes && slices.Contains(strings.Split(requestPath, "/"), responseID)
+	return isInPath && !isInferencePath(requestPath)
+}
+
+// isInferencePath reports whether a protocol knows the path. Such a path can contain any word as a model's name.
+func isInferencePath(requestPath string) bool {
+	return ForPath(requestPath).isPathKnown || isGenericInferencePath(requestPath)
+}
+
+func isGenericInferencePath(requestPath string) bool {
+	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
+	return slices.ContainsFunc(ProtocolGeneric.traits().inferencePaths, matches)
+}
+
 // IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Such a call is
 // not inference, but is still logged, because it contains a user's text.
 func IsAuxiliary(requestPath string) bool {
 	// An inference path can end with a model's name, and a model may be called "tokenize".
-	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
-	return hasAnySuffix(requestPath, auxiliarySuffixes...) &&
-		!slices.ContainsFunc(ProtocolGeneric.traits().inferencePaths, matches)
+	hasSuffix := hasAnySuffix(requestPath, auxiliarySuffixes...) && !isGenericInferencePath(requestPath)
+	return hasSuffix || slices.Contains(derenderPaths, requestPath)
 }
 
 func matchRoute(pattern, requestPath string) bool {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"math"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -176,13 +177,19 @@ func (s *Stream) Metadata() Metadata {
 	metadata.LacksChoice = s.lacksChoice()
 	metadata.BackgroundID = s.summary.backgroundID
 	metadata.FinishReasons = s.summary.listFinishReasons(metadata.Completion)
-	// Omit the token usage if the request only fetches a stored response, because it was counted when the response was
-	// created. A background response is the exception: its usage was not known then.
-	requested, isLLM := s.decoder.protocol.(llmProtocol)
-	if metadata.BackgroundID != "" || !isLLM || !requested.fetchesResponse(s.decoder.path) {
+	// Omit usage that was counted when it was generated. A background response's usage was not known then.
+	if metadata.BackgroundID != "" || !s.repeatsResponse() {
 		metadata.Usage = s.summary.totalUsage()
 	}
 	return metadata
+}
+
+// repeatsResponse reports whether the response returns what an earlier request has generated.
+func (s *Stream) repeatsResponse() bool {
+	d := s.decoder
+	requested, isLLM := d.protocol.(llmProtocol)
+	isFetched := isLLM && requested.fetchesResponse(d.path)
+	return isFetched || slices.Contains(derenderPaths, d.path) || ReturnsStoredObject(d.path, s.summary.responseID)
 }
 
 // lacksChoice reports whether a response from OpenAI's /chat/completions has had no entry in "choices" so far. It

@@ -48,7 +48,8 @@ func InferenceStatus(x *table.Exchange) string {
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	// Methods other than POST only fetch or delete a stored response.
 	isPost := x.Method == "POST" || x.Method == ""
-	isGeneration := (namesLLM || operation != payload.OperationNone) && isPost
+	isGeneration := (namesLLM || operation != payload.OperationNone) && isPost &&
+		!payload.ReturnsStoredObject(x.Path, x.ResponseID)
 	switch {
 	case !isGeneration:
 		return ""
