@@ -107,11 +107,10 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 	}
 
 	// Guess an LLM API only for POST. Other methods access a stored response, whose tokens were already counted.
-	isPost := d.method == http.MethodPost || d.method == ""
 	key := jsonview.FirstKey(body.Data)
 	hasFeatures := key == "instances" || strings.HasPrefix(key, "dataframe_") || d.Protocol() == ProtocolOpenInference
 	d.fallback = d.protocol
-	d.isTentative = isPost && !hasFeatures && d.Family() != FamilyLLM && d.Family() != FamilyAgent
+	d.isTentative = d.isPost() && !hasFeatures && d.Family() != FamilyLLM && d.Family() != FamilyAgent
 	mayBeResponseCreate := d.Family() == FamilyLLM && strings.Contains(jsonview.View(body.Data), `.create"`)
 	if !d.isTentative && !mayBeResponseCreate {
 		return d
@@ -127,6 +126,11 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 		}
 	}
 	return d
+}
+
+// isPost reports whether the method is POST, or is unknown, as with KServe's logger.
+func (d Decoder) isPost() bool {
+	return d.method == http.MethodPost || d.method == ""
 }
 
 // ForResponse refines a guessed protocol by the response body. The exchange is LLM traffic if the body matches an LLM

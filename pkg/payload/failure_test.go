@@ -78,3 +78,12 @@ func BenchmarkMayReportError(b *testing.B) {
 		}
 	}
 }
+
+func TestCancelledResponseWithoutAPath(t *testing.T) {
+	for background, want := range map[string]string{"true": "", "false": "cancelled"} {
+		response := textBody(`{"id":"r","object":"response","status":"cancelled","background":` + background + `}`)
+		if got := payload.ForPath("").ResponseMetadata(response).Failure(); got != want {
+			t.Errorf("background %s: got the failure %q, want %q", background, got, want)
+		}
+	}
+}

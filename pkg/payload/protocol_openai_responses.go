@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -142,8 +143,13 @@ func observeResponseObject(response gjson.Result, s *summary) {
 	if isBackground {
 		jsonview.SetLabel(&s.backgroundID, id)
 	}
-	if status == "completed" || status == "incomplete" || status == "failed" {
+	switch status {
+	case "", "queued", "in_progress":
+	case "completed", "incomplete":
 		s.observeChoice(0, cmp.Or(incompleteReason, status))
+	default:
+		s.observeChoice(0, cmp.Or(incompleteReason, status))
+		s.badStatus = strings.Clone(strutil.Clip(status, maxFinishReasonBytes))
 	}
 }
 

@@ -167,6 +167,9 @@ func (s *Stream) Metadata() Metadata {
 	if metadata.ErrorType == "" && s.splitter.HasErrorEvent {
 		metadata.ErrorType = ErrorTypeOther
 	}
+	if metadata.ErrorType == "" && s.summary.badStatus != "" && s.createsResponse() {
+		metadata.ErrorType = s.summary.badStatus
+	}
 	metadata.Completion = s.completion(metadata.IsStream)
 	if !s.hasDefinedEnd() {
 		return metadata
@@ -184,6 +187,12 @@ func (s *Stream) Metadata() Metadata {
 	return metadata
 }
 
+func (s *Stream) createsResponse() bool {
+	// Only a background response can be cancelled, and KServe's logger does not say which request it has logged.
+	mayCancel := strings.HasSuffix(s.decoder.path, "/cancel") || s.hasUnknownPath() && s.summary.backgroundID != ""
+	return s.decoder.isPost() && !s.repeatsResponse() && !mayCancel
+}
+
 // repeatsResponse reports whether the response returns what an earlier request has generated.
 func (s *Stream) repeatsResponse() bool {
 	d := s.decoder
@@ -196,8 +205,7 @@ func (s *Stream) repeatsResponse() bool {
 // applies only to a POST, because a GET lists stored completions instead.
 func (s *Stream) lacksChoice() bool {
 	d := s.decoder
-	isPost := d.method == http.MethodPost || d.method == ""
-	isChat := isPost && s.protocol.name() == ProtocolOpenAIChat && strings.HasSuffix(d.path, "/chat/completions")
+	isChat := d.isPost() && s.protocol.name() == ProtocolOpenAIChat && strings.HasSuffix(d.path, "/chat/completions")
 	return isChat && len(s.summary.finishReasons) == 0 && !s.mayHideChoice
 }
 

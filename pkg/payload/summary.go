@@ -30,6 +30,9 @@ const (
 // summary accumulates the metadata of the frames of a response.
 type summary struct {
 	model, responseID, errorType, backgroundID string
+	// badStatus is a status of the Responses API that is neither running nor a good end, such as "cancelled". It fails
+	// the request that creates the response, but not one that fetches or cancels it.
+	badStatus string
 	// hasLLMFrame is set once a non-LLM protocol's response contained a frame in the format of an LLM API.
 	hasLLMFrame bool
 	// finishReasons is indexed by choice. The entry of an unfinished choice is empty.
