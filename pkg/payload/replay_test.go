@@ -22,7 +22,6 @@ func TestRoutes(t *testing.T) {
 		"DELETE /anything":                            payload.RouteInference,
 		"DELETE /api/user/keys/abc":                   payload.RouteManagement,
 		"GET /api/experimental/model-recommendations": payload.RouteDiscovery,
-		"HEAD /api/tags":                              payload.RouteDiscovery,
 		"GET /assets/js/app.js":                       payload.RouteStatic,
 		"POST /assets/app.js":                         payload.RouteInference,
 		"GET /assets/../predict":                      payload.RouteInference,

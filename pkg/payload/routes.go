@@ -28,7 +28,7 @@ const (
 type Route struct {
 	Server string
 	Kind   RouteKind
-	// Method is an HTTP method. GET includes HEAD.
+	// Method is an HTTP method.
 	Method string
 	// Paths are whole paths. A * matches one segment, and a final ** matches one or more.
 	Paths []string
@@ -63,9 +63,6 @@ func Routes() []Route {
 
 // ClassifyRoute looks a request up in Routes. Neither a header nor the body can affect the result.
 func ClassifyRoute(method, requestPath string) RouteKind {
-	if method == http.MethodHead {
-		method = http.MethodGet
-	}
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
 	for _, route := range routes {
 		if route.Method == method && slices.ContainsFunc(route.Paths, matches) {

@@ -48,8 +48,8 @@ func filterRequest(r *http.Request, settings *agentconfig.Settings) filterDecisi
 	if !selected {
 		return skipRequest
 	}
-	if r.Method == http.MethodOptions {
-		return logIfNotEmpty(r) // A CORS preflight has no body.
+	if r.Method == http.MethodOptions || r.Method == http.MethodHead {
+		return logIfNotEmpty(r) // A CORS preflight has no body, and a HEAD request gets no answer.
 	}
 	// Many routers keep an escaped slash within its segment, so the decoded path may name another route.
 	hasEscapedSlash := strings.Contains(r.URL.RawPath, "%2F") || strings.Contains(r.URL.RawPath, "%2f")
@@ -70,7 +70,7 @@ func filterRequest(r *http.Request, settings *agentconfig.Settings) filterDecisi
 // It ignores the headers and the body, so that a client cannot use them to hide an inference request.
 func isAuxiliaryRoute(method, path string) bool {
 	switch method {
-	case http.MethodGet, http.MethodHead, http.MethodDelete:
+	case http.MethodGet, http.MethodDelete:
 		// An MCP client uses GET to listen for notifications and DELETE to close its session. Servers may reject both.
 		if payload.ForPath(path).Protocol() == payload.ProtocolMCP {
 			return true
@@ -96,9 +96,8 @@ func logIf(condition bool) filterDecision {
 // looksLikeHealthCheck reports whether the method, path and headers of a request suggest a health check.
 // explicitPath is true if the user's filter includes the path. Only a probe then counts as a health check.
 func looksLikeHealthCheck(r *http.Request, explicitPath bool, probePath string) bool {
-	isGetOrHead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	isWebSocket := strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
-	if !isGetOrHead || r.ContentLength > 0 || isWebSocket {
+	if r.Method != http.MethodGet || r.ContentLength > 0 || isWebSocket {
 		return false
 	}
 	if isProbePath(r.URL, probePath) && hasProbeHeaders(r) {
