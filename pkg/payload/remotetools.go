@@ -18,8 +18,12 @@ import (
 // mcpCredentials are the patterns of the secrets within the definition of an MCP server. OpenAI's agents and Gemini
 // nest the secrets in a transport object.
 var mcpCredentials = []string{
-	"authorization", "authorization_token", "headers.*", "*.authorization", "*.headers.*", "transport.env.*",
+	"authorization", "headers.*", "*.authorization", "*.headers.*", "transport.env.*",
 }
+
+// tokenCredentials are the patterns of the strings that are secrets in any object, such as the token for a repository
+// in Anthropic's sessions. Other values stay, because a tool's schema can have a property with such a name.
+var tokenCredentials = []string{"authorization_token", "auth.token", "client_secret.value"}
 
 // isMCPServer reports whether an object defines a remote MCP server, whose tools the model's server calls. list is the
 // name of the list that contains the object, or "".
@@ -36,8 +40,8 @@ func isMCPServer(list string, object gjson.Result) bool {
 	}
 }
 
-// findRemoteTools returns the spans of the credentials in tool definitions, and whether any tool is an MCP server. It
-// searches at every depth, because APIs put such definitions in many places, such as input items and batches.
+// findRemoteTools returns the spans of the credentials for remote tools and resources, and whether any tool is an MCP
+// server. It searches at every depth, because APIs put these in many places, such as input items and batches.
 func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 	if !mayHaveRemoteTool(jsonview.View(data)) {
 		return nil, false
@@ -46,6 +50,11 @@ func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 	visit = func(list string, value gjson.Result, depth int) {
 		if value.Type != gjson.JSON || depth == 0 || !mayHaveRemoteTool(list) && !mayHaveRemoteTool(value.Raw) {
 			return
+		}
+		for _, span := range appendMatches(nil, value, tokenCredentials) {
+			if span.Start < len(data) && data[span.Start] == '"' {
+				credentials = append(credentials, span)
+			}
 		}
 		switch {
 		case value.IsArray():
@@ -73,7 +82,9 @@ func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 }
 
 // remoteToolHints are substrings that suggest a remote tool's definition. \u00 is listed because keys may be escaped.
-var remoteToolHints = []string{"mcp", `authorization"`, `headers"`, "domain_secrets", `\u00`}
+var remoteToolHints = []string{
+	"mcp", `authorization"`, `authorization_token"`, `auth"`, `client_secret"`, `headers"`, "domain_secrets", `\u00`,
+}
 
 // mayHaveRemoteTool is a fast check that spares most values from being parsed.
 func mayHaveRemoteTool(text string) bool {

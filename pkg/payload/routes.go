@@ -96,6 +96,14 @@ func ReturnsStoredObject(requestPath, responseID string) bool {
 	return isInPath && !isInferencePath(requestPath)
 }
 
+// ExchangesCredentials reports whether the bodies at a path consist of secrets, because a segment is "credentials" or
+// "client_secrets", as in OpenAI's /v1/vaults/ID/credentials and /v1/realtime/client_secrets.
+func ExchangesCredentials(requestPath string) bool {
+	isSecret := func(segment string) bool { return segment == "credentials" || segment == "client_secrets" }
+	// A server may resolve /credentials/../predict to another route.
+	return slices.ContainsFunc(strings.Split(path.Clean(requestPath), "/"), isSecret) && !isInferencePath(requestPath)
+}
+
 // isInferencePath reports whether a protocol knows the path. Such a path can contain any word as a model's name.
 func isInferencePath(requestPath string) bool {
 	return ForPath(requestPath).isPathKnown || isGenericInferencePath(requestPath)

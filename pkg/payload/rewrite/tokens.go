@@ -26,12 +26,25 @@ var tokenSettings = []string{"stop_token_ids", "allowed_token_ids", "preserved_t
 
 // isTokenField reports whether a list or a tensor with this name has tokens or log probabilities.
 func isTokenField(name string) bool {
-	plain := strings.ReplaceAll(strings.ToLower(name), "_", "")
+	plain := plainName(name)
 	hasEnding := slices.ContainsFunc(tokenFieldEndings, func(end string) bool { return strings.HasSuffix(plain, end) })
+	return (hasEnding || strings.Contains(plain, "logprob")) && !isTokenSetting(name)
+}
+
+// isTokenIDList reports whether a field is a list of integers whose name mentions tokens, such as Dynamo's token_data.
+func isTokenIDList(name string, value gjson.Result) bool {
+	return startsWithInteger(value) && strings.Contains(plainName(name), "token") && !isTokenSetting(name)
+}
+
+func plainName(name string) string {
+	return strings.ReplaceAll(strings.ToLower(name), "_", "")
+}
+
+func isTokenSetting(name string) bool {
+	plain := plainName(name)
 	// Triton passes settings such as max_tokens as tensors, which must not be mistaken for tokens.
 	isCount := strings.Contains(plain, "max") || strings.HasPrefix(plain, "min") || strings.HasPrefix(plain, "num")
-	isSetting := isCount || strings.HasPrefix(plain, "return") || slices.Contains(tokenSettings, name)
-	return (hasEnding || strings.Contains(plain, "logprob")) && !isSetting
+	return isCount || strings.HasPrefix(plain, "return") || slices.Contains(tokenSettings, name)
 }
 
 // hasTokens reports whether a field contains tokens or log probabilities. Counts and request settings, such as
@@ -53,7 +66,7 @@ func (w *walker) hasTokens(object gjson.Result, o outline, parent, name string, 
 	case name == "input" && o.hasModel: // This asks for embeddings at an unknown path, or through KServe's logger.
 		isTokens = startsWithInteger(value) && !strings.ContainsAny(value.Raw, `.-"`)
 	default:
-		isTokens = value.IsArray() && isTokenField(name) || isLogProbability(name)
+		isTokens = value.IsArray() && (isTokenField(name) || isTokenIDList(name, value)) || isLogProbability(name)
 	}
 	return isTokens && !w.isStructure(value)
 }
