@@ -147,7 +147,7 @@ func (s exchangeSpec) event(kind table.EventKind, receivedAt time.Time) *table.E
 	} else {
 		event.Sequence = uint64(2 * s.number)
 		event.Exchange.Response = s.response
-		event.Exchange.Failed = new(false)
+		event.Exchange.Failed = new(kind == table.KindFailure)
 		event.Exchange.Status, event.Exchange.DurationMS = s.status, s.durationMS
 	}
 	return event

@@ -34,6 +34,8 @@ type lookup struct {
 	isExact bool
 	// isAmbiguous means that several unrelated requests carry the score's ID.
 	isAmbiguous bool
+	// skipsFailures is set for a second search, after the first one was ambiguous.
+	skipsFailures bool
 }
 
 func (l *lookup) mayScore(x *table.Exchange) bool {
@@ -73,9 +75,12 @@ func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
 // observePeriod collects an exchange with the score's ID. Two from the same component make the score ambiguous.
 func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 	hasSameOrigin := func(match *table.Exchange) bool { return hop.NewOrigin(match) == hop.NewOrigin(x) }
-	if slices.ContainsFunc(l.matches, hasSameOrigin) {
+	mayHaveFailed := x.Failed == nil && !x.IsPending // The response is lost.
+	switch {
+	case l.skipsFailures && x.HasFailed():
+	case slices.ContainsFunc(l.matches, hasSameOrigin), l.skipsFailures && mayHaveFailed:
 		l.isAmbiguous = true
-	} else {
+	default:
 		l.matches = append(l.matches, x)
 	}
 	return l.observeExact(x)
@@ -124,19 +129,47 @@ func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since t
 		}
 	}
 	for p, periodLookups := range lookupsByPeriod {
-		filter := table.Filter{Since: p.since, Until: p.until}
-		if err := a.readMatches(ctx, periodLookups, filter, (*lookup).observePeriod); err != nil {
-			return nil, err
-		}
-		if err := a.chooseHops(ctx, periodLookups); err != nil {
+		if err := a.searchPeriod(ctx, periodLookups, p); err != nil {
 			return nil, err
 		}
 	}
 	return lookups, nil
 }
 
+// searchPeriod chooses each score's exchange among all matches in p. If those are several requests, they may be the
+// attempts of a retried one. So it chooses again among the matches that did not fail.
+func (a *attacher) searchPeriod(ctx context.Context, lookups []*lookup, p period) error {
+	search := func(lookups []*lookup, hops table.Filter) error {
+		matches := table.Filter{Since: p.since, Until: p.until}
+		if err := a.readMatches(ctx, lookups, matches, (*lookup).observePeriod); err != nil {
+			return err
+		}
+		return a.chooseHops(ctx, lookups, hops)
+	}
+	if err := search(lookups, table.Filter{}); err != nil {
+		return err
+	}
+
+	var ambiguous []*lookup
+	for _, l := range lookups {
+		if l.isAmbiguous && !l.isExact {
+			*l = lookup{entry: l.entry, period: p, skipsFailures: true}
+			ambiguous = append(ambiguous, l)
+		}
+	}
+	if len(ambiguous) == 0 {
+		return nil
+	}
+	err := search(ambiguous, table.Filter{Where: map[string][]string{"failed": {"false"}}})
+	for _, l := range ambiguous {
+		l.isAmbiguous = l.isAmbiguous || len(l.matches) == 0 // Every attempt has failed.
+	}
+	return err
+}
+
 // chooseHops picks one exchange for each score whose ID may match several hops of one request, as behind a gateway.
-func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
+// It links only the hops that match among.
+func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup, among table.Filter) error {
 	var undecided []*lookup
 	var rows []*table.Exchange
 	for _, l := range lookups {
@@ -149,7 +182,7 @@ func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
 	if scope := lookupScope(undecided); scope != nil {
 		exchanges = table.Scoped(exchanges, *scope)
 	}
-	chains, err := hop.Find(ctx, exchanges, rows, nil)
+	chains, err := hop.FindAmong(ctx, exchanges, among, rows, nil)
 	for i, chain := range chains {
 		undecided[i].choose(chain)
 	}
