@@ -458,7 +458,7 @@ components:
       name: _engine
       in: query
       description: >-
-        `auto` is `trino` if the server has `--trino`, the filter has no words, and its files have at least 4 GiB.
+        `auto` is `trino` if the server has `--trino`, the filter has no words, and its files have at least 40 GiB.
         Use `embedded` to poll.
       schema: {type: string, enum: [auto, embedded, trino], default: auto}
     Filter:

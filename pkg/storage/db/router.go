@@ -20,9 +20,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about eight million short chats. For three
-// million, make bench SUITE=trino measured 15 s of CPU time in the embedded engine, and 60 s in Trino's workers.
-const DefaultTrinoMinBytes = 4 << 30
+// DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about 80 million short chats, the size from
+// which Trino pays off according to docs/guides/scale-out.md.
+const DefaultTrinoMinBytes = 40 << 30
 
 // Trino answers queries over tables of an [objstore.Catalog], as [table.Querier] does over their rows. exchanges and
 // scores list the identifiers of those tables.
