@@ -43,22 +43,6 @@ type clockRecord struct {
 	Wait waitRecord `json:"wait,omitzero"`
 }
 
-// waitRecord measures how long pending events have waited for their join. Elapsed is the server's running time from
-// Since on, summed across restarts. So events that arrived before Since have waited at least Elapsed.
-type waitRecord struct {
-	Since   time.Time     `json:"since"`
-	Elapsed time.Duration `json:"nanoseconds"`
-}
-
-// advance adds elapsed to the recorded running time. If the record is empty, or has already reached window (the join
-// timeout), advance instead returns a new record that starts at now.
-func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRecord {
-	if r.Since.IsZero() || r.Elapsed >= window {
-		return waitRecord{Since: now.Round(0).UTC()}
-	}
-	return waitRecord{Since: r.Since, Elapsed: r.Elapsed + elapsed}
-}
-
 // advance returns the record after a new reading. elapsed is the running time since the previous reading. A clock more
 // than maxTrustedJump from the trusted time is not believed, and the trusted time then advances only by elapsed. For
 // example, a jump of three days is believed after three days of running, and a jump of a year after maxDoubt.

@@ -16,6 +16,22 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// waitRecord measures how long pending events have waited for their join. Elapsed is the server's running time from
+// Since on, summed across restarts. So events that arrived before Since have waited at least Elapsed.
+type waitRecord struct {
+	Since   time.Time     `json:"since"`
+	Elapsed time.Duration `json:"nanoseconds"`
+}
+
+// advance adds elapsed to the recorded running time. If the record is empty, or has already reached window (the join
+// timeout), advance instead returns a new record that starts at now.
+func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRecord {
+	if r.Since.IsZero() || r.Elapsed >= window {
+		return waitRecord{Since: now.Round(0).UTC()}
+	}
+	return waitRecord{Since: r.Since, Elapsed: r.Elapsed + elapsed}
+}
+
 // joinTimer enforces the join timeout and the duplicate window. Calls of its methods must not be concurrent.
 type joinTimer struct {
 	options *Options
