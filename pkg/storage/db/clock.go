@@ -39,7 +39,11 @@ type clockRecord struct {
 	Trusted time.Time `json:"trusted,omitzero"`
 	// Doubt is how long the server has run since the wall clock jumped away from the trusted time.
 	Doubt time.Duration `json:"doubt_nanoseconds,omitempty"`
-	// Wait sums the server's running time across restarts, to tell when pending events reach the join timeout.
+}
+
+// clockFile is the content of clock.json. Its two records are independent, and share a file to share an fsync.
+type clockFile struct {
+	clockRecord
 	Wait waitRecord `json:"wait,omitzero"`
 }
 
@@ -85,7 +89,7 @@ func (r clockRecord) latest() time.Time {
 	return r.Reading.Add(-min(r.jump(), 0))
 }
 
-// clockGuard keeps the clockRecord in memory and on disk. It reads no clock itself. It is safe for concurrent use.
+// clockGuard keeps the clockFile in memory and on disk. It reads no clock itself. It is safe for concurrent use.
 type clockGuard struct {
 	path   string
 	syncer fsync.Syncer
@@ -93,7 +97,7 @@ type clockGuard struct {
 	// saveMu is held while clock.json is written. Ingestion takes only mu, and so never waits for the disk.
 	saveMu sync.Mutex
 	mu     sync.Mutex
-	record clockRecord
+	file   clockFile
 	// uptime is the running time of the process at the last reading.
 	uptime time.Duration
 }
@@ -102,33 +106,36 @@ type clockGuard struct {
 func loadClockGuard(dir string, syncer fsync.Syncer) *clockGuard {
 	g := &clockGuard{path: filepath.Join(dir, clockName), syncer: syncer}
 	content, err := os.ReadFile(g.path)
-	if err != nil || json.Unmarshal(content, &g.record) != nil {
-		g.record = clockRecord{}
+	if err != nil || json.Unmarshal(content, &g.file) != nil {
+		g.file = clockFile{}
 	}
 	return g
 }
 
 func (g *clockGuard) current() clockRecord {
+	return g.snapshot().clockRecord
+}
+
+func (g *clockGuard) snapshot() clockFile {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.record
+	return g.file
 }
 
 // begin sets the first trusted time of a new volume, against which clock jumps are detected.
 func (g *clockGuard) begin(trusted time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.record.Trusted = trusted.Round(0).UTC()
+	g.file.Trusted = trusted.Round(0).UTC()
 }
 
 // observe records a reading of the wall clock and of the uptime. It returns the previous record.
 func (g *clockGuard) observe(now time.Time, uptime, joinWindow time.Duration) (previous clockRecord) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	previous = g.record
+	previous = g.file.clockRecord
 	elapsed := max(uptime-g.uptime, 0)
-	g.record = previous.advance(now, elapsed)
-	g.record.Wait = previous.Wait.advance(now, elapsed, joinWindow)
+	g.file = clockFile{clockRecord: previous.advance(now, elapsed), Wait: g.file.Wait.advance(now, elapsed, joinWindow)}
 	g.uptime = uptime
 	return previous
 }
@@ -138,7 +145,7 @@ func (g *clockGuard) observe(now time.Time, uptime, joinWindow time.Duration) (p
 func (g *clockGuard) save() error {
 	g.saveMu.Lock()
 	defer g.saveMu.Unlock()
-	content, err := json.Marshal(g.current())
+	content, err := json.Marshal(g.snapshot())
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (t *joinTimer) tick(uptime time.Duration) error {
 	if !previous.Reading.IsZero() {
 		// Use the earlier of the last two clock readings, so that a single wrong reading cannot expire events too early.
 		confirmed := slices.MinFunc([]time.Time{previous.Reading, now}, time.Time.Compare)
-		before := overdueBefore(confirmed, uptime, t.options.JoinWindow, t.clock.current().Wait)
+		before := overdueBefore(confirmed, uptime, t.options.JoinWindow, t.clock.snapshot().Wait)
 		after := t.clock.current().latest().Add(table.MaxClockSkew)
 		errs = append(errs, t.head.ExpirePending(before, after), t.head.ExpireDuplicates(confirmed))
 	}
