@@ -10,12 +10,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
@@ -45,6 +47,10 @@ type DB struct {
 	models             *modelRegistry
 	router             *router
 	space              *spaceGuard
+
+	// locationMu guards location, which is the content of location.json, and the writing of that file.
+	locationMu sync.Mutex
+	location   objstore.Location
 
 	journalFailures atomic.Uint64
 	isClosed        atomic.Bool

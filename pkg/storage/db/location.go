@@ -8,6 +8,7 @@ package db
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,8 +21,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// movedFiles lists, for error messages, the files that an operator must move to change a table's location.
-const movedFiles = "requests, scores/month=* and _journal"
+const (
+	// locationName is the file that says where the flushed rows are, unless they are on the volume. It holds nothing else,
+	// so that an operator can delete it.
+	locationName = "location.json"
+	// movedFiles lists, for error messages, the files that an operator must move to change a table's location.
+	movedFiles = "requests, scores/month=* and _journal"
+)
 
 var (
 	// ErrOwned means that the bucket belongs to another table.
@@ -43,13 +49,20 @@ func (s state) ownerName(location objstore.Location) string {
 func (db *DB) checkLocation() error {
 	ctx := context.Background() // A bucket has its own deadlines.
 	saved := db.exchanges.state.get()
-	from, to := saved.Location, db.options.Location
-	override := fmt.Sprintf(`delete "location" from %s`, db.exchanges.state.path)
+	path := filepath.Join(db.options.Dir, locationName)
+	content, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(content, &db.location)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read %s: %w. If the storage has not changed, delete that file", path, err)
+	}
 
+	from, to := db.location, db.options.Location
 	switch {
 	case from.Catalog != "" && from.Catalog != to.Catalog:
 		return fmt.Errorf("%w: they are in the catalog %s. Start with that --catalog. "+
-			"If only its URL has changed, or to leave the rows behind, %s", ErrMoved, from.Catalog, override)
+			"If only its URL has changed, or to leave the rows behind, delete %s", ErrMoved, from.Catalog, path)
 	case from.Bucket == to.Bucket:
 		return nil
 	case from.Bucket == "":
@@ -69,8 +82,8 @@ func (db *DB) checkLocation() error {
 	}
 	if owner != saved.ownerName(to) || len(months) == 0 {
 		return fmt.Errorf("%w: they are in %s. Start with that --bucket, or move %s, and then %s, from there to %s. "+
-			"To leave the rows behind, %s",
-			ErrMoved, from.Bucket, movedFiles, objstore.OwnerName, cmp.Or(to.Bucket, db.options.Dir), override)
+			"To leave the rows behind, delete %s",
+			ErrMoved, from.Bucket, movedFiles, objstore.OwnerName, cmp.Or(to.Bucket, db.options.Dir), path)
 	}
 	return db.recordLocation()
 }
@@ -95,6 +108,8 @@ func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 }
 
 func (db *DB) recordLocation() error {
+	db.locationMu.Lock()
+	defer db.locationMu.Unlock()
 	if db.options.Location.Bucket != "" {
 		// Delete the volume's owner file, or checkLocation would later accept a move back to the empty volume.
 		err := os.Remove(filepath.Join(db.options.Dir, objstore.OwnerName))
@@ -102,7 +117,11 @@ func (db *DB) recordLocation() error {
 			return fmt.Errorf("release the volume: %w", err)
 		}
 	}
-	return db.exchanges.state.update(func(s *state) { s.Location = db.options.Location })
+	if err := saveJSON(db.options.Syncer, filepath.Join(db.options.Dir, locationName), db.options.Location); err != nil {
+		return err
+	}
+	db.location = db.options.Location
+	return nil
 }
 
 // AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table owns it.
@@ -111,7 +130,10 @@ func (db *DB) recordLocation() error {
 // A new location is recorded only once it is reachable and rows exist. Until then, a mistyped URL can be corrected.
 func (db *DB) AcquireOwnership(ctx context.Context) error {
 	saved := db.exchanges.state.get()
-	if saved.Location == db.options.Location {
+	db.locationMu.Lock()
+	isRecorded := db.location == db.options.Location
+	db.locationMu.Unlock()
+	if isRecorded {
 		return db.acquireBucket(ctx, saved)
 	}
 	months, err := db.exchanges.files.months(ctx)

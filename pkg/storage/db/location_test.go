@@ -8,8 +8,10 @@ package db
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
@@ -98,6 +100,13 @@ func TestVolumeKnowsItsStorage(t *testing.T) {
 			s.want(nil, "a", "prod", 1)
 			s.want(ErrMoved, "a", "", 0)
 			s.want(ErrMoved, "a", "test", 0)
+		},
+		"the rows are left behind": func(s *site) {
+			s.want(nil, "a", "", 1)
+			_, remedy, _ := strings.Cut(fmt.Sprint(s.run("b", "", 0)), "To leave the rows behind, delete ")
+			check(s.t, os.Remove(remedy))
+			s.want(nil, "b", "", 1)
+			s.want(ErrMoved, "c", "", 0)
 		},
 		"a catalog gets a bucket": func(s *site) {
 			s.want(nil, "", "prod", 1)

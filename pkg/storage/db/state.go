@@ -34,8 +34,6 @@ type state struct {
 	FormatVersion int `json:"format_version"`
 	// Owner identifies this volume. A bucket without a catalog records it as its owner.
 	Owner string `json:"owner"`
-	// Location is where the flushed rows are.
-	Location objstore.Location `json:"location,omitzero"`
 	// StatusNumber is the Number of the last serverStatus that this volume has published.
 	StatusNumber uint64 `json:"status_number,omitempty"`
 	// Purges lists, sorted, the files whose old versions may still be in the bucket.
@@ -103,13 +101,18 @@ func (f *stateFile) update(change func(*state)) error {
 	change(&f.current)
 	f.current.FormatVersion = stateFormatVersion
 
-	err := fsync.WriteFile(f.syncer, f.path, f.path+".tmp", func(w io.Writer) error {
+	return saveJSON(f.syncer, f.path, f.current)
+}
+
+// saveJSON replaces a file atomically and durably. Calls for one path must not be concurrent.
+func saveJSON(syncer fsync.Syncer, path string, value any) error {
+	err := fsync.WriteFile(syncer, path, path+".tmp", func(w io.Writer) error {
 		encoder := json.NewEncoder(w)
 		encoder.SetIndent("", "  ")
-		return encoder.Encode(f.current)
+		return encoder.Encode(value)
 	})
 	if err != nil {
-		return fmt.Errorf("save %s: %w", f.path, err)
+		return fmt.Errorf("save %s: %w", path, err)
 	}
 	return nil
 }
