@@ -291,7 +291,7 @@ func (db *DB) erase(
 	defer release()
 	var linked erasure.Result
 	if !request.SkipsCascade {
-		servers := []erasure.Server{rowEraser{DB: db, recordDays: recordDays}}
+		servers := []erasure.Server{erasureStep{Server: db, eraseRows: db.eraseRows, recordDays: recordDays}}
 		linked, err = erasure.Table{Querier: db, Servers: servers, TeamBy: db.options.TeamBy}.Erase(ctx, request)
 		if err != nil {
 			return linked, err

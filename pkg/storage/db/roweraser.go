@@ -27,29 +27,36 @@ func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason stri
 	// Record the call as incomplete in the journal, because it is only one step of an erasure.
 	step := erasure.Request{Reason: reason, IsCascadeIncomplete: true}
 	return db.recordErasure(ctx, step, func(recordDays dayRecorder) (erasure.Result, error) {
-		return rowEraser{DB: db, recordDays: recordDays}.EraseRows(ctx, rows, reason)
+		return db.eraseRows(ctx, rows, recordDays)
 	})
 }
 
-// rowEraser erases rows within a larger erasure. Unlike DB, it adds no entry to the journal's list of removals.
-type rowEraser struct {
-	*DB
+// erasureStep is the [erasure.Server] within a larger erasure, which has the only entry in the list of removals.
+type erasureStep struct {
+	erasure.Server
+	eraseRows  func(context.Context, []*table.Exchange, dayRecorder) (erasure.Result, error)
 	recordDays dayRecorder
 }
 
 // EraseRows implements [erasure.Server].
-func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ string) (result erasure.Result, err error) {
+func (s erasureStep) EraseRows(ctx context.Context, rows []*table.Exchange, _ string) (erasure.Result, error) {
+	return s.eraseRows(ctx, rows, s.recordDays)
+}
+
+func (db *DB) eraseRows(
+	ctx context.Context, rows []*table.Exchange, recordDays dayRecorder,
+) (result erasure.Result, err error) {
 	if len(rows) == 0 {
 		return erasure.Result{}, nil
 	}
-	set := split.NewSet(e.options.TeamBy, rows)
+	set := split.NewSet(db.options.TeamBy, rows)
 	candidates, err := rowfilter.Compile(set.Filter())
 	if err != nil {
 		return erasure.Result{}, err
 	}
 	matcher := candidates.Narrow(set.Contains)
-	err = e.rewriteExchanges(ctx, func() error {
-		result, err = e.exchanges.eraser.erase(ctx, eraseTarget{matcher: matcher, recordDays: e.recordDays})
+	err = db.rewriteExchanges(ctx, func() error {
+		result, err = db.exchanges.eraser.erase(ctx, eraseTarget{matcher: matcher, recordDays: recordDays})
 		return err
 	})
 	return result, err
