@@ -1,0 +1,115 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erase
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+)
+
+func (t *eraseTarget) summary() string {
+	subject, verb := "The table", "has"
+	if len(t.servers) > 1 {
+		subject, verb = fmt.Sprintf("The %d table servers", len(t.servers)), "have"
+	}
+	matches := strutil.Count(t.matches, "matching request")
+	if t.preview.Scores > 0 {
+		matches += " with " + strutil.Count(t.preview.Scores, "score")
+	}
+
+	switch {
+	case t.cluster != nil && t.cluster.IsShared():
+		subject += " in namespace " + t.cluster.ServerNamespace
+		matches += " of " + t.cluster.String()
+	case t.cluster != nil:
+		matches += " in " + t.cluster.String()
+	case len(t.servers) == 1:
+		subject += " at " + t.servers[0].Name
+	}
+	if t.preview.ScoresWithText > 0 {
+		matches += ". The text is in " + strutil.Count(t.preview.ScoresWithText, "score")
+	}
+	summary := fmt.Sprintf("%s %s %s.", subject, verb, matches)
+	if t.preview.Linked > 0 {
+		summary += fmt.Sprintf("\nThe erasure also takes %s: inner hops, replays, judgments, fetches or other halves.",
+			strutil.Count(t.preview.Linked, "linked request"))
+	}
+	if len(t.preview.Kept) > 0 {
+		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked request"))
+	}
+	return summary + t.describeOtherTurns()
+}
+
+func (t *eraseTarget) describeOtherTurns() (text string) {
+	turns := t.preview.OtherTurns
+	if turns.IsPartial {
+		text = fmt.Sprintf("\nOnly %d of the conversations were checked for other turns.", erasure.MaxConversations)
+	}
+	if turns.Count == 0 {
+		return text
+	}
+	var conditions []string
+	for _, condition := range turns.Filter.Conditions() {
+		conditions = append(conditions, condition.String())
+	}
+	// Name only the first server, because "sidenote find" accepts only one --from. That is enough: the erasure flushes
+	// all servers, so any of them can then read every turn of the conversations.
+	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), conditions)
+	return text + fmt.Sprintf("\nIt keeps %s of the matched conversations. To see them:\n  %s --limit 0",
+		strutil.Count(turns.Count, "other turn"), command)
+}
+
+// describeKept returns a comment about an exchange, and on a second line the command that erases it.
+func (t *eraseTarget) describeKept(x erasure.KeptExchange) string {
+	// Select by more than the ID, because a client of KServe's logger can give many exchanges the same ID.
+	var conditions []string
+	for _, condition := range [][2]string{
+		{"namespace", x.Namespace}, {"service", x.Service}, {"component", x.Component},
+		{"correlation_id", x.CorrelationID}, {"time", x.Time.Time().Format(time.RFC3339Nano)},
+	} {
+		if name, value := condition[0], condition[1]; value != "" {
+			conditions = append(conditions, name+"="+value)
+		}
+	}
+	comment := string(x.Reason)
+	if x.Reason == erasure.KeptOtherTeam {
+		comment += ". A client can have chosen the ID that links it: check the request first"
+	}
+	return fmt.Sprintf("# %s\n  %s", comment, t.commandLine("erase", t.servers, x.Namespace, conditions))
+}
+
+// commandLine returns a command that selects some rows of a namespace from this table.
+func (t *eraseTarget) commandLine(
+	name string, servers []*tableclient.Server, rowNamespace string, conditions []string,
+) string {
+	words := []string{"sidenote", name}
+	if t.cluster != nil {
+		namespace := t.cluster.ServerNamespace
+		if rowNamespace == t.cluster.Namespace {
+			namespace = rowNamespace
+		}
+		words = append(words, "--context", t.cluster.Context, "-n", namespace)
+	}
+	for _, server := range servers {
+		if server.URL != nil {
+			withoutCredentials := url.URL{Scheme: server.URL.Scheme, Host: server.URL.Host, Path: server.URL.Path}
+			words = append(words, "--from", withoutCredentials.String())
+		}
+	}
+	for _, condition := range conditions {
+		words = append(words, "--where", condition)
+	}
+	for i, word := range words {
+		words[i] = strutil.ShellWord(word)
+	}
+	return strings.Join(words, " ")
+}
