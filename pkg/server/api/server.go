@@ -6,17 +6,18 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
-	"bytes"
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+
 	"cmp"
 	"context"
 	_ "embed" // openapi.yaml
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"net/http"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -214,37 +215,14 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 		return err
 	}
 
-	// Encode the groups one by one, apart from the other fields. Encoding all at once would multiply the memory.
-	otherFields, err := json.Marshal(struct {
-		table.Aggregation
-		Groups []table.Group `json:"groups,omitempty"` // Hides the field of Aggregation.
-	}{Aggregation: result})
-	if err != nil {
-		return fmt.Errorf("encode the response: %w", err)
-	}
-	writeBody(w, http.StatusOK, jsonMediaType, []byte(`{"groups":[`))
-	separator := ""
-	for _, group := range result.Groups {
-		if _, err := fmt.Fprintf(w, "%s%s", separator, encodeGroup(group)); err != nil {
-			return nil // The client has left.
-		}
-		separator = ","
-	}
-	_, _ = fmt.Fprintf(w, "],%s\n", bytes.TrimPrefix(otherFields, []byte("{")))
+	// Stream the result, because encoding it as a whole would multiply its memory. A write fails if the client has left.
+	writeBody(w, http.StatusOK, jsonMediaType, nil)
+	_ = jsonv2.MarshalEncode(jsontext.NewEncoder(w, responseFormat), result, responseFormat)
 	return nil
 }
 
-// encodeGroup encodes a group as JSON, with [] instead of null for empty histograms. MarshalJSON would be slower.
-func encodeGroup(group table.Group) []byte {
-	group.Histograms = slices.Clone(group.Histograms)
-	for i, histogram := range group.Histograms {
-		if histogram == nil {
-			group.Histograms[i] = table.Histogram{}
-		}
-	}
-	encoded, _ := json.Marshal(group) // A group always encodes.
-	return encoded
-}
+// responseFormat is that of encoding/json, but an empty list is [] instead of null.
+var responseFormat = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv2.FormatNilSliceAsNull(false))
 
 func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {
 	count, err := table.Count(r.Context(), s.store, params.filter)
@@ -263,7 +241,6 @@ func (s *Server) conversations(w http.ResponseWriter, r *http.Request, params pa
 	if err != nil {
 		return err
 	}
-	page.Conversations = emptyIfNil(page.Conversations)
 	return writeJSON(w, http.StatusOK, page)
 }
 
@@ -275,7 +252,7 @@ func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params par
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, metadataKeysResponse{Keys: emptyIfNil(keys)})
+	return writeJSON(w, http.StatusOK, metadataKeysResponse{Keys: keys})
 }
 
 func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params parameters) error {
@@ -287,7 +264,7 @@ func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params par
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, completenessResponse{Summaries: emptyIfNil(summaries)})
+	return writeJSON(w, http.StatusOK, completenessResponse{Summaries: summaries})
 }
 
 func (s *Server) removals(w http.ResponseWriter, r *http.Request, _ parameters) error {
@@ -350,7 +327,7 @@ func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) er
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, modelsResponse{Models: emptyIfNil(models)})
+	return writeJSON(w, http.StatusOK, modelsResponse{Models: models})
 }
 
 func (s *Server) serverInfo(w http.ResponseWriter, r *http.Request, _ parameters) error {
@@ -422,7 +399,7 @@ func (s *Server) logFailure(r *http.Request, err error) {
 }
 
 func writeJSON(w http.ResponseWriter, status int, value any) error {
-	body, err := json.Marshal(value)
+	body, err := jsonv2.Marshal(value, responseFormat)
 	if err != nil {
 		return fmt.Errorf("encode the response: %w", err)
 	}
@@ -436,12 +413,4 @@ func writeBody(w http.ResponseWriter, status int, mediaType string, body []byte)
 	w.Header().Set("Content-Type", mediaType)
 	w.WriteHeader(status)
 	_, _ = w.Write(body)
-}
-
-// emptyIfNil makes a nil slice encode as [] instead of null.
-func emptyIfNil[T any](list []T) []T {
-	if list == nil {
-		return []T{}
-	}
-	return list
 }
