@@ -16,13 +16,33 @@ import (
 
 // The field numbers of KServe's open_inference_grpc.proto.
 const (
-	fieldModelName, fieldID, fieldParameters, fieldTensors, fieldRawOutputs, fieldRawInputs = 1, 3, 4, 5, 6, 7
+	// ModelInferRequest and ModelInferResponse.
+	fieldModelName  = 1
+	fieldID         = 3
+	fieldParameters = 4
+	fieldTensors    = 5
+	fieldRawOutputs = 6
+	fieldRawInputs  = 7
 
-	fieldMapKey, fieldMapValue, fieldBoolParameter, fieldStringParameter = 1, 2, 1, 3
+	// An entry of a map, and InferParameter.
+	fieldMapKey          = 1
+	fieldMapValue        = 2
+	fieldBoolParameter   = 1
+	fieldStringParameter = 3
 
-	fieldTensorName, fieldTensorDatatype, fieldTensorShape, fieldTensorContents = 1, 2, 3, 5
+	// InferInputTensor and InferOutputTensor.
+	fieldTensorName     = 1
+	fieldTensorDatatype = 2
+	fieldTensorShape    = 3
+	fieldTensorContents = 5
 
-	fieldBools, fieldInts, fieldLongs, fieldFP32, fieldFP64, fieldBytes = 1, 2, 3, 6, 7, 8
+	// InferTensorContents.
+	fieldBools = 1
+	fieldInts  = 2
+	fieldLongs = 3
+	fieldFP32  = 6
+	fieldFP64  = 7
+	fieldBytes = 8
 )
 
 // Protobuf is a ModelInferRequest or a ModelInferResponse.
