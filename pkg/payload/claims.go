@@ -8,6 +8,8 @@ package payload
 import (
 	"bytes"
 	"cmp"
+	"regexp"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -78,6 +80,20 @@ func (u *userFields) read(name string, value gjson.Result) {
 
 func (u *userFields) claim() Claim {
 	return cmp.Or(u.user, u.safetyIdentifier, u.inMetadata)
+}
+
+var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]([0-9a-f])`)
+
+// ParseTraceParent returns the IDs in a W3C traceparent, or none if that is invalid. Only a sampled trace has a spanID.
+func ParseTraceParent(value string) (traceID, spanID string) {
+	match := traceParent.FindStringSubmatch(value)
+	if match == nil || strings.Trim(match[1], "0") == "" {
+		return "", ""
+	}
+	if isSampled := strings.Contains("13579bdf", match[3]); isSampled {
+		spanID = strings.Clone(match[2])
+	}
+	return strings.Clone(match[1]), spanID
 }
 
 // formLabel returns the short value of a multipart form's field. It ignores files and truncated values.

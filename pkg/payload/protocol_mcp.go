@@ -7,7 +7,6 @@ package payload
 
 import (
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
@@ -111,20 +110,6 @@ func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
 	if p.ToolName != "" {
 		p.addMessage(llm.RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
 	}
-}
-
-var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]([0-9a-f])`)
-
-// ParseTraceParent returns the IDs in a W3C traceparent, or none if that is invalid. Only a sampled trace has a spanID.
-func ParseTraceParent(value string) (traceID, spanID string) {
-	match := traceParent.FindStringSubmatch(value)
-	if match == nil || strings.Trim(match[1], "0") == "" {
-		return "", ""
-	}
-	if isSampled := strings.Contains("13579bdf", match[3]); isSampled {
-		spanID = strings.Clone(match[2])
-	}
-	return strings.Clone(match[1]), spanID
 }
 
 func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
