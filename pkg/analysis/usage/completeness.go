@@ -28,8 +28,8 @@ func (r *Report) LostEvents() (count uint64, isKnown bool) {
 		return 0, false
 	}
 	count = completeness.SaturatingAdd(c.Missing, c.Losses.Rows())
-	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || r.signOfLoss != completeness.LimitNone
-	provesNoLoss := !mayHideLoss && r.uncounted == ""
+	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || r.doubts.signOfLoss != completeness.LimitNone
+	provesNoLoss := !mayHideLoss && r.doubts.uncounted == ""
 	return count, count > 0 || provesNoLoss
 }
 
@@ -83,21 +83,21 @@ func (r *Report) completenessWarnings() []string {
 	if hasFindings {
 		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
 	}
-	if r.unsettled != completeness.LimitNone && r.uncounted == "" {
-		warn("Missing events are counted only up to %s: %s.", r.CountedUntil().Format(time.RFC3339), r.unsettled)
+	if r.doubts.unsettled != completeness.LimitNone && r.doubts.uncounted == "" {
+		warn("Missing events are counted only up to %s: %s.", r.CountedUntil().Format(time.RFC3339), r.doubts.unsettled)
 	}
 	switch {
-	case r.uncounted != "" && hasFindings:
-		warn("Whether more events were lost is unknown: %s.", r.uncounted)
-	case r.uncounted != "":
-		warn("Whether events were lost is unknown: %s.", r.uncounted)
+	case r.doubts.uncounted != "" && hasFindings:
+		warn("Whether more events were lost is unknown: %s.", r.doubts.uncounted)
+	case r.doubts.uncounted != "":
+		warn("Whether events were lost is unknown: %s.", r.doubts.uncounted)
 	case c == nil && len(r.Rows) > 0:
 		warn("Whether events were lost is unknown.")
 	case c == nil || hasFindings:
 	case c.Unnumbered:
 		warn("Whether events were lost is unknown: KServe's logger does not number its events.")
-	case r.signOfLoss != completeness.LimitNone:
-		warn("Whether events were lost is unknown: %s.", r.signOfLoss)
+	case r.doubts.signOfLoss != completeness.LimitNone:
+		warn("Whether events were lost is unknown: %s.", r.doubts.signOfLoss)
 	}
 	return warnings
 }
@@ -116,7 +116,7 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	if summaries, _ := ListCompleteness(ctx, querier, r.Filter); len(summaries) > 0 {
 		r.sumCompleteness(summaries)
 		if hasRowsWithoutSummary(ctx, querier, r.Filter, summaries) {
-			r.uncounted = "the table has no count of the events of a day with requests"
+			r.doubts.uncounted = "the table has no count of the events of a day with requests"
 		}
 	}
 
@@ -127,12 +127,12 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	}
 	removals, err := lister.Removals(ctx)
 	if err != nil {
-		r.uncounted = "the table cannot tell which rows it has removed"
+		r.doubts.uncounted = "the table cannot tell which rows it has removed"
 		return
 	}
 	r.Removals = removals.Between(r.Filter.Since, r.Filter.Until)
 	if days := r.Removals[table.RemovedWithVolume]; len(days) > 0 {
-		r.uncounted = fmt.Sprintf("%s, which concerns %s", completeness.LimitVolume, describeDays(days))
+		r.doubts.uncounted = fmt.Sprintf("%s, which concerns %s", completeness.LimitVolume, describeDays(days))
 	}
 }
 
@@ -165,18 +165,18 @@ func (r *Report) sumCompleteness(summaries []completeness.Summary) {
 		endsTooEarly := r.Filter.Until.IsZero() || summary.CountedUntil.Before(r.Filter.Until)
 		switch {
 		case summary.Limit == completeness.LimitVolume:
-			r.uncounted = summary.Limit.String()
+			r.doubts.uncounted = summary.Limit.String()
 		case (completeness.Summary{Limit: summary.Limit}).NeedsAttention():
-			r.signOfLoss = summary.Limit
+			r.doubts.signOfLoss = summary.Limit
 		case summary.Limit == completeness.LimitOtherServers && endsTooEarly:
-			r.unsettled = completeness.LimitOtherServers
+			r.doubts.unsettled = completeness.LimitOtherServers
 		case summary.InFlight > 0 && endsTooEarly:
-			r.unsettled = cmp.Or(r.unsettled, completeness.LimitInFlight)
+			r.doubts.unsettled = cmp.Or(r.doubts.unsettled, completeness.LimitInFlight)
 		}
 	}
 	isPeriodCounted := r.CountedUntil().After(r.Filter.Since)
-	if r.unsettled != completeness.LimitNone && !isPeriodCounted {
-		r.uncounted = cmp.Or(r.uncounted, r.unsettled.String())
+	if r.doubts.unsettled != completeness.LimitNone && !isPeriodCounted {
+		r.doubts.uncounted = cmp.Or(r.doubts.uncounted, r.doubts.unsettled.String())
 	}
 }
 

@@ -63,29 +63,41 @@ type Report struct {
 	// CompleteUntil is the time up to which Trino saw all rows. It is zero if another engine answered the query.
 	CompleteUntil time.Time
 
+	doubts lossDoubts
+	// scores names the scores that are summed. omittedScores names the scores beyond maxScores.
+	scores        []string
+	omittedScores map[string]bool
+	// unpricedModels names the models of the requests that Total.WithoutPrice counts.
+	unpricedModels map[string]bool
+	// mix lists the services that logged the same requests.
+	mix hop.Mix
+
+	zone *time.Location
+	// steps lists the start of each step, followed by the end of the last step.
+	steps []table.Timestamp
+}
+
+// lossDoubts says why [Report.Completeness] may not count every lost event.
+type lossDoubts struct {
 	// uncounted says why lost events may not have been counted for some day or server. It is normally empty.
 	uncounted string
 	// signOfLoss is a reason to suspect losses that were not counted, or completeness.LimitNone.
 	signOfLoss completeness.ProofLimit
 	// unsettled says why the latest events of the period cannot be checked for losses yet, or is completeness.LimitNone.
 	unsettled completeness.ProofLimit
+}
 
-	// scores names the scores that are summed. omittedScores names the scores beyond maxScores.
-	scores        []string
-	omittedScores map[string]bool
-
-	zone *time.Location
+// reportBuilder holds what is needed only while a Report is computed.
+type reportBuilder struct {
+	*Report
+	// timeline builds Report.Timeline. It is nil without one.
+	timeline *reportBuilder
 	// rowIndexes locates the elements of Rows until they are sorted.
 	rowIndexes map[rowKey]int
-	// steps lists the start of each step, followed by the end of the last step.
-	steps []table.Timestamp
-	// unpricedModels names the models of the requests that Total.WithoutPrice counts.
-	unpricedModels map[string]bool
 	// origins counts the requests of each service and component.
 	origins map[hop.Origin]int64
 	// lastRequests maps each origin to the time of its last request.
 	lastRequests map[hop.Origin]table.Timestamp
-	mix          hop.Mix
 }
 
 // Row is the usage of one group of requests, which share their [Query.By] values and their time step, such as a day.
@@ -104,7 +116,7 @@ type Row struct {
 //
 // The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
 func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {
-	r, err := newEmptyReport(query)
+	r, err := newReportBuilder(query)
 	if err != nil {
 		return nil, err
 	}
@@ -116,9 +128,9 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 // request. Report.Timeline stays nil if the two queries end at different times, or if the timeline exceeds an
 // aggregation's limits on fields or groups.
 func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, timeline Query) (*Report, error) {
-	r, err := newEmptyReport(query)
+	r, err := newReportBuilder(query)
 	if err == nil && timeline.Filter.Until.Equal(query.Filter.Until) {
-		r.Timeline, err = newEmptyReport(timeline)
+		r.timeline, err = newReportBuilder(timeline)
 	}
 	if err != nil {
 		return nil, err
@@ -132,7 +144,7 @@ func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, ti
 // Regroup needs only one pass over the table for each period with constant prices, because it reuses r's score names,
 // and does not check for lost events or for requests that several services logged.
 func (r *Report) Regroup(ctx context.Context, querier table.Querier, part table.Filter, by []string) (*Report, error) {
-	regrouped, err := newEmptyReport(Query{Filter: part, By: by, TimeZone: r.TimeZone, Prices: r.Prices})
+	regrouped, err := newReportBuilder(Query{Filter: part, By: by, TimeZone: r.TimeZone, Prices: r.Prices})
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +154,7 @@ func (r *Report) Regroup(ctx context.Context, querier table.Querier, part table.
 			return nil, err
 		}
 	}
-	return regrouped, nil
+	return regrouped.Report, nil
 }
 
 // Zone returns the time zone of the query.
@@ -150,7 +162,7 @@ func (r *Report) Zone() *time.Location {
 	return r.zone
 }
 
-func newEmptyReport(query Query) (*Report, error) {
+func newReportBuilder(query Query) (*reportBuilder, error) {
 	if len(query.aggregation(query.Filter).GroupBy) > table.MaxGroupFields {
 		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
 			table.MaxGroupFields-len(detailFields), strings.Join(detailFields, ", "))
@@ -159,13 +171,11 @@ func newEmptyReport(query Query) (*Report, error) {
 	if _, err := (table.AggregateQuery{TimeZone: query.TimeZone}).Steps(); err != nil {
 		return nil, err
 	}
-	r := &Report{
-		Query:          query,
-		omittedScores:  map[string]bool{},
-		unpricedModels: map[string]bool{},
-		origins:        map[hop.Origin]int64{},
-		lastRequests:   map[hop.Origin]table.Timestamp{},
-		rowIndexes:     map[rowKey]int{},
+	r := &reportBuilder{
+		Report:       &Report{Query: query, omittedScores: map[string]bool{}, unpricedModels: map[string]bool{}},
+		origins:      map[hop.Origin]int64{},
+		lastRequests: map[hop.Origin]table.Timestamp{},
+		rowIndexes:   map[rowKey]int{},
 	}
 	var err error
 	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
@@ -175,7 +185,7 @@ func newEmptyReport(query Query) (*Report, error) {
 	return r, err
 }
 
-func (r *Report) compute(ctx context.Context, querier table.Querier) (*Report, error) {
+func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Report, error) {
 	var err error
 	if r.Filter.Engine, err = table.ChooseEngine(ctx, querier, r.Filter); err != nil {
 		return nil, err
@@ -191,10 +201,10 @@ func (r *Report) compute(ctx context.Context, querier table.Querier) (*Report, e
 	}
 
 	periods := r.Prices.splitPeriod(r.Filter)
-	if r.Timeline != nil && r.Timeline.Filter.Since.After(r.Filter.Since) {
+	if r.timeline != nil && r.timeline.Filter.Since.After(r.Filter.Since) {
 		// Also query the time before the timeline starts, so that its unreadable files are reported.
 		before, after := r.Filter, r.Filter
-		before.Until, after.Since = r.Timeline.Filter.Since, r.Timeline.Filter.Since
+		before.Until, after.Since = r.timeline.Filter.Since, r.timeline.Filter.Since
 		periods = slices.Concat(r.Prices.splitPeriod(before), r.Prices.splitPeriod(after))
 	}
 	for _, period := range periods {
@@ -210,16 +220,19 @@ func (r *Report) compute(ctx context.Context, querier table.Querier) (*Report, e
 			return nil, err
 		}
 	}
+	if r.timeline != nil {
+		r.Timeline = r.timeline.Report
+	}
 	r.checkCompleteness(ctx, querier)
-	return r, nil
+	return r.Report, nil
 }
 
 // sampleFilter returns the filter for finding requests that several services logged. That search always runs on the
-// table server, so for a report that was offloaded to Trino, it covers only the last 24 hours of the period.
-func (r *Report) sampleFilter() table.Filter {
+// table server, so for a report that another engine has answered, it covers only the last 24 hours of the period.
+func (r *reportBuilder) sampleFilter() table.Filter {
 	filter := r.Filter
 	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-24 * time.Hour)
-	if filter.Engine == table.EngineTrino && lastDay.After(filter.Since) {
+	if isOffloaded := !r.CompleteUntil.IsZero(); isOffloaded && lastDay.After(filter.Since) {
 		filter.Since = lastDay
 	}
 	return filter
@@ -312,7 +325,7 @@ var errTooManyRows = table.Invalidf("the report has more than %d groups: "+
 	"group by fewer fields, choose a longer step, or add a filter", table.MaxGroups)
 
 // addPeriod adds a period in which no price changes. If it has too many groups, it adds each half on its own.
-func (r *Report) addPeriod(ctx context.Context, querier table.Querier, period table.Filter) error {
+func (r *reportBuilder) addPeriod(ctx context.Context, querier table.Querier, period table.Filter) error {
 	query := r.aggregation(period)
 	for _, name := range r.scores {
 		query.Sums = append(query.Sums, table.ScorePrefix+name)
@@ -338,14 +351,14 @@ func (r *Report) addPeriod(ctx context.Context, querier table.Querier, period ta
 	}
 
 	r.Unreadable.Add(result.Unreadable...)
-	if result.Engine == table.EngineTrino {
+	if result.CompleteUntil != 0 {
 		// A report can take several queries. Keep the first one's CompleteUntil, as later ones can only see more data.
 		r.CompleteUntil = cmp.Or(r.CompleteUntil, result.CompleteUntil.Time())
 	}
 	return r.addGroups(query, result.Groups)
 }
 
-func (r *Report) addGroups(query table.AggregateQuery, groups []table.Group) error {
+func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Group) error {
 	for _, group := range groups {
 		values := group.Values[:len(r.By)]
 		key := newRowKey(values, group.Start, r.Step != "")
@@ -371,7 +384,7 @@ func (r *Report) addGroups(query table.AggregateQuery, groups []table.Group) err
 
 // priceGroup returns a group's totals, including their cost. For [Report.Warnings], it also records which service
 // logged the requests, and whether their model lacks a price.
-func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
+func (r *reportBuilder) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed"), value("cancelled"), r.scores)
 	price, hasPrice := r.Prices.lookup(value("service"), value("response_model"), value("model"), query.Filter.Since)

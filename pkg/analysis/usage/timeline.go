@@ -18,13 +18,13 @@ var RevisionFields = []string{"namespace", "service", "revision"}
 
 // aggregate runs a query that covers part of the report's period. If the report has a timeline, it also groups by time
 // step and Revision, so that a single query yields both the result and the timeline's data.
-func (r *Report) aggregate(
+func (r *reportBuilder) aggregate(
 	ctx context.Context, querier table.Querier, query table.AggregateQuery,
 ) (table.Aggregation, error) {
-	if r.Timeline == nil || !query.Filter.Until.After(r.Timeline.Filter.Since) {
+	if r.timeline == nil || !query.Filter.Until.After(r.timeline.Filter.Since) {
 		return querier.Aggregate(ctx, query)
 	}
-	fine := r.Timeline.aggregation(query.Filter)
+	fine := r.timeline.aggregation(query.Filter)
 	fine.Filter, fine.Sums = query.Filter, query.Sums
 	for _, name := range RevisionFields {
 		if !slices.Contains(fine.GroupBy, name) {
@@ -33,10 +33,10 @@ func (r *Report) aggregate(
 	}
 	result, err := querier.Aggregate(ctx, fine)
 	if err == nil {
-		err = r.Timeline.addGroups(query, rollUp(result.Groups, fine.GroupBy, query.GroupBy, true))
+		err = r.timeline.addGroups(query, rollUp(result.Groups, fine.GroupBy, query.GroupBy, true))
 	}
 	if isTooFine := errors.Is(err, table.ErrInvalid) || len(result.Others) > 0; isTooFine {
-		r.Timeline, r.Revisions = nil, nil
+		r.timeline, r.Revisions = nil, nil
 		return querier.Aggregate(ctx, query)
 	}
 	revisions := slices.Concat(r.Revisions, rollUp(result.Groups, fine.GroupBy, RevisionFields, false))
