@@ -320,24 +320,29 @@ func TestOmittedRequestHasItsUserAndSession(t *testing.T) {
 		path, body, settings string
 		header               http.Header
 		option               agenttest.Option
-		// want joins omitted, userid, sessionid, bodyattributes and omittedattributes.
-		want string
+		// The remaining fields are attributes of the request event.
+		omitted, userID, sessionID, bodyAttributes, omittedAttributes string
 	}{
 		"whole": {body: short},
-		"size":  {body: chat("ada"), want: "size ada userid=user"},
+		"size":  {body: chat("ada"), omitted: "size", userID: "ada", bodyAttributes: "userid=user"},
 		"memory": {
-			body: chat("ada"), option: agenttest.WithArgs("--buffer-bytes=200000"), want: "memory ada userid=user",
+			body: chat("ada"), option: agenttest.WithArgs("--buffer-bytes=200000"),
+			omitted: "memory", userID: "ada", bodyAttributes: "userid=user",
 		},
-		"sink's limit":             {body: short, option: refuseBodies, want: "size ada userid=user"},
-		"sink's limit, configured": {body: short, option: refuseBodies, settings: configured, want: "size"},
-		"configured":               {body: chat("ada"), settings: configured, want: "size"},
-		"bodies off":               {body: chat("ada"), settings: "payload: None", want: "policy"},
-		"denied":                   {body: chat("sk-" + strings.Repeat("a", 32)), want: "size"},
-		"invalid":                  {body: chat(`a\nb`), want: "size userid"},
-		"form":                     {path: "/v1/images/edits", body: form, want: "size ada userid=user"},
-		"session":                  {path: "/message:send", body: task, want: "size c sessionid=contextId"},
+		"sink's limit":             {body: short, option: refuseBodies, omitted: "size", userID: "ada", bodyAttributes: "userid=user"},
+		"sink's limit, configured": {body: short, option: refuseBodies, settings: configured, omitted: "size"},
+		"configured":               {body: chat("ada"), settings: configured, omitted: "size"},
+		"bodies off":               {body: chat("ada"), settings: "payload: None", omitted: "policy"},
+		"denied":                   {body: chat("sk-" + strings.Repeat("a", 32)), omitted: "size"},
+		"invalid":                  {body: chat(`a\nb`), omitted: "size", omittedAttributes: "userid"},
+		"form": {
+			path: "/v1/images/edits", body: form, omitted: "size", userID: "ada", bodyAttributes: "userid=user",
+		},
+		"session": {
+			path: "/message:send", body: task, omitted: "size", sessionID: "c", bodyAttributes: "sessionid=contextId",
+		},
 		"session header": {
-			path: "/message:send", body: task, header: http.Header{"Session-Id": {"h"}}, want: "size h",
+			path: "/message:send", body: task, header: http.Header{"Session-Id": {"h"}}, omitted: "size", sessionID: "h",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -351,14 +356,10 @@ func TestOmittedRequestHasItsUserAndSession(t *testing.T) {
 			h.Do(http.MethodPost, cmp.Or(test.path, chatPath), test.header, strings.NewReader(test.body))
 			h.WaitIdle()
 
-			e := h.Sink.WaitForKind("request")
-			var values []string
-			for _, attribute := range []string{"omitted", "userid", "sessionid", "bodyattributes", "omittedattributes"} {
-				values = append(values, strings.Fields(e.Attribute(attribute))...)
-			}
-			if got := strings.Join(values, " "); got != test.want {
-				t.Errorf("got %q, want %q", got, test.want)
-			}
+			checkAttributes(t, h.Sink.WaitForKind("request"), map[string]string{
+				"omitted": test.omitted, "userid": test.userID, "sessionid": test.sessionID,
+				"bodyattributes": test.bodyAttributes, "omittedattributes": test.omittedAttributes,
+			})
 		})
 	}
 }
