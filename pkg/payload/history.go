@@ -114,7 +114,8 @@ func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest
 	return base, shared
 }
 
-// decodeElements resumes at the last checkpoint. It returns false if the array is truncated or contains a non-object.
+// decodeElements resumes at the last checkpoint. It returns false if the array is truncated, contains a non-object,
+// yields no message, or reaches a limit on the number of messages, checkpoints or tools.
 func (r *cachedRequest) decodeElements(text string) bool {
 	var c collector
 	p := Payload{Messages: r.messages, Tools: r.tools}

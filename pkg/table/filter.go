@@ -36,7 +36,8 @@ type Filter struct {
 	// Scope limits the result to some teams. Nil means all teams.
 	Scope *Scope
 	// IDs limits the result to the exchanges with one of these IDs in any of [ExchangeIDColumns]. Nil means all exchanges,
-	// and an empty list none. A table server accepts it only for [Querier.Select].
+	// and an empty list none. A table server applies it to selections and searches, but our API client sends it only for
+	// [Querier.Select].
 	IDs []string
 	// DerivedFrom limits the result to the exchanges whose derived_from is one of these IDs. Nil means no limit.
 	DerivedFrom []string

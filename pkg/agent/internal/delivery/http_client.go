@@ -59,7 +59,8 @@ var (
 
 // httpClient posts events to one URL over HTTP/1.1. Each attempt follows at most one redirect.
 //
-// It replaces the SDK's HTTP protocol, which is built on net/http's client and needs more CPU per event.
+// It replaces the SDK's HTTP protocol, which is built on net/http's client. A trial with that client took a quarter more
+// CPU time per request of 1 KB, and lost events to sinks that answer early or unasked: 6 of 10 after unsolicited responses.
 type httpClient struct {
 	// pool is used only to manage connections. Its Do method mistakes a 1xx response for the final one, and an
 	// unsolicited response for the response to the next event.
