@@ -96,6 +96,18 @@ linters:
             github.com/sidenote-dev/sidenote/pkg/inject,
             github.com/sidenote-dev/sidenote/pkg/reconciler]
           deny: *other-folders
+        logger-commands:
+          list-mode: lax
+          files: ["**/cmd/{agent,controller,inferenceservice-controller,queue-proxy,webhook}/**", "!$test"]
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
+            github.com/sidenote-dev/sidenote/pkg/agent,
+            github.com/sidenote-dev/sidenote/pkg/apis,
+            github.com/sidenote-dev/sidenote/pkg/client,
+            github.com/sidenote-dev/sidenote/pkg/inject,
+            github.com/sidenote-dev/sidenote/pkg/reconciler,
+            github.com/sidenote-dev/sidenote/pkg/webhook]
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/, desc: the logger imports neither the table nor the CLI}
         table:
           list-mode: lax
           files: ["**/pkg/table/**", "!$test", "!**/pkg/**/*test/*.go"]
