@@ -42,6 +42,7 @@ func TestReadFields(t *testing.T) {
 		"null":                   {`{"a":{"b":null}}`, ""},
 		"parent is null":         {`{"a":null}`, ""},
 		"parent is a list":       {`{"a":[{"b":"no"}]}`, ""},
+		"batch":                  {`[{"c":"the first half of the body"},{"a":{"b":"no"}}]`, ""},
 		"not JSON":               {`a.b=no`, ""},
 		"object":                 {`{"a":{"b":{}}}`, unreadable},
 		"list":                   {`{"a":{"b":["x"]}}`, unreadable},

@@ -273,7 +273,7 @@ func TestIdentityComesFromTheBodyIfNoAttributeHasIt(t *testing.T) {
 		},
 		"user and session from fields": {
 			path: "/predict", request: `{"u":"ada","s":"7"}`, want: identity{user: "ada", session: "7"},
-			attributes: []string{"userid", "ada", "sessionid", "7", "bodyattributes", "sessionid=s&userid=u"},
+			attributes: []string{"userid", "ada", "sessionid", "7", "threadid", "t", "bodyattributes", "sessionid=s&userid=u"},
 		},
 		"user with a session from a field": {
 			path: anthropicPath, request: `{}`, want: identity{user: "d"},

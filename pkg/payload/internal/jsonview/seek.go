@@ -44,6 +44,9 @@ func SeekField(text, name string) (rest string, isAbsent bool) {
 // SeekTopLevelField is [SeekField] for a whole document. JSON with thousands of short strings is slow to skip, so it
 // first searches for the name, and reads a field in the second half from there on.
 func SeekTopLevelField(text, name string) (rest string, isAbsent bool) {
+	if !strings.HasPrefix(text, "{") {
+		return "", true
+	}
 	const tailBytes = 1 << 10 // Most clients write their own fields last.
 	key := name + `"`
 	start := max(0, len(text)-tailBytes)
@@ -51,7 +54,7 @@ func SeekTopLevelField(text, name string) (rest string, isAbsent bool) {
 		start = 0
 	}
 	gap, after, isMentioned := strings.Cut(text[start:], key)
-	// A search is fast if its first byte is rare, and few bodies are full of both zeros and backslashes.
+	// The search for \u00 is slow in a chat, which is full of backslashes. The one for "00" usually spares it.
 	mayBeEscaped := !isMentioned && strings.Contains(text, "00") && strings.Contains(text, `\u00`)
 	if !isMentioned && !mayBeEscaped {
 		return "", true
