@@ -6,8 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package docs
 
 import (
+	"os"
 	"path"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -31,6 +34,36 @@ func TestIndexAgreesWithTheTableOfMaturity(t *testing.T) {
 		want := strings.TrimPrefix(marks[page], "stable")
 		if got != want && (got == "alpha" || want != "") {
 			t.Errorf("the index marks %s as %q, want %q", page, got, want)
+		}
+	}
+}
+
+func TestLayoutAssignsEachFolderToAPart(t *testing.T) {
+	parts := regexp.MustCompile(`(?m)^\| The (logger|inference table|CLI) \|(.*)\|(.*)\|$`).
+		FindAllStringSubmatch(readFile(t, "README.md"), -1)
+	if len(parts) != 3 {
+		t.Fatalf("got the parts %q, want 3", parts)
+	}
+	for column, parent := range map[int]string{2: "cmd", 3: "pkg"} {
+		var got, want []string
+		for _, part := range parts {
+			folders := strings.Fields(strings.NewReplacer("`", "", ",", "").Replace(part[column]))
+			got = append(got, folders...)
+			pattern := "./" + parent + "/{" + strings.Join(slices.Sorted(slices.Values(folders)), ",") + "}/..."
+			if part[1] == "logger" && !strings.Contains(readFile(t, "CONTRIBUTING.md"), pattern) {
+				t.Errorf("CONTRIBUTING.md does not test %s", pattern)
+			}
+		}
+		entries, err := os.ReadDir(filepath.Join(repositoryRoot, parent))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, entry := range entries {
+			want = append(want, entry.Name())
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			t.Errorf("the README has the folders %q of %s, want %q", got, parent, want)
 		}
 	}
 }
