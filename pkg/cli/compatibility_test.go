@@ -11,15 +11,16 @@ import (
 )
 
 // TestTableOfFirstReleaseIsRead holds the promise of docs/reference/stability.md, so never write its table again. That
-// has a flushed file, a merged file, an erasure and a score.
+// has a flushed file, a merged file of two days, an erasure and a score.
 func TestTableOfFirstReleaseIsRead(t *testing.T) {
 	const dir = "testdata/tables/v0.1.0"
 
 	tests := map[string]string{
-		"find parcel --where team=risk": "Where is order 1003?",
-		"find --where id=chatcmpl-1001": "Parcel 1001 is on its way.",
-		"find --where score.helpful<1":  "Where is order 1004?",
-		"usage --by team --output csv":  "\nsupport,2,0,",
+		"find parcel --where team=risk":   "Where is order 1003?",
+		"find --where id=chatcmpl-1001":   "Parcel 1001 is on its way.",
+		"find --where score.helpful<1":    "Where is order 1004?",
+		"usage --by team --output csv":    "\nsupport,2,0,",
+		"usage --by feature --output csv": "\ntracking,3,0,",
 	}
 	for commandLine, want := range tests {
 		var output strings.Builder
