@@ -64,8 +64,7 @@ var noCredentials = []string{}
 var traitsByProtocol = func() map[Protocol]*traits {
 	all := map[Protocol]*traits{}
 	for _, p := range append([]protocol{generic{}}, protocols...) {
-		described := p.describe()
-		all[p.name()] = &described
+		all[p.name()] = new(p.describe())
 	}
 	return all
 }()

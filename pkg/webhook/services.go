@@ -330,8 +330,6 @@ func decodeService(data []byte, defaultNamespace string) (*servingv1.Service, er
 	if err := json.Unmarshal(data, service); err != nil {
 		return nil, err
 	}
-	if service.Namespace == "" {
-		service.Namespace = defaultNamespace
-	}
+	service.Namespace = cmp.Or(service.Namespace, defaultNamespace)
 	return service, nil
 }

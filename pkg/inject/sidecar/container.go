@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/url"
@@ -56,9 +57,7 @@ func ServingContainer(containers []corev1.Container) (model *corev1.Container, p
 	case len(containers) == 1:
 		model = &containers[0]
 	}
-	if port.ContainerPort == 0 {
-		port.ContainerPort = v1beta1.DefaultPort
-	}
+	port.ContainerPort = cmp.Or(port.ContainerPort, v1beta1.DefaultPort)
 	return model, port
 }
 

@@ -62,12 +62,7 @@ func newPhrase(text string) (phrase, error) {
 }
 
 func (p phrase) occursIn(text string) bool {
-	for _, automaton := range p {
-		if automaton.occursIn(text) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p, func(automaton *phraseAutomaton) bool { return automaton.occursIn(text) })
 }
 
 // stateSet has a bit for each state of a phraseAutomaton.

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package v1beta1
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -49,9 +50,7 @@ func (s *LoggerSpec) SetDefaults(ctx context.Context) {
 	if s.Delivery != nil {
 		s.Delivery.DeadLetterSink.SetDefaults(ctx)
 	}
-	if s.Mode == "" {
-		s.Mode = agentconfig.ModeAll
-	}
+	s.Mode = cmp.Or(s.Mode, agentconfig.ModeAll)
 }
 
 // setDefaultContainerNames gives each unnamed container the first unused name of DefaultContainerName,

@@ -8,6 +8,7 @@ package frames
 
 import (
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -212,12 +213,9 @@ func (s *Splitter) deliverLine(line string, state State) {
 
 // isFieldNamePrefix reports whether text is the beginning of the name of a field in server-sent events.
 func isFieldNamePrefix(text string) bool {
-	for _, name := range [...]string{"data", "event", "error", "id", "retry"} {
-		if strings.HasPrefix(name, text) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc([]string{"data", "event", "error", "id", "retry"}, func(name string) bool {
+		return strings.HasPrefix(name, text)
+	})
 }
 
 // MemoryBytes returns the size of the buffers for the current frame.

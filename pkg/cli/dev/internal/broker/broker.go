@@ -10,6 +10,7 @@ package broker
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -253,12 +254,9 @@ func (b *Broker) accept(path string, event cloudevents.Event) int {
 // isBackloggedLocked reports whether any Trigger of a Broker is too far behind. It ignores filters, because an event
 // that does not match a Trigger can still cause a reply that does.
 func (b *Broker) isBackloggedLocked(path string) bool {
-	for _, queue := range b.queues {
-		if queue.BrokerPath == path && len(queue.events) >= backpressureThreshold {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(b.queues, func(queue *triggerQueue) bool {
+		return queue.BrokerPath == path && len(queue.events) >= backpressureThreshold
+	})
 }
 
 // enqueueLocked adds an event to the queue of every matching Trigger, and returns the HTTP status for its sender.

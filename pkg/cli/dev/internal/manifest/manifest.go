@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package manifest
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 
@@ -59,9 +60,7 @@ func Read(paths []string) (*Manifests, error) {
 
 	var manifests Manifests
 	for _, obj := range objects {
-		if obj.Metadata.Namespace == "" {
-			obj.Metadata.Namespace = "default"
-		}
+		obj.Metadata.Namespace = cmp.Or(obj.Metadata.Namespace, "default")
 		switch obj.APIVersion + " " + obj.Kind {
 		case "serving.kubeflow.org/v1beta1 InferenceService":
 			errs = append(errs, manifests.addInferenceService(obj))
