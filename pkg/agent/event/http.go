@@ -75,10 +75,6 @@ func WithStructuredMode(ctx context.Context) context.Context {
 	return context.WithValue(ctx, structuredModeKey{}, true)
 }
 
-func isPrintableASCII(c byte) bool {
-	return c >= ' ' && c <= '~'
-}
-
 // HTTPMessage is an event encoded as an HTTP/1.1 message. It references the event's data, which must not be modified
 // or reused while the message is in use.
 type HTTPMessage struct {
@@ -231,7 +227,7 @@ func (w *binaryWriter) SetData(data io.Reader) error {
 // logger do not decode values.
 func escapeUnprintable(value string) string {
 	start := 0
-	for start < len(value) && isPrintableASCII(value[start]) {
+	for start < len(value) && metadata.IsPrintableASCII(value[start]) {
 		start++
 	}
 	if start == len(value) {
@@ -240,7 +236,7 @@ func escapeUnprintable(value string) string {
 
 	escaped := []byte(value[:start])
 	for _, c := range []byte(value[start:]) {
-		if isPrintableASCII(c) {
+		if metadata.IsPrintableASCII(c) {
 			escaped = append(escaped, c)
 		} else {
 			escaped = fmt.Appendf(escaped, "%%%02X", c)

@@ -18,14 +18,15 @@ import (
 // and neither starts nor ends with a space, which HTTP strips.
 func IsHeaderSafe(value string) bool {
 	for i := range len(value) {
-		if !isPrintableASCII(value[i]) {
+		if !IsPrintableASCII(value[i]) {
 			return false
 		}
 	}
 	return !strings.HasPrefix(value, " ") && !strings.HasSuffix(value, " ")
 }
 
-func isPrintableASCII(c byte) bool {
+// IsPrintableASCII reports whether c is a space or a visible ASCII character.
+func IsPrintableASCII(c byte) bool {
 	return c >= ' ' && c <= '~'
 }
 

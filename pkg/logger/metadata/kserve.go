@@ -18,7 +18,7 @@ import (
 func KServeSize(name, value string) int {
 	escapeBytes := 0
 	for i := range len(value) {
-		if !isPrintableASCII(value[i]) {
+		if !IsPrintableASCII(value[i]) {
 			escapeBytes += len("XX")
 		}
 	}

@@ -22,7 +22,6 @@ import (
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	inferenceservicereconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/serving/v1beta1/inferenceservice"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
@@ -38,8 +37,6 @@ type Reconciler struct {
 	SettingsBuilder *settingsserver.Builder
 	RevisionCache   *revisioncache.Cache
 }
-
-var _ inferenceservicereconciler.Interface = (*Reconciler)(nil)
 
 // ReconcileKind implements the generated reconciler interface. A failure in one component does not block the others.
 func (r *Reconciler) ReconcileKind(ctx context.Context, isvc *v1beta1.InferenceService) pkgreconciler.Event {

@@ -37,8 +37,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
-	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
@@ -60,8 +58,6 @@ type Reconciler struct {
 type NamespacedReconciler struct {
 	*Reconciler
 }
-
-var _ loggerbindingreconciler.Interface = (*NamespacedReconciler)(nil)
 
 // ReconcileKind implements the generated reconciler interface.
 func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.LoggerBinding) pkgreconciler.Event {
@@ -95,8 +91,6 @@ func (r *Reconciler) describeSelectionProblem(b *v1alpha1.LoggerBinding, service
 type ClusterReconciler struct {
 	*Reconciler
 }
-
-var _ clusterbindingreconciler.Interface = (*ClusterReconciler)(nil)
 
 // ReconcileKind implements the generated reconciler interface.
 func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.ClusterLoggerBinding) pkgreconciler.Event {

@@ -89,11 +89,11 @@ func NewName(tenant Tenant, times table.TimeRange, segment uuid.UUID) Name {
 		times:      table.TimeRange{Min: truncate(times.Min, second), Max: truncate(times.Max, second) + second - 1},
 		segment:    segment,
 		numFlushes: 1,
-		namespace:  namespaceSlug(tenant.Namespace),
+		namespace:  slugOr(tenant.Namespace, noNamespace),
 	}
 	if tenant.TeamBy != "" {
 		name.teamBy = slug(tenant.TeamBy)
-		name.team = teamSlug(tenant.Team)
+		name.team = slugOr(tenant.Team, noTeam)
 	}
 	return name.withText()
 }
@@ -288,7 +288,7 @@ func (n Name) CatalogTable() string {
 
 // TeamTable returns the [Name.CatalogTable] of a team's new blocks.
 func TeamTable(team string) string {
-	return strings.ReplaceAll(teamSlug(team), "-", "_")
+	return strings.ReplaceAll(slugOr(team, noTeam), "-", "_")
 }
 
 // MayMatch returns false if the name proves that no row of the file matches.
@@ -350,13 +350,13 @@ func (n Name) IsOfOtherTeam(filter table.Filter, teamBy string) bool {
 }
 
 func (n Name) hasNamespace(namespace string) bool {
-	return n.namespace == namespaceSlug(namespace)
+	return n.namespace == slugOr(namespace, noNamespace)
 }
 
 // mayHaveAttribute returns false if the name proves that no row has this value of an attribute. A name records only the
 // attribute that was --team-by when the block was written.
 func (n Name) mayHaveAttribute(attribute, value string) bool {
-	return n.teamBy == "" || n.teamBy != slug(attribute) || n.team == teamSlug(value)
+	return n.teamBy == "" || n.teamBy != slug(attribute) || n.team == slugOr(value, noTeam)
 }
 
 // truncate rounds a time down to a multiple of unit.

@@ -24,18 +24,11 @@ var (
 	hashedPattern   = regexp.MustCompile(`(^|-)[0-9a-f]{16}$`)
 )
 
-func namespaceSlug(namespace string) string {
-	if namespace == "" {
-		return noNamespace
+func slugOr(value, ifEmpty string) string {
+	if value == "" {
+		return ifEmpty
 	}
-	return slug(namespace)
-}
-
-func teamSlug(team string) string {
-	if team == "" {
-		return noTeam
-	}
-	return slug(team)
+	return slug(value)
 }
 
 // slug turns any string into at most 63 lower-case letters, digits and inner dashes. A Kubernetes name usually stays as

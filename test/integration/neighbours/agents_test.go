@@ -111,7 +111,7 @@ func recordRequests(t *testing.T, model http.Handler, recording io.Writer) http.
 		if r.URL.Path == chatPath {
 			body, err := io.ReadAll(r.Body)
 			if err == nil {
-				request := shopmodel.RecordedRequest{Traceparent: r.Header.Get("Traceparent"), Body: body}
+				request := agenttest.RecordedRequest{Traceparent: r.Header.Get("Traceparent"), Body: body}
 				err = json.NewEncoder(recording).Encode(request)
 			}
 			if err != nil {

@@ -110,7 +110,7 @@ func recordChats(t *testing.T) *devSession {
 		t.Fatal(err)
 	}
 	for line := range bytes.Lines(recording) {
-		var request shopmodel.RecordedRequest
+		var request agenttest.RecordedRequest
 		if err := json.Unmarshal(line, &request); err != nil {
 			t.Fatal(err)
 		}

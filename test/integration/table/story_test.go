@@ -250,7 +250,7 @@ func startDev(t *testing.T, modelFlag string) *devProcess {
 	return dev
 }
 
-// sendRecording sends the requests in a file of shopmodel.RecordedRequest, and waits until the table has all responses.
+// sendRecording sends the requests in a file of agenttest.RecordedRequest, and waits until the table has all responses.
 func (d *devProcess) sendRecording(path string) {
 	d.t.Helper()
 	recording, err := os.ReadFile(path)
@@ -259,7 +259,7 @@ func (d *devProcess) sendRecording(path string) {
 	}
 	count := 0
 	for line := range bytes.Lines(recording) {
-		var recorded shopmodel.RecordedRequest
+		var recorded agenttest.RecordedRequest
 		if err := json.Unmarshal(line, &recorded); err != nil {
 			d.t.Fatal(err)
 		}
@@ -277,7 +277,7 @@ func (d *devProcess) sendRecording(path string) {
 	})
 }
 
-func (d *devProcess) send(recorded shopmodel.RecordedRequest) {
+func (d *devProcess) send(recorded agenttest.RecordedRequest) {
 	d.t.Helper()
 	body := bytes.NewReader(recorded.Body)
 	req, err := http.NewRequestWithContext(d.t.Context(), http.MethodPost, d.agentURL+chatPath, body)

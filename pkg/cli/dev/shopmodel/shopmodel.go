@@ -144,9 +144,3 @@ func callTools(order, reasoning string, functions ...function) Message {
 	}
 	return m
 }
-
-// RecordedRequest is a chat request of a real agent framework. It is one line of a recording.
-type RecordedRequest struct {
-	Traceparent string          `json:"traceparent"`
-	Body        json.RawMessage `json:"body"`
-}
