@@ -43,7 +43,7 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 	r := &rowExport{
 		reader:          rows.Reader{FeatureNames: options.FeatureNames},
 		spill:           spill,
-		schema:          newSchema(),
+		schema:          &schema{ids: make(map[columnKey]int), features: make(map[origin][]bool)},
 		featureProblems: make(map[rows.Problem]int),
 		outputProblems:  make(map[rows.Problem]int),
 		namesProblems:   make(map[rows.Problem]int),

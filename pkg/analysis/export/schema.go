@@ -121,10 +121,6 @@ type schema struct {
 	takenNames map[string]bool
 }
 
-func newSchema() *schema {
-	return &schema{ids: make(map[columnKey]int), features: make(map[origin][]bool)}
-}
-
 // addFrame counts the values of a frame, and appends the IDs of its columns to ids.
 func (s *schema) addFrame(ids []int, role role, frame *rows.Frame, rowCount int) ([]int, error) {
 	for i, name := range frame.Names {

@@ -33,6 +33,7 @@ import (
 	"github.com/apache/iceberg-go"
 	icebergio "github.com/apache/iceberg-go/io"
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
@@ -123,7 +124,7 @@ func Open(_ context.Context, address string, fallback objstore.Storage, logger *
 	endpoint.RawQuery = ""
 	properties["uri"] = endpoint.String()
 
-	client := newRESTClient(properties)
+	client := &restClient{properties: properties, connecting: semaphore.NewWeighted(1)}
 	return New(Options{Catalog: client, Namespace: strings.Split(namespace, "."), Fallback: fallback, Logger: logger}), nil
 }
 

@@ -43,10 +43,6 @@ type restClient struct {
 
 type session struct{ Catalog }
 
-func newRESTClient(properties iceberg.Properties) *restClient {
-	return &restClient{properties: properties, connecting: semaphore.NewWeighted(1)}
-}
-
 func (c *restClient) connect(ctx context.Context) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
-	"crypto/rand"
 	"net/http"
 	"regexp"
 	"slices"
@@ -44,10 +43,6 @@ type loopDetector struct {
 	token string
 	// detectedAt is when a request last carried this agent's own token, which proves a loop. It is nil before that.
 	detectedAt atomic.Pointer[time.Time]
-}
-
-func newLoopDetector() *loopDetector {
-	return &loopDetector{token: rand.Text()[:tokenLength]}
 }
 
 // observe checks a request that is itself a CloudEvent for a loop. It returns the request's list of agent tokens with

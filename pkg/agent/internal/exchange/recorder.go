@@ -10,6 +10,7 @@ package exchange
 
 import (
 	"context"
+	"crypto/rand"
 	"maps"
 	"net/http"
 	"sync"
@@ -99,7 +100,7 @@ func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *
 		limiter:       limiter,
 		now:           now,
 		jobs:          make(chan *eventJob, queueSize),
-		loops:         newLoopDetector(),
+		loops:         &loopDetector{token: rand.Text()[:tokenLength]},
 		inFlight:      make(map[*exchange]struct{}),
 		connections:   make(map[*connection]struct{}),
 		omittedCounts: make(map[string]uint64),

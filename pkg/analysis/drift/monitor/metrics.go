@@ -84,10 +84,6 @@ type serviceResults struct {
 	models map[string]int
 }
 
-func newRound(startedAt time.Time) *round {
-	return &round{startedAt: startedAt, services: make(map[serviceLabels]*serviceResults)}
-}
-
 // add records the check of one model. With an error, result may be nil.
 func (r *round) add(service drift.Service, result *drift.Result, err error) {
 	labels := serviceLabels{namespace: service.Namespace, service: service.Name}

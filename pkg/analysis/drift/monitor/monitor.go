@@ -138,7 +138,7 @@ func (m *Monitor) checkAll(ctx context.Context, pause func(worked time.Duration)
 	today := drift.Today(startedAt.Add(-m.options.Lag).UTC())
 	m.updateOutbox(func() { m.outbox.startDay(today.Since) })
 
-	results := newRound(startedAt)
+	results := &round{startedAt: startedAt, services: make(map[serviceLabels]*serviceResults)}
 	list := new(drift.ServiceList)
 	err := m.guard(ctx, func(ctx context.Context) error {
 		found, err := m.detector.Services(ctx, today.Restrict(table.Filter{}))
