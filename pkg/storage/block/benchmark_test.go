@@ -73,7 +73,7 @@ func BenchmarkBlock(b *testing.B) {
 
 	b.Run("open", func(b *testing.B) {
 		for b.Loop() {
-			_, err := OpenReader(b.Context(), testFile, &memoryReader{content: content})
+			_, err := openReader(b.Context(), testFile, &memoryReader{content: content})
 			check(b, err)
 		}
 	})

@@ -80,19 +80,9 @@ func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object, l
 	if err != nil {
 		return nil, bucketError(bucket.Path(object), err)
 	}
-	return open(ctx, object.Name, bucket.Path(object), reader, lookups)
-}
-
-// OpenReader is like [Open] for a file that is already open. name is used in errors. The block takes over the reader,
-// which is closed if there is an error.
-func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Block, error) {
-	return open(ctx, name, name, reader, nil)
-}
-
-func open(ctx context.Context, name, path string, reader objstore.Reader, lookups []rowset.Lookup) (*Block, error) {
-	b := &Block{name: name, path: path, reader: reader, size: reader.Size()}
+	b := &Block{name: object.Name, path: bucket.Path(object), reader: reader, size: reader.Size()}
 	src := &source{ctx: ctx, block: b}
-	err := src.decode(func() error { return b.readTail(src) })
+	err = src.decode(func() error { return b.readTail(src) })
 	if err == nil && slices.ContainsFunc(lookups, func(l rowset.Lookup) bool { return indexRulesOut(src, l) }) {
 		err = ErrRuledOut
 	}

@@ -48,7 +48,7 @@ type olderRow struct {
 
 // readEverything opens a file and reads all that it has.
 func readEverything(ctx context.Context, reader *memoryReader) error {
-	b, err := OpenReader(ctx, testFile, reader)
+	b, err := openReader(ctx, testFile, reader)
 	if err != nil {
 		return err
 	}
@@ -249,7 +249,7 @@ func TestErrorsOfTheBucket(t *testing.T) {
 	}
 	for cause, wantUnreadable := range blamesFile {
 		failure := fmt.Errorf("get object: %w", cause)
-		_, openErr := OpenReader(t.Context(), testFile, &memoryReader{content: content, err: failure})
+		_, openErr := openReader(t.Context(), testFile, &memoryReader{content: content, err: failure})
 
 		b, reader := openBytes(t, content)
 		reader.err = failure

@@ -7,6 +7,7 @@ package block
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -16,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
@@ -78,10 +81,14 @@ func writeRows(t testing.TB, set rowset.RowSet) []byte {
 	return file.Bytes()
 }
 
+func openReader(ctx context.Context, name string, reader objstore.Reader, lookups ...rowset.Lookup) (*Block, error) {
+	return Open(ctx, objstoretest.ReaderBucket{Reader: reader}, objstore.Object{Name: name}, lookups...)
+}
+
 func openBytes(t testing.TB, content []byte) (*Block, *memoryReader) {
 	t.Helper()
 	reader := &memoryReader{content: content}
-	b, err := OpenReader(t.Context(), testFile, reader)
+	b, err := openReader(t.Context(), testFile, reader)
 	check(t, err)
 	t.Cleanup(func() { check(t, b.Close()) })
 	return b, reader

@@ -50,7 +50,7 @@ func findCandidates(t *testing.T, b *Block, lookup rowset.Lookup) rowset.Selecti
 func isRuledOut(t *testing.T, content []byte, lookups ...rowset.Lookup) (bool, int64) {
 	t.Helper()
 	reader := &memoryReader{content: content}
-	_, err := open(t.Context(), testFile, testFile, reader, lookups)
+	_, err := openReader(t.Context(), testFile, reader, lookups...)
 	if !errors.Is(err, ErrRuledOut) {
 		check(t, err)
 	}

@@ -35,7 +35,7 @@ func segmentName(t *testing.T, namespace string, numbers ...int) Name {
 
 func openNamed(t *testing.T, name Name, reader objstore.Reader) *Block {
 	t.Helper()
-	b, err := OpenReader(t.Context(), name.String(), reader)
+	b, err := openReader(t.Context(), name.String(), reader)
 	check(t, err)
 	t.Cleanup(func() { check(t, b.Close()) })
 	return b

@@ -34,6 +34,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
@@ -251,7 +252,8 @@ func (k *killTest) countInVersions() map[string]int {
 			continue
 		}
 		k.hasMerged = k.hasMerged || name.Kind() == block.KindMerged
-		opened, err := block.OpenReader(k.t.Context(), key, memoryFile{bytes.NewReader(content)})
+		version := objstoretest.ReaderBucket{Reader: memoryFile{bytes.NewReader(content)}}
+		opened, err := block.Open(k.t.Context(), version, objstore.Object{Name: key})
 		must(k.t, err)
 		rows, err := opened.Read(k.t.Context(), rowset.AllRows(opened), table.AllColumns)
 		must(k.t, errors.Join(err, opened.Close()))

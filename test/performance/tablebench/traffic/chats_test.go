@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
@@ -37,7 +39,8 @@ func TestExpiredChatsTakeAFifth(t *testing.T) {
 	if err := block.Write(t.Context(), &whole, rows, rowset.AllRows(rows)); err != nil {
 		t.Fatal(err)
 	}
-	opened, err := block.OpenReader(t.Context(), "chats.parquet", memoryFile{bytes.NewReader(whole.Bytes())})
+	bucket := objstoretest.ReaderBucket{Reader: memoryFile{bytes.NewReader(whole.Bytes())}}
+	opened, err := block.Open(t.Context(), bucket, objstore.Object{Name: "chats.parquet"})
 	if err != nil {
 		t.Fatal(err)
 	}
