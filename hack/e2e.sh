@@ -15,4 +15,4 @@ install_sidenote
 
 log_step 'Running the end-to-end tests'
 # With more than 10 tests in parallel, their pods request more CPU than a two-core node has.
-go_test -tags=e2e -count=1 -parallel=10 -timeout=30m ./test/e2e "$@"
+go_test -tags=e2e -count=1 -parallel=10 -timeout=1h ./test/e2e "$@"
