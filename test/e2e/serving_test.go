@@ -145,20 +145,18 @@ spec: {broker: default, subscriber: {ref: {apiVersion: v1, kind: Service, name: 
 	ns.createBroker()
 	model.predictUntilReceived("all")
 
-	requestIDs := stopLoad()
-	ns.waitFor("both events of each request", func() error {
-		received := make(map[string]bool)
-		for _, event := range ns.receivedEvents("all") {
-			received[event.Attribute("requestid")+" "+event.Kind()] = true
+	// The events are counted at the sidecar, because a new Broker accepts and drops events until its Trigger delivers.
+	minEvents := 2 * uint64(len(stopLoad()))
+	ns.waitFor("the Broker to accept every event", func() error {
+		status, err := model.agentStatus()
+		if err != nil {
+			return err
 		}
-		for i, id := range requestIDs {
-			if !received[id+" request"] || !received[id+" response"] {
-				return fmt.Errorf("request %d of %d lacks an event", i+1, len(requestIDs))
-			}
+		if events := status.Events; events.Numbered < minEvents || events.Sent != events.Numbered {
+			return fmt.Errorf("got %+v, want at least %d events, all of them sent", events, minEvents)
 		}
 		return nil
 	})
-	t.Logf("all %d requests have arrived", len(requestIDs))
 	ns.waitFor("LoggerReady=True", func() error {
 		return checkCondition(model.getObject(), "LoggerReady", "True")
 	})
