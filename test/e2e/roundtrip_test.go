@@ -33,7 +33,7 @@ const (
 func TestEventContractRoundTrip(t *testing.T) {
 	t.Parallel()
 	// This Broker passes events to its channel in binary mode, and filters them afterwards.
-	conformance.RoundTrip{Rounds: 4, Deploy: deployWithTriggers, TrimsSpaces: true}.Run(t)
+	conformance.RoundTrip{Rounds: 4, Deploy: deployWithTriggers, TrimsSpaces: true, Chunked: true}.Run(t)
 }
 
 // deployWithTriggers creates a namespace with a model, a Broker and Triggers.
@@ -60,8 +60,7 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 		sources = append(sources, fmt.Sprintf("{attribute: %s, field: %s}", attribute, field))
 	}
 	const predictor = "minReplicas: 1, logger: {metadataAnnotations: ['example.com/*'], metadata: [%s]}"
-	// Without this annotation, Knative's activator can abort a response that begins as soon as the request has ended.
-	annotations := map[string]string{"features.knative.dev/http-full-duplex": "Enabled"}
+	annotations := make(map[string]string)
 	for name, value := range deployment.Annotations {
 		annotations["example.com/"+name] = value
 	}
