@@ -139,9 +139,9 @@ func TestEnvoy(t *testing.T) {
 			t.Fatalf("got the results %+v, want a failure", results)
 		}
 		failure := results[first]
-		namesPolicy := strings.Contains(failure.Remedy, "AuthorizationPolicy")
+		namesPolicy := strings.Contains(failure.Remedy, "AuthorizationPolicies")
 		if !strings.Contains(failure.Message, "403") || !namesPolicy || strings.Contains(failure.Remedy, "--sender") {
-			t.Errorf("got %q with the remedy %q, want a 403 and an AuthorizationPolicy as its only cause",
+			t.Errorf("got %q with the remedy %q, want a 403, and a remedy with AuthorizationPolicies and without --sender",
 				failure.Message, failure.Remedy)
 		}
 	})
