@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -395,6 +396,46 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 	got = runTableCommand("replay", "--from", dir, "--to", model.URL)
 	if want := "--to-same-model"; !strings.Contains(got, want) {
 		t.Errorf("replay: got %q, want it to contain %q", got, want)
+	}
+}
+
+func TestFailedFlushIsAnErrorOnlyForASavedTable(t *testing.T) {
+	for name, isSaved := range map[string]bool{"temporary": false, "saved": true} {
+		t.Run(name, func(t *testing.T) {
+			root := t.TempDir()
+			t.Setenv("TMPDIR", root)
+			model := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+			defer model.Close()
+			output := new(agenttest.SyncBuffer)
+			options := dev.Options{Targets: []string{model.URL}, Stdout: output, Stderr: output}
+			if isSaved {
+				options.SaveDir = filepath.Join(root, "sidenote-saved")
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			result := make(chan error, 1)
+			go func() { result <- dev.Run(ctx, options) }()
+			postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/m:predict", `{"instances":[1]}`)
+			waitForMatch(t, output, exchangePattern)
+
+			// A file in place of the rows' directory fails the flush.
+			dirs, _ := filepath.Glob(filepath.Join(root, "sidenote-*"))
+			if len(dirs) != 1 {
+				t.Fatalf("got the directories %q, want one", dirs)
+			}
+			rowsDir := filepath.Join(dirs[0], "requests")
+			if err := errors.Join(os.RemoveAll(rowsDir), os.WriteFile(rowsDir, nil, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			cancel()
+
+			if err := <-result; (err != nil) != isSaved {
+				t.Errorf("got error %v, want one only for a saved table", err)
+			}
+			if _, err := os.Stat(dirs[0]); (err == nil) != isSaved {
+				t.Errorf("got error %v for the directory, want only a saved one to remain", err)
+			}
+		})
 	}
 }
 

@@ -97,15 +97,16 @@ func openTable(options Options, eventSink sink.Sink) (*localTable, error) {
 func (t *localTable) close(ctx context.Context) error {
 	waitWhileProgressing(ctx, func() uint64 { return t.SpanStats().Pending() })
 
-	errs := []error{t.Close()}
+	err := t.Close()
+	if t.temporary {
+		// The rows are deleted, so a flush that failed or timed out has lost nothing.
+		err = os.RemoveAll(t.dir)
+	}
 	if spans := t.SpanStats(); spans.Exported < spans.Total {
 		lost := strutil.Count(spans.Total-spans.Exported, "span")
-		errs = append(errs, fmt.Errorf("failed to export %s to the OTLP endpoint", lost))
+		err = errors.Join(err, fmt.Errorf("failed to export %s to the OTLP endpoint", lost))
 	}
-	if t.temporary {
-		errs = append(errs, os.RemoveAll(t.dir))
-	}
-	return errors.Join(errs...)
+	return err
 }
 
 // waitWhileProgressing blocks until the pending count is zero or has not changed for stallTimeout, or until ctx is
