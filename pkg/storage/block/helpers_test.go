@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
@@ -81,8 +80,22 @@ func writeRows(t testing.TB, set rowset.RowSet) []byte {
 	return file.Bytes()
 }
 
+// readerBucket is a bucket in which every object has the content of reader. It implements only Open and Path.
+type readerBucket struct {
+	objstore.Bucket
+	reader objstore.Reader
+}
+
+func (b readerBucket) Open(context.Context, objstore.Object) (objstore.Reader, error) {
+	return b.reader, nil
+}
+
+func (readerBucket) Path(object objstore.Object) string {
+	return object.Name
+}
+
 func openReader(ctx context.Context, name string, reader objstore.Reader, lookups ...rowset.Lookup) (*Block, error) {
-	return Open(ctx, objstoretest.ReaderBucket{Reader: reader}, objstore.Object{Name: name}, lookups...)
+	return Open(ctx, readerBucket{reader: reader}, objstore.Object{Name: name}, lookups...)
 }
 
 func openBytes(t testing.TB, content []byte) (*Block, *memoryReader) {

@@ -7,7 +7,6 @@ package cloudbucket_test
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -252,8 +251,10 @@ func (k *killTest) countInVersions() map[string]int {
 			continue
 		}
 		k.hasMerged = k.hasMerged || name.Kind() == block.KindMerged
-		version := objstoretest.ReaderBucket{Reader: memoryFile{bytes.NewReader(content)}}
-		opened, err := block.Open(k.t.Context(), version, objstore.Object{Name: key})
+		const copyName = "version.parquet"
+		copies := objstore.NewDirectory(k.t.TempDir(), fsync.None{})
+		must(k.t, copies.Create(k.t.Context(), copyName, objstore.WriteBytes(content)))
+		opened, err := block.Open(k.t.Context(), copies, objstoretest.MustFind(k.t, copies, copyName))
 		must(k.t, err)
 		rows, err := opened.Read(k.t.Context(), rowset.AllRows(opened), table.AllColumns)
 		must(k.t, errors.Join(err, opened.Close()))
@@ -268,10 +269,6 @@ func (k *killTest) countInVersions() map[string]int {
 	}
 	return counts
 }
-
-type memoryFile struct{ *bytes.Reader }
-
-func (memoryFile) Close() error { return nil }
 
 // checkFinalBucket lets a last table finish what the others have begun. No row then has a second copy in any version.
 func (k *killTest) checkFinalBucket() {

@@ -6,29 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package objstoretest
 
 import (
-	"context"
 	"errors"
 	"io"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
-
-// ReaderBucket is a bucket in which every object has the content of Reader. It implements only Open and Path.
-type ReaderBucket struct {
-	objstore.Bucket
-	Reader objstore.Reader
-}
-
-// Open implements objstore.Bucket.
-func (b ReaderBucket) Open(context.Context, objstore.Object) (objstore.Reader, error) {
-	return b.Reader, nil
-}
-
-// Path implements objstore.Bucket.
-func (ReaderBucket) Path(object objstore.Object) string {
-	return object.Name
-}
 
 // MustFind returns the current version of a name, and fails the test if there is none.
 func MustFind(t testing.TB, bucket objstore.Bucket, name string) objstore.Object {

@@ -12,18 +12,11 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
-
-type memoryFile struct {
-	*bytes.Reader
-}
-
-func (memoryFile) Close() error {
-	return nil
-}
 
 // The reference says what the body retention leaves of a file with these chats.
 func TestExpiredChatsTakeAFifth(t *testing.T) {
@@ -39,8 +32,12 @@ func TestExpiredChatsTakeAFifth(t *testing.T) {
 	if err := block.Write(t.Context(), &whole, rows, rowset.AllRows(rows)); err != nil {
 		t.Fatal(err)
 	}
-	bucket := objstoretest.ReaderBucket{Reader: memoryFile{bytes.NewReader(whole.Bytes())}}
-	opened, err := block.Open(t.Context(), bucket, objstore.Object{Name: "chats.parquet"})
+	const name = "chats.parquet"
+	bucket := objstore.NewDirectory(t.TempDir(), fsync.None{})
+	if err := bucket.Create(t.Context(), name, objstore.WriteBytes(whole.Bytes())); err != nil {
+		t.Fatal(err)
+	}
+	opened, err := block.Open(t.Context(), bucket, objstoretest.MustFind(t, bucket, name))
 	if err != nil {
 		t.Fatal(err)
 	}
