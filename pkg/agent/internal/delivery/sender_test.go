@@ -292,6 +292,29 @@ func TestQueuedEventsGoToReconfiguredSink(t *testing.T) {
 	}
 }
 
+// Knative Eventing 1.23 publishes a new Broker's address before it subscribes the Triggers. The attempts that have
+// just started must neither overtake the delay nor use up a retry.
+func TestBacklogWaitsForNewSink(t *testing.T) {
+	sender := startSender(t, newConfig(agentconfig.Unresolved))
+	sender.enqueueMany(10)
+
+	sink := newFakeSink(t, httptest.NewServer)
+	config := newConfig(sink.URL)
+	config.NewSinkDelay = 500 * time.Millisecond
+	config.Delivery.Retry = new(0)
+	earliest := time.Now().Add(config.NewSinkDelay)
+	sink.setHandler(func(http.ResponseWriter, *http.Request) {
+		if early := time.Until(earliest); early > 0 {
+			t.Errorf("got an event %v before the end of the delay", early)
+		}
+	})
+	sender.Configure(config)
+
+	if stats := sender.drainAndCheckMemory(); stats.Sent != 10 {
+		t.Errorf("got %+v, want 10 sent", stats)
+	}
+}
+
 func TestSpooledEventsSurviveRestart(t *testing.T) {
 	sink := newFakeSink(t, httptest.NewServer)
 	sink.setStatus(http.StatusServiceUnavailable)
