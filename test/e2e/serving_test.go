@@ -138,25 +138,40 @@ spec: {broker: default, subscriber: {ref: {apiVersion: v1, kind: Service, name: 
 	ns.waitFor("LoggerReady=False", func() error {
 		return checkCondition(model.getObject(), "LoggerReady", "False")
 	})
+	// A new Broker drops events until its Trigger is ready. On a busy cluster, that takes longer than the sidecar holds
+	// back its backlog. So the sidecar reaches only DNS and its settings until then.
+	ns.apply(`
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: no-broker}
+spec:
+  podSelector: {}
+  policyTypes: [Egress]
+  egress: [{ports: [{port: 53, protocol: UDP}, {port: 8081}]}]
+`)
 	stopLoad := model.startLoad(1, 500*time.Millisecond)
 	defer stopLoad()
 	model.waitForAgent("an outage of 30 s", func(s admin.Status) bool { return s.Events.FailingSeconds >= 30 })
 
 	ns.createBroker()
+	ns.waitForReady("trigger/all")
+	ns.kubectl("delete", "networkpolicy/no-broker")
 	model.predictUntilReceived("all")
 
-	// The events are counted at the sidecar, because a new Broker accepts and drops events until its Trigger delivers.
-	minEvents := 2 * uint64(len(stopLoad()))
-	ns.waitFor("the Broker to accept every event", func() error {
-		status, err := model.agentStatus()
-		if err != nil {
-			return err
+	requestIDs := stopLoad()
+	ns.waitFor("both events of each request", func() error {
+		received := make(map[string]bool)
+		for _, event := range ns.receivedEvents("all") {
+			received[event.Attribute("requestid")+" "+event.Kind()] = true
 		}
-		if events := status.Events; events.Numbered < minEvents || events.Sent != events.Numbered {
-			return fmt.Errorf("got %+v, want at least %d events, all of them sent", events, minEvents)
+		for i, id := range requestIDs {
+			if !received[id+" request"] || !received[id+" response"] {
+				return fmt.Errorf("request %d of %d lacks an event", i+1, len(requestIDs))
+			}
 		}
 		return nil
 	})
+	t.Logf("all %d requests have arrived", len(requestIDs))
 	ns.waitFor("LoggerReady=True", func() error {
 		return checkCondition(model.getObject(), "LoggerReady", "True")
 	})
