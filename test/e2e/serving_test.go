@@ -138,8 +138,8 @@ spec: {broker: default, subscriber: {ref: {apiVersion: v1, kind: Service, name: 
 	ns.waitFor("LoggerReady=False", func() error {
 		return checkCondition(model.getObject(), "LoggerReady", "False")
 	})
-	// A new Broker drops events until its Trigger is ready. On a busy cluster, that takes longer than the sidecar holds
-	// back its backlog. So the sidecar reaches only DNS and its settings until then.
+	// A new Broker drops events until its Trigger is ready. On a busy cluster, that can take longer than the sidecar
+	// holds back its backlog. So the sidecar reaches only DNS and its settings until then.
 	ns.apply(`
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -159,18 +159,7 @@ spec:
 	model.predictUntilReceived("all")
 
 	requestIDs := stopLoad()
-	ns.waitFor("both events of each request", func() error {
-		received := make(map[string]bool)
-		for _, event := range ns.receivedEvents("all") {
-			received[event.Attribute("requestid")+" "+event.Kind()] = true
-		}
-		for i, id := range requestIDs {
-			if !received[id+" request"] || !received[id+" response"] {
-				return fmt.Errorf("request %d of %d lacks an event", i+1, len(requestIDs))
-			}
-		}
-		return nil
-	})
+	ns.waitForExchanges("all", requestIDs)
 	t.Logf("all %d requests have arrived", len(requestIDs))
 	ns.waitFor("LoggerReady=True", func() error {
 		return checkCondition(model.getObject(), "LoggerReady", "True")
