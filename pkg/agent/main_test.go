@@ -39,12 +39,18 @@ func newHarness(t *testing.T, options ...agenttest.Option) *agenttest.Harness {
 }
 
 func newAgent(args []string, proxyListener, adminListener net.Listener, logs io.Writer) agenttest.Instance {
+	return newPollingAgent(10*time.Millisecond, args, proxyListener, adminListener, logs)
+}
+
+func newPollingAgent(
+	pollInterval time.Duration, args []string, proxyListener, adminListener net.Listener, logs io.Writer,
+) agenttest.Instance {
 	config, configErrs := loggerspec.ParseArguments(args)
 	return agent.New(config, configErrs, agent.Environment{
 		Logger:        newJSONLogger(logs, config.LogLevel),
 		Revision:      agenttest.Revision,
 		Service:       testService,
-		PollInterval:  10 * time.Millisecond,
+		PollInterval:  pollInterval,
 		Listener:      proxyListener,
 		AdminListener: adminListener,
 	})

@@ -9,6 +9,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -520,6 +521,38 @@ func TestUnresolvedSinkIsAnOutage(t *testing.T) {
 
 	if got := len(lateSink.Events()); got != 2*requests {
 		t.Errorf("got %d events and the counts %+v, want %d events", got, h.Status().Events, 2*requests)
+	}
+}
+
+// A new Broker drops events until its Triggers deliver, so the backlog waits one more interval for them.
+func TestBacklogWaitsOnePollIntervalForLateSink(t *testing.T) {
+	const pollInterval = 300 * time.Millisecond
+	server := newFakeSettingsServer(t)
+	server.setSettings("sink: {url: unresolved}")
+	startAgent := agenttest.InProcess(func(args []string, proxy, admin net.Listener, logs io.Writer) agenttest.Instance {
+		return newPollingAgent(pollInterval, args, proxy, admin, logs)
+	})
+	h := agenttest.NewHarness(t, startAgent, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	h.Post("/", `{}`)
+	waitForStatus(t, h, "the agent reports the outage", func(status admin.Status) bool {
+		return status.Sink.LastError.Reason == "noaddress"
+	})
+
+	// The first call, from the poll that reveals the sink's address, fixes the time.
+	addressRevealedAt := sync.OnceValue(time.Now)
+	lateSink := agenttest.NewSink(t, agenttest.WithEventHandler(func(agenttest.Event) {
+		if waited := time.Since(addressRevealedAt()); waited < pollInterval {
+			t.Errorf("got an event %v after the agent learned the address, want at least %v", waited, pollInterval)
+		}
+	}))
+	var revealAddress http.HandlerFunc = func(w http.ResponseWriter, r *http.Request) {
+		addressRevealedAt()
+		writeSettings(w, server.signer.Sign(pollOf(r), `"late"`, []byte("sink: {url: "+lateSink.URL+"}")))
+	}
+	server.impostor.Store(&revealAddress)
+
+	if events := h.WaitIdle().Events; events.Sent != 2 {
+		t.Errorf("got the counts %+v, want 2 sent", events)
 	}
 }
 
