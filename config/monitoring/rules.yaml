@@ -48,6 +48,26 @@ spec:
           The messages of about {{ $value | printf "%.0f" }} WebSockets or gRPC streams of the last 10 minutes were not
           logged one by one (reason: {{ $labels.reason }}). The model is not affected.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteconnectionsunsplit
+    - alert: SidenoteRequestsDelayed
+      # A new counter counts in full, as above.
+      expr: |
+        sum by (namespace, service) (
+            (
+              last_over_time(sidenote_requests_delayed_total[10m])
+                unless
+              present_over_time(sidenote_requests_delayed_total[1h] offset 10m)
+            )
+          or
+            increase(sidenote_requests_delayed_total[10m])
+        ) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: Requests to {{ $labels.namespace }}/{{ $labels.service }} wait in the sidecar.
+        description: >-
+          About {{ $value | printf "%.0f" }} requests of the last 10 minutes waited at the sidecar's request limit,
+          where the model's queue and its metrics do not show them. Raise resources.limits.memory of the logger, or of
+          a hand-written sidecar.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoterequestsdelayed
     - alert: SidenoteSinkFailing
       expr: max by (namespace, service) (sidenote_sink_failing_seconds) > 300
       labels: {severity: warning}

@@ -155,11 +155,13 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		stopServing:    stopServing,
 	}
 
+	maxRequests, limitRemedy := requestLimit(eventCapture.Status().MemoryLimit, maxModelConns)
 	proxyConfig := proxy.Config{
 		Target:        config.Target,
 		WrapTransport: eventCapture.Transport,
-		MaxRequests:   min(requestLimitForMemory(eventCapture.Status().MemoryLimit), maxModelConns),
+		MaxRequests:   maxRequests,
 		MaxConns:      maxClientConns,
+		LimitRemedy:   limitRemedy,
 		IsProbe:       func(r *http.Request) bool { return exchange.IsProbe(r, config.ProbePath) },
 		CheckReady:    agent.CheckReady,
 		// An injected sidecar must not expose a model server that listens only on loopback.
@@ -175,15 +177,20 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 	return agent
 }
 
-// requestLimitForMemory returns how many in-flight requests fit within GOMEMLIMIT after subtracting the memory for
-// events.
-func requestLimitForMemory(eventMemoryBytes int64) int {
+// requestLimit returns how many requests may be in flight, and what an operator can do if that is too few. The
+// requests must fit within GOMEMLIMIT beside the memory for events, and each needs a connection to the model server.
+func requestLimit(eventMemoryBytes int64, maxModelConns int) (limit int, remedy string) {
 	runtimeLimit := debug.SetMemoryLimit(-1) // A negative value reads the limit without changing it.
-	if runtimeLimit == math.MaxInt64 {
-		return maxRequestLimit
+	limitForMemory := max((runtimeLimit-eventMemoryBytes-baselineBytes)/bytesPerRequest, minRequestLimit)
+	limit = int(min(limitForMemory, maxRequestLimit))
+	switch {
+	case maxModelConns < limit:
+		return maxModelConns, "raise the container's open file limit"
+	case limit == maxRequestLimit:
+		return limit, "add replicas of the model"
+	default:
+		return limit, "raise resources.limits.memory of the logger, or of a hand-written sidecar"
 	}
-	requests := (runtimeLimit - eventMemoryBytes - baselineBytes) / bytesPerRequest
-	return int(min(max(requests, minRequestLimit), maxRequestLimit))
 }
 
 // Run runs the agent until it has shut down. Drain starts a graceful shutdown. Canceling ctx aborts in-flight requests
@@ -334,6 +341,7 @@ func (a *Agent) Status() admin.Status {
 	status.Model = a.config.Target.Host
 	status.OpenRequests = int64(openRequests)
 	status.RequestLimit = int64(a.proxy.MaxInFlight())
+	status.DelayedRequests = a.proxy.DelayedRequests()
 	return status
 }
 

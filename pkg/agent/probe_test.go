@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"go.uber.org/zap"
-
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
@@ -24,21 +22,21 @@ import (
 // busyRequestLimit is the request limit of newBusyHarness.
 const busyRequestLimit = 32
 
-// newBusyHarness returns an agent at its request limit. Its model server never responds to the path /hang, and counts
-// those requests.
+// newBusyHarness returns an agent at its request limit. Its model server never responds to the path /hang or to the
+// query "hang", and counts those requests.
 func newBusyHarness(t *testing.T, args ...string) (h *agenttest.Harness, hanging *atomic.Int64) {
 	t.Helper()
 	hanging = new(atomic.Int64)
 	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/hang" {
+		if r.URL.Path == "/hang" || r.URL.RawQuery == "hang" {
 			hanging.Add(1)
 			waitForCancellation(w, r)
 		}
 	})
-	launcher := agenttest.InProcess(func(args []string, proxy, admin net.Listener, _ io.Writer) agenttest.Instance {
+	launcher := agenttest.InProcess(func(args []string, proxy, admin net.Listener, logs io.Writer) agenttest.Instance {
 		config, configErrs := loggerspec.ParseArguments(args)
 		return agent.New(config, configErrs, agent.Environment{
-			Logger:        zap.NewNop(),
+			Logger:        newJSONLogger(logs, config.LogLevel),
 			MaxOpenFiles:  4 * busyRequestLimit,
 			Listener:      proxy,
 			AdminListener: admin,
@@ -67,6 +65,8 @@ func TestProbesPassAtRequestLimit(t *testing.T) {
 		{name: "liveness", probePath: "/up", path: "/livez", header: "User-Agent", value: kubelet},
 		{name: "unknown path", path: "/up", header: "User-Agent", value: kubelet},
 		{name: "KServe", path: "/", header: "K-Network-Probe", value: "queue"},
+		{name: "scrape", path: "/metrics", header: "User-Agent", value: "Prometheus/3.5.0"},
+		{name: "redirected scrape", path: "/metrics/", header: "User-Agent", value: "Prometheus/3.5.0"},
 		{name: "gRPC", path: "/grpc.health.v1.Health/Check", header: "Content-Type", value: "application/grpc"},
 	}
 	for _, test := range tests {
@@ -110,6 +110,54 @@ func TestImitatedProbesAreLimited(t *testing.T) {
 	if got := hanging.Load(); got != want {
 		t.Errorf("got %d requests at the model server, want %d", got, want)
 	}
+}
+
+func TestSlowScrapesLeaveRoomForProbes(t *testing.T) {
+	const scrapes, spareSlots = 12, 4
+	h, hanging := newBusyHarness(t)
+
+	for range scrapes {
+		conn := h.Dial()
+		t.Cleanup(func() { conn.Close() })
+		fmt.Fprint(conn, "GET /metrics?hang HTTP/1.1\r\nHost: h\r\n\r\n")
+	}
+	waitForDelayedRequests(t, h, scrapes-spareSlots)
+	agenttest.Eventually(t, "the other scrapes have reached the model server", func() bool {
+		return hanging.Load() == busyRequestLimit+spareSlots
+	})
+
+	response, _ := h.Do(http.MethodGet, "/health", http.Header{"User-Agent": {"kube-probe/1.33"}}, nil)
+	if response.StatusCode != http.StatusOK {
+		t.Errorf("got status %d for the probe, want 200", response.StatusCode)
+	}
+}
+
+func TestDelayedRequestsAreReported(t *testing.T) {
+	const warning = "requests wait in the sidecar"
+	h, _ := newBusyHarness(t)
+
+	h.Do(http.MethodGet, "/health", http.Header{"User-Agent": {"kube-probe/1.33"}}, nil)
+	h.Do(http.MethodGet, "/metrics", nil, nil)
+	waitForDelayedRequests(t, h, 0)
+	if strings.Contains(h.Logs.String(), warning) {
+		t.Fatalf("got a warning before any request had to wait:\n%s", h.Logs)
+	}
+
+	startHangingRequests(t, h, 3, "client")
+	waitForDelayedRequests(t, h, 3)
+	agenttest.Eventually(t, "the warning is logged", func() bool { return strings.Contains(h.Logs.String(), warning) })
+	logs := h.Logs.String()
+	if strings.Count(logs, warning) != 1 || !strings.Contains(logs, `"remedy":"raise the container's open file limit"`) {
+		t.Errorf("got these logs, want one warning that names the open file limit:\n%s", logs)
+	}
+}
+
+func waitForDelayedRequests(t *testing.T, h *agenttest.Harness, count int) {
+	t.Helper()
+	sample := fmt.Sprintf("\nsidenote_requests_delayed_total %d\n", count)
+	agenttest.Eventually(t, "the metrics have"+sample, func() bool {
+		return strings.Contains(h.AdminBody("/metrics"), sample)
+	})
 }
 
 // probeStatuses returns the status codes of /readyz, and of the network probe that KServe gives its agent.

@@ -77,6 +77,8 @@ type Status struct {
 	OpenRequests int64 `json:"openRequests"`
 	// RequestLimit is the number of in-flight requests at which further requests wait.
 	RequestLimit int64 `json:"requestLimit"`
+	// DelayedRequests counts the requests that have had to wait because of RequestLimit.
+	DelayedRequests uint64 `json:"delayedRequests"`
 	// SettingsErrors counts invalid arguments and invalid dynamic settings.
 	SettingsErrors uint64 `json:"settingsErrors"`
 	// DroppedConnections counts the admin port's connections that were closed because too many were open. Serve sets it.

@@ -148,8 +148,14 @@ var Metrics = []Metric{
 	{
 		Name: "sidenote_requests_limit",
 		Type: TypeGauge,
-		Help: "Maximum number of in-flight requests. At this limit, further requests wait, except for probes.",
+		Help: "Maximum number of in-flight requests. Further requests wait, except for a few probes and scrapes.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.RequestLimit) },
+	},
+	{
+		Name: "sidenote_requests_delayed_total",
+		Type: TypeCounter,
+		Help: "Total number of requests that had to wait in the sidecar, because the request limit was reached.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.DelayedRequests) },
 	},
 	{
 		Name: "sidenote_settings_errors_total",

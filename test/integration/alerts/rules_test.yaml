@@ -408,3 +408,23 @@ tests:
   - expr: count by (service) (ALERTS{alertname="SidenoteSettingsUnreachable", alertstate="firing"})
     eval_time: 27m
     exp_samples: []
+
+- name: requests wait in a sidecar
+  interval: 1m
+  input_series:
+  - series: sidenote_requests_delayed_total{service="busy"}
+    values: 0x29 1400x60
+  - series: sidenote_requests_delayed_total{service="short-lived"}
+    values: _x30 12 stale
+  - series: sidenote_requests_delayed_total{service="idle"}
+    values: 0x90
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteRequestsDelayed", alertstate="firing"})
+    eval_time: 29m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteRequestsDelayed", alertstate="firing"})
+    eval_time: 35m
+    exp_samples: [{labels: '{service="busy"}', value: 1}, {labels: '{service="short-lived"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteRequestsDelayed", alertstate="firing"})
+    eval_time: 45m
+    exp_samples: []

@@ -8,12 +8,21 @@ package proxy
 import (
 	"net"
 	"net/http"
+	"strings"
 	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 )
 
 const (
 	// maxProbes is how many probes may be in flight beyond the request limit. Any client can imitate a probe.
 	maxProbes = 8
+	// maxScrapes is the same for scrapes of /metrics. Routers and autoscalers need the length of the model's queue most
+	// when the pod is full. Scrapes have their own slots, so that slow ones cannot fail a probe.
+	maxScrapes = 4
+	// delayLogInterval is the minimum time between two warnings about requests that wait.
+	delayLogInterval = time.Minute
 
 	// waitingBytesPerSlot is the memory, per request slot, for requests that are accepted but wait for a slot. The
 	// proxy must accept them to reach a probe behind them in the listen queue. The memory comes out of the margin
@@ -69,16 +78,16 @@ func (l limitListener) waitForRoom() bool {
 // acquireSlot waits until a request may be forwarded, and returns the semaphore in which it then holds a slot. It
 // returns false if the request is canceled first.
 func (p *Proxy) acquireSlot(r *http.Request) (slots chan struct{}, ok bool) {
-	select {
-	case p.requestSlots <- struct{}{}:
+	if tryAcquire(p.requestSlots) {
 		return p.requestSlots, true
-	default:
+	}
+	spareSlots := p.spareSlots(r)
+	if tryAcquire(spareSlots) {
+		return spareSlots, true
 	}
 
-	var probeSlots chan struct{} // Other requests never get a slot of a nil channel.
-	if p.isProbe(r) {
-		probeSlots = p.probeSlots
-	}
+	p.delayedRequests.Add(1)
+	p.delayLogger.Warn("the request limit is reached, so requests wait in the sidecar and not in the model server")
 	size := int64(waitingRequestBytes + socketBufferBytes)
 	if r.ContentLength >= 0 {
 		size = waitingRequestBytes + min(r.ContentLength, socketBufferBytes)
@@ -88,11 +97,43 @@ func (p *Proxy) acquireSlot(r *http.Request) (slots chan struct{}, ok bool) {
 	select {
 	case p.requestSlots <- struct{}{}:
 		return p.requestSlots, true
-	case probeSlots <- struct{}{}:
-		return probeSlots, true
+	case spareSlots <- struct{}{}:
+		return spareSlots, true
 	case <-r.Context().Done():
 		return nil, false
 	}
+}
+
+// spareSlots returns the semaphore that a request may use beyond the request limit. For an ordinary request it is nil,
+// which never has a free slot.
+func (p *Proxy) spareSlots(r *http.Request) chan struct{} {
+	isScrape := r.Method == http.MethodGet && r.ContentLength == 0 && strings.TrimSuffix(r.URL.Path, "/") == "/metrics"
+	switch {
+	case p.isProbe(r):
+		return p.probeSlots
+	case isScrape:
+		return p.scrapeSlots
+	default:
+		return nil
+	}
+}
+
+func tryAcquire(slots chan struct{}) bool {
+	select {
+	case slots <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// newDelayLogger returns a logger that names the request limit and its remedy, and repeats a message at most once in
+// delayLogInterval.
+func newDelayLogger(config Config, logger *zap.Logger) *zap.Logger {
+	sample := zap.WrapCore(func(core zapcore.Core) zapcore.Core {
+		return zapcore.NewSamplerWithOptions(core, delayLogInterval, 1, 0)
+	})
+	return logger.WithOptions(sample).With(zap.Int("limit", config.MaxRequests), zap.String("remedy", config.LimitRemedy))
 }
 
 // trackConn is the server's ConnState hook. A hijacked connection (a WebSocket) releases its connection slot and counts

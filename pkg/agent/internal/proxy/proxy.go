@@ -57,12 +57,16 @@ type Proxy struct {
 	// transport connects to the model server, through Config.WrapTransport.
 	transport http.RoundTripper
 
-	// requestSlots, probeSlots and connSlots are semaphores for in-flight requests, for probes that found no request
-	// slot, and for client connections.
+	// requestSlots and connSlots are semaphores for in-flight requests and for client connections. probeSlots and
+	// scrapeSlots are for the probes and the scrapes that found no request slot.
 	requestSlots chan struct{}
-	probeSlots   chan struct{}
 	connSlots    chan struct{}
+	probeSlots   chan struct{}
+	scrapeSlots  chan struct{}
 	isProbe      func(*http.Request) bool
+	// delayedRequests counts the requests that have had to wait for a slot, and delayLogger warns of them.
+	delayedRequests atomic.Uint64
+	delayLogger     *zap.Logger
 	// waitingBytes estimates the memory of the requests that wait for a slot.
 	waitingBytes atomic.Int64
 	// idleSince maps each net.Conn without a request to the time.Time at which it was accepted or became idle.
@@ -91,6 +95,8 @@ type Config struct {
 	// Requests beyond MaxRequests and client connections beyond MaxConns wait; they are never rejected.
 	MaxRequests int
 	MaxConns    int
+	// LimitRemedy tells an operator how to raise MaxRequests. It is logged when requests wait.
+	LimitRemedy string
 	// IsProbe recognizes health probes. A few of them may exceed MaxRequests, so that a busy pod stays ready.
 	IsProbe func(*http.Request) bool
 	// CheckReady decides the response to a network probe: 503 for an error, and otherwise 200.
@@ -106,6 +112,8 @@ func New(config Config, logger *zap.Logger) *Proxy {
 		transport:      config.WrapTransport(newUpstreamTransport(config, logger)),
 		requestSlots:   make(chan struct{}, config.MaxRequests),
 		probeSlots:     make(chan struct{}, maxProbes),
+		scrapeSlots:    make(chan struct{}, maxScrapes),
+		delayLogger:    newDelayLogger(config, logger),
 		connSlots:      make(chan struct{}, config.MaxConns),
 		isProbe:        config.IsProbe,
 		cancelRequests: cancelRequests,
@@ -222,6 +230,9 @@ func (p *Proxy) InFlight() int { return len(p.requestSlots) }
 
 // MaxInFlight returns the upper bound of InFlight.
 func (p *Proxy) MaxInFlight() int { return cap(p.requestSlots) }
+
+// DelayedRequests returns the number of requests that have had to wait because InFlight was at its upper bound.
+func (p *Proxy) DelayedRequests() uint64 { return p.delayedRequests.Load() }
 
 // TotalRequests returns the number of requests that the proxy has started to forward.
 func (p *Proxy) TotalRequests() uint64 { return p.totalRequests.Load() }
