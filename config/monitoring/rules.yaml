@@ -29,6 +29,25 @@ spec:
           About {{ $value | printf "%.0f" }} events were lost in the last 10 minutes (reason: {{ $labels.reason }}).
           The model is not affected.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventslost
+    - alert: SidenoteBodiesOmitted
+      # A new counter counts in full, as above.
+      expr: |
+        sum by (namespace, service) (
+            (
+              last_over_time(sidenote_events_without_body_total{reason="memory"}[10m])
+                unless
+              present_over_time(sidenote_events_without_body_total{reason="memory"}[1h] offset 10m)
+            )
+          or
+            increase(sidenote_events_without_body_total{reason="memory"}[10m])
+        ) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: The sidecar of {{ $labels.namespace }}/{{ $labels.service }} lacks the memory to log every body.
+        description: >-
+          About {{ $value | printf "%.0f" }} events of the last 10 minutes were sent without their body. The model is
+          not affected. If the sink is healthy, raise resources.limits.memory of the logger, or of a hand-written sidecar.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotebodiesomitted
     - alert: SidenoteConnectionsUnsplit
       # A new counter counts in full, as above.
       expr: |

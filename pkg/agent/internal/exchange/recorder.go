@@ -78,9 +78,12 @@ type configSnapshot struct {
 
 // eventJob is a finished request or response that is waiting to be turned into an event.
 type eventJob struct {
-	info        *event.Exchange
-	builder     *event.Builder
-	body        *event.Body
+	info    *event.Exchange
+	builder *event.Builder
+	body    *event.Body
+	// packed is unpacked only when the event is built, so that streams which end together do not all expand at once.
+	packed packedFrames
+	// reservation accounts for body and packed.
 	reservation *memory.Reservation
 	// response is set only for a response or failure event.
 	response *event.Response
@@ -253,6 +256,7 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 			contentLength: -1,
 		},
 	}
+	x.requestBody.exchange, x.responseBody.exchange = x, x
 	x.mayBeClientStream = x.requestBody.IsGRPC()
 	if request.ContentLength == 0 {
 		// There is no body to read, so the request is already complete.
@@ -355,6 +359,7 @@ func (r *Recorder) process(job *eventJob) {
 		defer func() { r.dropHeldRequest(job.heldRequest) }()
 	}
 
+	job.packed.unpack(job.body, job.reservation)
 	// Decompressing or merging a body needs additional memory.
 	reservedBytes := job.reservation.Bytes()
 	job.body.TryReserve = func(extraBytes int64) bool {
@@ -436,7 +441,7 @@ func (j *eventJob) reserve(eventsReservation *memory.Reservation) bool {
 	overhead := j.info.EventOverhead(j.body)
 	j.reservation.Take(eventsReservation, overhead)
 	j.reservation.MarkUndelivered()
-	return j.reservation.Resize(overhead + int64(cap(j.body.Data)))
+	return j.reservation.Resize(overhead + j.packed.memoryBytes + int64(cap(j.body.Data)))
 }
 
 // buildEvent builds the job's event. The results are as for event.Builder.Request.

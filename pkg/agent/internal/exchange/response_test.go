@@ -8,6 +8,7 @@ package exchange_test
 import (
 	"bytes"
 	"compress/gzip"
+	"crypto/rand"
 	"io"
 	"net/http"
 	"runtime"
@@ -36,9 +37,23 @@ func (c *answerCounter) Enqueue(e *event.Event, reservation *memory.Reservation)
 	}
 }
 
+// obfuscatedStream returns a chat completion whose frames are padded with random text, as OpenAI's are. The padding is
+// so long that the frames take much memory even when they are compressed.
+func obfuscatedStream(tokens int) agenttest.LLMStream {
+	stream := agenttest.ChatStream(tokens)
+	for i := range tokens {
+		padding := ""
+		for range 8 {
+			padding += rand.Text()
+		}
+		stream.Frames[i] = strings.Replace(stream.Frames[i], "]}\n", `],"obfuscation":"`+padding+"\"}\n", 1)
+	}
+	return stream
+}
+
 // Streams that pause while their frames fill the memory must not cost another stream its answer.
 func TestPausedStreamsGiveUpTheirFrames(t *testing.T) {
-	stream := agenttest.ChatStream(8000)
+	stream := obfuscatedStream(8000)
 	body := stream.Body()
 	model := func(*http.Request) (*http.Response, error) {
 		return &http.Response{
@@ -81,7 +96,7 @@ func TestPausedStreamsGiveUpTheirFrames(t *testing.T) {
 // case, because they all reach their peak memory together.
 func TestStreamsInLockstepKeepTheirAnswers(t *testing.T) {
 	const streamCount, limit = 32, 4 << 20
-	stream := agenttest.ChatStream(8000)
+	stream := obfuscatedStream(8000)
 	body := stream.Body()
 	model := func(*http.Request) (*http.Response, error) {
 		reader := io.NopCloser(strings.NewReader(body))
@@ -121,7 +136,7 @@ func TestStreamsInLockstepKeepTheirAnswers(t *testing.T) {
 // Others have to wait for the frames of a busy stream, so it releases them before memory runs out.
 func TestActiveStreamReleasesFramesUnderPressure(t *testing.T) {
 	const limit, frameBytes = 8 << 20, 250_000
-	stream := agenttest.ChatStream(8000)
+	stream := obfuscatedStream(8000)
 	model := func(*http.Request) (*http.Response, error) {
 		body := io.NopCloser(strings.NewReader(stream.Body()))
 		return &http.Response{StatusCode: http.StatusOK, Body: body, ContentLength: -1}, nil
@@ -144,7 +159,7 @@ func TestActiveStreamReleasesFramesUnderPressure(t *testing.T) {
 			}
 
 			heldBytes := limiter.Used() - test.otherBytes
-			if hasFrames := heldBytes >= frameBytes; hasFrames != test.wantFrames {
+			if hasFrames := heldBytes >= frameBytes/3; hasFrames != test.wantFrames {
 				t.Errorf("the stream holds %d bytes, want its frames to be kept: %t", heldBytes, test.wantFrames)
 			}
 		})
@@ -222,7 +237,7 @@ func TestSkippedExchangeReleasesItsDecoder(t *testing.T) {
 
 // A stream that is busy, or whose thread is not running, has frames that another stream may need for its answer.
 func TestStreamWaitsForFramesOfBusyStream(t *testing.T) {
-	stream := agenttest.ChatStream(8000)
+	stream := obfuscatedStream(8000)
 	model := func(*http.Request) (*http.Response, error) {
 		body := io.NopCloser(strings.NewReader(stream.Body()))
 		return &http.Response{StatusCode: http.StatusOK, Body: body, ContentLength: -1}, nil
