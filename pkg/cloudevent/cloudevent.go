@@ -106,7 +106,7 @@ const (
 
 // The extensions that describe the data.
 const (
-	Omitted            = "omitted"            // Why the event lacks its body, or the body's media.
+	Omitted            = "omitted"            // Why the event lacks its body, or a part of it.
 	Partial            = "partial"            // "true" if the data is a truncated body.
 	BodyBytes          = "bodybytes"          // With Omitted or Partial: the size of the original body.
 	EmptyBody          = "emptybody"          // "true" if there was no body, unlike in a subscriber's echo.

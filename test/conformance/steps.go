@@ -278,6 +278,14 @@ func checkOmitted(f *Fixture) {
 		"omitted": "media",
 		"data":    `{"instances":[{"b64":"[bytes omitted by Sidenote: 600000]"}]}`,
 	})
+
+	const (
+		opening = `{"messages":[{"role":"user","content":"Hi"},{"role":"assistant","content":"Hello"},{"role":"user"},`
+		newest  = `{"role":"user","content":"Go on"}]}`
+	)
+	older := `{"role":"assistant","content":"` + strings.Repeat(" ", 800_000) + `"},`
+	chat := echoExchange(chatPath, opening+older+newest)
+	f.Expect(f.Call(chat)["request"], map[string]string{"omitted": "history", "data": opening + newest})
 }
 
 func checkEndedBy(f *Fixture) {

@@ -24,7 +24,7 @@ func (b *Builder) readFields(body *Body, data []byte, omittedReason string) payl
 	if jsonBytes, err := strconv.Atoi(body.InferenceHeaderLength); err == nil && jsonBytes > 0 {
 		data = data[:min(len(data), jsonBytes)] // The binary tensors that follow may hold JSON too.
 	}
-	isWhole := omittedReason == "" || omittedReason == OmittedMedia
+	isWhole := omittedReason == "" || isShortened(omittedReason)
 	switch {
 	case isWhole && len(data) == 0:
 		return payload.ReadFields([]byte("{}"), b.fieldPaths) // An empty body lacks every field.

@@ -9,12 +9,18 @@ package event
 const (
 	OmittedSize       = "size"       // The body, compressed or not, exceeds maxPayloadBytes or the sink's limit.
 	OmittedMedia      = "media"      // The body exceeds maxPayloadBytes. The event has it without its long base64.
+	OmittedHistory    = "history"    // The chat exceeds it even without media. The event has it without older messages.
 	OmittedMemory     = "memory"     // The memory limit was reached.
 	OmittedEncoding   = "encoding"   // The body's Content-Encoding could not be decoded.
 	OmittedUpgrade    = "upgrade"    // The connection was upgraded, for example to a WebSocket.
 	OmittedPolicy     = "policy"     // The payload setting is None, or the caller has opted out.
 	OmittedIncomplete = "incomplete" // The request was interrupted, or the model responded before reading all of it.
 )
+
+// isShortened reports whether an event with the given Omitted* reason still carries the rest of its body.
+func isShortened(omittedReason string) bool {
+	return omittedReason == OmittedMedia || omittedReason == OmittedHistory
+}
 
 // Reasons why the messages of a connection were not logged one by one. They are the values of the unsplit attribute.
 const (

@@ -11,6 +11,7 @@ import (
 	"iter"
 	"math"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
@@ -32,6 +33,8 @@ type messageReader struct {
 	// isJSON is true if the messages are JSON. An oversized JSON message is shrunk by removing its media and, if
 	// necessary, its long values. Other oversized messages are truncated.
 	isJSON bool
+	// decoder is set if the messages are chat requests, which lose their older messages rather than their long values.
+	decoder payload.Decoder
 
 	resume  func() (struct{}, bool)
 	stop    func()
@@ -99,7 +102,7 @@ func (r *messageReader) readMessage(content io.Reader, skip func() error) error 
 
 	m, err := r.buffer(content)
 	if err == nil && m.Omission == TooLarge && r.isJSON {
-		m, err = r.cutMedia(m.Data, content)
+		m, err = r.shorten(m.Data, content)
 	}
 	if err == nil && (m.Omission == TooLarge || m.Omission == NoMemory) && r.isJSON {
 		m.Data, err = r.abridge(m.Data, content)
@@ -159,29 +162,42 @@ func (r *messageReader) tryGrow(data *[]byte, capacity int) bool {
 	return true
 }
 
-// cutMedia reads a JSON message from start and then rest, removing base64 media, until the size limit is reached.
-func (r *messageReader) cutMedia(start []byte, rest io.Reader) (Message, error) {
+// shorten reads a JSON message from start and then rest, until the size limit is reached. It removes base64 media, and
+// then a request's older messages.
+func (r *messageReader) shorten(start []byte, rest io.Reader) (Message, error) {
 	var cutter media.Cutter
+	history := r.decoder.NewHistoryCutter(r.maxBytes())
 	data := cutter.Append(start[:0], start)
-	for int64(len(data)-cutter.PendingBytes()) <= r.maxBytes() {
+	isFull := func() bool { return int64(len(data)-cutter.PendingBytes()) > r.maxBytes()+history.SlackBytes() }
+	for {
+		if isFull() {
+			data = history.Cut(data, cutter.PendingBytes())
+		}
 		isNearlyFull := cap(data)-len(data) < smallMessageBytes
-		if isNearlyFull && !r.tryGrow(&data, cap(data)+2*smallMessageBytes) {
-			break
+		if isFull() || isNearlyFull && !r.tryGrow(&data, cap(data)+2*smallMessageBytes+int(history.SlackBytes())) {
+			return Message{Data: data, Omission: TooLarge}, nil
 		}
 		spare := data[len(data):cap(data)]
 		n, err := rest.Read(spare)
 		data = cutter.Append(data, spare[:n])
 		if errors.Is(err, io.EOF) {
-			if cutter.PendingBytes() > 0 || int64(len(data)) > r.maxBytes() {
-				break
-			}
-			return Message{Data: data, Omission: WithoutMedia}, nil
+			break
 		}
 		if err != nil {
 			return Message{Data: data}, err
 		}
 	}
-	return Message{Data: data, Omission: TooLarge}, nil
+
+	data = history.Cut(data, cutter.PendingBytes())
+	historyBytes, isUsable := history.SavedBytes()
+	switch {
+	case !isUsable || cutter.PendingBytes() > 0 || int64(len(data)) > r.maxBytes():
+		return Message{Data: data, Omission: TooLarge}, nil
+	case historyBytes > 0:
+		return Message{Data: data, Omission: WithoutHistory}, nil
+	default:
+		return Message{Data: data, Omission: WithoutMedia}, nil
+	}
 }
 
 // abridge returns the abridged form of a JSON message that begins with start, and continues in rest.

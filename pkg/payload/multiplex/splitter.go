@@ -51,13 +51,15 @@ const (
 	Truncated
 	// WithoutMedia is JSON that fits because placeholders have replaced its media. All its other bytes are unchanged.
 	WithoutMedia
+	// WithoutHistory is a request that fits because it has also lost its older messages. See payload.HistoryCutter.
+	WithoutHistory
 )
 
 // Message is a request, or a part of a response, as it would be in the body of an HTTP exchange: JSON, a server-sent
 // event, or an uncompressed gRPC message with its prefix.
 type Message struct {
-	// Data is the content, and is valid only during the call that receives it. If more than media was omitted, Data is
-	// abridged JSON or the start of a protobuf message, and is useful only for reading metadata.
+	// Data is the content, and is valid only during the call that receives it. If more than media and history was
+	// omitted, Data is abridged JSON or the start of a protobuf message, and is useful only for reading metadata.
 	Data     []byte
 	Omission Omission
 	// MissingBytes is the size of the original message, as far as it is known, minus the size of Data.

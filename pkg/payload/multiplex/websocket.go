@@ -52,6 +52,7 @@ func NewWebSocket(path string, header http.Header, observer Observer, reservatio
 	responses := &responsesPairer{Splitter: s}
 	maxEventBytes := func() int64 { return maxEscapeRatio * observer.MaxPayloadBytes() }
 	client := &messageReader{memory: s.memory, deliver: responses.onRequest, maxBytes: observer.MaxPayloadBytes}
+	client.decoder = payload.ForPath("/v1/responses")
 	server := &messageReader{memory: s.memory, deliver: responses.onResponse, maxBytes: maxEventBytes}
 
 	parameters, isCompressed := parseDeflateExtension(header)

@@ -17,10 +17,11 @@ import (
 
 var (
 	omittedReasons = map[multiplex.Omission]string{
-		multiplex.TooLarge:     event.OmittedSize,
-		multiplex.NoMemory:     event.OmittedMemory,
-		multiplex.WithoutMedia: event.OmittedMedia,
-		multiplex.Truncated:    event.OmittedIncomplete,
+		multiplex.TooLarge:       event.OmittedSize,
+		multiplex.NoMemory:       event.OmittedMemory,
+		multiplex.WithoutMedia:   event.OmittedMedia,
+		multiplex.WithoutHistory: event.OmittedHistory,
+		multiplex.Truncated:      event.OmittedIncomplete,
 	}
 
 	// These synthetic trailers give a gRPC status to each exchange within a stream: OK (0) for a success, and UNKNOWN
