@@ -99,3 +99,40 @@ func BenchmarkStreamUntilFirstToken(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkOversizedNumbers measures an exchange whose response has vectors that are too large to log.
+func BenchmarkOversizedNumbers(b *testing.B) {
+	for _, test := range []struct {
+		name, number string
+		dimensions   int
+	}{
+		{"floats", "-0.012345678918063641,", 1024},
+		{"short vectors", "-0.012345678918063641,", 384},
+		{"indented floats", "\n        -0.012345679,", 1536},
+		{"integers", "-117,", 1024},
+	} {
+		b.Run(test.name, func(b *testing.B) {
+			vector := `{"index":0,"object":"embedding","embedding":[` + strings.Repeat(test.number, test.dimensions) + "1]},"
+			body := `{"data":[` + strings.Repeat(vector, 2_800_000/len(vector)) + `{}],"usage":{"prompt_tokens":7}}`
+			recorder := newRecorder(&discardingSender{}, memory.NewLimiter(32<<20), time.Now)
+			transport := recorder.Transport(roundTripperFunc(func(*http.Request) (*http.Response, error) {
+				reader := io.NopCloser(strings.NewReader(body))
+				return &http.Response{StatusCode: http.StatusOK, Body: reader, ContentLength: int64(len(body))}, nil
+			}))
+			buffer := make([]byte, 32<<10)
+			b.SetBytes(int64(len(body)))
+			for b.Loop() {
+				request, _ := http.NewRequest(http.MethodPost, "http://model/v1/embeddings", nil)
+				response, err := transport.RoundTrip(request)
+				if err != nil {
+					b.Fatal(err)
+				}
+				for err == nil {
+					_, err = response.Body.Read(buffer)
+				}
+				response.Body.Close()
+				buildQueuedEvents(recorder)
+			}
+		})
+	}
+}
