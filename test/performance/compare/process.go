@@ -6,12 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -25,9 +25,6 @@ const (
 
 	// defaultRuntimeLimit is the GOMEMLIMIT of an agent whose container has the default memory limit of 128 MiB.
 	defaultRuntimeLimit = "96MiB"
-
-	// clockTick is the unit of the CPU times in /proc/PID/stat (USER_HZ).
-	clockTick = 10 * time.Millisecond
 )
 
 // process is a running HTTP server in a child process.
@@ -149,19 +146,19 @@ func (p *process) kill() {
 	_ = p.cmd.Wait()
 }
 
-// cpuTime returns the user and system CPU time that the process has used, with a resolution of clockTick.
+// cpuTime returns the time that the threads of the process have run. Unlike /proc/PID/stat, schedstat has a resolution
+// of nanoseconds. It misses threads that have exited, but a Go program keeps its threads.
 func (p *process) cpuTime() time.Duration {
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+	paths, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.cmd.Process.Pid))
 
-	// The command name may contain spaces, so count the fields after its closing parenthesis. See proc_pid_stat(5).
-	const (
-		utimeIndex = 11
-		stimeIndex = 12
-	)
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	userTicks, _ := strconv.Atoi(fields[utimeIndex])
-	systemTicks, _ := strconv.Atoi(fields[stimeIndex])
-	return time.Duration(userTicks+systemTicks) * clockTick
+	var total time.Duration
+	for _, path := range paths {
+		schedstat, _ := os.ReadFile(path)
+		var nanoseconds int64
+		_, _ = fmt.Sscan(string(schedstat), &nanoseconds)
+		total += time.Duration(nanoseconds)
+	}
+	return total
 }
 
 // peakMemoryBytes returns the peak resident set size of the process.
