@@ -38,7 +38,7 @@ type connection struct {
 
 // measureConnections prints a Markdown table of what logging adds to an exchange on each transport, and of the memory
 // that a long connection takes.
-func measureConnections(ctx context.Context, agentBinary string) error {
+func measureConnections(ctx context.Context, agentBuild build) error {
 	model, err := startServer(anyLoopbackPort, newStreamingModel())
 	if err != nil {
 		return fmt.Errorf("start model: %w", err)
@@ -59,7 +59,7 @@ func measureConnections(ctx context.Context, agentBinary string) error {
 			if c.sink != nil {
 				sinkAddress = c.sink.address
 			}
-			if c.agent, err = sidenoteStarter(agentBinary)(parsePort(model.address), sinkAddress); err != nil {
+			if c.agent, err = sidenoteStarter(agentBuild)(parsePort(model.address), sinkAddress); err != nil {
 				return err
 			}
 			defer c.agent.kill()

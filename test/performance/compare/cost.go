@@ -128,7 +128,7 @@ func (b *costBenchmark) runWorkload(ctx context.Context, load workload, table io
 		{name: "Sidenote in queue-proxy", logInQueueProxy: true},
 	}
 	for _, build := range b.bins.sidenoteBuilds() {
-		variants = append(variants, &variant{name: build.name, startAgent: sidenoteStarter(build.binary)})
+		variants = append(variants, &variant{name: build.name, startAgent: sidenoteStarter(build)})
 	}
 	variants = append(variants, &variant{name: "KServe agent", startAgent: kserveStarter(b.bins.kserveAgent)})
 	for _, v := range variants {

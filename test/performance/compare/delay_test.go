@@ -83,7 +83,7 @@ func TestEventDelay(t *testing.T) {
 		annotationHeaders: map[string]string{"Ce-Annotations": `{"owner":"ml-ops","team":"risk"}`},
 	}, {
 		name:              "Sidenote agent",
-		start:             sidenoteStarter(sidenoteAgent),
+		start:             sidenoteStarter(build{binary: sidenoteAgent, runtimeLimit: defaultRuntimeLimit}),
 		typePrefix:        sidenoteTypePrefix,
 		annotationHeaders: attributes,
 	}}

@@ -50,12 +50,16 @@ type binaries struct {
 // build is one build of Sidenote's agent.
 type build struct {
 	name, binary string
+	// runtimeLimit is the agent's GOMEMLIMIT.
+	runtimeLimit string
 }
 
+// sidenoteBuilds returns the current build, followed by the baseline if there is one. The baseline has the earlier
+// default limit, so that a comparison includes what the higher limit costs.
 func (b binaries) sidenoteBuilds() []build {
-	builds := []build{{"Sidenote agent", b.sidenoteAgent}}
+	builds := []build{{"Sidenote agent", b.sidenoteAgent, defaultRuntimeLimit}}
 	if b.baselineAgent != "" {
-		builds = append(builds, build{"Sidenote agent, baseline", b.baselineAgent})
+		builds = append(builds, build{"Sidenote agent, baseline at 128Mi", b.baselineAgent, smallRuntimeLimit})
 	}
 	return builds
 }
@@ -125,7 +129,7 @@ func run(ctx context.Context, opts options) error {
 		fmt.Println()
 	}
 	if opts.measureConnections {
-		if err := measureConnections(ctx, bins.sidenoteAgent); err != nil {
+		if err := measureConnections(ctx, bins.sidenoteBuilds()[0]); err != nil {
 			return err
 		}
 		fmt.Println()

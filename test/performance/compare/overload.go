@@ -21,8 +21,9 @@ import (
 const (
 	// sinkCapacity is how many exchanges per second the overloaded sink takes.
 	sinkCapacity = 200
-	// overloadSpoolBytes is small enough for the spool to fill in fillDuration.
-	overloadSpoolBytes = 16 << 20
+	// The buffer and the spool are small enough to fill in fillDuration.
+	overloadBufferBytes = 32 << 20
+	overloadSpoolBytes  = 16 << 20
 
 	// A trial first fills the buffer at the highest load. At a low one, that would take minutes.
 	fillDuration = 4 * time.Second
@@ -51,9 +52,11 @@ func compareOverload(ctx context.Context, bins binaries) error {
 
 	var loggers []variant
 	for _, build := range bins.sidenoteBuilds() {
-		withSpool := sidenoteStarter(build.binary, "--spool-dir", spoolDir, "--spool-bytes", strconv.Itoa(overloadSpoolBytes))
+		bufferFlag := "--buffer-bytes=" + strconv.Itoa(overloadBufferBytes)
+		withSpool := sidenoteStarter(build, bufferFlag,
+			"--spool-dir", spoolDir, "--spool-bytes", strconv.Itoa(overloadSpoolBytes))
 		loggers = append(loggers,
-			variant{name: build.name, startAgent: sidenoteStarter(build.binary)},
+			variant{name: build.name, startAgent: sidenoteStarter(build, bufferFlag)},
 			variant{name: build.name + ", with a spool", startAgent: withSpool})
 	}
 	loggers = append(loggers, variant{name: "KServe agent", startAgent: kserveStarter(bins.kserveAgent)})

@@ -23,8 +23,10 @@ const (
 	// agentAdminPort is the default admin port of Sidenote's agent.
 	agentAdminPort = "9082"
 
-	// defaultRuntimeLimit is the GOMEMLIMIT of an agent whose container has the default memory limit of 128 MiB.
-	defaultRuntimeLimit = "96MiB"
+	// defaultRuntimeLimit is the GOMEMLIMIT of an agent whose container has the default memory limit of 512Mi.
+	defaultRuntimeLimit = "384MiB"
+	// smallRuntimeLimit is the GOMEMLIMIT for 128Mi, which was the default up to commit ff41953f.
+	smallRuntimeLimit = "96MiB"
 )
 
 // process is a running HTTP server in a child process.
@@ -44,9 +46,9 @@ func startProcess(cmd *exec.Cmd, address string) (*process, error) {
 // agentStarter starts a sidecar in front of a model.
 type agentStarter func(modelPort int, sinkAddress string) (*process, error)
 
-// sidenoteStarter starts Sidenote's agent with its own arguments, its own event format and the default memory limit.
+// sidenoteStarter starts a build of Sidenote's agent with its own arguments and its own event format.
 // Without a sink address, the agent logs nothing.
-func sidenoteStarter(binary string, extraArgs ...string) agentStarter {
+func sidenoteStarter(agent build, extraArgs ...string) agentStarter {
 	return func(modelPort int, sinkAddress string) (*process, error) {
 		address, err := freeport.Reserve()
 		if err != nil {
@@ -63,8 +65,8 @@ func sidenoteStarter(binary string, extraArgs ...string) agentStarter {
 		if sinkAddress != "" {
 			args = append(args, "--sink", "http://"+sinkAddress)
 		}
-		cmd := exec.Command(binary, append(args, extraArgs...)...)
-		cmd.Env = append(os.Environ(), "GOMEMLIMIT="+defaultRuntimeLimit)
+		cmd := exec.Command(agent.binary, append(args, extraArgs...)...)
+		cmd.Env = append(os.Environ(), "GOMEMLIMIT="+agent.runtimeLimit)
 		return startProcess(cmd, address)
 	}
 }

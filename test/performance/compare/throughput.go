@@ -82,7 +82,7 @@ func measureThroughput(ctx context.Context, builds []build) error {
 		if !ok {
 			continue
 		}
-		result, err := runTrial(ctx, search.binary, parsePort(model.address), rate)
+		result, err := runTrial(ctx, search.build, parsePort(model.address), rate)
 		if err != nil {
 			return fmt.Errorf("measure %d exchanges/s: %w", rate, err)
 		}
@@ -123,7 +123,7 @@ func trialExchanges(rate int) int {
 }
 
 // runTrial starts a new agent and applies the full rate at once, so the agent's ramp-up is part of the trial.
-func runTrial(ctx context.Context, agentBinary string, modelPort, rate int) (trialResult, error) {
+func runTrial(ctx context.Context, agentBuild build, modelPort, rate int) (trialResult, error) {
 	handler := &slowSink{acceptedAt: make(map[string]time.Time)}
 	sink, err := startServer(anyLoopbackPort, handler)
 	if err != nil {
@@ -131,7 +131,7 @@ func runTrial(ctx context.Context, agentBinary string, modelPort, rate int) (tri
 	}
 	defer sink.Close()
 
-	agent, err := sidenoteStarter(agentBinary)(modelPort, sink.address)
+	agent, err := sidenoteStarter(agentBuild)(modelPort, sink.address)
 	if err != nil {
 		return trialResult{}, err
 	}
