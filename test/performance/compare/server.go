@@ -52,7 +52,11 @@ func serveBareProxy(address, targetURL string) error {
 	}
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: maxClientConns}
-	return http.ListenAndServe(address, proxy)
+	return http.ListenAndServe(address, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Otherwise a quick response closes the request's body before the transport has seen its end.
+		_ = http.NewResponseController(w).EnableFullDuplex()
+		proxy.ServeHTTP(w, r)
+	}))
 }
 
 // parsePort returns the port of a host:port address.
