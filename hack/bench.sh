@@ -13,10 +13,12 @@ usage() {
   cat <<'END'
 Usage: make bench SUITE=NAME [BASELINE=REF]
 
-With BASELINE, the suites agent, table and bucket also build that Git commit, and the two builds take turns.
+With BASELINE, the suites agent, pod, table and bucket also build that Git commit, and the two builds take turns.
 
 The sidecar:
   agent    Throughput, long connections, overload, CPU, latency and memory.
+  pod      What is logged of a busy GPU pod's traffic, with CPU and memory, against a bare proxy and KServe's agent.
+           Takes about 12 minutes. FLAGS=-help lists its options.
   outage   Lost events and memory during a sink outage, against KServe's agent.
   delay    An event's delay, against an API call for each event and KServe's agent (KSERVE_AGENT=PATH).
   vllm     The latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
@@ -38,22 +40,25 @@ The CLI:
 END
 }
 
-if [[ -n ${BASELINE:-} && ! ${1:-} =~ ^(agent|table|bucket)$ ]]; then
+if [[ -n ${BASELINE:-} && ! ${1:-} =~ ^(agent|pod|table|bucket)$ ]]; then
   echo "the suite ${1:-} compares no builds of Sidenote: omit BASELINE" >&2
   exit 2
 fi
 
 case ${1:-} in
-agent)
-  flags=()
+agent | pod)
+  flags=(-throughput -connections -overload -cost)
+  if [[ $1 == pod ]]; then
+    read -ra flags <<<"-pod ${FLAGS:-}"
+  fi
   if [[ -n ${BASELINE:-} ]]; then
     tree=$(mktemp -d)
     trap 'rm -rf "$tree"' EXIT
     git archive "$BASELINE" | tar -x -C "$tree"
     go -C "$tree" build -o agent ./cmd/agent
-    flags=(-baseline-agent="$tree/agent")
+    flags+=(-baseline-agent="$tree/agent")
   fi
-  go run ./test/performance/compare -throughput -connections -overload -cost "${flags[@]}"
+  go run ./test/performance/compare "${flags[@]}"
   ;;
 outage)
   go run ./test/performance/compare

@@ -15,6 +15,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // With -baseline-agent, an earlier build of Sidenote's agent takes turns with the current one in the first three.
 //
+// With -pod, it instead plays the traffic of a busy GPU pod, and reports what was logged and at what cost.
+//
 // TestEventDelay, which "make bench SUITE=delay" runs, is a test because it needs the fixture of package apiserver.
 //
 // Run the program from the repository root. It reads /proc, so it requires Linux.
@@ -30,6 +32,8 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/sidenote-dev/sidenote/test/lib/queueproxy"
@@ -73,6 +77,10 @@ type options struct {
 	measureOverload    bool
 	measureThroughput  bool
 	measureConnections bool
+	measurePods        bool
+	podWorkloads       string
+	podProxies         string
+	podSeconds         uint
 }
 
 func main() {
@@ -89,6 +97,10 @@ func main() {
 		"find the highest rate without loss for a sink with 100 ms of latency; requires an idle machine")
 	flag.BoolVar(&opts.measureConnections, "connections", false,
 		"measure CPU time and memory for many exchanges on one connection; requires an idle machine")
+	flag.BoolVar(&opts.measurePods, "pod", false, "measure only the workloads of a GPU pod; requires an idle machine")
+	flag.StringVar(&opts.podWorkloads, "workloads", strings.Join(podWorkloadNames(), ","), "the workloads of -pod")
+	flag.StringVar(&opts.podProxies, "proxies", strings.Join(allProxies, ","), "the proxies of -pod")
+	flag.UintVar(&opts.podSeconds, "seconds", 0, "how long -pod measures each proxy (default: depends on the workload)")
 	sinkAddress := flag.String("sink", "", "internal: run as the sink process, on this host:port")
 	proxyAddress := flag.String("proxy", "",
 		"internal: run as a bare proxy for the URL in the argument, on this host:port")
@@ -122,6 +134,19 @@ func run(ctx context.Context, opts options) error {
 			return err
 		}
 	}
+	if opts.measurePods {
+		scenarios, err := selectPodScenarios(opts)
+		if err != nil {
+			return err
+		}
+		usesKServe := func(s podScenario) bool { return slices.Contains(s.proxies, kserveProxy) }
+		if slices.ContainsFunc(scenarios, usesKServe) {
+			if err := bins.ensureKServeAgent(ctx, binDir); err != nil {
+				return err
+			}
+		}
+		return comparePods(ctx, bins, scenarios)
+	}
 	if opts.measureThroughput {
 		if err := measureThroughput(ctx, bins.sidenoteBuilds()); err != nil {
 			return err
@@ -139,12 +164,8 @@ func run(ctx context.Context, opts options) error {
 		return nil
 	}
 
-	if bins.kserveAgent == "" {
-		bins.kserveAgent = filepath.Join(binDir, "kserve")
-		log.Print("building KServe's agent from source; the first build takes several minutes")
-		if err := goBuild(ctx, "third_party/kserve", kserveAgentPackage, bins.kserveAgent); err != nil {
-			return err
-		}
+	if err := bins.ensureKServeAgent(ctx, binDir); err != nil {
+		return err
 	}
 
 	if !needsKServe {
@@ -165,6 +186,16 @@ func run(ctx context.Context, opts options) error {
 		return fmt.Errorf("build queue-proxy: %w", err)
 	}
 	return compareCost(ctx, bins)
+}
+
+// ensureKServeAgent builds KServe's agent in binDir, unless a flag has named one.
+func (b *binaries) ensureKServeAgent(ctx context.Context, binDir string) error {
+	if b.kserveAgent != "" {
+		return nil
+	}
+	b.kserveAgent = filepath.Join(binDir, "kserve")
+	log.Print("building KServe's agent from source; the first build takes several minutes")
+	return goBuild(ctx, "third_party/kserve", kserveAgentPackage, b.kserveAgent)
 }
 
 // goBuild builds a package of the Go module in moduleDir as a static, stripped binary.

@@ -1,0 +1,381 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/test/lib/freeport"
+)
+
+// These are the names of the proxies. A size is the container's memory limit.
+const (
+	bareProxy     = "bare"
+	kserveProxy   = "kserve"
+	baselineProxy = "baseline-128Mi"
+	smallProxy    = "sidenote-128Mi"
+	defaultProxy  = "sidenote-512Mi"
+)
+
+var (
+	allProxies   = []string{bareProxy, kserveProxy, baselineProxy, smallProxy, defaultProxy}
+	smallProxies = []string{bareProxy, kserveProxy, baselineProxy, smallProxy}
+)
+
+const (
+	// Streams start within streamRampSeconds, and are measured after streamWarmupSeconds.
+	streamRampSeconds   = 3
+	streamWarmupSeconds = 5
+	// probeTimeout is the kubelet's default.
+	probeTimeout = time.Second
+)
+
+// podScenario is a workload with the way to measure it.
+type podScenario struct {
+	name, title string
+	script      script
+	clients     int
+	isStreamed  bool
+	// seconds is how long each proxy is measured. An outage ends earlier, at the first loss.
+	seconds int
+	// speedup plays streams that many times as fast. 0 means real time.
+	speedup             int
+	isSampled, isOutage bool
+	proxies             []string
+	columns             []podColumn
+}
+
+var podScenarios = []podScenario{
+	{
+		name: "chats", title: "256 chats",
+		script: chatTrace.stream, clients: 256, isStreamed: true, seconds: 15,
+		proxies: smallProxies, columns: streamColumns,
+	},
+	{
+		name: "reasoning", title: "256 reasoning streams, of whose clients every fifth cancels",
+		script: reasoningTrace.streamWithCancellations, clients: 256, isStreamed: true, seconds: 25,
+		proxies: smallProxies, columns: append([]podColumn{cancelledColumn}, streamColumns...),
+	},
+	{
+		name: "coding", title: "256 coding agents",
+		script: codingTrace.stream, clients: 256, isStreamed: true, seconds: 25,
+		proxies: smallProxies, columns: streamColumns,
+	},
+	{
+		name: "coding-sampled", title: "256 coding agents with 10% sampling",
+		script: codingTrace.stream, clients: 256, isStreamed: true, seconds: 60, isSampled: true,
+		proxies: []string{baselineProxy, smallProxy}, columns: append([]podColumn{lostColumn}, streamColumns...),
+	},
+	{
+		name: "batch", title: "A batch of 2,000 open requests",
+		script: chatTrace.batch, clients: 2000, seconds: 10,
+		proxies: allProxies, columns: batchColumns,
+	},
+	{
+		name: "embeddings", title: "Embeddings of 2.8 MB",
+		script: embeddings, clients: 4, seconds: 8,
+		proxies: smallProxies, columns: []podColumn{promptsColumn, answersColumn, perMegabyteColumn},
+	},
+	{
+		name: "small", title: "Requests of 1 KiB, about 1,000 a second",
+		script: smallPrediction, clients: 33, seconds: 10,
+		proxies: []string{bareProxy, kserveProxy, baselineProxy, defaultProxy},
+		columns: []podColumn{promptsColumn, answersColumn, perRequestColumn},
+	},
+	{
+		name: "chats-outage", title: "A sink outage under 256 chats, played 16 times as fast",
+		script: chatTrace.stream, clients: 256, isStreamed: true, seconds: 120, speedup: 16, isOutage: true,
+		proxies: []string{defaultProxy}, columns: []podColumn{outageColumn},
+	},
+	{
+		name: "coding-outage", title: "A sink outage under 256 coding agents",
+		script: codingTrace.stream, clients: 256, isStreamed: true, seconds: 60, isOutage: true,
+		proxies: []string{defaultProxy}, columns: []podColumn{outageColumn},
+	},
+}
+
+// selectPodScenarios applies the flags of the suite. It skips a scenario that has none of the selected proxies.
+func selectPodScenarios(opts options) ([]podScenario, error) {
+	workloads, err := parseNames(opts.podWorkloads, podWorkloadNames())
+	if err != nil {
+		return nil, fmt.Errorf("-workloads: %w", err)
+	}
+	proxies, err := parseNames(opts.podProxies, allProxies)
+	if err != nil {
+		return nil, fmt.Errorf("-proxies: %w", err)
+	}
+	isSkipped := func(proxy string) bool {
+		return !slices.Contains(proxies, proxy) || proxy == baselineProxy && opts.baselineAgent == ""
+	}
+
+	var selected []podScenario
+	for _, scenario := range podScenarios {
+		scenario.proxies = slices.DeleteFunc(slices.Clone(scenario.proxies), isSkipped)
+		scenario.seconds = cmp.Or(int(opts.podSeconds), scenario.seconds)
+		if slices.Contains(workloads, scenario.name) && len(scenario.proxies) > 0 {
+			selected = append(selected, scenario)
+		}
+	}
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("none of the workloads %s runs with the proxies %s: select others, or set a baseline",
+			opts.podWorkloads, opts.podProxies)
+	}
+	return selected, nil
+}
+
+func podWorkloadNames() []string {
+	var names []string
+	for _, scenario := range podScenarios {
+		names = append(names, scenario.name)
+	}
+	return names
+}
+
+func parseNames(list string, known []string) ([]string, error) {
+	names := strings.Split(list, ",")
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			return nil, fmt.Errorf("unknown name %q: choose from %s", name, strings.Join(known, ","))
+		}
+	}
+	return names, nil
+}
+
+// comparePods prints a Markdown table for each scenario.
+func comparePods(ctx context.Context, bins binaries, scenarios []podScenario) error {
+	// An injected sidecar has this setting. All proxies inherit it.
+	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
+		return fmt.Errorf("set GOMAXPROCS: %w", err)
+	}
+	for _, scenario := range scenarios {
+		log.Printf("measuring %s with %s", scenario.name, strings.Join(scenario.proxies, ", "))
+		if err := scenario.run(ctx, bins); err != nil {
+			return fmt.Errorf("measure %s: %w", scenario.name, err)
+		}
+	}
+	return nil
+}
+
+// run gives each proxy a pod of its own. The pods take turns of one second, for the reason given at loadSamples.
+// A proxy that falls behind can catch up during the other turns, and that CPU time counts.
+func (s podScenario) run(ctx context.Context, bins binaries) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	rampSeconds, warmupSeconds := 1, 0
+	if s.isStreamed {
+		rampSeconds, warmupSeconds = streamRampSeconds, streamWarmupSeconds
+	}
+	var pods []*pod
+	for _, name := range s.proxies {
+		p := &pod{podScenario: s, proxyName: name, traffic: newTraffic(max(s.speedup, 1))}
+		if err := p.start(ctx, bins); err != nil {
+			return fmt.Errorf("start %s: %w", name, err)
+		}
+		defer p.proxy.kill()
+		p.traffic.startClients(ctx, p.proxy, s.script, s.clients, rampSeconds*stepsPerSecond)
+		pods = append(pods, p)
+	}
+
+	for second := range warmupSeconds + s.seconds {
+		for _, p := range pods {
+			if second == warmupSeconds {
+				p.startMeasuring()
+			}
+			if err := p.takeTurn(ctx); err != nil {
+				return fmt.Errorf("%s: %w", p.proxyName, err)
+			}
+		}
+	}
+	for _, p := range pods {
+		if err := p.finish(ctx); err != nil {
+			return fmt.Errorf("%s: %w", p.proxyName, err)
+		}
+	}
+	return s.printTable(pods)
+}
+
+// pod is a proxy with its own clients, model and sink, and with its measurements.
+type pod struct {
+	podScenario
+	proxyName string
+	traffic   *traffic
+	sink      *checkingSink
+	proxy     *process
+	// adminAddress is empty unless the proxy is Sidenote's agent.
+	adminAddress string
+
+	probes                      sync.WaitGroup
+	failedProbes, failedScrapes atomic.Int64
+	measuredSeconds             int
+	cpuBefore, cpuTime          time.Duration
+	// tokensBeforeLoss counts the tokens of an outage up to the last turn without a loss.
+	tokensBeforeLoss int64
+	hasLoss          bool
+
+	prompts, answers, cancelledAnswers tally
+	lostEvents                         int
+}
+
+// start starts the model and the sink, which run until ctx is done, and the proxy, which the caller must kill.
+func (p *pod) start(ctx context.Context, bins binaries) error {
+	model, err := startServer(anyLoopbackPort, p.traffic)
+	if err != nil {
+		return fmt.Errorf("start model: %w", err)
+	}
+	context.AfterFunc(ctx, func() { model.Close() })
+
+	p.sink = newCheckingSink(p.traffic)
+	sink, err := startServer(anyLoopbackPort, p.sink)
+	if err != nil {
+		return fmt.Errorf("start sink: %w", err)
+	}
+	context.AfterFunc(ctx, func() { sink.Close() })
+
+	startProxy, err := p.proxyStarter(bins)
+	if err != nil {
+		return err
+	}
+	if p.proxy, err = startProxy(parsePort(model.address), sink.address); err != nil {
+		return err
+	}
+	if err := p.proxy.waitUntilServing(ctx, "/health"); err != nil {
+		p.proxy.kill()
+		return err
+	}
+	return nil
+}
+
+func (p *pod) proxyStarter(bins binaries) (_ agentStarter, err error) {
+	var agent build
+	switch p.proxyName {
+	case bareProxy:
+		return startBareProxy, nil
+	case kserveProxy:
+		return kserveStarter(bins.kserveAgent), nil
+	case baselineProxy:
+		agent = build{binary: bins.baselineAgent, runtimeLimit: smallRuntimeLimit}
+	case smallProxy:
+		agent = build{binary: bins.sidenoteAgent, runtimeLimit: smallRuntimeLimit}
+	case defaultProxy:
+		agent = build{binary: bins.sidenoteAgent, runtimeLimit: defaultRuntimeLimit}
+	}
+	if p.adminAddress, err = freeport.Reserve(); err != nil {
+		return nil, err
+	}
+	args := []string{"--admin-port", strconv.Itoa(parsePort(p.adminAddress))}
+	if p.isSampled {
+		args = append(args, "--settings", `{service: iris, namespace: default, sampling: {percent: "10"}}`)
+	}
+	return sidenoteStarter(agent, args...), nil
+}
+
+func (p *pod) startMeasuring() {
+	p.cpuBefore = p.proxy.cpuTime()
+	p.traffic.isMeasuring.Store(true)
+	p.sink.isDown.Store(p.isOutage)
+}
+
+// takeTurn plays one second of traffic. During the measurement, it also sends a probe and a scrape.
+func (p *pod) takeTurn(ctx context.Context) error {
+	if p.hasLoss {
+		return nil
+	}
+	isMeasuring := p.traffic.isMeasuring.Load()
+	if isMeasuring {
+		p.measuredSeconds++
+		p.probes.Go(func() { p.probe(ctx, "/health", "kube-probe/1.34", &p.failedProbes) })
+		p.probes.Go(func() { p.probe(ctx, "/metrics", "Prometheus/3.0", &p.failedScrapes) })
+	}
+	p.traffic.play()
+	if p.proxy.hasExited() {
+		return fmt.Errorf("%s has exited", p.proxy.cmd.Path)
+	}
+	if !isMeasuring || !p.isOutage {
+		return ctx.Err()
+	}
+
+	tokens := p.traffic.tokens.Load()
+	losses, err := p.sumMetrics(ctx, lostEventsMetric, `sidenote_events_without_body_total{reason="memory"}`)
+	p.hasLoss = losses > 0
+	if !p.hasLoss {
+		p.tokensBeforeLoss = tokens
+	}
+	return err
+}
+
+// probe uses a new connection, like the kubelet.
+func (p *pod) probe(ctx context.Context, path, userAgent string, failures *atomic.Int64) {
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: probeTimeout}
+	header := http.Header{"User-Agent": {userAgent}}
+	body, err := send(ctx, client, http.MethodGet, p.proxy.url(path), header, nil, http.StatusOK)
+	if err != nil {
+		failures.Add(1)
+		return
+	}
+	body.Close()
+}
+
+// finish waits until no event has arrived for drainQuietPeriod, and completes the measurements. The model has stopped,
+// so only the responses of its last step are still added.
+func (p *pod) finish(ctx context.Context) (err error) {
+	p.probes.Wait()
+	for events := int64(-1); events != p.sink.events.Load(); {
+		events = p.sink.events.Load()
+		if err := sleep(ctx, drainQuietPeriod); err != nil {
+			return err
+		}
+	}
+	p.cpuTime = p.proxy.cpuTime() - p.cpuBefore
+	if p.proxyName != bareProxy {
+		p.prompts, p.answers, p.cancelledAnswers = p.sink.tallies(p.isSampled)
+	}
+	if p.isSampled {
+		p.lostEvents, err = p.sumMetrics(ctx, lostEventsMetric)
+	}
+	return err
+}
+
+const lostEventsMetric = "sidenote_events_lost_total"
+
+// sumMetrics returns the sum of the sidecar's series that begin with one of the prefixes.
+func (p *pod) sumMetrics(ctx context.Context, prefixes ...string) (int, error) {
+	client := &http.Client{Timeout: time.Minute}
+	body, err := send(ctx, client, http.MethodGet, "http://"+p.adminAddress+"/metrics", http.Header{}, nil, http.StatusOK)
+	if err != nil {
+		return 0, fmt.Errorf("scrape the sidecar: %w", err)
+	}
+	defer body.Close()
+	metrics, err := io.ReadAll(body)
+	if err != nil {
+		return 0, fmt.Errorf("read the sidecar's metrics: %w", err)
+	}
+
+	var sum float64
+	for line := range strings.Lines(string(metrics)) {
+		if slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(line, prefix) }) {
+			var series string
+			var value float64
+			if _, err := fmt.Sscan(line, &series, &value); err != nil {
+				return 0, fmt.Errorf("parse %q: %w", line, err)
+			}
+			sum += value
+		}
+	}
+	return int(sum), nil
+}
