@@ -67,11 +67,19 @@ const (
 	OmittedSize = "size"
 	// OmittedMedia means that the body is stored, but with placeholders for its long runs of base64.
 	OmittedMedia = "media"
+	// OmittedHistory means that a chat request is stored without its media, and without one run of messages between its
+	// opening and its newest messages. Nothing in the body marks that gap.
+	OmittedHistory = "history"
 	// OmittedRedaction means that the event had a body, which could not be redacted.
 	OmittedRedaction = "redaction"
 	// OmittedExpired means that the row had a body until it was older than the body retention.
 	OmittedExpired = "expired"
 )
+
+// IsShortened reports whether a body with this reason for an omission is stored, and lacks only a part.
+func IsShortened(omitted string) bool {
+	return omitted == OmittedMedia || omitted == OmittedHistory
+}
 
 // Appender stores events.
 type Appender interface {

@@ -27,6 +27,7 @@ const (
 	reasonChatFailed     = "failed"
 	reasonChatNotStored  = "body not stored"
 	reasonChatNoMedia    = "media not stored"
+	reasonChatShortened  = "older messages not stored"
 	reasonChatRedacted   = "redacted message, tool name or body"
 	reasonChatPrefill    = "prefilled answer"
 	reasonChatUnfinished = "unfinished answer"
@@ -139,6 +140,8 @@ func checkBody(body payload.Body, omitted string) (reason string) {
 		return reasonChatRedacted
 	case omitted == table.OmittedMedia:
 		return reasonChatNoMedia
+	case omitted == table.OmittedHistory:
+		return reasonChatShortened
 	case len(body.Data) == 0:
 		return reasonChatNotStored
 	}

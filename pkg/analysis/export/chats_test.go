@@ -87,6 +87,8 @@ func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
 			x.Failed = new(true)
 		case name == "omitted":
 			x.Response, x.ResponseOmitted = "", value
+		case name == "shortened":
+			x.RequestOmitted = table.OmittedHistory
 		case name == "score":
 			var score table.Score
 			if err := json.Unmarshal([]byte(value), &score); err != nil {

@@ -44,6 +44,8 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 		return "request was redacted"
 	case x.RequestOmitted == table.OmittedMedia:
 		return "media of the request not stored"
+	case x.RequestOmitted == table.OmittedHistory:
+		return "older messages of the request not stored"
 	case !x.HasWholeRequest():
 		return "request body not stored"
 	case x.Path == "":

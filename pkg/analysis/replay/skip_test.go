@@ -54,6 +54,10 @@ func TestSkipReason(t *testing.T) {
 			path: "/", want: "media of the request not stored",
 			modify: func(x *table.Exchange) { x.RequestBytes, x.RequestOmitted = nil, table.OmittedMedia },
 		},
+		"omitted history": {
+			path: "/", want: "older messages of the request not stored",
+			modify: func(x *table.Exchange) { x.RequestOmitted = table.OmittedHistory },
+		},
 		"omitted body": {
 			path: "/", want: "request body not stored",
 			modify: func(x *table.Exchange) { x.RequestBytes = nil },

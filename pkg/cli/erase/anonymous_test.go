@@ -291,6 +291,37 @@ func TestEraseRefusesNegations(t *testing.T) {
 	}
 }
 
+func TestEraseByTextCountsATurnThatLostTheMatch(t *testing.T) {
+	s := newShop(t, 1)
+	at := time.Now().Add(-time.Minute)
+	const answer = `{"role":"assistant","content":"Go on"}`
+	for i, turn := range []struct{ questions, omitted string }{
+		{"Hello", ""},
+		{"Hello Refund", ""},
+		{"Hello Refund Erika", ""},
+		{"Hello Refund Erika Thanks", ""},
+		{"Hello Refund Erika Later", "history"},
+		{"Hello Refund Goodbye", "history"},
+	} {
+		var messages []string
+		for question := range strings.FieldsSeq(turn.questions) {
+			messages = append(messages, fmt.Sprintf(`{"role":"user","content":%q}`, question))
+		}
+		at = at.Add(time.Second)
+		request := `{"model":"m","messages":[` + strings.Join(messages, ","+answer+",") + `]}`
+		s.model.send("request", fmt.Sprint(i), at, request, map[string]string{"omitted": turn.omitted})
+		s.model.send("response", fmt.Sprint(i), at, `{"choices":[{"message":`+answer+`}]}`, nil)
+	}
+	clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps 3 other turns", "nothing was erased")
+
+	command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes").String())
+	found := cli.Run(t, strings.ReplaceAll(command, "'", ""))
+	clitest.CheckResult(t, found, 0, "Goodbye")
+	if strings.Contains(found.String(), "Later") {
+		t.Errorf("%s shows the shortened turn that has the text:\n%s", command, found)
+	}
+}
+
 func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
 	for _, servers := range []int{1, 2} {
 		s := newShop(t, servers)

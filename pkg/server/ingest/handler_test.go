@@ -59,6 +59,7 @@ func TestOutcomes(t *testing.T) {
 		"long base64":     {structured(`,"data_base64":"` + long + `"`), 200, "accepted"},
 		"echo":            {structured(``), 200, "ignored"},
 		"echo of media":   {structured(`,"omitted":"media"`), 200, "ignored"},
+		"echo of history": {structured(`,"omitted":"history"`), 200, "ignored"},
 		"marked as empty": {structured(`,"emptybody":"true"`), 200, "accepted"},
 		"empty in KServe": {structured(`,"datacontenttype":"application/json"`), 200, "accepted"},
 		"short attribute": {structured(`,"data":{},"team":"` + long[:1<<10] + `"`), 200, "accepted"},

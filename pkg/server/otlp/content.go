@@ -61,7 +61,7 @@ func contentAttributes(r *record) attributes {
 	c.addValues(r.Exchange, request, response)
 	switch {
 	case isLLM:
-		c.addInputMessages(request)
+		c.addInputMessages(r.Exchange, request)
 		c.addOutputMessages(r.Exchange, response)
 		c.addToolDefinitions(request.Tools)
 	case r.mcpMethod == toolCallMethod:
@@ -101,7 +101,7 @@ func (c *content) addToolCall(x *table.Exchange, request payload.Payload) {
 }
 
 // addInputMessages adds the request's messages. If they are too large, it keeps the first and the latest ones.
-func (c *content) addInputMessages(request payload.Payload) {
+func (c *content) addInputMessages(x *table.Exchange, request payload.Payload) {
 	const noteBytes = 128
 
 	var messages []llm.Message
@@ -131,7 +131,7 @@ func (c *content) addInputMessages(request payload.Payload) {
 		text := fmt.Sprintf("[messages omitted by Sidenote: %d]", omitted)
 		note.add(message{Role: llm.RoleSystem, Parts: []part{{Type: "text", Content: text}}})
 	}
-	if len(note.elements) > 0 || request.Truncated {
+	if len(note.elements) > 0 || request.Truncated || x.RequestOmitted == table.OmittedHistory {
 		c.markTruncated(inputMessagesName)
 	}
 	c.addList(inputMessagesName, slices.Concat(first.elements, note.elements, latest.elements))

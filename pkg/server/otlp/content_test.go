@@ -170,3 +170,12 @@ func TestLongPredictionSaysThatItIsCut(t *testing.T) {
 		t.Errorf("got the truncated attributes %q, want the input", got)
 	}
 }
+
+func TestOmittedHistorySaysThatMessagesAreMissing(t *testing.T) {
+	x := newExchange("/v1/chat/completions", `{"messages":[{"role":"user","content":"Hello"}]}`, `{}`)
+	x.RequestOmitted = table.OmittedHistory
+	got := exportSpan(t, Options{IncludeContent: true}, x).attributes[truncatedName]
+	if got != "[gen_ai.input.messages]" {
+		t.Errorf("got the truncated attributes %q, want the input messages", got)
+	}
+}

@@ -33,8 +33,11 @@ const (
 // BodyLoss maps an event's attribute "omitted" (see docs/reference/events.md) to a LossReason. It returns "" if nothing
 // was lost: the body is present, was omitted on purpose, or belongs to a WebSocket handshake.
 func BodyLoss(omitted string) LossReason {
+	if table.IsShortened(omitted) {
+		return ""
+	}
 	switch reason := LossReason(omitted); reason {
-	case "", "policy", table.OmittedMedia, table.OmittedRedaction, table.OmittedExpired, "upgrade":
+	case "", "policy", table.OmittedRedaction, table.OmittedExpired, "upgrade":
 		return ""
 	case LossSize, LossMemory, LossEncoding, LossIncomplete:
 		return reason
