@@ -20,6 +20,9 @@ const (
 	// minLongAnswerBytes is the size from which an answer counts as long: about ten English words without their spaces.
 	// It counts bytes, because some languages have no spaces between words.
 	minLongAnswerBytes = 50
+	// windowMessages is how many consecutive messages identify a point in a shortened history. Unrelated chats often
+	// share two, such as "Done" and "Go on".
+	windowMessages = 3
 )
 
 // history holds hashes of the earlier messages that a chat request resends. Sharing a hash does not link two requests,
@@ -77,6 +80,23 @@ func newHistory(request payload.Payload, first opening, openingDigest table.Dige
 		result.addAnswer(first.answer)
 	}
 	return result
+}
+
+// bridgeGap adapts h to a request that lacks older messages: see [table.OmittedHistory]. The cumulative digests of such
+// a request do not identify it. They change as the gap grows, and may cover only few-shot examples. So digests of the
+// opening with a window of the latest messages come first, and the newest window takes the place of the question.
+func (h *history) bridgeGap(messages []llm.Message) {
+	var windows []table.Digest
+	for end := len(messages); end > max(len(messages)-maxLinkedTurns, 0); end-- {
+		window := h.opening[0]
+		for _, message := range messages[max(end-windowMessages, 0):end] {
+			digest := message.Digest()
+			window = table.NewDigest(string(window[:]), message.Role, string(digest[:]))
+		}
+		windows = append(windows, window)
+	}
+	h.prefixes = append(windows, h.answeredPrefixes()...)
+	h.endsWithQuestion = true
 }
 
 func (h *history) addAnswer(parts []llm.Part) {

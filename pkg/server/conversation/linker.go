@@ -41,7 +41,8 @@ const maxCachedBodies = 20_000
 // first answer as it was. So an exchange without a session takes the ID of another one, if the evidenceIndex has:
 //
 //  1. the response, item, opening turn or tool call to which its request refers;
-//  2. an earlier turn whose opening and questions its request begins with;
+//  2. an earlier turn whose opening and questions its request begins with, or whose last messages it resends if
+//     both requests were shortened;
 //  3. the long answers that it resends, if only one conversation gave them;
 //  4. a recent first turn whose question its request begins with, and whose answer it quotes;
 //  5. a later turn that has overtaken it, and refers to its questions or its response.
@@ -97,7 +98,7 @@ func (l *Linker) ObserveRequest(x *table.Exchange, request payload.Payload) {
 	if request.Operation != payload.OperationChat {
 		return
 	}
-	link := newLink(request, x.RequestBody())
+	link := newExchangeLink(x, request)
 	l.links.Add(l.bodyKey(x, x.Request), link)
 
 	scope := l.scope(x)
@@ -309,6 +310,21 @@ func decodeBriefRequest(x *table.Exchange) payload.Payload {
 	return x.Decoder().Brief().DecodeRequest(x.RequestBody())
 }
 
+// newExchangeLink returns the link of x, whose request [payload.Decoder.Brief] has decoded.
+func newExchangeLink(x *table.Exchange, brief payload.Payload) link {
+	body := x.RequestBody()
+	if x.RequestOmitted != table.OmittedHistory {
+		return newLink(brief, body)
+	}
+	// A brief request lacks the latest tool calls, which may be all that follows the gap.
+	request := x.Decoder().DecodeRequest(body)
+	result := newLink(request, body)
+	if result.kind == linkHistory {
+		result.history.bridgeGap(request.Messages)
+	}
+	return result
+}
+
 func (l *Linker) decodeLink(x *table.Exchange) link {
 	if x.Request == "" {
 		return link{}
@@ -316,7 +332,7 @@ func (l *Linker) decodeLink(x *table.Exchange) link {
 	if cached, isCached := l.links.Get(l.bodyKey(x, x.Request)); isCached {
 		return cached
 	}
-	return newLink(decodeBriefRequest(x), x.RequestBody())
+	return newExchangeLink(x, decodeBriefRequest(x))
 }
 
 func (l *Linker) decodeAnswer(x *table.Exchange, link link) answer {
