@@ -120,6 +120,7 @@ func (b *Builder) addUnknown(turn *Turn) {
 // addChat adds a chat request, and returns the size of the tool results that it attached to earlier turns.
 func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int) {
 	next := newThread(request)
+	next.hasGap = turn.Exchange.RequestOmitted == table.OmittedHistory
 	parent, diff := b.findParent(next)
 	turn.IsTruncated = turn.IsTruncated || request.Truncated
 	turn.Relation, turn.Dropped = diff.relation, diff.dropped
@@ -163,7 +164,7 @@ func (b *Builder) findParent(next *thread) (*thread, difference) {
 	}
 	parent, best := &thread{}, difference{relation: Starts}
 	for _, candidate := range b.threads {
-		diff := compare(candidate, next.items)
+		diff := compare(candidate, next)
 		// Skip a candidate that a later turn has already continued, if the request does not resend the candidate's answer.
 		// Such a request edits the later turn's history instead, as when a client compacts it.
 		isOutdated := candidate.isContinued && len(diff.repeated) == 0

@@ -25,6 +25,8 @@ const (
 	// These stand for a body.
 	omitted = "omitted"
 	pending = "pending"
+	// gap stands for the messages that the sidecar has removed from a request.
+	gap = "gap"
 )
 
 // exchange is a request and a response. A response with an error is a failure.
@@ -37,6 +39,9 @@ func newExchange(n int, path string, bodies exchange) *table.Exchange {
 		x.RequestOmitted = "size"
 	} else {
 		x.Request, x.RequestBytes = bodies[0], new(int64(len(bodies[0])))
+	}
+	if before, after, hasGap := strings.Cut(x.Request, ","+gap); hasGap {
+		x.Request, x.RequestOmitted = before+after, table.OmittedHistory
 	}
 	switch bodies[1] {
 	case pending:
@@ -529,5 +534,81 @@ func TestOmittedMediaDoesNotChangeTheHistory(t *testing.T) {
 	})
 	if want := string(transcript.Continues) + " 1 user:a => assistant:b"; len(got) != 2 || got[1] != want {
 		t.Errorf("got %.200q, want the second turn %q", got, want)
+	}
+}
+
+func TestOmittedHistoryIsNoEdit(t *testing.T) {
+	// Each word is a message. A capital letter is the assistant's, +1 is a call, and =1 is its result.
+	message := func(word string) string {
+		switch {
+		case word == "_":
+			return gap
+		case word[0] == '+':
+			return calls(word[1:])
+		case word[0] == '=':
+			return result(word[1:], "r"+word[1:])
+		case word == strings.ToUpper(word):
+			return assistant(word)
+		}
+		return user(word)
+	}
+	// The last word of a turn is its response. want describes the turns after the first.
+	tests := map[string]struct{ turns, want []string }{
+		"whole, shortened twice, whole": {
+			turns: []string{"a A b B c C d D", "a A b _ C d D e E", "a A b _ e E f F", "a A b B c C d D e E f F g G"},
+			want: []string{
+				"continues 1 user:e => assistant:E", "continues 2 user:f => assistant:F", "continues 3 user:g => assistant:G",
+			},
+		},
+		"a result without its call follows the gap": {
+			turns: []string{"a +1 =1 +2 =2 +3 =3 +4", "a +1 =1 _ =3 +4 =4 +5", "a +1 =1 _ =5 +6", "a +1 =1 _ +6 =6 A"},
+			want: []string{
+				"continues 1 => f(5)=r5", "continues 2 => f(6)=r6", "continues 3 => assistant:A",
+			},
+		},
+		"only the last message fits": {
+			turns: []string{"a A b B c C", "a A b _ d D", "a A b _ e E"},
+			want:  []string{"continues 1 user:d => assistant:D", "continues 2 user:e => assistant:E"},
+		},
+		"the gap shrinks": {
+			turns: []string{"a A b _ e E f F", "a A b _ d D e E f F g G"},
+			want:  []string{"continues 1 user:g => assistant:G"},
+		},
+		"equal answers": {
+			turns: []string{"a A b A c A d A", "a A b _ A d A e A", "a A b A c A d A e A f A"},
+			want:  []string{"continues 1 user:e => assistant:A", "continues 2 user:f => assistant:A"},
+		},
+		"retries with other gaps": {
+			turns: []string{"a A b _ d D e E", "a A b _ D e F", "a A b _ C d D e G"},
+			want:  []string{"repeats 1 => assistant:F", "repeats 2 => assistant:G"},
+		},
+		"a turn was not logged": {
+			turns: []string{"a A b B c C", "a A b _ c C d D e E"},
+			want:  []string{"continues 1 user:d assistant:D user:e => assistant:E"},
+		},
+		"the client compacts a shortened history": {
+			turns: []string{"a A b _ d D e E", "a A b summary E f F"},
+			want:  []string{"edited 1 -3 user:summary user:f => assistant:F"},
+		},
+		"the client drops the same messages": {
+			turns: []string{"a A b B c C d D", "a A b C d D e E"},
+			want:  []string{"edited 1 -2 user:e => assistant:E"},
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			var exchanges []exchange
+			for _, turn := range test.turns {
+				var messages []string
+				for word := range strings.FieldsSeq(turn) {
+					messages = append(messages, message(word))
+				}
+				last := len(messages) - 1
+				exchanges = append(exchanges, exchange{chat(messages[:last]...), reply(messages[last])})
+			}
+			if diff := cmp.Diff(test.want, build(chatPath, exchanges)[1:]); diff != "" {
+				t.Errorf("turns (-want, +got):\n%s", diff)
+			}
+		})
 	}
 }

@@ -23,6 +23,8 @@ type thread struct {
 	instructions []llm.Message
 	tools        []llm.Tool
 	items        []item
+	// hasGap is true if the sidecar has omitted a run of items, at an unknown position: see [table.OmittedHistory].
+	hasGap bool
 	// isStateful is true if the server stores the earlier messages.
 	isStateful         bool
 	previousResponseID string
@@ -202,7 +204,8 @@ type textResult struct {
 	text string
 }
 
-func compare(old *thread, items []item) difference {
+func compare(old, next *thread) difference {
+	items := next.items
 	d := difference{
 		relation: Continues, repeated: make(map[int]*Part), remainders: make(map[int]string), lastInput: len(items),
 	}
@@ -212,9 +215,14 @@ func compare(old *thread, items []item) difference {
 	for d.lastInput > 0 && items[d.lastInput-1].role != llm.RoleAssistant {
 		d.lastInput--
 	}
+	isExtension := d.prefix == len(old.items) || d.skipGap(old, next)
 
 	switch {
-	case d.prefix < len(old.items):
+	case !isExtension && next.hasGap:
+		// An edit by the client cannot be told from the sidecar's gap, so none is reported.
+		d.findKept(old.items, items)
+		d.dropped = 0
+	case !isExtension:
 		d.relation = Edited
 		d.findKept(old.items, items)
 	case d.prefix == len(items):
@@ -235,6 +243,38 @@ func compare(old *thread, items []item) difference {
 		d.score++
 	}
 	return d
+}
+
+// skipGap extends d.prefix to the end of old, and reports whether it could. That requires that only a gap makes the
+// histories differ up to there. For example, 1 2 3 4 5 6 extends 1 _ 4 5, and 1 _ 5 repeats 1 _ 4 5.
+func (d *difference) skipGap(old, next *thread) bool {
+	oldRest, nextRest := old.items[d.prefix:], next.items[d.prefix:]
+	if old.hasGap {
+		if end, isFound := findInOrder(oldRest, nextRest); isFound {
+			d.prefix += end
+			return true
+		}
+	}
+	if next.hasGap {
+		if end, isFound := findInOrder(nextRest, oldRest); isFound && end == len(oldRest) {
+			d.prefix = len(next.items)
+			return true
+		}
+	}
+	return false
+}
+
+// findInOrder reports whether wanted is a subsequence of items, and returns the index just after its last item.
+func findInOrder(wanted, items []item) (end int, isFound bool) {
+	for _, current := range wanted {
+		key := current.keyWithoutMedia()
+		index := slices.IndexFunc(items[end:], func(other item) bool { return other.keyWithoutMedia() == key })
+		if index < 0 {
+			return 0, false
+		}
+		end += index + 1
+	}
+	return end, true
 }
 
 // findKept compares an edited chat history, items, with the earlier one, old, beyond their common prefix. It records in

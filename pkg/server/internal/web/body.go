@@ -30,7 +30,7 @@ type body struct {
 	URL         string
 	ContentType string
 	Size        *int64
-	// Omitted is the reason why the body, or its media, is not stored.
+	// Omitted is the reason why the body, or a part of it, is not stored.
 	Omitted string
 
 	text       string
@@ -220,13 +220,16 @@ func detectImageType(data []byte) string {
 	}
 }
 
-// describeOmission returns the sentence that stands in for a body or its media. noun is body, request or response.
+// describeOmission returns the sentence that stands in for a body or a part of it. noun is body, request or response.
 func describeOmission(noun, reason string) string {
 	switch reason {
 	case table.OmittedExpired:
 		return "The " + noun + " has expired."
 	case table.OmittedMedia:
 		return "Files were left out of the " + noun + ", because it exceeded maxPayloadBytes."
+	case table.OmittedHistory:
+		return "Sidenote left older messages out of the logged " + noun + ", because it exceeded maxPayloadBytes. " +
+			"The client did send them."
 	default:
 		return "The " + noun + " was omitted. Reason: " + reason + "."
 	}

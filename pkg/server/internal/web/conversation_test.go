@@ -144,6 +144,35 @@ func TestRunSaysWhatIsMissing(t *testing.T) {
 	c.get("/conversation/c/download.json").assertContains(`"complete": false`, "cannot read f")
 }
 
+func TestPagesSayThatSidenoteLeftMessagesOut(t *testing.T) {
+	const note = "Sidenote left older messages out"
+	rows := newRun("One", "Two", "Three", "Four", "Five")
+	for i, x := range rows[3:5] {
+		var request struct {
+			Messages []json.RawMessage `json:"messages"`
+		}
+		if err := json.Unmarshal([]byte(x.Request), &request); err != nil {
+			t.Fatal(err)
+		}
+		request.Messages = slices.Delete(request.Messages, 3, 5+i)
+		shortened, err := json.Marshal(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		x.Request, x.RequestOmitted = string(shortened), table.OmittedHistory
+	}
+	c := newClient(t, newStore(rows...))
+
+	for _, target := range []string{"/conversation/c", "/conversation/c/download.html"} {
+		p := c.get(target)
+		assertEqual(t, "notes", strings.Count(p.body, note), 2)
+		assertEqual(t, "results", p.findAll(`class="code">([A-Z][^<]*)`), []string{"One", "Two", "Three", "Four", "Five"})
+		p.assertLacks("edited or compacted", "Continues turn", "new history")
+	}
+	c.get("/exchange/"+url.PathEscape(rows[4].Key().String())).assertContains(note, "Four")
+	c.get("/exchange/" + url.PathEscape(rows[5].Key().String())).assertLacks(note)
+}
+
 func TestRunShowsWhatChangedInTheSystemPrompt(t *testing.T) {
 	rows := newRun("One", "Two")
 	for i, hour := range []string{"1", "1", "2"} {

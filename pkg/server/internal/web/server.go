@@ -304,6 +304,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"status":      newStatusBadge,
 		"unsplit":     table.ExplainUnsplit,
 		"omission":    describeOmission,
+		"isShortened": table.IsShortened,
 		"bodyLoss":    completeness.BodyLoss,
 
 		"isDownload":  func() bool { return false },

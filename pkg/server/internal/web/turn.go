@@ -406,6 +406,9 @@ func describeRequest(turn *transcript.Turn) []string {
 	case relation == transcript.Unknown:
 		addNote("No request event has arrived.")
 	}
+	if turn.Exchange.RequestOmitted == table.OmittedHistory {
+		addNote("%s", describeOmission("request", table.OmittedHistory))
+	}
 	if turn.HasNewInstructions && len(turn.Instructions) == 0 {
 		addNote("The system prompt was removed.")
 	}
