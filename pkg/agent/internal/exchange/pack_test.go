@@ -158,3 +158,27 @@ func TestOpenStreamsMakeRoomForAPrompt(t *testing.T) {
 		})
 	}
 }
+
+// KServe's format has no merged form, so the event of a stream needs all of its frames.
+func TestOpenStreamsMakeRoomForAFinishedOne(t *testing.T) {
+	stream := obfuscatedStream(1200)
+	sender := &lastEvent{}
+	limiter := memory.NewLimiter(4 << 20)
+	recorder := newRecorder(sender, limiter, time.Now)
+	configure(recorder, streamSettings["not sampled"])
+	for range 8 {
+		openStream(t, recorder, strings.Join(stream.Frames[:1200], ""), 32<<10)
+	}
+	configure(recorder, func(s *agentconfig.Settings) { s.Profile = agentconfig.ProfileKServe })
+	response := openStream(t, recorder, stream.Body(), 32<<10)
+	buildQueuedEvents(recorder)
+	limiter.Reserve(limiter.FreeWithHeadroom() - 100_000) // Other events, waiting for a slow sink.
+
+	_, _ = io.Copy(io.Discard, response.Body)
+	response.Body.Close()
+	buildQueuedEvents(recorder)
+
+	if got, want := string(sender.event.Data()), stream.Body(); got != want {
+		t.Errorf("got %d bytes in the last event, want the stream's %d", len(got), len(want))
+	}
+}

@@ -359,7 +359,9 @@ func (r *Recorder) process(job *eventJob) {
 		defer func() { r.dropHeldRequest(job.heldRequest) }()
 	}
 
-	job.packed.unpack(job.body, job.reservation)
+	job.packed.unpack(job.body, job.reservation, func(tryReserve func() bool) bool {
+		return job.info.Sampled && r.reclaimFrames(tryReserve)
+	})
 	// Decompressing or merging a body needs additional memory.
 	reservedBytes := job.reservation.Bytes()
 	job.body.TryReserve = func(extraBytes int64) bool {
