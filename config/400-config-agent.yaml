@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "376785ad"
+    knative.dev/example-checksum: "0dda2bff"
 data:
   # The container image of the sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
@@ -48,9 +48,13 @@ data:
     #
     # Buffered events can use up to a quarter of memory-limit, and a single body up
     # to an eighth.
+    #
+    # Unless memory-limit is set here or by the logger, it is 128Mi in a namespace
+    # with a ResourceQuota on limits.memory, or with a LimitRange that refuses 512Mi
+    # or would raise the request.
     cpu-request: 25m
     memory-request: 64Mi
-    memory-limit: 128Mi
+    memory-limit: 512Mi
 
     # max-payload-bytes is the maximum size of a body in an event, unless the logger
     # sets maxPayloadBytes. By default, Kafka brokers reject events over 1 MiB.

@@ -30,7 +30,7 @@ logger: {}
 
 # Defaults for all sidecars, such as resources. See the _example block of the config-agent ConfigMap.
 agent: {}
-#  memory-limit: 256Mi
+#  memory-limit: 1Gi
 
 # Resource requests and limits, by Deployment name. They are merged over the defaults.
 resources: {}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"knative.dev/pkg/apis"
 
@@ -223,6 +224,56 @@ func TestClusterChangesCreateNoRevision(t *testing.T) {
 			}
 			c.assertRevisionCount(2, serviceNames...)
 		})
+	}
+}
+
+// The default memory limit depends on Sidenote's version and on the namespace's quotas. A change of either reaches a
+// sidecar only with the user's next Revision.
+func TestNewDefaultMemoryLimitCreatesNoRevision(t *testing.T) {
+	const boundName = "iris"
+	c := newFakeCluster(t)
+	currentDefaults := c.config.Agent
+	c.config.Agent = currentDefaults.WithSmallMemoryLimit()
+	c.put(NewLoggerBinding(bindingName, rolloutNow, "spec: {subject: {selector: null, name: "+boundName+"}}"))
+	c.put(InferenceService())
+	c.createReadyService(boundName)
+	c.convergeUntilReady(boundName, predictorName)
+
+	quota := FromYAML[corev1.ResourceQuota](
+		"metadata: {name: memory, namespace: models}", "spec: {hard: {limits.memory: 100Gi}}")
+	steps := []struct {
+		name          string
+		changeCluster func()
+		wantLimit     string
+	}{
+		{name: "upgrade", changeCluster: func() { c.config.Agent = currentDefaults }, wantLimit: "512Mi"},
+		{name: "quota added", changeCluster: func() { c.put(quota) }, wantLimit: "128Mi"},
+		{name: "quota removed", changeCluster: func() { c.deleteObject(quota.Name) }, wantLimit: "512Mi"},
+	}
+	templates := func() []*sidecar.Template {
+		return []*sidecar.Template{c.services[boundName].Spec.Template.DeepCopy(), c.predictorTemplate().DeepCopy()}
+	}
+	assertLimit := func(description, want string) {
+		for _, template := range templates() {
+			agent, _ := sidecar.ServingContainer(template.Spec.Containers)
+			c.assertEqual("memory limit "+description, agent.Resources.Limits.Memory().String(), want)
+		}
+	}
+
+	assertLimit("before the upgrade", "128Mi")
+	for i, step := range steps {
+		before := templates()
+		step.changeCluster()
+		c.restartControllers()
+		c.converge()
+		c.submitTemplate(boundName, sidecar.ExtractUserTemplate(c.ctx, nil, before[0]))
+		c.submitTemplate(boundName, before[0])
+		c.assertEqual("templates after "+step.name, templates(), before)
+
+		c.deployNewImage(boundName)
+		c.updateISVC(Model(fmt.Sprint("image: model:next-", i)))
+		c.convergeUntilReady(boundName, predictorName)
+		assertLimit("of the Revision after "+step.name, step.wantLimit)
 	}
 }
 

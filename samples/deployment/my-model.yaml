@@ -35,7 +35,7 @@ spec:
           ports: [{name: http, containerPort: 9081}]
           readinessProbe: {httpGet: {path: /readyz, port: 9082}, periodSeconds: 2}
           lifecycle: {preStop: {httpGet: {path: /prestop, port: 9082}}}
-          resources: {requests: {cpu: 50m, memory: 128Mi}, limits: {memory: 128Mi}}
+          resources: {requests: {cpu: 50m, memory: 128Mi}, limits: {memory: 512Mi}}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
       containers:
         # A stand-in for your model server, on vLLM's port.

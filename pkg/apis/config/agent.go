@@ -32,6 +32,8 @@ type Agent struct {
 	Resources corev1.ResourceRequirements `json:"resources"`
 	// MaxPayloadBytes is the default maximum size of a body in an event.
 	MaxPayloadBytes int64 `json:"maxPayloadBytes"`
+	// HasDefaultMemoryLimit is true if neither the ConfigMap nor a logger has set the memory limit in Resources.
+	HasDefaultMemoryLimit bool `json:"hasDefaultMemoryLimit,omitempty"`
 }
 
 // NewAgentFromConfigMap parses config-agent. Every key has a default except image, which the release manifest sets.
@@ -54,11 +56,13 @@ func NewAgentFromConfigMap(configMap *corev1.ConfigMap) (*Agent, error) {
 	overrideQuantity(agent.Resources.Limits, corev1.ResourceCPU, cpuLimit)
 	overrideQuantity(agent.Resources.Requests, corev1.ResourceMemory, memoryRequest)
 	overrideQuantity(agent.Resources.Limits, corev1.ResourceMemory, memoryLimit)
+	agent.HasDefaultMemoryLimit = memoryLimit == nil
 	if memoryRequest == nil {
 		agent.capMemoryRequest()
 	}
 
-	return agent, errors.Join(agent.validateMemoryLimit(), agent.validate())
+	// max-payload-bytes applies in every namespace, so it must fit the small limit too.
+	return agent, errors.Join(agent.WithSmallMemoryLimit().validateMemoryLimit(), agent.validate())
 }
 
 func defaultAgent() *Agent {
@@ -71,10 +75,11 @@ func defaultAgent() *Agent {
 			// There is no CPU limit, because throttling pauses the agent, and every request that it proxies, for up
 			// to 100 ms.
 			Limits: corev1.ResourceList{
-				corev1.ResourceMemory: resource.MustParse("128Mi"),
+				corev1.ResourceMemory: resource.MustParse("512Mi"),
 			},
 		},
-		MaxPayloadBytes: agentconfig.DefaultMaxPayloadBytes,
+		MaxPayloadBytes:       agentconfig.DefaultMaxPayloadBytes,
+		HasDefaultMemoryLimit: true,
 	}
 }
 

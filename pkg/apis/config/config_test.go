@@ -88,6 +88,8 @@ func TestAgentConfigMapMatchesDefaults(t *testing.T) {
 			want := defaultAgent()
 			want.Image = got.Image
 			want.QueueProxyImage = got.QueueProxyImage
+			// The example sets the limit. The ConfigMap itself must not, or namespaces with a quota would get it too.
+			want.HasDefaultMemoryLimit = name != "example"
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("unexpected config (-want, +got): %s", diff)
 			}
@@ -130,7 +132,7 @@ func TestAgentMemoryLimit(t *testing.T) {
 		wantRequest      string
 	}{
 		"default": {
-			wantPayloadLimit: 16 * mebibyte,
+			wantPayloadLimit: 64 * mebibyte,
 			wantRequest:      "64Mi",
 		},
 		"minimum limit": {

@@ -19,7 +19,22 @@ const (
 
 	// minMemoryLimit is the lowest container limit that leaves the agent memory to buffer events in.
 	minMemoryLimit = 32 * mebibyte
+	// smallMemoryLimit is the lowest container limit that allows every maxPayloadBytes that is valid in a logger.
+	smallMemoryLimit = 128 * mebibyte
 )
+
+// WithSmallMemoryLimit returns the configuration for a namespace that restricts memory limits. It does not modify the
+// receiver. The default memory limit becomes 128Mi, or the memory request if that is higher. An explicit limit is kept.
+func (a *Agent) WithSmallMemoryLimit() *Agent {
+	if !a.HasDefaultMemoryLimit {
+		return a
+	}
+	agent := *a
+	agent.Resources = *a.Resources.DeepCopy()
+	limit := max(smallMemoryLimit, a.Resources.Requests.Memory().Value())
+	agent.Resources.Limits[corev1.ResourceMemory] = *resource.NewQuantity(limit, resource.BinarySI)
+	return &agent
+}
 
 // PayloadBytesLimit returns the size of the largest body that fits the agent's memory limit. It is half of the memory
 // for events, because a growing buffer briefly exists twice and the spool uses part of that memory too.

@@ -59,6 +59,7 @@ func (a *Agent) WithResources(overrides *corev1.ResourceRequirements) (*Agent, *
 	}
 
 	if limit, isOverride := overrides.Limits[corev1.ResourceMemory]; isOverride {
+		agent.HasDefaultMemoryLimit = false
 		if err := agent.validateMemoryLimit(); err != nil {
 			return nil, apis.ErrInvalidValue(limit.String(), "limits.memory", err.Error())
 		}

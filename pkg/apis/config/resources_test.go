@@ -30,20 +30,20 @@ func TestWithResources(t *testing.T) {
 	}{
 		"no overrides": {
 			overrides: `{}`,
-			want:      `{limits: {memory: 128Mi}, requests: {cpu: 25m, memory: 64Mi}}`,
+			want:      `{limits: {memory: 512Mi}, requests: {cpu: 25m, memory: 64Mi}}`,
 		},
 		"CPU limit": {
 			overrides: `{limits: {cpu: 800m}}`,
-			want:      `{limits: {cpu: 800m, memory: 128Mi}, requests: {cpu: 25m, memory: 64Mi}}`,
+			want:      `{limits: {cpu: 800m, memory: 512Mi}, requests: {cpu: 25m, memory: 64Mi}}`,
 		},
 		"CPU limit below the default request": {
 			overrides: `{limits: {cpu: 10m}}`,
-			want:      `{limits: {cpu: 10m, memory: 128Mi}, requests: {cpu: 10m, memory: 64Mi}}`,
+			want:      `{limits: {cpu: 10m, memory: 512Mi}, requests: {cpu: 10m, memory: 64Mi}}`,
 		},
 		"CPU above the cluster's default limit": {
 			configData: map[string]string{"cpu-limit": "1"},
 			overrides:  `{requests: {cpu: 2}, limits: {cpu: 4}}`,
-			want:       `{limits: {cpu: 4, memory: 128Mi}, requests: {cpu: 2, memory: 64Mi}}`,
+			want:       `{limits: {cpu: 4, memory: 512Mi}, requests: {cpu: 2, memory: 64Mi}}`,
 		},
 		"higher memory limit": {
 			overrides: `{limits: {memory: 1Gi}}`,
@@ -55,7 +55,7 @@ func TestWithResources(t *testing.T) {
 		},
 		"ephemeral storage": {
 			overrides: `{requests: {ephemeral-storage: 1Gi}, limits: {ephemeral-storage: 2Gi}}`,
-			want: `{limits: {ephemeral-storage: 2Gi, memory: 128Mi},
+			want: `{limits: {ephemeral-storage: 2Gi, memory: 512Mi},
 				requests: {cpu: 25m, ephemeral-storage: 1Gi, memory: 64Mi}}`,
 		},
 	}
@@ -84,7 +84,7 @@ func TestWithResourcesNil(t *testing.T) {
 	if errs != nil {
 		t.Fatal(errs)
 	}
-	if got, want := agent.PayloadBytesLimit(), int64(16*mebibyte); got != want {
+	if got, want := agent.PayloadBytesLimit(), int64(64*mebibyte); got != want {
 		t.Errorf("got payload limit %d, want %d", got, want)
 	}
 }
@@ -134,7 +134,7 @@ func TestWithResourcesErrors(t *testing.T) {
 		"request exceeds the default limit": {
 			overrides: `{requests: {memory: 1Gi}}`,
 			wantPath:  "requests.memory",
-			wantErr:   "must not exceed the limit 128Mi: lower the request or raise limits.memory",
+			wantErr:   "must not exceed the limit 512Mi: lower the request or raise limits.memory",
 		},
 		"memory limit too low for the payload size": {
 			configData: map[string]string{"max-payload-bytes": "4000000"},

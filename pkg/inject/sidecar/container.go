@@ -73,7 +73,7 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	resolveProbePorts(pod.Containers, model, modelPort)
 	readinessProbe, startupProbe := moveProbes(model, modelPort, a.MultiContainerProbing)
 
-	agentConfig, _ := a.effectiveConfig() // CheckInjectable reports the error.
+	agentConfig, _ := a.effectiveConfig(pod.Containers) // CheckInjectable reports the error.
 	container := corev1.Container{
 		Name:                     v1beta1.AgentContainerName,
 		Image:                    a.Image,
@@ -130,12 +130,16 @@ func escapeArgs(args []string) []string {
 
 // effectiveConfig returns the cluster's agent configuration with the logger's resources applied and then adjusted to
 // the namespace's LimitRanges. If the adjusted resources are too small for an agent, it returns the unadjusted
-// configuration together with an error.
-func (a *Agent) effectiveConfig() (*config.Agent, error) {
+// configuration together with an error. userContainers are the containers of the pod without the agent.
+func (a *Agent) effectiveConfig(userContainers []corev1.Container) (*config.Agent, error) {
 	requestedConfig, err := a.ClusterDefaults.WithResources(a.Resources)
 	if err != nil {
 		// The logger bypassed the validating webhook. Use the cluster defaults.
 		requestedConfig = a.ClusterDefaults
+	}
+
+	if a.Limits.restrictsMemoryLimit(userContainers, requestedConfig.Resources) {
+		requestedConfig = requestedConfig.WithSmallMemoryLimit()
 	}
 
 	adjustedConfig, err := requestedConfig.WithResources(a.Limits.limitRangeOverrides(requestedConfig.Resources))

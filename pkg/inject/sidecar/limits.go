@@ -96,6 +96,40 @@ func (l NamespaceLimits) limitRangeOverrides(resources corev1.ResourceRequiremen
 	return overrides
 }
 
+// restrictsMemoryLimit reports whether the agent's memory limit has a cost in the namespace: a ResourceQuota counts the
+// limit, or a LimitRange refuses the limit or raises the request. Elsewhere, the unused part of a limit is free.
+func (l NamespaceLimits) restrictsMemoryLimit(
+	userContainers []corev1.Container, agent corev1.ResourceRequirements,
+) bool {
+	const memory = corev1.ResourceMemory
+
+	for _, quota := range l.Quotas {
+		// Unlike appliesToModelPods, assume that an unknown scope applies. A refused pod is the greater harm.
+		_, countsLimits := quota.Spec.Hard[corev1.ResourceLimitsMemory]
+		if countsLimits && !slices.Contains(quota.Spec.Scopes, corev1.ResourceQuotaScopeTerminating) {
+			return true
+		}
+	}
+
+	usage := l.podUsage(append(slices.Clone(userContainers), corev1.Container{Resources: agent}))
+	podLimit := usage[corev1.ResourceLimitsMemory]
+	podRequest := usage[corev1.ResourceRequestsMemory]
+	for _, item := range l.limitRangeItems(corev1.LimitTypePod) {
+		if podMax, found := item.Max[memory]; found && podLimit.Cmp(podMax) > 0 {
+			return true
+		}
+		maxRatio, found := item.MaxLimitRequestRatio[memory]
+		if found && podRequest.Cmp(minRequestForRatio(memory, podLimit, maxRatio)) < 0 {
+			return true
+		}
+	}
+
+	overrides := l.limitRangeOverrides(agent)
+	_, changesLimit := overrides.Limits[memory]
+	_, changesRequest := overrides.Requests[memory]
+	return changesLimit || changesRequest
+}
+
 // clampToRange clamps a quantity to the minimum and maximum that item sets for the named resource, if any.
 func clampToRange(quantity resource.Quantity, name corev1.ResourceName, item corev1.LimitRangeItem) resource.Quantity {
 	if lowerBound, found := item.Min[name]; found && quantity.Cmp(lowerBound) < 0 {
@@ -129,8 +163,8 @@ func maxQuantity(a, b resource.Quantity) resource.Quantity {
 // injectedTemplate. The error goes into a status, so it omits usage figures, which change with every pod.
 func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template) error {
 	check := capacityCheck{
-		withoutAgent: l.podUsage(userTemplate),
-		withAgent:    l.podUsage(injectedTemplate),
+		withoutAgent: l.podUsage(userTemplate.Spec.Containers),
+		withAgent:    l.podUsage(injectedTemplate.Spec.Containers),
 	}
 
 	for _, item := range l.limitRangeItems(corev1.LimitTypePod) {
@@ -208,9 +242,9 @@ func minReplicas(template *Template) int64 {
 	return max(replicas, 1)
 }
 
-// podUsage returns the total requests and limits of one pod of template, keyed by ResourceQuota resource name. It
+// podUsage returns the total requests and limits of a pod's containers, keyed by ResourceQuota resource name. It
 // includes the queue-proxy container that Knative Serving adds.
-func (l NamespaceLimits) podUsage(template *Template) corev1.ResourceList {
+func (l NamespaceLimits) podUsage(containers []corev1.Container) corev1.ResourceList {
 	queueProxy := corev1.Container{
 		Resources: corev1.ResourceRequirements{
 			Requests: corev1.ResourceList{corev1.ResourceCPU: deployment.QueueSidecarCPURequestDefault},
@@ -218,7 +252,7 @@ func (l NamespaceLimits) podUsage(template *Template) corev1.ResourceList {
 	}
 
 	usage := make(corev1.ResourceList)
-	for _, container := range append(slices.Clone(template.Spec.Containers), queueProxy) {
+	for _, container := range append(slices.Clone(containers), queueProxy) {
 		resources := l.withDefaults(container.Resources)
 		addUsage(usage, requestsPrefix, resources.Requests)
 		addUsage(usage, limitsPrefix, resources.Limits)

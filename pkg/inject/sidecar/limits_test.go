@@ -10,12 +10,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
-// By default, the agent requests 25m of CPU and 64Mi of memory, and has a memory limit of 128Mi.
+// By default, the agent requests 25m of CPU and 64Mi of memory, and has a memory limit of 512Mi.
 func TestAgentResourcesSatisfyLimitRange(t *testing.T) {
 	tests := map[string]struct {
 		limitRangeItems string
@@ -23,12 +24,12 @@ func TestAgentResourcesSatisfyLimitRange(t *testing.T) {
 	}{
 		"no constraints": {
 			limitRangeItems: `[]`,
-			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {memory: 128Mi}}`,
+			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {memory: 512Mi}}`,
 		},
 		"default CPU limit": {
 			limitRangeItems: `[{type: Container, default: {cpu: 500m}, defaultRequest: {cpu: 100m},
 				max: {cpu: 800m, memory: 1Gi}}]`,
-			wantResources: `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}`,
+			wantResources: `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 500m, memory: 512Mi}}`,
 		},
 		"minimum above the agent's resources": {
 			limitRangeItems: `[{type: Container, min: {cpu: 100m, memory: 256Mi}}]`,
@@ -40,7 +41,7 @@ func TestAgentResourcesSatisfyLimitRange(t *testing.T) {
 		},
 		"default limit below the agent's request": {
 			limitRangeItems: `[{type: Container, default: {cpu: 10m}}]`,
-			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 25m, memory: 128Mi}}`,
+			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 25m, memory: 512Mi}}`,
 		},
 		"limit to request ratio": {
 			limitRangeItems: `[{type: Container, default: {cpu: 1}, maxLimitRequestRatio: {cpu: 4, memory: 1}}]`,
@@ -48,7 +49,7 @@ func TestAgentResourcesSatisfyLimitRange(t *testing.T) {
 		},
 		"default above another item's maximum": {
 			limitRangeItems: `[{type: Container, default: {cpu: 1}}, {type: Container, max: {cpu: 500m}}]`,
-			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}`,
+			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 500m, memory: 512Mi}}`,
 		},
 	}
 	for name, test := range tests {
@@ -67,6 +68,100 @@ func TestAgentResourcesSatisfyLimitRange(t *testing.T) {
 			want := toJSON(t, fixture.FromYAML[corev1.ResourceRequirements](test.wantResources))
 			if got := toJSON(t, agent.Resources); got != want {
 				t.Errorf("got agent resources %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+// The model requests 1Gi of memory and has that limit.
+func TestDefaultMemoryLimit(t *testing.T) {
+	const (
+		template    = `spec: {containers: [{image: model, resources: {limits: {memory: 1Gi}}}]}`
+		limitsQuota = `quotas: [{spec: {hard: {limits.memory: 100Gi}}}]`
+	)
+	limitRange := func(item string) string { return `ranges: [{spec: {limits: [{` + item + `}]}}]` }
+
+	tests := map[string]struct {
+		// limits is a sidecar.NamespaceLimits in YAML.
+		limits string
+		// logger is a v1beta1.LoggerSpec in YAML.
+		logger string
+		// configLimit is memory-limit in config-agent.
+		configLimit string
+		// want is the agent's memory, as "request/limit".
+		want string
+	}{
+		"no constraints":    {want: "64Mi/512Mi"},
+		"quota on limits":   {limits: limitsQuota, want: "64Mi/128Mi"},
+		"quota on requests": {limits: `quotas: [{spec: {hard: {requests.memory: 9Gi, memory: 9Gi}}}]`, want: "64Mi/512Mi"},
+		"quota with room for only the small limit": {
+			limits: `quotas: [{spec: {hard: {limits.memory: 2304Mi}}}]`,
+			want:   "64Mi/128Mi",
+		},
+		"quota for jobs": {
+			limits: `quotas: [{spec: {hard: {limits.memory: 9Gi}, scopes: [Terminating]}}]`,
+			want:   "64Mi/512Mi",
+		},
+		"quota for a priority class": {
+			limits: `quotas: [{spec: {hard: {limits.memory: 9Gi},
+				scopeSelector: {matchExpressions: [{scopeName: PriorityClass, operator: Exists}]}}}]`,
+			want: "64Mi/128Mi",
+		},
+
+		"container maximum refuses": {limits: limitRange(`type: Container, max: {memory: 511Mi}`), want: "64Mi/128Mi"},
+		"container maximum admits":  {limits: limitRange(`type: Container, max: {memory: 512Mi}`), want: "64Mi/512Mi"},
+		"container default":         {limits: limitRange(`type: Container, default: {memory: 256Mi}`), want: "64Mi/512Mi"},
+		"container ratio raises the request": {
+			limits: limitRange(`type: Container, maxLimitRequestRatio: {memory: 4}`),
+			want:   "64Mi/128Mi",
+		},
+		"container ratio admits": {
+			limits: limitRange(`type: Container, maxLimitRequestRatio: {memory: 8}`),
+			want:   "64Mi/512Mi",
+		},
+		"pod maximum refuses": {limits: limitRange(`type: Pod, max: {memory: 1535Mi}`), want: "64Mi/128Mi"},
+		"pod maximum admits":  {limits: limitRange(`type: Pod, max: {memory: 1536Mi}`), want: "64Mi/512Mi"},
+		"pod ratio refuses":   {limits: limitRange(`type: Pod, maxLimitRequestRatio: {memory: 1.4}`), want: "64Mi/128Mi"},
+		"pod ratio admits":    {limits: limitRange(`type: Pod, maxLimitRequestRatio: {memory: 1.5}`), want: "64Mi/512Mi"},
+
+		"logger sets the limit": {limits: limitsQuota, logger: `resources: {limits: {memory: 512Mi}}`, want: "64Mi/512Mi"},
+		"config sets the limit": {limits: limitsQuota, configLimit: "512Mi", want: "64Mi/512Mi"},
+		"logger sets the CPU":   {limits: limitsQuota, logger: `resources: {limits: {cpu: 1}}`, want: "64Mi/128Mi"},
+		"logger sets a request": {logger: `resources: {requests: {memory: 256Mi}}`, want: "256Mi/512Mi"},
+		"logger sets a request under a quota": {
+			limits: limitsQuota,
+			logger: `resources: {requests: {memory: 256Mi}}`,
+			want:   "256Mi/256Mi",
+		},
+		"logger sets a request that meets the ratio": {
+			limits: limitRange(`type: Container, maxLimitRequestRatio: {memory: 2}`),
+			logger: `resources: {requests: {memory: 256Mi}}`,
+			want:   "256Mi/512Mi",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			cluster := newTestCluster(t, "agent", nil)
+			if test.configLimit != "" {
+				data := map[string]string{"image": "agent", "memory-limit": test.configLimit}
+				agentConfig, err := config.NewAgentFromConfigMap(&corev1.ConfigMap{Data: data})
+				if err != nil {
+					t.Fatal(err)
+				}
+				cluster.config.Agent = agentConfig
+			}
+			service := cluster.newService(t, template)
+			loggedService := newLoggedService(service, fixture.FromYAML[v1beta1.LoggerSpec]("{"+test.logger+"}"))
+			loggedService.Limits = *fixture.FromYAML[sidecar.NamespaceLimits]("{" + test.limits + "}")
+
+			agent := agentContainer(cluster.admit(nil, service, &loggedService))
+
+			if agent == nil {
+				t.Fatalf("agent was not injected: %v", cluster.checkInjectable(service, loggedService))
+			}
+			got := agent.Resources.Requests.Memory().String() + "/" + agent.Resources.Limits.Memory().String()
+			if got != test.want {
+				t.Errorf("got memory %s, want %s", got, test.want)
 			}
 		})
 	}

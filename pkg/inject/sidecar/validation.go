@@ -56,7 +56,7 @@ func CheckInjectable(ctx context.Context, userTemplate *Template, agent *Agent) 
 	if err := checkNameConflict(userTemplate); err != nil {
 		return err
 	}
-	if _, err := agent.effectiveConfig(); err != nil {
+	if _, err := agent.effectiveConfig(userTemplate.Spec.Containers); err != nil {
 		return err
 	}
 	if err := CheckProbes(template); err != nil {
