@@ -16,11 +16,16 @@ spec:
   template:
     initContainers:
       - name: llm-d-routing-sidecar
-        # This overrides the --port in KServe's command. The probes stay on port 8000, so that the pod
-        # is ready only if both sidecars serve.
+        # This overrides the --port in KServe's command. The probes follow, so that they never wait
+        # behind the requests of a full sidecar. KServe sets no startup probe here.
         args: [--port=8002]
+        livenessProbe: {httpGet: {port: 8002}}
+        readinessProbe: {httpGet: {port: 8002}}
     containers:
       - name: main
-        # Moves vLLM back to the port on which the routing sidecar and KServe's probes expect it.
+        # Moves vLLM and its probes back to the port on which the routing sidecar expects it.
         args: [--port=8001]
         env: [{name: VLLM_ADDITIONAL_ARGS, value: --port=8001}]
+        startupProbe: {httpGet: {port: 8001}}
+        livenessProbe: {httpGet: {port: 8001}}
+        readinessProbe: {httpGet: {port: 8001}}

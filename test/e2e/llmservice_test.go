@@ -74,10 +74,10 @@ spec: {prefill: {replicas: 1}}
 			wantFailure: "baseRefs does not name the config sidenote",
 		},
 		{
-			model:       "bypassed",
+			model:       "keeps-port",
 			brokenSpec:  "baseRefs: [{name: sidenote}], " + fmt.Sprintf(ownArgs, "--enforce-eager"),
 			remedy:      fmt.Sprintf(ownArgs, "--enforce-eager, --port=8002"),
-			wantFailure: "requests bypass the sidecar",
+			wantFailure: "vLLM has not moved to port 8002",
 		},
 		{
 			model:       "inherits-prefill",

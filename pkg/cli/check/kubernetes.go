@@ -125,3 +125,19 @@ func resolvePort(spec *corev1.PodSpec, port intstr.IntOrString) int {
 	}
 	return 0
 }
+
+// probePort returns the port that a probe connects to. It returns 0 for an exec probe, and for nil.
+func probePort(spec *corev1.PodSpec, probe *corev1.Probe) int {
+	switch {
+	case probe == nil:
+		return 0
+	case probe.HTTPGet != nil:
+		return resolvePort(spec, probe.HTTPGet.Port)
+	case probe.TCPSocket != nil:
+		return resolvePort(spec, probe.TCPSocket.Port)
+	case probe.GRPC != nil:
+		return int(probe.GRPC.Port)
+	default:
+		return 0
+	}
+}

@@ -246,7 +246,7 @@ func (m *llmModel) checkAgent(s *Snapshot, _ *Model) []Result {
 		return results
 	}
 
-	results := checkStuck(m.pods, m.Agents)
+	results := append(checkStuck(m.pods, m.Agents), m.checkProbes(m.spec)...)
 	if !m.isDisaggregated() {
 		return append(results, okf("runs in front of vLLM"))
 	}
@@ -308,10 +308,12 @@ func listenPort(spec *corev1.PodSpec, containerName string) string {
 		return ""
 	}
 
-	// KServe's script passes the variable to vLLM between its own flags and the container's args.
+	// KServe's script passes the variable to vLLM between its own flags and the container's args. A model's own
+	// command may ignore the variable.
 	words := slices.Clone(container.Command)
+	usesVariable := strings.Contains(strings.Join(slices.Concat(words, container.Args), " "), vllmArgsVariable)
 	for _, variable := range container.Env {
-		if variable.Name == vllmArgsVariable {
+		if usesVariable && variable.Name == vllmArgsVariable {
 			words = append(words, variable.Value)
 		}
 	}
@@ -365,33 +367,34 @@ func (m *llmModel) explainNoPods(s *Snapshot) Result {
 	return failuref("%s", message).withRemedy("See why:\nkubectl -n %s describe llmisvc %s", s.Namespace, workloadName)
 }
 
-// checkProxy checks that the sidecar has taken over vLLM's original port, which KServe's probes use. If the vLLM
-// container is ready while the sidecar is not, vLLM still listens on that port, and requests bypass the sidecar.
+// checkProxy checks that a sidecar has opened its port. The sidecar first waits for vLLM on the target port, which
+// vLLM's probes use too. So a pod in which vLLM has kept its original port never becomes ready.
 func (m *llmModel) checkProxy(*Snapshot) []Result {
 	var unasked error
 	isServing := false
+	port := m.config.Target.Port()
 	for _, agent := range m.Agents {
+		spec := &agent.Pod.Spec
 		vllm := findContainerStatus(agent.Pod, vllmContainer)
+		isWaiting := agent.Status != nil && !agent.Status.Ready
+		// In a decode pod, the routing sidecar takes the target port.
+		hasMoved := hasContainer(spec, routingContainer) || listenPort(spec, vllmContainer) == port
 		switch {
-		case agent.Status != nil && agent.Status.LacksCertificate:
+		case isWaiting && agent.Status.LacksCertificate:
 			return []Result{
 				failuref("the sidecar has no valid certificate and key, so its port is closed").
 					withRemedy("Its log says why:\n%s", agent.logCommand()),
 			}
-		case vllm == nil || !vllm.Ready:
+		case isWaiting && !hasMoved:
+			return []Result{
+				failuref("vLLM has not moved to port %s, so the pod does not become ready", port).
+					withRemedy("The model overrides args of the container %s. Add --port=%s to them.", vllmContainer, port),
+			}
+		case isWaiting || vllm == nil || !vllm.Ready:
 		case agent.Status == nil:
 			unasked = agent.Err
-		case agent.Status.Ready:
-			isServing = true
-		case hasContainer(&agent.Pod.Spec, routingContainer):
-			// vLLM keeps its port in a decode pod, so its readiness says nothing about the sidecar.
 		default:
-			port := m.config.Target.Port()
-			return []Result{
-				failuref("vLLM has not moved to port %s, so requests bypass the sidecar", port).
-					withRemedy("The model overrides both args and %s of the container %s. "+
-						"Add --port=%s to one of them.", vllmArgsVariable, vllmContainer, port),
-			}
+			isServing = true
 		}
 	}
 

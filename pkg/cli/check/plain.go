@@ -13,7 +13,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
@@ -186,7 +185,7 @@ func (m *plainModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	if hasFailure(services) {
 		return services
 	}
-	return append(results, services...)
+	return slices.Concat(results, services, m.checkProbes(&m.template.Spec))
 }
 
 // checkStartOrder detects a deadlock when the sidecar is an init container. The kubelet never starts the model server
@@ -215,15 +214,8 @@ func (m *plainModel) checkStartOrder() []Result {
 
 // needsModel reports whether a probe of the agent fails until the model server listens.
 func (m *plainModel) needsModel(probe *corev1.Probe) bool {
-	isProxyPort := func(port intstr.IntOrString) bool { return resolvePort(&m.template.Spec, port) == m.config.Port }
-	switch {
-	case m.modelPort() < 0:
-		return false
-	case probe.HTTPGet != nil:
-		return probe.HTTPGet.Path == "/readyz" || isProxyPort(probe.HTTPGet.Port)
-	default:
-		return probe.TCPSocket != nil && isProxyPort(probe.TCPSocket.Port)
-	}
+	asksReadiness := probe.HTTPGet != nil && probe.HTTPGet.Path == "/readyz"
+	return m.modelPort() >= 0 && (asksReadiness || probePort(&m.template.Spec, probe) == m.config.Port)
 }
 
 // checkSettings reports the settings that the agent follows, and the attributes that have no value.

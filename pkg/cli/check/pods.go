@@ -179,6 +179,27 @@ func (m *podModel) isModelReady(pod *corev1.Pod) bool {
 	})
 }
 
+// checkProbes warns of the liveness and startup probes that use the agent's proxy port. Those probes wait behind the
+// requests of a full agent.
+func (m *podModel) checkProbes(spec *corev1.PodSpec) []Result {
+	var results []Result
+	for _, container := range slices.Concat(spec.Containers, spec.InitContainers) {
+		ports := []int{probePort(spec, container.LivenessProbe), probePort(spec, container.StartupProbe)}
+		if !slices.Contains(ports, m.config.Port) {
+			continue
+		}
+		remedy := "Probe the container's own port, " + cmp.Or(listenPort(spec, container.Name), m.config.Target.Port())
+		if container.Name == m.container {
+			remedy = fmt.Sprintf("Probe /healthz on port %d", m.config.AdminPort)
+		}
+		results = append(results,
+			warningf("a liveness or startup probe of container %s uses the sidecar's port %d, "+
+				"so a full sidecar would get that container restarted", container.Name, m.config.Port).
+				withRemedy("%s.", remedy))
+	}
+	return results
+}
+
 // checkServices decides whether the Services that select a pod send their requests to its agent.
 func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Result {
 	services := s.objectsIn(s.Namespace).Services

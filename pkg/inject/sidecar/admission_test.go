@@ -21,6 +21,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
@@ -110,6 +111,20 @@ func TestInjectRemoveRoundTrip(t *testing.T) {
 		withDefaults := storedTemplate.DeepCopy()
 		withDefaults.SetDefaults(s.cluster.contextFor(s.stored))
 		assertTemplate(t, "SetDefaults after admission", storedTemplate, withDefaults)
+	})
+}
+
+// A probe of the agent's proxy port waits behind the requests of a full agent, so it must not restart a container.
+func TestOnlyReadinessProbesUseProxyPort(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		for _, container := range s.stored.Spec.Template.Spec.Containers {
+			probes := toJSON(t, []*corev1.Probe{container.LivenessProbe, container.StartupProbe})
+			// Knative Serving directs these probes of the serving container to its port, if they name none.
+			hasDefaultPort := container.Name == v1beta1.AgentContainerName && strings.Contains(probes, `"port": 0`)
+			if hasDefaultPort || strings.Contains(probes, fmt.Sprint(v1beta1.AgentPort)) {
+				t.Errorf("container %s: got the liveness and startup probes %s", container.Name, probes)
+			}
+		}
 	})
 }
 

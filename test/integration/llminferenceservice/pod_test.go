@@ -6,10 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package llminferenceservice
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -30,6 +32,9 @@ const (
 	agentContainerName   = "sidenote-agent"
 	routingContainerName = "llm-d-routing-sidecar"
 	vllmContainerName    = "main"
+
+	// agentReadiness is the key of the agent's readiness probe in probeURLs.
+	agentReadiness = agentContainerName + " readiness"
 
 	// servingPort is the pod's port that KServe's Service and gateway send requests to.
 	servingPort = "8000"
@@ -54,8 +59,8 @@ type podTestCase struct {
 	enableTLS bool
 	// isDisaggregated adds prefill and the config that it requires.
 	isDisaggregated bool
-	// bypassesAgent is set if another container listens on servingPort. The model then serves, but there are no events.
-	bypassesAgent bool
+	// keepsServingPort is set if another container listens on servingPort. The pod then does not become ready.
+	keepsServingPort bool
 	// realVLLMWith is the KServe version for which the real vLLM runs. It takes minutes to start, so all other
 	// combinations use fakevllm.
 	realVLLMWith string
@@ -93,9 +98,9 @@ func TestPodSendsEvents(t *testing.T) {
 		},
 		{
 			// This overrides both places in which sidenote.yaml moves vLLM to another port.
-			name:          "user sets args and VLLM_ADDITIONAL_ARGS",
-			extraSpec:     "template: {containers: [{name: main, args: [--seed=1], " + additionalArgsEnv + "}]}",
-			bypassesAgent: true,
+			name:             "user sets args and VLLM_ADDITIONAL_ARGS",
+			extraSpec:        "template: {containers: [{name: main, args: [--seed=1], " + additionalArgsEnv + "}]}",
+			keepsServingPort: true,
 		},
 		{
 			name:      "TLS",
@@ -126,10 +131,10 @@ func TestPodSendsEvents(t *testing.T) {
 			extraSpec:       "template: {containers: [{name: main, " + additionalArgsEnv + "}]}",
 		},
 		{
-			name:            "disaggregated and user sets the routing sidecar's args",
-			isDisaggregated: true,
-			extraSpec:       "template: {containers: [{name: main}], " + routingArgs + "}",
-			bypassesAgent:   true,
+			name:             "disaggregated and user sets the routing sidecar's args",
+			isDisaggregated:  true,
+			extraSpec:        "template: {containers: [{name: main}], " + routingArgs + "}",
+			keepsServingPort: true,
 		},
 		{
 			name:         "CPU",
@@ -175,14 +180,24 @@ func runPodTest(t *testing.T, tc podTestCase, kserveVersion, binDir string) {
 		enableTLS:     tc.enableTLS,
 		certDir:       dir,
 	})
+	assertProbes(t, podSpec, tc)
 	podSpec, localPorts := adaptToLocalhost(t, podSpec, dir, broker.URL)
 	// Native sidecars stop in reverse order. An agent that is stopped before its target waits for further requests,
 	// which would use up the pod's grace period.
 	if first := podSpec.InitContainers[0].Name; first != agentContainerName {
 		t.Errorf("got %s as the first init container, want %s", first, agentContainerName)
 	}
-	stopPod := startContainers(t, podSpec, dir, binDir)
-	waitUntilReady(t, podSpec)
+	stopPod := startContainers(t, podSpec, dir, binDir, localPorts["9082"])
+	if tc.keepsServingPort {
+		waitFor(t, "the agent to log that it is waiting for the model", func() bool {
+			agentLog := readFile(t, containerLogPath(dir, agentContainerName))
+			return strings.Contains(string(agentLog), "waiting for the model server")
+		})
+		readiness := request{method: http.MethodGet, url: probeURLs(podSpec)[agentReadiness]}
+		sendRequest(t, readiness, http.StatusServiceUnavailable)
+		return
+	}
+	waitForProbes(t, podSpec)
 
 	scheme := "http"
 	if tc.enableTLS {
@@ -203,13 +218,6 @@ func runPodTest(t *testing.T, tc podTestCase, kserveVersion, binDir string) {
 	}
 	sendRequest(t, chat, http.StatusOK)
 
-	if tc.bypassesAgent {
-		want = nil
-		waitFor(t, "the agent to log that it is waiting for the model", func() bool {
-			agentLog := readFile(t, containerLogPath(dir, agentContainerName))
-			return strings.Contains(string(agentLog), "waiting for the model server")
-		})
-	}
 	stopPod() // The agent delivers all its events before it exits.
 	if got := sink.summaries(); !slices.Equal(got, want) {
 		t.Errorf("got events %q, want %q", got, want)
@@ -231,17 +239,68 @@ func startPrefiller(t *testing.T, enableTLS bool, status int) string {
 	return server.Listener.Addr().String()
 }
 
-// waitUntilReady waits until the readiness probe of each container has passed.
-func waitUntilReady(t *testing.T, podSpec *corev1.PodSpec) {
+// assertProbes checks that each container is probed on its own port, and that KServe's path and scheme are kept.
+func assertProbes(t *testing.T, podSpec *corev1.PodSpec, tc podTestCase) {
 	t.Helper()
-	for _, container := range slices.Concat(podSpec.InitContainers, podSpec.Containers) {
-		if container.ReadinessProbe == nil {
-			continue
+	health := func(port string) string {
+		if tc.enableTLS {
+			return "HTTPS://127.0.0.1:" + port + "/health"
 		}
-		probe := container.ReadinessProbe.HTTPGet
-		url := fmt.Sprintf("%s://127.0.0.1:%d%s", probe.Scheme, probe.Port.IntValue(), probe.Path)
+		return "HTTP://127.0.0.1:" + port + "/health"
+	}
+	want := map[string]string{agentReadiness: "HTTP://127.0.0.1:9082/readyz"}
+	vllmPort := "8002"
+	if tc.isDisaggregated {
+		vllmPort = "8001"
+		want[routingContainerName+" liveness"] = health("8002")
+		want[routingContainerName+" readiness"] = health("8002")
+	}
+	for _, kind := range []string{"startup", "liveness", "readiness"} {
+		want[vllmContainerName+" "+kind] = health(vllmPort)
+	}
+
+	if got := probeURLs(podSpec); !maps.Equal(got, want) {
+		t.Fatalf("got probes %v, want %v", got, want)
+	}
+}
+
+// probeURLs returns the URL of each probe of a pod, by keys such as "main liveness".
+func probeURLs(podSpec *corev1.PodSpec) map[string]string {
+	urls := make(map[string]string)
+	for _, c := range slices.Concat(podSpec.InitContainers, podSpec.Containers) {
+		probes := map[string]*corev1.Probe{
+			"startup":   c.StartupProbe,
+			"liveness":  c.LivenessProbe,
+			"readiness": c.ReadinessProbe,
+		}
+		for kind, probe := range probes {
+			if probe != nil {
+				get := probe.HTTPGet
+				scheme := cmp.Or(get.Scheme, corev1.URISchemeHTTP)
+				urls[c.Name+" "+kind] = fmt.Sprintf("%s://127.0.0.1:%d%s", scheme, get.Port.IntValue(), get.Path)
+			}
+		}
+	}
+	return urls
+}
+
+// waitForProbes waits until each probe of a pod has passed.
+func waitForProbes(t *testing.T, podSpec *corev1.PodSpec) {
+	t.Helper()
+	urls := probeURLs(podSpec)
+	delete(urls, agentReadiness)
+	for _, url := range urls {
 		sendRequest(t, request{method: http.MethodGet, url: url}, http.StatusOK)
 	}
+	// The agent responds with an error until it has noticed its target.
+	waitFor(t, "the agent to become ready", func() bool {
+		resp, err := http.Get(probeURLs(podSpec)[agentReadiness]) //nolint:noctx // The agent responds at once.
+		if err != nil {
+			return false
+		}
+		defer resp.Body.Close()
+		return resp.StatusCode == http.StatusOK
+	})
 }
 
 // adaptToLocalhost returns a copy of the pod spec that refers to the given Broker, to dir instead of its volumes, and
@@ -258,7 +317,7 @@ func adaptToLocalhost(
 		`"/home"`, `"` + dir + `"`,
 	}
 	localPorts := make(map[string]string)
-	for _, port := range []string{"8000", "8001", "8002"} {
+	for _, port := range []string{"8000", "8001", "8002", "9082"} {
 		localPorts[port] = freePort(t)
 		replacements = append(replacements, port, localPorts[port])
 	}
@@ -284,14 +343,14 @@ func freePort(t *testing.T) string {
 
 // startContainers starts the pod's sidecars and vLLM as local processes, and ignores its other containers. dir must
 // contain the vllm command. stopPod stops them one by one in reverse order, as the kubelet does.
-func startContainers(t *testing.T, podSpec *corev1.PodSpec, dir, binDir string) (stopPod func()) {
+func startContainers(t *testing.T, podSpec *corev1.PodSpec, dir, binDir, adminPort string) (stopPod func()) {
 	t.Helper()
 	var stops []func()
 	for _, container := range slices.Concat(podSpec.InitContainers, podSpec.Containers) {
 		var cmd *exec.Cmd
 		switch container.Name {
 		case agentContainerName:
-			cmd = exec.Command(filepath.Join(binDir, "agent"), append(container.Args, "--admin-port=0")...)
+			cmd = exec.Command(filepath.Join(binDir, "agent"), append(container.Args, "--admin-port="+adminPort)...)
 		case routingContainerName:
 			args := slices.Concat([]string{"--host=127.0.0.1"}, container.Command[1:], container.Args)
 			cmd = exec.Command(filepath.Join(binDir, "fakevllm"), args...)

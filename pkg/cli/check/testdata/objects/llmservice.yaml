@@ -53,7 +53,11 @@ metadata:
     kserve.io/component: workload
     llm-d.ai/role: both
 spec:
-  containers: [{name: main}]
+  containers:
+    - name: main
+      command: [bash, -c, vllm serve --port 8000 $VLLM_ADDITIONAL_ARGS $@, --]
+      args: [--port=8002]
+      env: [{name: VLLM_ADDITIONAL_ARGS, value: --port=8002}]
   initContainers:
     - name: sidenote-agent
       args: [--port=8000, --sink=stdout]
