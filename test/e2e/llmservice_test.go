@@ -44,6 +44,8 @@ func TestLLMServiceFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// With the config's CPU request, the pods of these models would not fit on a node with two cores.
+	config = strings.Replace(config, "cpu: 500m", "cpu: 50m", 1)
 	if _, err := runCommand(config, "kubectl", "--namespace="+kserveNamespace, "apply", "-f", "-"); err != nil {
 		t.Fatal(err)
 	}
