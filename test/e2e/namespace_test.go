@@ -107,6 +107,7 @@ func runCommand(stdin, program string, args ...string) (string, error) {
 
 // testImageBuilders builds and pushes an image of test/test_images, by directory name, at most once per process.
 var testImageBuilders = map[string]func() (ref string, err error){
+	"batch":         newImageBuilder("batch"),
 	"crash":         newImageBuilder("crash"),
 	"event-display": newImageBuilder("event-display"),
 	"model":         newImageBuilder("model"),

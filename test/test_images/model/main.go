@@ -18,6 +18,7 @@ SPDX-License-Identifier: Apache-2.0
 // Request headers, or gRPC metadata, control the response:
 //
 //	X-Model-Delay    duration to wait before responding
+//	X-Model-Hold     if "true", discard the body and wait for POST /fault/release (REST only)
 //	X-Model-Status   HTTP or gRPC status code to respond with
 //	X-Model-Abort    number of body bytes after which to abort the response (REST only)
 //	X-Model-Echo     if "true", echo the request's body, Content-Type and Content-Encoding on any path (REST only)
@@ -27,6 +28,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // POST /fault/exit exits at once. POST /fault/unready fails /v2/health/ready for 40 seconds, and POST /fault/dead fails
 // /v2/health/live for good. With the argument "ready", the program is an exec probe of /v2/health/ready.
+//
+// GET /fault/held counts the requests that wait for /fault/release. As in vLLM, the last --port=N overrides the port.
 //
 // On SIGTERM the server waits for in-flight requests, without a timeout.
 package main
@@ -41,6 +44,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -101,6 +105,11 @@ func run(ctx context.Context, logger *slog.Logger) error {
 }
 
 func port() string {
+	for _, arg := range slices.Backward(os.Args) {
+		if value, found := strings.CutPrefix(arg, "--port="); found {
+			return value
+		}
+	}
 	return cmp.Or(os.Getenv("PORT"), "8080")
 }
 

@@ -13,6 +13,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,6 +31,7 @@ import (
 // Request headers that control the response. The package comment describes them.
 const (
 	delayHeader   = "X-Model-Delay"
+	holdHeader    = "X-Model-Hold"
 	statusHeader  = "X-Model-Status"
 	abortHeader   = "X-Model-Abort"
 	echoHeader    = "X-Model-Echo"
@@ -54,6 +56,10 @@ type model struct {
 	restHandler  http.Handler
 	grpcServer   *grpc.Server
 	healthServer *health.Server
+
+	// held counts the requests that wait until released is closed.
+	held     atomic.Int64
+	released chan struct{}
 }
 
 func newModel() *model {
@@ -62,7 +68,7 @@ func newModel() *model {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, chatCompletion)
 	})
-	m := &model{restHandler: mux, healthServer: health.NewServer()}
+	m := &model{restHandler: mux, healthServer: health.NewServer(), released: make(chan struct{})}
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "model_up 1\n")
 	})
@@ -72,6 +78,11 @@ func newModel() *model {
 		m.unready.Store(true)
 		time.AfterFunc(unreadyPeriod, func() { m.unready.Store(false) })
 	})
+	mux.HandleFunc("GET /fault/held", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, strconv.FormatInt(m.held.Load(), 10))
+	})
+	release := sync.OnceFunc(func() { close(m.released) })
+	mux.HandleFunc("POST /fault/release", func(http.ResponseWriter, *http.Request) { release() })
 	m.healthServer.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
 	m.grpcServer = grpc.NewServer(grpc.UnknownServiceHandler(m.echoGRPC))
 	healthpb.RegisterHealthServer(m.grpcServer, m.healthServer)
@@ -98,6 +109,9 @@ func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (m *model) serveREST(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get(holdHeader) == "true" {
+		m.hold(r)
+	}
 	delay := cmp.Or(r.Header.Get(delayHeader), os.Getenv("MODEL_RESPONSE_DELAY"))
 	if err := sleep(r.Context(), delay); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -110,6 +124,17 @@ func (m *model) serveREST(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m.restHandler.ServeHTTP(writer, r)
+}
+
+// hold reads the body of a request and then queues the request, as vLLM does, until it is released or canceled.
+func (m *model) hold(r *http.Request) {
+	_, _ = io.Copy(io.Discard, r.Body)
+	m.held.Add(1)
+	defer m.held.Add(-1)
+	select {
+	case <-m.released:
+	case <-r.Context().Done():
+	}
 }
 
 func echoREST(w http.ResponseWriter, r *http.Request) {
