@@ -27,7 +27,10 @@ spec:
       targetLabel: __address__
       replacement: $1:9082
     # The service label is the name of the Knative Service or, without Knative, of KServe's
-    # Deployment.
+    # Deployment or LLMInferenceService.
+    - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_part_of, __meta_kubernetes_pod_label_app_kubernetes_io_name]
+      regex: llminferenceservice;(.+)
+      targetLabel: service
     - sourceLabels: [__meta_kubernetes_pod_label_serving_kserve_io_inferenceservice, __meta_kubernetes_pod_label_component]
       separator: "-"
       regex: (.+-.+)
