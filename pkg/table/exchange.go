@@ -108,8 +108,9 @@ type Exchange struct {
 	InferenceStatus string `json:"inference_status,omitempty" column:"67,label"`
 
 	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
-	// a known client inserted. If there are only system messages, it is the last one. For other models it is the first 64
-	// KiB of the body, with binary tensors decoded. NULL if the body is not stored or has nothing readable.
+	// a known client inserted. If request_omitted is history, it is the last one that was kept. If there are only system
+	// messages, it is the last one. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL
+	// if the body is not stored or has nothing readable.
 	Input string `json:"input,omitempty" column:"28,text"`
 	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
 	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. Base64 audio and
