@@ -323,6 +323,10 @@ func (p *pod) takeTurn(ctx context.Context) error {
 func (p *pod) probe(ctx context.Context, path, userAgent string, failures *atomic.Int64) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: probeTimeout}
 	header := http.Header{"User-Agent": {userAgent}}
+	if p.proxyName == kserveProxy && strings.HasPrefix(userAgent, "kube-probe/") {
+		// KServe configures this header in the probe of its agent, which refuses the kubelet without it.
+		header.Set("K-Network-Probe", "queue")
+	}
 	body, err := send(ctx, client, http.MethodGet, p.proxy.url(path), header, nil, http.StatusOK)
 	if err != nil {
 		failures.Add(1)
