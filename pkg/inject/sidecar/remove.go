@@ -62,6 +62,13 @@ func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Templ
 			userTemplate.Spec.Containers[i] = *result
 		}
 	}
+
+	// Knative Serving forbids $PORT only in the serving container, where it is the one that Inject has added. The next
+	// injection derives it from the declared port again.
+	recordedModel, _ := ServingContainer(record.Template.Spec.Containers)
+	if model, _ := ServingContainer(userTemplate.Spec.Containers); model != nil && !hasPortEnv(recordedModel) {
+		model.Env = exclude(model.Env, isPortEnv)
+	}
 	return userTemplate
 }
 
@@ -86,6 +93,9 @@ func isAgentContainer(container corev1.Container) bool {
 // forbids users to set the variable there, so its presence shows that the containers were copied from an injected
 // template. The user's own sidecars may set it and are skipped.
 func hasInjectedPortEnv(containers []corev1.Container, record *InjectionRecord) bool {
+	if serving, _ := ServingContainer(containers); serving != nil {
+		return hasPortEnv(serving) // The former model may now run behind the user's own proxy.
+	}
 	model, _ := ServingContainer(record.Template.Spec.Containers)
 	return slices.ContainsFunc(containers, func(container corev1.Container) bool {
 		isUserSidecar := container.Name != model.Name && findContainer(&record.Template, container.Name) != nil
@@ -148,11 +158,7 @@ func (m templateMerge) mergeContainer(index int, name string) *corev1.Container 
 	result, err := patchContainer(target, base, incoming)
 	if err != nil {
 		// The edits cannot be applied as a patch, so they are discarded.
-		result = target
-	}
-	if !hasPortEnv(original) {
-		// Remove the $PORT variable that Inject added. The next injection derives it from the declared port again.
-		result.Env = exclude(result.Env, isPortEnv)
+		return target
 	}
 	return result
 }
