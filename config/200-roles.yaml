@@ -28,7 +28,7 @@ rules:
 # To inject the sidecar into the Knative Services that a binding selects.
 - apiGroups: ["serving.knative.dev"]
   resources: ["services"]
-  verbs: ["get", "list", "watch", "update"]
+  verbs: ["get", "list", "watch", "patch"]
 # To see which sidecar serves the traffic that goes to an older Revision.
 - apiGroups: ["serving.knative.dev"]
   resources: ["revisions"]
@@ -96,7 +96,7 @@ rules:
 - apiGroups: ["bindings.sidenote.dev"]
   resources: ["loggerbindings", "clusterloggerbindings"]
   verbs: ["list", "watch"]
-# To find the digest of the model's image when the kn CLI pins the sidecar's.
+# To find the digests that a service runs, and the sidecar of a Revision that a rollback names.
 - apiGroups: ["serving.knative.dev"]
   resources: ["revisions"]
   verbs: ["get"]

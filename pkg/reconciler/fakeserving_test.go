@@ -107,10 +107,21 @@ func (c *fakeCluster) admitAndStoreService(service *servingv1.Service) error {
 	return nil
 }
 
-// handleServiceAction is the reactor for get, create and update requests for Knative Services.
+// handleServiceAction is the reactor for get, create, update and patch requests for Knative Services.
 func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, runtime.Object, error) {
 	if action.GetVerb() == "get" {
 		return true, c.services[action.(clienttesting.GetAction).GetName()].DeepCopy(), nil
+	}
+
+	if patch, isPatch := action.(clienttesting.PatchAction); isPatch {
+		c.writes = append(c.writes, "update "+patch.GetName())
+		if c.serviceWriteErr != nil {
+			return true, nil, c.serviceWriteErr
+		}
+		// As the webhook does for the controller, inject into the stored template.
+		service := Patched(c.services[patch.GetName()], string(patch.GetPatch()))
+		service.Spec.Template = *c.admitTemplate(service, nil, &c.services[service.Name].Spec.Template)
+		return true, service, c.admitAndStoreService(service)
 	}
 
 	// A create action also implements UpdateAction.

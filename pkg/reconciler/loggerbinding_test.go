@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"knative.dev/pkg/apis"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
@@ -96,18 +97,21 @@ func (c *fakeCluster) submitTemplate(serviceName string, template *sidecar.Templ
 	service.Spec.Template = *template.DeepCopy()
 	service.SetDefaults(apis.WithinUpdate(c.ctx, oldService))
 
+	service.Spec.Template = *c.admitTemplate(oldService, &oldService.Spec.Template, &service.Spec.Template)
+	c.must(c.admitAndStoreService(service))
+}
+
+// admitTemplate stands in for Sidenote's webhook. stored may be nil.
+func (c *fakeCluster) admitTemplate(service *servingv1.Service, stored, incoming *sidecar.Template) *sidecar.Template {
 	desiredAgent := func(*sidecar.Template) *sidecar.Agent {
-		match, err := c.bindingResolver.Resolve(oldService)
+		match, err := c.bindingResolver.Resolve(service)
 		c.must(err)
 		if match == nil {
 			return nil
 		}
 		return match.DesiredAgent(c.ctx, c.config)
 	}
-	ctx := apis.WithinParent(c.ctx, service.ObjectMeta)
-	service.Spec.Template = *sidecar.Admit(ctx, &oldService.Spec.Template, &service.Spec.Template, desiredAgent)
-
-	c.must(c.admitAndStoreService(service))
+	return sidecar.Admit(apis.WithinParent(c.ctx, service.ObjectMeta), stored, incoming, desiredAgent)
 }
 
 // deployNewImage appends "1" to the model's image tag, as a change by the user, and returns the stored template.

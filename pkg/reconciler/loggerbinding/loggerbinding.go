@@ -13,6 +13,7 @@ package loggerbinding
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,6 +25,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/controller"
@@ -273,8 +275,9 @@ func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, batch []*s
 	return errors.Join(errs...)
 }
 
-// injectAgent updates the template of one Knative Service. It fetches the object from the API server first, because the
-// cached copy is trimmed.
+// injectAgent asks the webhook to inject the agent into one Knative Service, by submitting the injection record. If the
+// controller submitted the containers, it would become their field manager, and the owner's next server-side apply
+// would conflict. It fetches the object from the API server first, because the cached copy is trimmed.
 func (r *Reconciler) injectAgent(ctx context.Context, s *subject) error {
 	client := r.ServingClient.ServingV1().Services(s.service.Namespace)
 
@@ -291,7 +294,18 @@ func (r *Reconciler) injectAgent(ctx context.Context, s *subject) error {
 	service.Spec.Template = *sidecar.Inject(userTemplate, s.desiredAgent)
 	sidecar.RecordRolloutAttempt(service, s.match.Binding.UID)
 
-	_, err = client.Update(ctx, service, metav1.UpdateOptions{})
+	// An update would drop the fields that the Go types do not know, which also counts as writing them.
+	record := service.Spec.Template.Annotations[bindings.RecordAnnotationKey]
+	attempts := service.Annotations[bindings.AttemptsAnnotationKey]
+	type object = map[string]any
+	patch, _ := json.Marshal(object{ // Strings always marshal.
+		"metadata": object{
+			"resourceVersion": service.ResourceVersion,
+			"annotations":     object{bindings.AttemptsAnnotationKey: attempts},
+		},
+		"spec": object{"template": object{"metadata": object{"annotations": object{bindings.RecordAnnotationKey: record}}}},
+	})
+	_, err = client.Patch(ctx, service.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 	return err
 }
 

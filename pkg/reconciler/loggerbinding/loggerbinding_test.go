@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -105,17 +104,10 @@ func TestReconcile(t *testing.T) {
 	withDeadLoop := withLogger("delivery: {deadLetterSink: {uri: http://iris.models}}")
 
 	table := TableTest{{
-		Name:    "listed annotations become arguments of the sidecar",
-		Key:     key,
-		Objects: []runtime.Object{namespace, broker, iris(annotated), loggerBinding(listed, rolloutNow, observed)},
-		WantUpdates: []clientgotesting.UpdateActionImpl{{
-			Object: iris(annotated, withBoundAgent("LoggerBinding payloads",
-				settingsURLArg,
-				"--metadata=owner=ml-ops",
-				"--metadata=team=ai-platform",
-				settingsArg,
-			)),
-		}},
+		Name:        "rollout submits only the injection record",
+		Key:         key,
+		Objects:     []runtime.Object{namespace, broker, iris(annotated), loggerBinding(listed, rolloutNow, observed)},
+		WantPatches: wantInjection(iris(annotated, withAgent)),
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(listed, rolloutNow, observed, withPending(v1alpha1.SubjectRollingOut, queued)),
 		}},
@@ -190,14 +182,11 @@ func TestReconcile(t *testing.T) {
 				withSubjectProblem(v1beta1.MetadataReady, "AttributeMissing", noAnnotation)),
 		}},
 	}, {
-		Name:    "missing Broker does not delay the rollout",
-		Key:     key,
-		Objects: []runtime.Object{namespace, iris(), loggerBinding(rolloutNow, observed, withSink("null"))},
-		WantErr: true, // A requeue.
-		WantUpdates: []clientgotesting.UpdateActionImpl{{
-			Object: iris(withBoundAgent("LoggerBinding payloads", settingsURLArg, "--metadata=team=ai",
-				strings.Replace(settingsArg, "http://broker.models", "unresolved", 1))),
-		}},
+		Name:        "missing Broker does not delay the rollout",
+		Key:         key,
+		Objects:     []runtime.Object{namespace, iris(), loggerBinding(rolloutNow, observed, withSink("null"))},
+		WantErr:     true, // A requeue.
+		WantPatches: wantInjection(iris(withAgent)),
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(rolloutNow, observed, withSink("null"),
 				withPending(v1alpha1.SubjectRollingOut, queued),
@@ -210,7 +199,7 @@ func TestReconcile(t *testing.T) {
 		Objects: []runtime.Object{
 			namespace, broker, memoryQuota("100Mi"), iris(), loggerBinding(rolloutNow, observed),
 		},
-		WantUpdates: []clientgotesting.UpdateActionImpl{{Object: iris(withAgent)}},
+		WantPatches: wantInjection(iris(withAgent)),
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(rolloutNow, observed, withPending(v1alpha1.SubjectRollingOut, queued)),
 		}},
@@ -368,7 +357,7 @@ func TestReconcileNewService(t *testing.T) {
 		Name:        "new and not serving",
 		Key:         key,
 		Objects:     []runtime.Object{namespace, broker, iris(recent, starting), loggerBinding(observed)},
-		WantUpdates: []clientgotesting.UpdateActionImpl{{Object: iris(recent, starting, withAgent)}},
+		WantPatches: wantInjection(iris(recent, starting, withAgent)),
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(observed, withSubject(v1alpha1.SubjectRollingOut,
 				"the sidecar will be injected immediately, because the Knative Service is not serving yet")),
@@ -459,7 +448,7 @@ func TestReconcileConcurrency(t *testing.T) {
 		Name:        "50 bound Knative Services allow a fifth update, and no sixth",
 		Key:         key,
 		Objects:     objects,
-		WantUpdates: []clientgotesting.UpdateActionImpl{{Object: iris(withAgent)}},
+		WantPatches: wantInjection(iris(withAgent)),
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(rolloutNow, observed, withSubjects),
 		}},
@@ -486,17 +475,11 @@ func TestReconcileClusterBinding(t *testing.T) {
 	}
 
 	table := TableTest{{
-		Name:    "listed annotations become arguments of the sidecar",
-		Key:     bindingName,
-		Objects: []runtime.Object{namespace, broker, iris(annotated), clusterBinding(listed, rolloutNow, observed)},
-		WantUpdates: []clientgotesting.UpdateActionImpl{{
-			Object: iris(annotated, withBoundAgent("ClusterLoggerBinding payloads",
-				settingsURLArg,
-				"--metadata=owner=ml-ops",
-				"--metadata=team=ai-platform",
-				settingsArg,
-			)),
-		}},
+		Name:                    "rollout submits only the injection record",
+		Key:                     bindingName,
+		Objects:                 []runtime.Object{namespace, broker, iris(annotated), clusterBinding(listed, rolloutNow, observed)},
+		SkipNamespaceValidation: true,
+		WantPatches:             wantInjection(iris(annotated, withAgent)),
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: clusterBinding(listed, rolloutNow, observed, withQueuedIris),
 		}},
@@ -598,6 +581,19 @@ func withBoundAgent(kindAndName string, args ...string) ServiceOption {
 		service.Spec.Template.Annotations[bindings.BindingAnnotationKey] = kindAndName
 		sidecar.RecordRolloutAttempt(service, bindingName)
 	}
+}
+
+// wantInjection returns the patch with which the controller asks the webhook for the injected service.
+func wantInjection(injected *servingv1.Service) []clientgotesting.PatchActionImpl {
+	patch := fmt.Sprintf(`{"metadata":{"annotations":{%q:%q},"resourceVersion":""},`+
+		`"spec":{"template":{"metadata":{"annotations":{%q:%q}}}}}`,
+		bindings.AttemptsAnnotationKey, injected.Annotations[bindings.AttemptsAnnotationKey],
+		bindings.RecordAnnotationKey, injected.Spec.Template.Annotations[bindings.RecordAnnotationKey])
+	return []clientgotesting.PatchActionImpl{{
+		ActionImpl: clientgotesting.ActionImpl{Namespace: injected.Namespace},
+		Name:       injected.Name,
+		Patch:      []byte(patch),
+	}}
 }
 
 func memoryQuota(requests string) *corev1.ResourceQuota {
