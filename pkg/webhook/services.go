@@ -46,8 +46,9 @@ const (
 	// injectionWebhookPath must match the path in the MutatingWebhookConfiguration.
 	injectionWebhookPath = "/services"
 
-	// getRevisionTimeout is half of the webhook's timeout, after which the API server would reject the update.
-	getRevisionTimeout = 1500 * time.Millisecond
+	// getRevisionsTimeout limits all I/O of one admission. It is half of the webhook's timeout, after which the API
+	// server would reject the update.
+	getRevisionsTimeout = 1500 * time.Millisecond
 )
 
 // NewInjectionController creates the mutating webhook that injects the agent sidecar into the Knative Services that a
@@ -88,6 +89,8 @@ func (*sidecarInjector) Path() string {
 func (s *sidecarInjector) Admit(
 	ctx context.Context, request *admissionv1.AdmissionRequest,
 ) *admissionv1.AdmissionResponse {
+	ctx, cancel := context.WithTimeout(ctx, getRevisionsTimeout)
+	defer cancel()
 	admission := &serviceAdmission{sidecarInjector: s, request: request}
 	patch, err := admission.createPatch(ctx)
 	response := &admissionv1.AdmissionResponse{Allowed: true, Warnings: admission.warnings}
@@ -202,17 +205,24 @@ func (s *serviceAdmission) mutate(
 func (s *serviceAdmission) desiredTemplate(
 	ctx context.Context, oldService, service *servingv1.Service,
 ) (*sidecar.Template, error) {
+	ctx = apis.WithinParent(s.servingConfigStore.ToContext(ctx), service.ObjectMeta)
 	incoming := service.Spec.Template.DeepCopy()
 	var oldTemplate *sidecar.Template
 	if oldService != nil {
 		oldTemplate = &oldService.Spec.Template
-		getRevision := func() (*servingv1.Revision, error) { return s.getLatestRevision(ctx, oldService) }
+		// kn takes the digest of a Knative Service's image from this Revision.
+		latestName := cmp.Or(oldTemplate.Name, oldService.Status.LatestCreatedRevisionName)
+		getRevision := func() (*servingv1.Revision, error) { return s.getRevision(ctx, service.Namespace, latestName) }
 		if warning := sidecar.RepinImage(oldTemplate, incoming, getRevision); warning != "" {
 			s.warnings = append(s.warnings, warning)
 		}
+		if incoming.Name != "" && incoming.Name != oldTemplate.Name {
+			if template := s.rollbackTemplate(ctx, oldTemplate, incoming, service); template != nil {
+				return template, nil
+			}
+		}
 	}
 
-	ctx = apis.WithinParent(s.servingConfigStore.ToContext(ctx), service.ObjectMeta)
 	var agentErr error
 	selectAgent := func(userTemplate *sidecar.Template) (agent *sidecar.Agent) {
 		agent, agentErr = s.desiredAgent(ctx, service, userTemplate)
@@ -222,14 +232,35 @@ func (s *serviceAdmission) desiredTemplate(
 	return template, agentErr
 }
 
-// getLatestRevision returns the Revision from which kn takes the digest of a Knative Service's image.
-func (s *serviceAdmission) getLatestRevision(
-	ctx context.Context, service *servingv1.Service,
-) (*servingv1.Revision, error) {
-	ctx, cancel := context.WithTimeout(ctx, getRevisionTimeout)
-	defer cancel()
-	name := cmp.Or(service.Spec.Template.Name, service.Status.LatestCreatedRevisionName)
-	revision, err := s.revisions.Revisions(service.Namespace).Get(ctx, name, metav1.GetOptions{})
+// rollbackTemplate returns the template to store if incoming names an existing Revision and has that Revision's spec.
+// Otherwise it returns nil.
+func (s *serviceAdmission) rollbackTemplate(
+	ctx context.Context, oldTemplate, incoming *sidecar.Template, service *servingv1.Service,
+) *sidecar.Template {
+	revision, err := s.getRevision(ctx, service.Namespace, incoming.Name)
+	if err != nil {
+		if !apierrors.IsNotFound(err) {
+			s.warnings = append(s.warnings, fmt.Sprintf("if this is a rollback, it may fail with RevisionNameTaken: %v; "+
+				"to fix: deploy another version, and roll back again", err))
+		}
+		return nil
+	}
+
+	userTemplate := sidecar.ExtractUserTemplate(ctx, oldTemplate, incoming)
+	template := sidecar.ReuseRevision(ctx, userTemplate, revision)
+	if template == nil || sidecar.HasAgent(template) {
+		return template
+	}
+	// The template is the same whether or not the binding can be resolved.
+	if agent, _ := s.desiredAgent(ctx, service, userTemplate); agent != nil {
+		s.warnings = append(s.warnings, fmt.Sprintf("Sidenote will not log Revision %s, which was created without the "+
+			"sidecar; to fix: change or remove spec.template.metadata.name", revision.Name))
+	}
+	return template
+}
+
+func (s *serviceAdmission) getRevision(ctx context.Context, namespace, name string) (*servingv1.Revision, error) {
+	revision, err := s.revisions.Revisions(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("get Revision %q: %w", name, err)
 	}
@@ -270,7 +301,7 @@ func (s *serviceAdmission) desiredAgent(
 }
 
 // rolloutTemplate returns the template to store for an update by the controller: the stored template with the agent
-// that the bindings specify now.
+// that the bindings specify now, and with the digests of the Revision that it replaces.
 //
 // The submitted template is discarded: service and rawSpec are both reset to the stored template. The only use of the
 // submitted template is to check that it has the same injection record as the result. The controller's credentials
@@ -297,10 +328,20 @@ func (s *serviceAdmission) rolloutTemplate(
 	}
 
 	recordMatches := template.Annotations[bindings.RecordAnnotationKey] == submittedRecord
-	isUnchanged := equality.Semantic.DeepEqual(template, &oldService.Spec.Template)
-	if !recordMatches || isUnchanged {
+	isUnchanged := submittedRecord == oldService.Spec.Template.Annotations[bindings.RecordAnnotationKey] &&
+		sidecar.HasAgent(&oldService.Spec.Template)
+	if !recordMatches || isUnchanged || !sidecar.HasAgent(template) {
 		return nil, errors.New("the controller may only inject the sidecar that a binding specifies")
 	}
+
+	var revision *servingv1.Revision
+	if name := sidecar.LatestRevision(oldService); name != "" {
+		revision, err = s.getRevision(ctx, service.Namespace, name)
+		if err != nil && !apierrors.IsNotFound(err) {
+			return nil, err
+		}
+	}
+	sidecar.PinImages(template, &oldService.Spec.Template, revision)
 	return template, nil
 }
 

@@ -428,11 +428,11 @@ func TestAdmitRestrictsControllerUpdates(t *testing.T) {
 		object:        withAgent,
 		wantRejection: true,
 	}, {
-		name:      "remove the agent without a binding",
-		server:    serverWithoutBinding,
-		oldObject: withAgent,
-		object:    withoutAgent,
-		want:      withoutAgent,
+		name:          "remove the agent without a binding",
+		server:        serverWithoutBinding,
+		oldObject:     withAgent,
+		object:        withoutAgent,
+		wantRejection: true,
 	}, {
 		name:          "remove the agent despite a binding",
 		server:        serverWithBinding,

@@ -70,6 +70,9 @@ func TestTwinUpdates(t *testing.T) {
 		{name: "kn --image by tag", action: kn(setImage("registry.example/model:v2"))},
 		{name: "kn --image from the sidecar's repository", action: kn(setImage("registry.example/agent@" + digest("2")))},
 		{name: "kn --env before Serving has seen a new sidecar", action: withOlderSidecar(kn(setEnv))},
+		{name: "kn --env after a rollout", action: afterRollout(kn(setEnv))},
+		{name: "kubectl edit after a rollout", action: afterRollout(edit(setReadiness("periodSeconds: 7")))},
+		{name: "kubectl apply of a proxy in front of the model", action: addProxy},
 		{name: "kn --port", model: httpProbe, action: kn(setPort(8080))},
 		{name: "kn --port replaces a named port", model: httpProbe + ", " + h2cPort, action: kn(setPort(7000))},
 		{name: "kn --port with the default probe", action: kn(setPort(7000))},
@@ -309,6 +312,27 @@ func withOlderSidecar(action func(*twin, *servingv1.Service)) func(*twin, *servi
 	}
 }
 
+// afterRollout runs an action once the logged twin's model is pinned, as in a Revision that Sidenote has caused.
+func afterRollout(action func(*twin, *servingv1.Service)) func(*twin, *servingv1.Service) {
+	return func(w *twin, service *servingv1.Service) {
+		if template := &w.stored.Spec.Template; sidecar.HasAgent(template) {
+			sidecar.PinImages(template, template.DeepCopy(), w.revision)
+			service.Spec.Template = *template.DeepCopy()
+			w.revision.Spec = *template.Spec.DeepCopy()
+			w.storeRevision()
+		}
+		action(w, service)
+	}
+}
+
+// addProxy gives the port to a new container. The model may then set $PORT.
+func addProxy(_ *twin, service *servingv1.Service) {
+	service.Spec.Template.Spec.Containers = fixture.FromYAML[corev1.PodSpec](`
+containers:
+- {name: proxy, image: registry.example/proxy, ports: [{containerPort: 8080}]}
+- {name: model, image: registry.example/model, env: [{name: PORT, value: "8888"}]}`).Containers
+}
+
 // twice submits the result of an action an additional time.
 func twice(action func(*twin, *servingv1.Service)) func(*twin, *servingv1.Service) {
 	return func(w *twin, service *servingv1.Service) {
@@ -467,6 +491,23 @@ func TestKnUpdateWithoutDigestWarns(t *testing.T) {
 			assertOneWarning(t, w.warnings, "is not pinned", test.wantReason, "to fix")
 		})
 	}
+}
+
+func TestRollbackToRevisionWithoutSidecarWarns(t *testing.T) {
+	server := newFakeAPIServer(t, "registry.example/agent:v1", newBinding())
+	unlogged := newTwin(server, twinRow{}, false)
+	unlogged.storeRevision()
+	w := newTwin(server, twinRow{model: h2cPort}, true)
+
+	w.apply(func(_ *twin, service *servingv1.Service) {
+		service.Spec.Template = *unlogged.stored.Spec.Template.DeepCopy()
+		service.Spec.Template.Name = unlogged.revision.Name
+	})
+
+	if diff := cmp.Diff(unlogged.revision.Spec, w.stored.Spec.Template.Spec); diff != "" {
+		t.Errorf("the template differs from the Revision (-want, +got):\n%s", diff)
+	}
+	assertOneWarning(t, w.warnings, "will not log Revision iris-00001", "to fix")
 }
 
 // Before Sidenote used /readyz, it moved a TCP probe to the sidecar's port. Such a template must stay as it is.

@@ -24,6 +24,10 @@ const (
 	// template as it was before injection. It is on the template so that each Revision has its own copy.
 	RecordAnnotationKey = GroupName + "/record"
 
+	// PinsAnnotationKey is the template annotation that lists the image tags that Sidenote has replaced by digests, so
+	// that a Revision which only adds or replaces the sidecar runs the same model.
+	PinsAnnotationKey = GroupName + "/pins"
+
 	// AgentAnnotationKey is the template annotation that enables the agent embedded in Sidenote's queue-proxy. The
 	// control plane sets it to the agent's arguments, as a JSON array of strings.
 	AgentAnnotationKey = GroupName + "/agent"

@@ -89,6 +89,22 @@ func DesiredService(
 	return service, rollout
 }
 
+// KeepsModel reports whether desired, a result of DesiredService, creates a Revision although neither the user nor
+// another client has changed which model should run. That Revision needs sidecar.PinImages.
+func KeepsModel(ctx context.Context, c Component, existing, desired *servingv1.Service) bool {
+	if existing == nil || equality.Semantic.DeepEqual(existing.Spec.Template, desired.Spec.Template) {
+		return false
+	}
+	stored := &existing.Spec.Template
+	userTemplate := sidecar.StoredUserTemplate(ctx, &desired.Spec.Template)
+	if !EqualIgnoringInformationalMetadata(ctx, sidecar.StoredUserTemplate(ctx, stored), userTemplate) {
+		return false
+	}
+	// In the controller's own generation, another image comes from a mutating webhook, for example for a mirror.
+	isOwnGeneration := existing.Generation == c.InferenceService.Status.Components[c.Type].ServiceGeneration
+	return isOwnGeneration || sidecar.HasSameImages(sidecar.ExtractUserTemplate(ctx, nil, stored), userTemplate)
+}
+
 // checkServingAcceptsAgent returns an error if Knative Serving accepts the user's template by itself, but rejects it
 // with the agent injected, or accepts it only without some of the model's probes.
 func checkServingAcceptsAgent(ctx context.Context, userTemplate *sidecar.Template, agent *sidecar.Agent) error {

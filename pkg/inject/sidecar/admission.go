@@ -9,6 +9,8 @@ import (
 	"context"
 	"slices"
 
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 )
 
@@ -25,7 +27,7 @@ func Admit(ctx context.Context, stored, incoming *Template, desiredAgent func(*T
 	userTemplate := ExtractUserTemplate(ctx, stored, incoming)
 
 	if stored != nil {
-		if TemplatesEqual(ctx, storedUserTemplate(ctx, stored), userTemplate) {
+		if TemplatesEqual(ctx, StoredUserTemplate(ctx, stored), userTemplate) {
 			// Check the injection record annotation rather than the agent container, because a client may have
 			// removed the container while the webhook was down.
 			if _, hasRecord := stored.Annotations[bindings.RecordAnnotationKey]; hasRecord {
@@ -52,8 +54,30 @@ func Admit(ctx context.Context, stored, incoming *Template, desiredAgent func(*T
 	return template
 }
 
-// storedUserTemplate returns the user's template that a stored template was built from.
-func storedUserTemplate(ctx context.Context, stored *Template) *Template {
+// ReuseRevision returns the template to store for a user's template that names an existing Revision, as in a rollback.
+// Knative Serving uses that Revision again only if the specs are equal, so the result has the Revision's agent, or none
+// if it had none. It returns nil if the Revision was built from another spec.
+func ReuseRevision(ctx context.Context, userTemplate *Template, revision *servingv1.Revision) *Template {
+	existing := &Template{ObjectMeta: revision.ObjectMeta, Spec: revision.Spec}
+	existingSpec := StoredUserTemplate(ctx, existing).Spec
+	if !TemplatesEqual(ctx, &Template{Spec: existingSpec}, &Template{Spec: userTemplate.Spec}) {
+		return nil
+	}
+	record := GetInjectionRecord(existing)
+	if record == nil || record.Agent == nil {
+		return userTemplate
+	}
+
+	template := ReplaceUserTemplate(existing, userTemplate)
+	template.Spec = *revision.Spec.DeepCopy()
+	record.Template = *userTemplate // Its name, labels and annotations may differ.
+	template.Annotations[bindings.RecordAnnotationKey] = record.marshal()
+	setPins(template, getPins(existing))
+	return template
+}
+
+// StoredUserTemplate returns the user's template that a stored template was built from.
+func StoredUserTemplate(ctx context.Context, stored *Template) *Template {
 	if record := GetInjectionRecord(stored); record != nil && findAgentContainer(stored) != nil {
 		return &record.Template
 	}

@@ -7,6 +7,7 @@ package sidecar
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -37,6 +38,10 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 	if !isPinned {
 		return ""
 	}
+	if pins := getPins(incoming); len(pins) > 0 {
+		pins[0] = imagePin{} // The digest is now the user's, so the next change must keep it.
+		setPins(incoming, pins)
+	}
 
 	if image, digest := findImage(revision, storedFirst.Name); image == storedFirst.Image && digest != "" {
 		first.Image = digest
@@ -65,7 +70,7 @@ func findImage(revision *servingv1.Revision, containerName string) (image, diges
 			image = container.Image
 		}
 	}
-	for _, status := range revision.Status.ContainerStatuses {
+	for _, status := range slices.Concat(revision.Status.ContainerStatuses, revision.Status.InitContainerStatuses) {
 		if status.Name == containerName {
 			digest = status.ImageDigest
 		}

@@ -12,8 +12,6 @@ package sidecar
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -78,11 +76,7 @@ func Inject(userTemplate *Template, agent *Agent) *Template {
 		}
 	}
 
-	recordJSON, err := json.Marshal(record)
-	if err != nil {
-		panic(fmt.Errorf("marshal injection record: %w", err)) // Kubernetes API types always marshal.
-	}
-	template.Annotations[bindings.RecordAnnotationKey] = string(recordJSON)
+	template.Annotations[bindings.RecordAnnotationKey] = record.marshal()
 	return template
 }
 

@@ -7,6 +7,7 @@ package sidecar
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -79,6 +80,14 @@ func GetInjectionRecord(template *Template) *InjectionRecord {
 // record, so it is cheap enough to call for every Knative Service in a cluster.
 func TrustsRoot(template *Template, publicKey string) bool {
 	return strings.Contains(recordAnnotation(template), `"settingsRoot":"`+publicKey+`"`)
+}
+
+func (r InjectionRecord) marshal() string {
+	recordJSON, err := json.Marshal(r)
+	if err != nil {
+		panic(fmt.Errorf("marshal injection record: %w", err)) // Kubernetes API types always marshal.
+	}
+	return string(recordJSON)
 }
 
 // parseRecord decodes the record annotation. It returns nil if the annotation is missing or invalid.

@@ -30,15 +30,23 @@ const knUpdateAnnotationKey = "client.knative.dev/updateTimestamp"
 // agent container shows the model's port and readiness probe, so edits of those apply to the model. Its other edits,
 // which other mutating webhooks also make, are discarded.
 func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Template {
-	record := parseRecord(incoming)
+	record, pins := parseRecord(incoming), getPins(incoming)
 	if record == nil && stored != nil {
 		// Fall back to the stored injection record, because a client may drop annotations that it does not know.
-		record = parseRecord(stored)
+		record, pins = parseRecord(stored), getPins(stored)
 	}
 
 	userTemplate := incoming.DeepCopy()
 	removeAnnotations(userTemplate, record)
-	if record == nil || record.Agent == nil || record.Agent.InQueueProxy {
+	if record == nil || record.Agent == nil {
+		return userTemplate
+	}
+	if record.Agent.InQueueProxy {
+		// Nothing tells an edit of the stored containers from a manifest that names the same digest. So a changed template
+		// keeps its digests: resolving the tag against the user's will would release another model.
+		if unpinned := withoutPins(userTemplate, pins); stored == nil || TemplatesEqual(ctx, &record.Template, unpinned) {
+			return unpinned
+		}
 		return userTemplate
 	}
 
@@ -49,13 +57,14 @@ func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Templ
 	if !isEditOfInjected {
 		return userTemplate
 	}
+	userTemplate = withoutPins(userTemplate, pins)
 
 	// Apply Serving's defaults to both sides of the diff. The defaults might have changed since injection, and they
 	// depend on the number of containers.
 	merge := templateMerge{
 		original: &record.Template,
 		base:     withCreateDefaults(ctx, mergeBase(stored, incoming, record)),
-		incoming: withCreateDefaults(ctx, incoming),
+		incoming: withCreateDefaults(ctx, withoutPins(incoming, pins)),
 	}
 	for i, container := range userTemplate.Spec.Containers {
 		if result := merge.mergeContainer(i, container.Name); result != nil {
@@ -75,6 +84,7 @@ func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Templ
 // removeAnnotations removes the annotations that Inject adds. record may be nil.
 func removeAnnotations(template *Template, record *InjectionRecord) {
 	delete(template.Annotations, bindings.RecordAnnotationKey)
+	delete(template.Annotations, bindings.PinsAnnotationKey)
 	delete(template.Annotations, bindings.BindingAnnotationKey)
 	delete(template.Annotations, bindings.AgentAnnotationKey)
 	if record != nil && record.Agent != nil && record.Agent.InQueueProxy {
@@ -111,7 +121,7 @@ func mergeBase(stored, incoming *Template, record *InjectionRecord) *Template {
 
 	var base *Template
 	if isEditOfStored {
-		base = stored.DeepCopy()
+		base = withoutPins(stored, getPins(stored))
 	} else {
 		// The agent was injected into another object, or earlier in this admission request. Reconstruct the template
 		// that this injection produced.

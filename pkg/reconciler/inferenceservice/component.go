@@ -140,6 +140,11 @@ func (r *componentReconciler) applyService(
 	client := r.ServingClient.ServingV1().Services(isvc.Namespace)
 	recorder := controller.GetEventRecorder(ctx)
 	desired, rollout := knativeservice.DesiredService(ctx, r.Component, existing, agent, r.problems)
+	if knativeservice.KeepsModel(ctx, r.Component, existing, desired) {
+		if err := r.pinImages(ctx, existing, desired); err != nil {
+			return nil, err
+		}
+	}
 
 	service := existing
 	var err error
@@ -166,6 +171,20 @@ func (r *componentReconciler) applyService(
 
 	isvc.Status.SetRollout(r.Type, rollout.Latest, rollout.Previous)
 	return service, nil
+}
+
+// pinImages gives the template of desired the digests of the latest Revision of existing, if Knative Serving has one.
+func (r *componentReconciler) pinImages(ctx context.Context, existing, desired *servingv1.Service) error {
+	var revision *servingv1.Revision
+	if name := sidecar.LatestRevision(existing); name != "" {
+		var err error
+		revision, err = r.ServingClient.ServingV1().Revisions(existing.Namespace).Get(ctx, name, metav1.GetOptions{})
+		if err != nil && !apierrors.IsNotFound(err) {
+			return fmt.Errorf("get the digests of Revision %q: %w", name, err)
+		}
+	}
+	sidecar.PinImages(&desired.Spec.Template, &existing.Spec.Template, revision)
+	return nil
 }
 
 // updateAgentStatus records the image and placement of the agent in the Knative Service's template, and reports where
