@@ -4,7 +4,8 @@
 # RBAC cannot restrict access by field, so this policy limits the controller to updating the
 # template of a Knative Service. It also limits the controller to Knative Services that pass through
 # webhook.sidenote.dev, because that webhook writes the template itself when it injects or removes
-# the sidecar.
+# the sidecar. A Knative Service that KServe owns is excluded, because a write would make the old
+# status of its InferenceService look current.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -33,6 +34,10 @@ spec:
     message: >-
       Sidenote's controller may update a Knative Service only in a namespace labeled
       bindings.sidenote.dev/include=true, and not if it is being deleted or belongs to a Sidenote InferenceService
+  - expression: >-
+      !object.metadata.?ownerReferences.orValue([]).exists(owner,
+      owner.?controller.orValue(false) && owner.apiVersion.startsWith("serving.kserve.io/"))
+    message: Sidenote's controller may not update a Knative Service that KServe owns
   - expression: >-
       ["labels", "ownerReferences", "finalizers"].all(field, object.metadata[?field] == oldObject.metadata[?field]) &&
       [object, oldObject].all(service,

@@ -500,6 +500,7 @@ spec:
                   previews which Knative Services are affected. Switching back to
                   OnNextChange pauses the rollout. The same applies to replacing a
                   sidecar that lacks the current root key or the token for the sink.
+                  A Knative Service that KServe owns always waits for its next change.
                   Defaults to OnNextChange.
                 enum:
                 - OnNextChange

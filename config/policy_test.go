@@ -184,6 +184,15 @@ spec:
 			oldService: mergePatch(t, baseService, ownedService("a", sidenoteOwner)),
 			patch:      "{}",
 		},
+		"owned by KServe": {
+			oldService: mergePatch(t, baseService, ownedService("a", kserveOwner)),
+			patch:      rolloutPatch,
+		},
+		"only garbage collected with KServe's object": {
+			oldService:  mergePatch(t, baseService, ownedService("a", "{apiVersion: serving.kserve.io/v1beta1, kind: A}")),
+			patch:       rolloutPatch,
+			wantAllowed: true,
+		},
 		"being deleted": {
 			oldService: mergePatch(t, baseService, "metadata: {deletionTimestamp: '2026-01-01T00:00:00Z'}"),
 			patch:      "{}",

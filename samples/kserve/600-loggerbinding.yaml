@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Logs the requests and responses of every InferenceService component in the namespace, with the
-# team and owner annotations as event attributes. "rollout: Now" creates a new Revision for each
-# component, a few at a time.
+# team and owner annotations as event attributes. The binding comes before the InferenceServices,
+# because a component that already exists gets the sidecar only with its next change.
 apiVersion: bindings.sidenote.dev/v1alpha1
 kind: LoggerBinding
 metadata:
@@ -19,4 +19,3 @@ spec:
   logger:
     mode: all
     metadataAnnotations: [team, owner]
-  rollout: Now

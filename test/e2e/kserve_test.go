@@ -86,6 +86,39 @@ func TestKServeComponents(t *testing.T) {
 	}
 }
 
+// TestKServeServiceWaitsForItsOwner binds running components with rollout: Now. Each gets the sidecar only from the
+// change that the binding's status names, which leaves the InferenceService's observedGeneration true.
+func TestKServeServiceWaitsForItsOwner(t *testing.T) {
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	model := ns.applyKServeInferenceService("iris", "team: ai-platform", customPredictor)
+	model.waitUntilServing()
+
+	ns.applyLoggerBinding("rollout: Now")
+	ns.waitForReport(cause{step: "agent", remedy: []string{"spec.predictor.annotations"}}.verify, model.name)
+	ns.waitForReady(payloadsBinding)
+	model.assertRevisionCount(1)
+
+	model.annotateKServeComponent("predictor")
+	assertAttributes(t, model.predictUntilReceived("all")["response"], map[string]string{"team": "ai-platform"})
+	model.assertRevisionCount(2)
+	const generations = "--output=jsonpath={.metadata.generation} {.status.observedGeneration}"
+	ns.waitFor("the InferenceService to observe its generation", func() error {
+		got := ns.kubectl("get", model.kubectlName(), generations)
+		if got != "2 2" {
+			return fmt.Errorf("got the generation and observedGeneration %q, want 2 for both", got)
+		}
+		return nil
+	})
+}
+
+// annotateKServeComponent makes the change that Sidenote's remedies name.
+func (m *testModel) annotateKServeComponent(component string) {
+	m.t.Helper()
+	m.ns.kubectl("patch", m.kubectlName(), "--type=merge", "--patch=spec: {"+component+": {annotations: {restart: '1'}}}")
+}
+
 // forceKServeReconciles makes KServe update the model's Knative Service count times. It changes an annotation that
 // KServe copies to the Knative Service but not to its template.
 func (m *testModel) forceKServeReconciles(count int) {
@@ -134,8 +167,10 @@ func TestKServeAgentImage(t *testing.T) {
 	})
 	ns.waitForReport(cause{step: "agent", message: []string{"injects its own agent"}}.verify)
 	ns.overrideKServeAgentImage(ns.agentConfigMapValue("image"))
-	ns.waitForReport(cause{step: "agent", message: []string{"still runs"}, remedy: []string{"annotate"}}.verify)
-	ns.kubectl("annotate", standardModel.kubectlName(), "restart=1")
+	ns.waitForReport(cause{
+		step: "agent", message: []string{"still runs"}, remedy: []string{"spec.predictor.annotations"},
+	}.verify)
+	standardModel.annotateKServeComponent("predictor")
 
 	knativeModel := deploy("knative-mode", "Knative")
 	knativeModel.waitUntilServing()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
@@ -318,7 +319,7 @@ func (m *managedModel) checkTraffic(s *Snapshot) []Result {
 
 	if container, _ := findAgent(&m.service.Spec.Template); container == "" {
 		result := failuref("the running Revision has no sidecar")
-		result.Remedy = sentence(cmp.Or(m.agentDelay,
+		result.Remedy = sentence(cmp.Or(m.agentDelay, selection.KServeRemedy(m.service),
 			"deploy the model again, so that its next Revision gets the sidecar"))
 		return []Result{result}
 	}

@@ -277,11 +277,12 @@ func agentImage(pod *corev1.Pod) string {
 	return ""
 }
 
-// restartRemedy tells the user to restart the pods by changing an annotation. That works in both Knative and Standard
-// mode, because KServe copies every annotation to the pod template.
-func restartRemedy(s *Snapshot) string {
-	return fmt.Sprintf("Restart the model by changing any annotation:\n"+
-		"kubectl -n %s annotate --overwrite %s %s restart=$RANDOM", s.Namespace, kserveResource, modelName)
+// restartRemedy tells the user to restart the pods by changing an annotation of the component, which KServe copies to
+// the pod template in both Knative and Standard mode. selection.KServeRemedy explains why no other annotation will do.
+func (m *kserveModel) restartRemedy(s *Snapshot) string {
+	return fmt.Sprintf("Restart the model by changing spec.%[1]s.annotations:\n"+
+		`kubectl -n %[2]s patch %[3]s %[4]s --type=merge -p "spec: {%[1]s: {annotations: {restart: '$RANDOM'}}}"`,
+		cmp.Or(m.Component, "predictor"), s.Namespace, kserveResource, modelName)
 }
 
 func (m *kserveModel) editConfig() string {
@@ -302,7 +303,7 @@ func (m *kserveModel) checkLogger(s *Snapshot, _ *Model) []Result {
 		if usesDefault && hasChanged {
 			return []Result{
 				warningf("the pod is older than the defaultUrl in %s, and has another sink or format", kserveConfigName).
-					withRemedy("%s", restartRemedy(s)),
+					withRemedy("%s", m.restartRemedy(s)),
 			}
 		}
 	}
@@ -330,7 +331,7 @@ func (m *kserveModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	if results := firstFinding(s, m.checkImages, m.checkRoutes); results != nil {
 		return results
 	}
-	if results := m.checkInjected("Wait for the rollout to finish. " + restartRemedy(s)); results != nil {
+	if results := m.checkInjected("Wait for the rollout to finish. " + m.restartRemedy(s)); results != nil {
 		return results
 	}
 
@@ -371,7 +372,7 @@ func (m *kserveModel) checkImages(s *Snapshot) []Result {
 		return []Result{
 			failuref("KServe's own agent still runs in %s, from before %s changed",
 				m.countPods(original), kserveConfigName).
-				withRemedy("%s", restartRemedy(s)),
+				withRemedy("%s", m.restartRemedy(s)),
 		}
 	case m.template.Annotations[kservePullerKey] != "":
 		return []Result{

@@ -70,11 +70,6 @@ func (m *Match) IsOwnSink(service *servingv1.Service) bool {
 	return m.Sink != nil && sidecar.URLTargetsService(m.Sink.URL, service.Name, service.Namespace, service.Status.URL)
 }
 
-// IsOwnedByKServe reports whether a Knative Service is a component of a KServe InferenceService.
-func IsOwnedByKServe(service *servingv1.Service) bool {
-	return service.Labels[kserveInferenceServiceLabelKey] != ""
-}
-
 // newLoggedService describes the given Knative Service, with an empty logger. The events of a KServe component carry
 // the names of its InferenceService and component. Any other Service is treated as a predictor under its own name.
 func newLoggedService(service *servingv1.Service) sidecar.LoggedService {
@@ -87,7 +82,7 @@ func newLoggedService(service *servingv1.Service) sidecar.LoggedService {
 		Logger:           new(v1beta1.LoggerSpec),
 		MetadataSource:   metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
 	}
-	if !IsOwnedByKServe(service) {
+	if service.Labels[kserveInferenceServiceLabelKey] == "" {
 		return loggedService
 	}
 

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // Normally the webhook injects the agent sidecar when the user next changes a template. The reconciler triggers the
 // injection itself in two cases: the binding has rollout: Now, or the Knative Service is new and not serving yet.
+// It never does so for a Knative Service that KServe owns.
 package loggerbinding
 
 import (

@@ -205,7 +205,7 @@ func TestReconcile(t *testing.T) {
 		}},
 		WantEvents: []string{agentAdded},
 	}, {
-		Name: "subject of KServe is told what a Revision means there",
+		Name: "subject that only has KServe's label can be rolled out",
 		Key:  key,
 		Objects: []runtime.Object{
 			namespace, broker, loggerBinding(observed), iris(WithServicePatch(`
@@ -213,8 +213,7 @@ metadata: {labels: {serving.kserve.io/inferenceservice: iris}}
 spec: {template: {metadata: {annotations: {team: ai}}}}`)),
 		},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
-			Object: loggerBinding(observed, withPending(v1alpha1.SubjectWaiting, needsRollout+
-				"; KServe counts that Revision as a rollout, so a later rollback returns to the same model")),
+			Object: loggerBinding(observed, withPending(v1alpha1.SubjectWaiting, needsRollout)),
 		}},
 	}, {
 		// An agent without a root key never accepts settings, so the Knative Service would need a second Revision.
@@ -305,6 +304,12 @@ func TestReconcileBlockedSubject(t *testing.T) {
 		waiting("traffic is pinned to a Revision",
 			"spec.traffic routes no traffic to the latest Revision: "+onNextChange,
 			iris(WithServicePatch("spec: {traffic: [{revisionName: iris-00001, percent: 100}]}"))),
+		waiting("KServe owns the subject",
+			onNextChange+"; to create a Revision now, change spec.explainer.annotations of KServe's InferenceService m",
+			iris(WithServicePatch(`
+metadata:
+  labels: {component: explainer}
+  ownerReferences: [{apiVersion: serving.kserve.io/v1beta1, kind: InferenceService, name: m, controller: true}]`))),
 		waiting("traffic goes to the Revision without the sidecar",
 			"100% of the traffic goes to Revision iris-00001, which runs no sidecar: "+
 				"deploy that version of the model again, and give its traffic to the copy",

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
@@ -87,7 +88,8 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 	}
 
 	result := s.evaluateTemplate(ctx, isNew)
-	isReplaceable := result.canInject && result.mismatch != nil
+	hasRemedy := result.canInject || selection.KServeRemedy(service) != ""
+	isReplaceable := hasRemedy && result.mismatch != nil
 	if result.state == v1alpha1.SubjectNotBound || isReplaceable {
 		return result
 	}
@@ -200,6 +202,10 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 		action = "the sidecar will be replaced"
 	}
 	onNextChange := action + " on the next template change"
+	kserveRemedy := selection.KServeRemedy(service)
+	if kserveRemedy != "" {
+		onNextChange += "; to create a Revision now, " + kserveRemedy
+	}
 
 	switch {
 	case !sidecar.RoutesToLatest(service):
@@ -207,6 +213,9 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	case s.desiredAgent.RootErr != nil && s.desiredAgent.SettingsRoot == "":
 		// Do not inject without a root key: the agent would reject all settings until another Revision replaced it.
 		return waiting(fmt.Sprintf("no Revision is created without a root key: %v", s.desiredAgent.RootErr))
+	case kserveRemedy != "":
+		// The controller never writes a Knative Service that KServe owns. KServeRemedy explains why.
+		return waiting(onNextChange)
 	case isNew:
 		message := action + " immediately, because the Knative Service is not serving yet"
 		return evaluation{state: v1alpha1.SubjectRollingOut, message: message, canInject: true}
@@ -215,9 +224,6 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	}
 
 	message := onNextChange + "; to create a Revision now, set rollout: Now in the binding"
-	if binding.IsOwnedByKServe(service) {
-		message += "; KServe counts that Revision as a rollout, so a later rollback returns to the same model"
-	}
 	return evaluation{state: v1alpha1.SubjectWaiting, message: message, canInject: true}
 }
 

@@ -50,6 +50,7 @@ var namespacedScenarios = []scenario{
 	{name: "cluster binding takes precedence", run: testClusterBindingTakesPrecedence},
 	{name: "binding of running services becomes ready", run: testBindingOfRunningServicesBecomesReady},
 	{name: "service created before its binding", run: testServiceCreatedBeforeBinding},
+	{name: "services that KServe owns", run: testServicesThatKServeOwns},
 	{name: "cross-namespace sink", run: testCrossNamespaceSink},
 	{name: "Broker deleted", run: testBrokerDeleted},
 	{name: "service opt-out", run: testServiceOptOut},

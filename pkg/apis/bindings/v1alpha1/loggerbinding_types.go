@@ -83,7 +83,8 @@ type CommonSpec struct {
 	// change to the template, which creates a Revision anyway. Now creates new Revisions, a few at a time, and waits
 	// for them to become ready; status.newRevisions previews which Knative Services are affected. Switching back to
 	// OnNextChange pauses the rollout. The same applies to replacing a sidecar that lacks the current root key or the
-	// token for the sink. Defaults to OnNextChange.
+	// token for the sink. A Knative Service that KServe owns always waits for its next change. Defaults to
+	// OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
 }

@@ -1,0 +1,33 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package selection
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// KServeRemedy says which change makes KServe create a Revision of a Knative Service that it owns, such as "change
+// spec.predictor.annotations of KServe's InferenceService iris". It returns "" if KServe does not own the service.
+//
+// KServe reports the observedGeneration of the Knative Service as that of its InferenceService, so the two generations
+// must advance together. Any other write to the template, even through the InferenceService's metadata.annotations,
+// makes an old status look current, and "helm upgrade --wait" then passes a crashing model.
+func KServeRemedy(service metav1.Object) string {
+	owner := metav1.GetControllerOfNoCopy(service)
+	if owner == nil || !strings.HasPrefix(owner.APIVersion, "serving.kserve.io/") {
+		return ""
+	}
+	// An InferenceGraph has no annotations in its spec.
+	field := "metadata.annotations"
+	if owner.Kind == "InferenceService" {
+		field = "spec." + cmp.Or(service.GetLabels()["component"], "predictor") + ".annotations"
+	}
+	return fmt.Sprintf("change %s of KServe's %s %s", field, owner.Kind, owner.Name)
+}
