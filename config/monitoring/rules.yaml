@@ -124,6 +124,19 @@ spec:
         summary: Sidenote's {{ $labels.component }} is failing to reconcile.
         description: Reconciliation has been failing or stuck for 30 minutes. Sidecars keep their last settings.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcileerrors
+    - alert: SidenoteServicesNotLogged
+      # The range bridges a restart of the controller or a change of leader. With it, the alert needs 10 minutes.
+      expr: max by (binding_namespace, binding, reason) (max_over_time(sidenote_binding_unlogged_services[5m])) > 0
+      for: 15m
+      labels: {severity: warning}
+      annotations:
+        summary: >-
+          The binding {{ with $labels.binding_namespace }}{{ . }}/{{ end }}{{ $labels.binding }} selects services that
+          are not logged.
+        description: >-
+          Services that serve without a sidecar: {{ $value }} (reason: {{ $labels.reason }}). The binding's status
+          names them, with a remedy.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
     - alert: SidenoteSettingsFrozen
       expr: max by (namespace) (sidenote_settings_frozen_services) > 0
       for: 5m

@@ -79,6 +79,11 @@ func renderMetrics(out *bytes.Buffer) error {
 		"These serve Knative's standard metrics at `:9090/metrics`. These are the ones to watch:\n\n")
 	markdownTable{
 		{"Metric", "Type", "Description"},
+		{code("sidenote_binding_unlogged_services"), "gauge",
+			"Number of Knative Services that a binding selects and that serve without a sidecar, by `binding_namespace`, " +
+				"`binding` and [`reason`](../guides/monitoring.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
+				"itself, services that another binding governs, and rollouts in progress. Only the leader reports it, " +
+				"and only above 0."},
 		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
 		{code("sidenote_settings_connections_dropped_total"), "counter",
 			"Number of connections that the settings port closed because too many were open."},

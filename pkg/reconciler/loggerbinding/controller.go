@@ -56,6 +56,7 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 	options := resyncOnConfigChange(ctx, watcher, bindingInformer.Informer())
 	impl := loggerbindingreconciler.NewImpl(ctx, &NamespacedReconciler{r}, options)
 	r.SettingsBuilder = settingsserver.NewBuilder(ctx, impl.Tracker)
+	r.exportUnlogged(ctx, impl, bindingInformer.Informer())
 
 	bindingInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	watchDependencies(ctx, func(namespace string, service *servingv1.Service) {
@@ -82,6 +83,7 @@ func NewClusterController(ctx context.Context, watcher configmap.Watcher) *contr
 	options := resyncOnConfigChange(ctx, watcher, bindingInformer.Informer())
 	impl := clusterbindingreconciler.NewImpl(ctx, &ClusterReconciler{r}, options)
 	r.SettingsBuilder = settingsserver.NewBuilder(ctx, impl.Tracker)
+	r.exportUnlogged(ctx, impl, bindingInformer.Informer())
 
 	bindingInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	watchDependencies(ctx, func(string, *servingv1.Service) {

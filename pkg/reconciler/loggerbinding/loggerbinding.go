@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -55,6 +56,9 @@ type Reconciler struct {
 	BindingResolver binding.Resolver
 	SettingsBuilder *settingsserver.Builder
 	RevisionCache   *revisioncache.Cache
+
+	// unlogged maps the UID of a binding to its latest rolloutPlan.unlogged.
+	unlogged sync.Map
 }
 
 // NamespacedReconciler reconciles LoggerBindings.
@@ -140,6 +144,7 @@ func (r *Reconciler) reconcile(
 	}
 	b.status.Problems = sharedProblems.Statuses()
 	plan := planRollout(ctx, b, subjects, time.Now(), problems)
+	r.unlogged.Store(b.meta.UID, plan.unlogged)
 
 	b.status.MarkLogger(problems)
 	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionProblem)

@@ -51,6 +51,8 @@ type rolloutPlan struct {
 	// failedService is the namespace/name of a Knative Service that failed to become ready after its update, or "" if
 	// there is none. A failure halts the rollout.
 	failedService string
+	// unlogged counts the Knative Services that the binding governs and does not log, by subject.unloggedReason.
+	unlogged map[string]int64
 }
 
 // pendingSubject is a subject that is waiting for a rollout.
@@ -65,7 +67,7 @@ type pendingSubject struct {
 func planRollout(
 	ctx context.Context, b bindingView, subjects []*subject, now time.Time, problems v1beta1.Problems,
 ) *rolloutPlan {
-	plan := &rolloutPlan{rolloutNow: b.spec.Rollout == v1alpha1.RolloutNow}
+	plan := &rolloutPlan{rolloutNow: b.spec.Rollout == v1alpha1.RolloutNow, unlogged: make(map[string]int64)}
 	results := make([]evaluation, len(subjects))
 	for i, s := range subjects {
 		results[i] = plan.addSubject(ctx, b, s, now)
@@ -76,6 +78,13 @@ func planRollout(
 
 	for i, s := range subjects {
 		status := &plan.statuses[i]
+		isRollingOut := status.State == v1alpha1.SubjectRollingOut && plan.failedService == ""
+		if s.isGovernedBy(b) && !isRollingOut {
+			if reason := s.unloggedReason(status.State); reason != "" {
+				plan.unlogged[reason]++
+			}
+		}
+
 		reason := results[i].reason
 		// Report NotBound while an agent cannot apply the binding, even during a rollout: it may send forbidden data.
 		if mismatch := results[i].mismatch; mismatch != nil {

@@ -171,13 +171,17 @@ func (s *subject) evaluateServing() evaluation {
 	}
 
 	for _, revision := range s.olderRevisions {
-		runsAgent := revision.Agent != nil && (!revision.Agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
-		if percent := ptr.Int64Value(revision.Percent); percent > 0 && !runsAgent {
+		if percent := ptr.Int64Value(revision.Percent); percent > 0 && !s.canRun(revision.Agent) {
 			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which runs no sidecar: %s",
 				percent, revision.RevisionName, bindings.RedeployRemedy))
 		}
 	}
 	return evaluation{state: v1alpha1.SubjectBound, message: placement}
+}
+
+// canRun reports whether agent, which may be nil, runs in the pods of its Revision.
+func (s *subject) canRun(agent *sidecar.ContainerOptions) bool {
+	return agent != nil && (!agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
 }
 
 // evaluateInjection handles a subject whose template has no agent, or an agent that must be replaced. It

@@ -42,6 +42,52 @@ tests:
     eval_time: 65m
     exp_samples: [{labels: '{service="chat"}', value: 1}]
 
+- name: a service stays unlogged while the leader changes, until it is fixed
+  interval: 1m
+  input_series:
+  - series: sidenote_binding_unlogged_services{binding_namespace="a", binding="payloads", reason="waiting", pod="a"}
+    values: 2x7 stale
+  - series: sidenote_binding_unlogged_services{binding_namespace="a", binding="payloads", reason="waiting", pod="b"}
+    values: _x10 2x10 stale
+  promql_expr_test:
+  - expr: count by (binding) (ALERTS{alertname="SidenoteServicesNotLogged", alertstate="firing"})
+    eval_time: 14m
+    exp_samples: []
+  - expr: count by (binding) (ALERTS{alertname="SidenoteServicesNotLogged", alertstate="firing"})
+    eval_time: 16m
+    exp_samples: [{labels: '{binding="payloads"}', value: 1}]
+  - expr: count by (binding) (ALERTS{alertname="SidenoteServicesNotLogged", alertstate="firing"})
+    eval_time: 26m
+    exp_samples: []
+
+- name: a service is unlogged for a few minutes
+  interval: 1m
+  input_series:
+  - series: sidenote_binding_unlogged_services{binding_namespace="a", binding="payloads", reason="waiting", pod="a"}
+    values: 1x9 stale
+  promql_expr_test:
+  - expr: count_over_time(ALERTS{alertname="SidenoteServicesNotLogged", alertstate="firing"}[1h])
+    eval_time: 30m
+    exp_samples: []
+
+- name: two replicas report the same services of a ClusterLoggerBinding
+  interval: 1m
+  input_series:
+  - series: sidenote_binding_unlogged_services{binding="audit", reason="obstacle", pod="a"}
+    values: 2x20
+  - series: sidenote_binding_unlogged_services{binding="audit", reason="obstacle", pod="b"}
+    values: 2x20
+  alert_rule_test:
+  - alertname: SidenoteServicesNotLogged
+    eval_time: 16m
+    exp_alerts:
+    - exp_labels: {binding: audit, reason: obstacle, severity: warning}
+      exp_annotations:
+        summary: The binding audit selects services that are not logged.
+        description: >-
+          Services that serve without a sidecar: 2 (reason: obstacle). The binding's status names them, with a remedy.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
+
 - name: a late event fills the gap
   interval: 1m
   input_series:

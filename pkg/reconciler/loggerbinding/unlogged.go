@@ -1,0 +1,97 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package loggerbinding
+
+import (
+	"context"
+
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/tools/cache"
+	"knative.dev/pkg/controller"
+	"knative.dev/pkg/kmeta"
+	"knative.dev/pkg/logging"
+	"knative.dev/pkg/ptr"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+)
+
+// unloggedReason says why some of the subject's traffic reaches no sidecar. It returns "" if all of it does, or will
+// once a pending Revision has taken over. state is the result of evaluate, which must have been called.
+func (s *subject) unloggedReason(state v1alpha1.SubjectState) string {
+	service := s.service
+	var templateAgent *sidecar.ContainerOptions
+	if record := sidecar.GetInjectionRecord(&service.Spec.Template); record != nil {
+		templateAgent = record.Agent
+	}
+
+	templatePercent := int64(100)
+	hasUnloggedOlder := false
+	for _, revision := range s.olderRevisions {
+		percent := ptr.Int64Value(revision.Percent)
+		templatePercent -= percent
+		hasUnloggedOlder = hasUnloggedOlder || (percent > 0 && !s.canRun(revision.Agent))
+	}
+	isLogged := !hasUnloggedOlder && (templatePercent == 0 || s.canRun(templateAgent))
+	isDeployingAgent := s.canRun(templateAgent) && !service.IsReady() && !service.IsFailed()
+	hasServed := service.Status.LatestReadyRevisionName != ""
+
+	switch {
+	case isLogged, isDeployingAgent, !hasServed, s.match.IsOwnSink(service):
+		return ""
+	case s.canRun(templateAgent):
+		return "older_revision"
+	case templateAgent != nil:
+		return "queue_proxy"
+	case state == v1alpha1.SubjectNotBound:
+		return "obstacle"
+	default:
+		return "waiting"
+	}
+}
+
+// exportUnlogged exports r.unlogged as the gauge sidenote_binding_unlogged_services. A replica reports only the
+// bindings that it leads, because only the leader's counts are kept current.
+func (r *Reconciler) exportUnlogged(ctx context.Context, impl *controller.Impl, informer cache.SharedInformer) {
+	informer.AddEventHandler(cache.ResourceEventHandlerFuncs{DeleteFunc: func(object any) {
+		if b, err := kmeta.DeletionHandlingAccessor(object); err == nil {
+			r.unlogged.Delete(b.GetUID())
+		}
+	}})
+
+	leader := impl.Reconciler.(interface {
+		IsLeaderFor(key types.NamespacedName) bool
+	})
+	meter := otel.Meter("sidenote")
+	gauge, err := meter.Int64ObservableGauge("sidenote.binding.unlogged_services",
+		metric.WithDescription("Number of Knative Services that a binding selects and that serve without a sidecar."))
+	if err != nil {
+		logging.FromContext(ctx).Fatalw("Failed to create the gauge of unlogged services", "error", err)
+	}
+
+	observe := func(_ context.Context, observer metric.Observer) error {
+		for _, object := range informer.GetStore().List() {
+			b := object.(metav1.Object)
+			counts, found := r.unlogged.Load(b.GetUID())
+			key := types.NamespacedName{Namespace: b.GetNamespace(), Name: b.GetName()}
+			if !found || b.GetDeletionTimestamp() != nil || !leader.IsLeaderFor(key) {
+				continue
+			}
+			for reason, count := range counts.(map[string]int64) {
+				observer.ObserveInt64(gauge, count, metric.WithAttributes(attribute.String("reason", reason),
+					attribute.String("binding_namespace", key.Namespace), attribute.String("binding", key.Name)))
+			}
+		}
+		return nil
+	}
+	if _, err := meter.RegisterCallback(observe, gauge); err != nil {
+		logging.FromContext(ctx).Fatalw("Failed to register the gauge of unlogged services", "error", err)
+	}
+}
