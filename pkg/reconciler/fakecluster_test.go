@@ -47,6 +47,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/metadatastore"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
@@ -80,6 +81,7 @@ type fakeCluster struct {
 	reconcilers     map[cache.Indexer]controller.Reconciler
 	bindingResolver binding.Resolver
 	settingsServer  *settingsserver.Server
+	metadataStore   *metadatastore.Store
 
 	// services holds the untrimmed Knative Services by name, as the API server stores them.
 	services map[string]*servingv1.Service
@@ -113,6 +115,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	}
 	c.ctx = context.WithValue(ctx, addressable.Key{}, c.listers)
 
+	c.metadataStore = c.newMetadataStore()
 	c.putNamespace(testNamespace)
 	c.restartControllers()
 	return c
@@ -140,14 +143,14 @@ func (c *fakeCluster) startReconcilers(
 	settingsBuilder := settingsserver.NewBuilder(c.ctx, new(reconcilertesting.FakeTracker))
 	isvcReconciler := &inferenceservice.Reconciler{
 		ServingClient:   servingClient,
-		RevisionCache:   revisioncache.New(servingClient),
+		RevisionCache:   revisioncache.New(servingClient, c.metadataStore),
 		ServiceLister:   serviceLister,
 		BindingResolver: c.bindingResolver,
 		SettingsBuilder: settingsBuilder,
 	}
 	bindingReconciler := &loggerbinding.Reconciler{
 		ServingClient:   servingClient,
-		RevisionCache:   revisioncache.New(servingClient),
+		RevisionCache:   revisioncache.New(servingClient, c.metadataStore),
 		ServiceLister:   serviceLister,
 		BindingResolver: c.bindingResolver,
 		SettingsBuilder: settingsBuilder,
@@ -205,6 +208,7 @@ func (c *fakeCluster) startSettingsServer(
 		ServiceLister: serviceLister,
 		Builder:       builder,
 		SettingsFunc:  settingsFunc,
+		MetadataStore: c.metadataStore,
 	}
 }
 
@@ -303,7 +307,8 @@ func (c *fakeCluster) reconcileOnce() error {
 			errs = append(errs, r.Reconcile(c.ctx, key))
 		}
 	}
-	for name := range c.services {
+	for name, service := range c.services {
+		errs = append(errs, c.settingsServer.Reconcile(c.ctx, service.Namespace+"/"+name))
 		c.pollSettings(name)
 	}
 

@@ -159,7 +159,7 @@ func isValidTarget(target *url.URL) bool {
 // following fall back to the arguments:
 //
 //   - Sink, Service, InferenceService, Namespace and Component, if dynamic does not set them;
-//   - Metadata, if dynamic is for another Revision, or if it is for all Revisions and has no metadata.
+//   - Metadata, if dynamic has none for this Revision: see Settings.Older.
 //
 // If the arguments and dynamic settings are hand-written, an unknown field turns off payloads, because it may be a
 // misspelled "payload: None". If a controller writes them, unknown fields are ignored and omitted from the result,
@@ -169,9 +169,8 @@ func (c Config) SettingsFor(revision string, dynamic *Settings) Settings {
 	if dynamic != nil {
 		settings = *dynamic
 		settings.UnknownFields = slices.Concat(c.Settings.UnknownFields, dynamic.UnknownFields)
-		if !dynamic.hasMetadataFor(revision) {
-			settings.Metadata = c.Settings.Metadata
-		}
+		settings.Metadata = dynamic.metadataFor(revision, c.Settings.Metadata)
+		settings.Older = nil
 		if settings.Sink.URL == "" {
 			settings.Sink = c.Settings.Sink
 		}
@@ -196,10 +195,18 @@ func (c Config) SettingsFor(revision string, dynamic *Settings) Settings {
 	return settings
 }
 
-// hasMetadataFor reports whether s.Metadata overrides the metadata in the arguments of the given Revision.
-func (s Settings) hasMetadataFor(revision string) bool {
-	if s.Revision == "" {
-		return s.Metadata != nil
+// metadataFor returns the metadata of the given Revision, whose arguments have the metadata initial.
+func (s Settings) metadataFor(revision string, initial map[string]string) map[string]string {
+	switch {
+	case s.Revision == "" && s.Metadata == nil:
+		return initial
+	case s.Revision == "" || s.Revision == revision:
+		return s.Metadata
+	case s.Older == nil:
+		return initial
 	}
-	return s.Revision == revision
+	if stored, isStored := s.Older.Metadata[revision]; isStored {
+		return stored
+	}
+	return s.FilterMetadata(initial, s.Older.Attributes)
 }

@@ -25,10 +25,14 @@ import (
 // contains a secret.
 type Settings struct {
 	// Revision names the latest Revision of the Knative Service. Metadata applies only to that Revision. Pods of other
-	// Revisions keep their previous metadata. Empty means all Revisions.
+	// Revisions follow Older. Empty means all Revisions.
 	Revision string `yaml:"revision,omitempty"`
 	// Metadata maps the names of user-defined extension attributes to their values.
 	Metadata map[string]string `yaml:"metadata,omitempty"`
+	// Listing says what the logger lists for Metadata. It is set only where a logger is resolved.
+	Listing Listing `json:"-" yaml:"-"`
+	// Older determines the metadata of the other Revisions. If it is nil, they use their arguments.
+	Older *Older `yaml:"older,omitempty"`
 	// Annotations is the content of the "annotations" attribute in the kserve profile. It defaults to Metadata. It is
 	// set only when the agent is started with KServe's arguments, because only those carry the original annotation
 	// keys.

@@ -20,8 +20,7 @@ import (
 // valid dynamic settings. It does no I/O and is not safe for concurrent use.
 type SettingsStore struct {
 	revision string
-	// config comes from the container's arguments. Its metadata is replaced whenever dynamic settings for this
-	// Revision arrive.
+	// config comes from the container's arguments.
 	config Config
 	// lastYAML is the input of the previous call to Update, whether or not it was valid.
 	lastYAML   []byte
@@ -99,12 +98,6 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 		return false, err
 	}
 	s.current = next
-
-	isForThisRevision := dynamic.Revision != "" && dynamic.Revision == s.revision
-	if isForThisRevision && !dynamic.Off {
-		// Save this Revision's metadata, so that the pod keeps using it when later settings are for a newer Revision.
-		s.config.Settings.Metadata = s.current.Metadata
-	}
 	return true, err
 }
 

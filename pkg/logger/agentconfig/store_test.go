@@ -42,8 +42,14 @@ func TestSettingsStoreUpdate(t *testing.T) {
 			yaml: "revision: my-model-00001\nmetadata: {modelversion: 1b}",
 			want: result{changed: true, modelVersion: "1b", sink: initialSink},
 		}, {
-			yaml: "revision: my-model-00002\nmetadata: {modelversion: 2}",
-			want: result{changed: true, modelVersion: "1b", sink: initialSink},
+			yaml: "revision: my-model-00002\nolder: {metadata: {my-model-00001: {modelversion: 1c}}}",
+			want: result{changed: true, modelVersion: "1c", sink: initialSink},
+		}, {
+			yaml: "revision: my-model-00002\nolder: {attributes: [modelversion]}",
+			want: result{changed: true, modelVersion: "1", sink: initialSink},
+		}, {
+			yaml: "revision: my-model-00002\nolder: {}",
+			want: result{changed: true, sink: initialSink},
 		}},
 		"invalid settings keep the last valid ones": {{
 			yaml: "sink: {url: 'http://updated'}",

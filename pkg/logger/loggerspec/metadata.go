@@ -267,11 +267,13 @@ func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
 
 	value, objectField, found := r.lookupValue(entry)
 	if !found {
+		r.settings.Listing.Missing = append(r.settings.Listing.Missing, entry.Attribute)
 		r.warnKeyNotFound(entry)
 		return
 	}
 
 	if err := r.addAttribute(attributes, entry.Attribute, value); err != nil {
+		r.settings.Listing.Missing = append(r.settings.Listing.Missing, entry.Attribute)
 		fields := []string{r.fieldPath(entry.position)}
 		if objectField != "" {
 			fields = slices.Insert(fields, 0, objectField)
@@ -352,11 +354,22 @@ func (r *resolver) addAttribute(attributes metadata.Set, name, value string) err
 // addPatternMatches adds the annotations that the patterns match, in key order. It skips annotations that the logger
 // also lists explicitly. Problems are never blocking, because another tool might have written the annotation.
 func (r *resolver) addPatternMatches(attributes metadata.Set, patterns []metadataEntry) {
+	if len(patterns) == 0 {
+		return
+	}
 	isListed := make(map[string]bool)
 	sourceByAttribute := make(map[string]string)
 	for _, entry := range r.spec.metadataEntries() {
 		isListed[entry.Annotation] = true
 		sourceByAttribute[entry.Attribute] = entry.String()
+	}
+
+	r.settings.Listing.MatchedKeys = make(map[string]string)
+	r.settings.Listing.MatchesKey = func(key string) bool {
+		_, isDenied := r.policy.DeniedAnnotations.Match(key)
+		_, isNameTaken := sourceByAttribute[metadata.DefaultName(key)]
+		isMatch := slices.ContainsFunc(patterns, func(pattern metadataEntry) bool { return pattern.matchesKey(key) })
+		return isMatch && !isDenied && !isNameTaken
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(r.object.Annotations)) {
@@ -392,6 +405,7 @@ func (r *resolver) addPatternMatch(attributes metadata.Set, sourceByAttribute ma
 		return err
 	}
 	sourceByAttribute[name] = key
+	r.settings.Listing.MatchedKeys[name] = key
 	return nil
 }
 

@@ -68,7 +68,7 @@ func (r *componentReconciler) reconcile(ctx context.Context) error {
 }
 
 // checkOlderRevisions adds a problem for each older Revision that still receives traffic, as during a canary rollout,
-// and whose agent cannot apply the logger's settings.
+// and whose agent cannot apply the logger's settings or has other metadata.
 func (r *componentReconciler) checkOlderRevisions(
 	ctx context.Context, service *servingv1.Service, desiredAgent *sidecar.Agent,
 ) error {
@@ -80,6 +80,7 @@ func (r *componentReconciler) checkOlderRevisions(
 		return err
 	}
 	for _, revision := range revisions {
+		revision.ReportMetadata(&desiredAgent.Settings, r.problems)
 		if mismatch := revision.FindMismatch(desiredAgent); mismatch != nil {
 			r.problems.Add(v1beta1.LoggerReady, mismatch.Reason, mismatch.Message)
 		}

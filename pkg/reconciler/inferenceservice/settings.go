@@ -57,8 +57,8 @@ func NewSettingsFunc(
 
 		_, settings, err := resolveLogger(ctx, component, resolver, builder, problems)
 		if settings != nil && !isTemplateCurrent(ctx, service, component) {
-			// Make running sidecars keep their metadata. The new metadata describes a model that is not deployed, because the
-			// update of the Knative Service is pending or was rejected.
+			// Make the sidecars use the stored metadata. The new metadata describes a model that is not deployed,
+			// because the update of the Knative Service is pending or was rejected.
 			settings.Revision = settingsserver.NoRevision
 		}
 		return settings, err

@@ -87,6 +87,10 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 		s.problems.Add(v1beta1.LoggerValid, "SinkIsSelf", "the dead letter sink "+v1beta1.SinkLoopMessage)
 	}
 
+	for _, revision := range s.olderRevisions {
+		revision.ReportMetadata(&s.desiredAgent.Settings, s.problems)
+	}
+
 	result := s.evaluateTemplate(ctx, isNew)
 	hasRemedy := result.canInject || selection.KServeRemedy(service) != ""
 	isReplaceable := hasRemedy && result.mismatch != nil

@@ -60,6 +60,7 @@ var namespacedScenarios = []scenario{
 // clusterWideScenarios affect all namespaces, so they run one at a time. Uninstalling must come last.
 var clusterWideScenarios = []scenario{
 	{name: "queue-proxy image changes", run: testQueueProxyImageChanges},
+	{name: "older Revision keeps its attributes", run: testOlderRevisionKeepsItsAttributes},
 	{name: "terminating webhook still admits", run: testTerminatingWebhookStillAdmits},
 	{name: "opt-out while the webhook is down", run: testOptOutWhileWebhookDown},
 	{name: "opt-out with a spool while the webhook is down", run: testOptOutWithSpoolWhileWebhookDown},

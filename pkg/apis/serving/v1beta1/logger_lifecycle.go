@@ -22,7 +22,8 @@ import (
 const (
 	// SinkResolved: the sink has an address, and sidecars may request the OIDC token that it requires.
 	SinkResolved apis.ConditionType = "SinkResolved"
-	// MetadataReady: every metadata attribute that the logger lists is added to events.
+	// MetadataReady: every metadata attribute that the logger lists is added to events, and every Revision with traffic
+	// has the current values.
 	MetadataReady apis.ConditionType = "MetadataReady"
 	// LoggerValid: all other logger settings, such as the dead letter sink, are in effect.
 	LoggerValid apis.ConditionType = "LoggerValid"

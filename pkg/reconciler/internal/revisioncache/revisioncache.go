@@ -9,17 +9,22 @@ package revisioncache
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/cache"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"knative.dev/pkg/ptr"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/metadatastore"
 )
 
 // agentTTL is how long the controller remembers the agent of a Revision. A Revision's agent never changes, so
@@ -31,6 +36,23 @@ type Revision struct {
 	servingv1.TrafficTarget
 	// Agent is nil if the Revision runs without the agent.
 	Agent *sidecar.ContainerOptions
+	// Metadata is the last metadata that the Revision had as the latest one, before Settings.FilterMetadata.
+	Metadata map[string]string
+}
+
+// ReportMetadata adds a problem if the Revision's events have other attributes than settings give the latest Revision.
+func (r Revision) ReportMetadata(settings *agentconfig.Settings, problems v1beta1.Problems) {
+	if r.Agent == nil || settings.Off {
+		return
+	}
+	values := settings.FilterMetadata(r.Metadata, settings.ListedAttributes())
+	names := sets.List(sets.KeySet(values).Union(sets.KeySet(settings.Metadata)))
+	different := slices.DeleteFunc(names, func(name string) bool { return values[name] == settings.Metadata[name] })
+	if len(different) > 0 {
+		problems.Add(v1beta1.MetadataReady, "OlderValues", fmt.Sprintf("Revision %s has traffic and keeps its own "+
+			"values of: %s; to fix: route all traffic to the latest Revision, and remove the older Revision's tags",
+			r.RevisionName, strings.Join(different, ", ")))
+	}
 }
 
 // FindMismatch is sidecar.FindMismatch for the Revision's agent. It returns nil for a Revision without an agent.
@@ -44,12 +66,13 @@ func (r Revision) FindMismatch(desired *sidecar.Agent) *v1beta1.Problem {
 // Cache remembers the agent of each older Revision, to save API requests. It is safe for concurrent use.
 type Cache struct {
 	client servingclientset.Interface
+	store  *metadatastore.Store
 	agents *cache.Expiring
 }
 
 // New returns an empty Cache. The client needs the right to get Revisions.
-func New(client servingclientset.Interface) *Cache {
-	return &Cache{client: client, agents: cache.NewExpiring()}
+func New(client servingclientset.Interface, store *metadatastore.Store) *Cache {
+	return &Cache{client: client, store: store, agents: cache.NewExpiring()}
 }
 
 // ListOlder returns the older Revisions of a Knative Service that get a share of its traffic or have a tag.
@@ -60,39 +83,39 @@ func (c *Cache) ListOlder(ctx context.Context, service *servingv1.Service) ([]Re
 		if !isReachable || target.RevisionName == sidecar.LatestRevision(service) {
 			continue
 		}
-		agent, err := c.getAgent(ctx, service, target.RevisionName)
+		revision, err := c.get(ctx, service, target.RevisionName)
 		if err != nil {
 			return nil, fmt.Errorf("get Revision %s/%s: %w", service.Namespace, target.RevisionName, err)
 		}
-		revisions = append(revisions, Revision{TrafficTarget: target, Agent: agent})
+		revision.TrafficTarget = target
+		revision.Metadata = c.store.Get(service.Namespace, target.RevisionName, revision.Metadata)
+		revisions = append(revisions, revision)
 	}
 	return revisions, nil
 }
 
-// getAgent returns the agent of a Revision, or nil if the Revision has none or was deleted. It asks the API
+// get returns the agent and the first metadata of a Revision. A deleted Revision has neither. It asks the API
 // server, because an informer would hold every Revision that Knative retains, and few of them get traffic.
-func (c *Cache) getAgent(
-	ctx context.Context, service *servingv1.Service, name string,
-) (*sidecar.ContainerOptions, error) {
+func (c *Cache) get(ctx context.Context, service *servingv1.Service, name string) (Revision, error) {
 	// A later generation can reuse the name of a deleted Revision.
 	key := fmt.Sprintf("%s/%d/%s", service.UID, service.Generation, name)
-	if agent, isCached := c.agents.Get(key); isCached {
-		return agent.(*sidecar.ContainerOptions), nil
+	if cached, isCached := c.agents.Get(key); isCached {
+		return cached.(Revision), nil
 	}
 
 	revision, err := c.client.ServingV1().Revisions(service.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return nil, nil
+		return Revision{}, nil
 	}
 	if err != nil {
-		return nil, err
+		return Revision{}, err
 	}
 
-	var agent *sidecar.ContainerOptions
 	template := &sidecar.Template{ObjectMeta: revision.ObjectMeta, Spec: revision.Spec}
+	result := Revision{Metadata: sidecar.InitialMetadata(template)}
 	if record := sidecar.GetInjectionRecord(template); record != nil {
-		agent = record.Agent
+		result.Agent = record.Agent
 	}
-	c.agents.Set(key, agent, agentTTL)
-	return agent, nil
+	c.agents.Set(key, result, agentTTL)
+	return result, nil
 }

@@ -35,10 +35,16 @@ func Get(ctx context.Context) informers.ServiceInformer {
 	return informer
 }
 
-// placeholderSpec stands in for the spec of every injected template. It keeps the name of the agent container so that
-// the template still counts as injected.
-var placeholderSpec = servingv1.RevisionSpec{
-	PodSpec: corev1.PodSpec{Containers: []corev1.Container{{Name: v1beta1.AgentContainerName}}},
+// placeholderSpec stands in for the spec of an injected template. It keeps the name of the agent container, so that the
+// template still counts as injected, and the arguments that sidecar.InitialMetadata reads.
+func placeholderSpec(spec *servingv1.RevisionSpec) servingv1.RevisionSpec {
+	agent := corev1.Container{Name: v1beta1.AgentContainerName}
+	for _, container := range spec.Containers {
+		if container.Name == agent.Name {
+			agent.Args = container.Args
+		}
+	}
+	return servingv1.RevisionSpec{PodSpec: corev1.PodSpec{Containers: []corev1.Container{agent}}}
 }
 
 // Trim is a cache.TransformFunc that shrinks a Knative Service in place. It drops kubectl's last-applied annotation,
@@ -64,7 +70,7 @@ func Trim(object any) (any, error) {
 	record := sidecar.GetInjectionRecord(&service.Spec.Template)
 	isInjected := record != nil && record.Agent != nil
 	if isInjected && !selection.IsOwnedBySidenote(service) {
-		service.Spec.Template.Spec = placeholderSpec
+		service.Spec.Template.Spec = placeholderSpec(&service.Spec.Template.Spec)
 	}
 	return service, nil
 }

@@ -35,6 +35,7 @@ import (
 	"knative.dev/pkg/resolver"
 	"knative.dev/pkg/tracker"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+	serviceinformer "knative.dev/serving/pkg/client/injection/informers/serving/v1/service"
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
@@ -46,6 +47,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/metadatastore"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
 )
 
@@ -64,7 +66,7 @@ const (
 	staleRetryDelay = 50 * time.Millisecond
 )
 
-// NoRevision is a value for agentconfig.Settings.Revision that matches no Revision, so every agent keeps its current
+// NoRevision is a value for agentconfig.Settings.Revision that matches no Revision, so every agent uses the stored
 // metadata. It cannot collide with a real name, which starts with the name of the Knative Service and a dash.
 const NoRevision = "none"
 
@@ -82,6 +84,7 @@ type Server struct {
 	ServiceLister servingv1listers.ServiceLister
 	Builder       *Builder
 	SettingsFunc  SettingsFunc
+	MetadataStore *metadatastore.Store
 	// Confirmer checks the caches against the API server, so that no outdated settings are served. Nil skips the check.
 	Confirmer *Confirmer
 
@@ -89,7 +92,7 @@ type Server struct {
 	configs configWatcher
 
 	// inputVersion is part of every ETag. It is incremented when an input of the settings changes, other than the
-	// Knative Service itself.
+	// Knative Service itself and its stored metadata.
 	inputVersion atomic.Int64
 	// buildMu serializes calls to SettingsFunc, because resolving a sink whose CRD is not installed queries the API
 	// server.
@@ -117,6 +120,7 @@ func New(
 	s := &Server{
 		ServiceLister: serviceInformer.Lister(),
 		SettingsFunc:  settingsFunc,
+		MetadataStore: metadatastore.Watch(ctx),
 		cacheSynced:   []cache.InformerSynced{serviceInformer.Informer().HasSynced},
 	}
 	// Initialize the version from the clock, so that the ETags of different replicas do not collide.
@@ -193,13 +197,15 @@ func (s *Server) invalidateETags() {
 	s.inputVersion.Add(1)
 }
 
-// Start runs the server in the background until ctx is done. It starts listening once the caches have synced. A failure
-// to listen or serve is logged.
+// Start runs the server in the background until ctx is done. It starts listening and storing metadata once the caches
+// have synced. A failure to listen or serve is logged.
 func (s *Server) Start(ctx context.Context) {
+	services := serviceinformer.Get(ctx).Informer()
 	go func() {
 		if !cache.WaitForCacheSync(ctx.Done(), s.cacheSynced...) {
 			return
 		}
+		go s.storeMetadata(ctx, services)
 		if err := s.listenAndServe(ctx); err != nil && ctx.Err() == nil {
 			logging.FromContext(ctx).Errorw("Failed to run the settings server", "error", err)
 		}
@@ -276,7 +282,7 @@ func (s *Server) tryLookup(
 
 	// Settings with an unresolved sink get an ETag that expires every minute. Nothing notifies the server when the
 	// sink's CRD appears, for example because Knative Eventing is installed later.
-	state := fmt.Sprintf("%s-%x", service.ResourceVersion, inputVersion)
+	state := fmt.Sprintf("%s-%x-%s", service.ResourceVersion, inputVersion, s.storedInput(service).version)
 	expiringState := fmt.Sprintf("%s-%d", state, time.Now().Unix()/60)
 	knownState, knownVersions, _ := strings.Cut(strings.Trim(ifNoneMatch, `"`), ";")
 	if knownState == state || knownState == expiringState {
@@ -292,20 +298,26 @@ func (s *Server) tryLookup(
 	if settings == nil {
 		return http.StatusNotFound, "", nil, nil
 	}
-	if slices.ContainsFunc(inputs, input.hasChanged) {
-		// An input changed during the build, so it is not known which version the settings reflect.
-		return 0, "", nil, errStaleCache
-	}
-	if s.Confirmer != nil {
-		if err := s.Confirmer.confirm(ctx, inputs, strings.Split(knownVersions, ";")); err != nil {
-			return 0, "", nil, err
-		}
+	if err := s.confirm(ctx, inputs, strings.Split(knownVersions, ";")); err != nil {
+		return 0, "", nil, err
 	}
 
 	if problems.HasUnresolvedSink() {
 		state = expiringState
 	}
 	return http.StatusOK, formatETag(state, inputs), settings.Marshal(), nil
+}
+
+// confirm returns an error unless the inputs of settings are up to date. It trusts the versions in known.
+func (s *Server) confirm(ctx context.Context, inputs []input, known []string) error {
+	if slices.ContainsFunc(inputs, input.hasChanged) {
+		// An input changed during the build, so it is not known which version the settings reflect.
+		return errStaleCache
+	}
+	if s.Confirmer == nil {
+		return nil
+	}
+	return s.Confirmer.confirm(ctx, inputs, known)
 }
 
 func formatETag(state string, inputs []input) string {
@@ -317,7 +329,7 @@ func formatETag(state string, inputs []input) string {
 }
 
 // buildSettings calls SettingsFunc and scopes the metadata in its result to the latest Revision. The agents of older
-// Revisions keep their metadata, so during a canary rollout no event carries the metadata of the other model.
+// Revisions get their stored metadata, so during a canary rollout no event carries the metadata of the other model.
 //
 // It also returns the inputs of the settings, each with the version from before SettingsFunc read it.
 func (s *Server) buildSettings(
@@ -327,6 +339,7 @@ func (s *Server) buildSettings(
 	defer s.buildMu.Unlock()
 
 	inputs := slices.Concat([]input{serviceInput(service)}, s.configs.inputs(), s.Builder.TrustBundles.inputs())
+	inputs = append(inputs, s.storedInput(service))
 	for _, source := range s.sources {
 		inputs = append(inputs, source.input(service))
 	}
@@ -337,6 +350,7 @@ func (s *Server) buildSettings(
 		return nil, nil, err
 	}
 
+	settings.Older = s.olderRevisions(service, settings)
 	if settings.Revision == "" {
 		settings.Revision = sidecar.LatestRevision(service)
 	}

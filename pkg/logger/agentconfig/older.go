@@ -1,0 +1,68 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+)
+
+// Older holds the metadata of the Revisions that are no longer the latest one. Only the controller sets it.
+type Older struct {
+	// Metadata maps the name of a Revision to the last metadata that it had as the latest one.
+	Metadata map[string]map[string]string `yaml:"metadata,omitempty"`
+	// Attributes are the names that the logger lists. A Revision without an entry in Metadata takes these attributes
+	// from its arguments.
+	Attributes []string `yaml:"attributes,omitempty"`
+}
+
+// Listing describes what a logger lists beyond the service's current values. An older Revision may have a value for an
+// annotation that the service no longer has.
+type Listing struct {
+	// Missing are the listed attributes that have no usable value.
+	Missing []string
+	// MatchedKeys maps each attribute that comes from a pattern, such as example.com/*, to its annotation key.
+	MatchedKeys map[string]string
+	// MatchesKey reports whether a pattern would turn an annotation into an attribute. It is nil without patterns.
+	MatchesKey func(key string) bool
+}
+
+// ListedAttributes returns the names of the attributes that the logger lists for Metadata, with or without a value.
+func (s Settings) ListedAttributes() []string {
+	return append(slices.Sorted(maps.Keys(s.Metadata)), s.Listing.Missing...)
+}
+
+// MetadataToStore returns Metadata, but with the annotation key in place of the name of each attribute that comes from
+// a pattern. Only that key can tell later whether the logger still lists the attribute.
+func (s Settings) MetadataToStore() map[string]string {
+	stored := make(map[string]string)
+	for name, value := range s.Metadata {
+		stored[cmp.Or(s.Listing.MatchedKeys[name], name)] = value
+	}
+	return stored
+}
+
+// FilterMetadata returns the attributes of an older Revision that are in listed or match a pattern, and whose values
+// are not denied. stored comes from the Revision's arguments or from MetadataToStore.
+func (s Settings) FilterMetadata(stored map[string]string, listed []string) map[string]string {
+	deniedValues := metadata.DefaultDeniedValues()
+	if len(s.DeniedValues) > 0 {
+		deniedValues, _ = metadata.ParseDeniedValues(s.DeniedValues) // Validate reports the error.
+	}
+
+	attributes := make(map[string]string)
+	for key, value := range stored {
+		name := metadata.DefaultName(key)
+		isListed := slices.Contains(listed, name) || s.Listing.MatchesKey != nil && s.Listing.MatchesKey(key)
+		if _, isDenied := deniedValues.Match(value); isListed && !isDenied {
+			attributes[name] = value
+		}
+	}
+	return attributes
+}
