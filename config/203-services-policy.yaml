@@ -3,8 +3,8 @@
 
 # RBAC cannot restrict access by field, so this policy limits the controller to updating the
 # template of a Knative Service. It also limits the controller to Knative Services that pass through
-# webhook.sidenote.dev, because that webhook writes the template itself when it injects or removes
-# the sidecar. A Knative Service that KServe owns is excluded, because a write would make the old
+# webhook.sidenote.dev, because that webhook writes the template itself when it injects the
+# sidecar. A Knative Service that KServe owns is excluded, because a write would make the old
 # status of its InferenceService look current.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
