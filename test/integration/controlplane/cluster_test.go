@@ -55,6 +55,7 @@ var (
 
 var (
 	dryRunCreate = metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
+	dryRunPatch  = metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}
 	dryRunUpdate = metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}}
 )
 

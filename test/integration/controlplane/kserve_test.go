@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
@@ -88,7 +89,7 @@ func testServicesThatKServeOwns(t *testing.T, tn *tenant) {
 		if service.Generation != 1 {
 			t.Errorf("service %s: got generation %d, want 1", tc.name, service.Generation)
 		}
-		_, err := asController.Update(t.Context(), service, dryRunUpdate)
+		_, err := asController.Patch(t.Context(), tc.name, types.MergePatchType, []byte("{}"), dryRunPatch)
 		if err == nil || !strings.Contains(err.Error(), "that KServe owns") {
 			t.Errorf("update service %s as the controller: got error %v, want the policy's denial", tc.name, err)
 		}

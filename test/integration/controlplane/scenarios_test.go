@@ -11,6 +11,7 @@ SPDX-License-Identifier: Apache-2.0
 package controlplane
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,6 +23,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
@@ -55,6 +57,8 @@ var namespacedScenarios = []scenario{
 	{name: "Broker deleted", run: testBrokerDeleted},
 	{name: "service opt-out", run: testServiceOptOut},
 	{name: "validation errors", run: testValidationErrors},
+	{name: "twins run the same model", run: testTwinScripts},
+	{name: "twins run the same model after random steps", run: testRandomTwins},
 }
 
 // clusterWideScenarios affect all namespaces, so they run one at a time. Uninstalling must come last.
@@ -247,7 +251,11 @@ func testStolenControllerToken(t *testing.T, tn *tenant) {
 			for field, mutate := range mutations {
 				update := service.DeepCopy()
 				mutate(&update.Spec.Template)
-				if _, err := services.Update(t.Context(), update, dryRunUpdate); !isDenied(err) {
+				patch, err := json.Marshal(update)
+				if err != nil {
+					return err
+				}
+				if _, err := services.Patch(t.Context(), service.Name, types.MergePatchType, patch, dryRunPatch); !isDenied(err) {
 					t.Errorf("change %s of service %s %s: got error %v, want the request to be denied",
 						field, service.Name, phase, err)
 				}
