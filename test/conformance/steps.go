@@ -280,8 +280,9 @@ func checkOmitted(f *Fixture) {
 	})
 
 	const (
-		opening = `{"messages":[{"role":"user","content":"Hi"},{"role":"assistant","content":"Hello"},{"role":"user"},`
-		newest  = `{"role":"user","content":"Go on"}]}`
+		opening = `{"messages":[{"role":"user","content":"Hi"},{"role":"assistant","content":"Hello"},` +
+			`{"role":"user","content":"Read this"},`
+		newest = `{"role":"user","content":"Go on"}]}`
 	)
 	older := `{"role":"assistant","content":"` + strings.Repeat(" ", 800_000) + `"},`
 	chat := echoExchange(chatPath, opening+older+newest)
