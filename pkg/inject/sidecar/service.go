@@ -20,7 +20,10 @@ func LatestRevision(service *servingv1.Service) string {
 	// Knative Serving updates the Service's observedGeneration before its Configuration has caught up, so check both.
 	condition := service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady)
 	isConfigurationStale := condition != nil && condition.IsUnknown() && condition.Reason == "OutOfDate"
-	if service.Generation != service.Status.ObservedGeneration || isConfigurationStale {
+	// If Knative Serving could not create the Revision, the status still names the previous one. Only the message tells
+	// that from a Revision that has failed.
+	isUncreated := condition.IsFalse() && strings.HasPrefix(condition.Message, "Revision creation failed")
+	if service.Generation != service.Status.ObservedGeneration || isConfigurationStale || isUncreated {
 		return ""
 	}
 	return service.Status.LatestCreatedRevisionName
