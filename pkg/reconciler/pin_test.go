@@ -6,9 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package reconciler_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
@@ -64,4 +66,66 @@ func TestInferenceServiceKeepsItsDigest(t *testing.T) {
 			c.assertRevisionCount(test.wantRevisions, predictorName)
 		})
 	}
+}
+
+func TestInferenceServiceKeepsItsDigestBesideOtherWriters(t *testing.T) {
+	digest := "@sha256:" + strings.Repeat("1", 64)
+	for name, test := range map[string]struct {
+		// mutate stands in for a mutating webhook.
+		mutate func(*corev1.PodSpec)
+		// hasNewTraffic means that Knative Serving has yet to observe a change of the traffic.
+		hasNewTraffic bool
+		wantImage     string
+	}{
+		"webhook adds a container in front": {
+			mutate: func(pod *corev1.PodSpec) {
+				pod.Containers = slices.Insert(pod.Containers, 0, corev1.Container{Name: "collector", Image: "collector"})
+			},
+			wantImage: "model" + digest,
+		},
+		"webhook uses a mirror": {
+			mutate:    func(pod *corev1.PodSpec) { pod.Containers[0].Image = "mirror/model" },
+			wantImage: "mirror/model" + digest,
+		},
+		"status lags behind the traffic": {mutate: func(*corev1.PodSpec) {}, hasNewTraffic: true, wantImage: "model" + digest},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithReadyISVC(t, Model("image: model"), withoutLogger)
+			service := c.services[predictorName] // Changed in place, so that the generation stays.
+			test.mutate(&service.Spec.Template.Spec.PodSpec)
+			c.putService(service.DeepCopy())
+			revision := c.revisions[revisionName(predictorName, 1)]
+			revision.Spec = *service.Spec.Template.Spec.DeepCopy()
+			for _, container := range revision.Spec.Containers {
+				status := servingv1.ContainerStatus{Name: container.Name, ImageDigest: container.Image + digest}
+				revision.Status.ContainerStatuses = append(revision.Status.ContainerStatuses, status)
+			}
+			if test.hasNewTraffic {
+				c.patchService(predictorName, "spec: {traffic: [{latestRevision: true, percent: 100, tag: new}]}")
+			}
+
+			c.updateISVC(Predictor("logger: {}"))
+
+			c.assertEqual("image", c.predictorTemplate().Spec.Containers[0].Image, test.wantImage)
+		})
+	}
+}
+
+// Knative Serving then still names the previous Revision as the latest one.
+func TestRevisionThatWasNotCreatedChangesNoAttribute(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.patchService("iris", Annotations("team: ads"))
+	c.deployNewImage("iris")
+
+	configuration := servingv1.ConfigurationStatus{}
+	configuration.InitializeConditions()
+	configuration.ConfigurationStatusFields = c.services["iris"].Status.ConfigurationStatusFields
+	configuration.MarkRevisionCreationFailed("exceeded quota")
+	service := c.services["iris"].DeepCopy()
+	service.Status.ObservedGeneration = service.Generation
+	service.Status.PropagateConfigurationStatus(&configuration)
+	c.putService(service)
+	c.converge()
+
+	c.assertNewPod("iris", 2, attributes{"team": "ai"})
 }

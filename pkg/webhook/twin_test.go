@@ -71,6 +71,7 @@ func TestTwinUpdates(t *testing.T) {
 		{name: "kn --image from the sidecar's repository", action: kn(setImage("registry.example/agent@" + digest("2")))},
 		{name: "kn --env before Serving has seen a new sidecar", action: withOlderSidecar(kn(setEnv))},
 		{name: "kn --env after a rollout", action: afterRollout(kn(setEnv))},
+		{name: "kn --image with the pinned digest", action: afterRollout(kn(setImage("registry.example/model@" + digest("1"))))},
 		{name: "kubectl edit after a rollout", action: afterRollout(edit(setReadiness("periodSeconds: 7")))},
 		{name: "kubectl apply of a proxy in front of the model", action: addProxy},
 		{name: "kn --port", model: httpProbe, action: kn(setPort(8080))},

@@ -97,7 +97,11 @@ func KeepsModel(ctx context.Context, c Component, existing, desired *servingv1.S
 	}
 	stored := &existing.Spec.Template
 	userTemplate := sidecar.StoredUserTemplate(ctx, &desired.Spec.Template)
-	if !EqualIgnoringInformationalMetadata(ctx, sidecar.StoredUserTemplate(ctx, stored), userTemplate) {
+	previous := sidecar.StoredUserTemplate(ctx, stored)
+	if record := sidecar.GetInjectionRecord(stored); record != nil {
+		previous = &record.Template // Unlike the stored template, it has no changes by mutating webhooks.
+	}
+	if !EqualIgnoringInformationalMetadata(ctx, previous, userTemplate) {
 		return false
 	}
 	// In the controller's own generation, another image comes from a mutating webhook, for example for a mirror.

@@ -26,6 +26,10 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 	}
 	first := &incoming.Spec.Containers[0]
 	storedFirst := &stored.Spec.Containers[0]
+	updatedAt := incoming.Annotations[knUpdateAnnotationKey]
+	if first.Image == storedFirst.Image && updatedAt != "" && updatedAt != stored.Annotations[knUpdateAnnotationKey] {
+		releaseFirstPin(incoming) // "kn --image" has named the digest that runs.
+	}
 	if first.Image == storedFirst.Image || !hasDigest(first.Image) || isAgentContainer(*first) {
 		return ""
 	}
@@ -38,10 +42,7 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 	if !isPinned {
 		return ""
 	}
-	if pins := getPins(incoming); len(pins) > 0 {
-		pins[0] = imagePin{} // The digest is now the user's, so the next change must keep it.
-		setPins(incoming, pins)
-	}
+	releaseFirstPin(incoming)
 
 	if image, digest := findImage(revision, storedFirst.Name); image == storedFirst.Image && digest != "" {
 		first.Image = digest
@@ -57,6 +58,14 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 	}
 	return fmt.Sprintf("the image %s is not pinned, so the new Revision may run another model: %s; to fix: "+
 		"give the image by its digest", first.Image, reason)
+}
+
+// releaseFirstPin makes the digest of the first container the user's own, so that the next change keeps it.
+func releaseFirstPin(template *Template) {
+	if pins := getPins(template); len(pins) > 0 {
+		pins[0] = imagePin{}
+		setPins(template, pins)
+	}
 }
 
 // findImage returns the image of a Revision's container, and the reference by digest to which Knative Serving has

@@ -24,17 +24,24 @@ type imagePin struct {
 }
 
 // PinImages makes template, for a Revision that Sidenote causes, run the images that stored runs. Otherwise Knative
-// Serving would resolve the tags again, and a tag that has moved would release another model. Both templates must have
-// the same user containers. revision is the Revision of stored, or nil. Without a digest, a tag stays.
+// Serving would resolve the tags again, and a tag that has moved would release another model. A mutating webhook may
+// have added containers to stored. revision is the Revision of stored, or nil. Without a digest, a tag stays.
 //
 // The injection record keeps the tags, so the user's next change resolves them again.
 func PinImages(template, stored *Template, revision *servingv1.Revision) {
 	containers, storedContainers := userContainers(template), userContainers(stored)
-	pins := make([]imagePin, min(len(containers), len(storedContainers)))
-	for i := range pins {
-		digest := storedContainers[i].Image
+	pins := make([]imagePin, len(containers))
+	for i, container := range containers {
+		j := slices.IndexFunc(storedContainers, func(c *corev1.Container) bool { return c.Name == container.Name })
+		if container.Name == "" && len(containers) == len(storedContainers) {
+			j = i // Knative Serving has yet to name the container.
+		}
+		if j < 0 {
+			continue
+		}
+		digest := storedContainers[j].Image
 		if !hasDigest(digest) {
-			_, digest = findImage(revision, storedContainers[i].Name)
+			_, digest = findImage(revision, storedContainers[j].Name)
 		}
 		if digest != "" && !hasDigest(containers[i].Image) {
 			pins[i] = imagePin{Tag: containers[i].Image, Digest: digest}

@@ -177,11 +177,16 @@ func (r *componentReconciler) applyService(
 // pinImages gives the template of desired the digests of the latest Revision of existing, if Knative Serving has one.
 func (r *componentReconciler) pinImages(ctx context.Context, existing, desired *servingv1.Service) error {
 	var revision *servingv1.Revision
-	if name := sidecar.LatestRevision(existing); name != "" {
+	if name := existing.Status.LatestCreatedRevisionName; name != "" {
 		var err error
 		revision, err = r.ServingClient.ServingV1().Revisions(existing.Namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("get the digests of Revision %q: %w", name, err)
+		}
+		// The status lags after a change of the traffic too, and then still names the right Revision.
+		isLatest := name == sidecar.LatestRevision(existing)
+		if err != nil || !isLatest && !equality.Semantic.DeepEqual(revision.Spec, existing.Spec.Template.Spec) {
+			revision = nil
 		}
 	}
 	sidecar.PinImages(&desired.Spec.Template, &existing.Spec.Template, revision)
