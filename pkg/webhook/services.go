@@ -290,6 +290,10 @@ func (s *serviceAdmission) desiredAgent(
 	}
 
 	agent := match.DesiredAgent(s.rootStore.ToContext(ctx), s.loadClusterConfig())
+	if err := sidecar.CheckFieldManagers(service.ManagedFields, agent); err != nil {
+		s.warnings = append(s.warnings, sidecar.NotLoggedWarning+err.Error())
+		return nil, nil
+	}
 	if err := sidecar.CheckInjectable(ctx, userTemplate, agent); err != nil {
 		// Knative Serving will reject a template that is invalid by itself, so do not blame the sidecar for that.
 		if sidecar.ValidateInjected(ctx, userTemplate) == nil {

@@ -193,6 +193,9 @@ func (s *subject) canRun(agent *sidecar.ContainerOptions) bool {
 func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.Template, isNew bool) evaluation {
 	service := s.service
 
+	if err := sidecar.CheckFieldManagers(service.ManagedFields, s.desiredAgent); err != nil {
+		return notBound("NoAgent", err.Error())
+	}
 	if revisionName := service.Spec.Template.Name; revisionName != "" {
 		return waiting(fmt.Sprintf("spec.template.metadata.name is %q, and Knative Serving rejects a template change "+
 			"that keeps the same name; to fix: change or remove the name", revisionName))

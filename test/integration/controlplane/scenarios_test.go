@@ -53,6 +53,9 @@ var namespacedScenarios = []scenario{
 	{name: "binding of running services becomes ready", run: testBindingOfRunningServicesBecomesReady},
 	{name: "service created before its binding", run: testServiceCreatedBeforeBinding},
 	{name: "services that KServe owns", run: testServicesThatKServeOwns},
+	{name: "Terraform gets no extra container", run: testTerraformGetsNoContainer},
+	{name: "Terraform owns only metadata", run: testTerraformOwnsOnlyMetadata},
+	{name: "Terraform adopts a service with the sidecar", run: testTerraformAdoptsSidecar},
 	{name: "cross-namespace sink", run: testCrossNamespaceSink},
 	{name: "Broker deleted", run: testBrokerDeleted},
 	{name: "service opt-out", run: testServiceOptOut},
@@ -65,6 +68,7 @@ var namespacedScenarios = []scenario{
 var clusterWideScenarios = []scenario{
 	{name: "queue-proxy image changes", run: testQueueProxyImageChanges},
 	{name: "older Revision keeps its attributes", run: testOlderRevisionKeepsItsAttributes},
+	{name: "Terraform is logged in queue-proxy", run: testTerraformInQueueProxy},
 	{name: "terminating webhook still admits", run: testTerminatingWebhookStillAdmits},
 	{name: "opt-out while the webhook is down", run: testOptOutWhileWebhookDown},
 	{name: "opt-out with a spool while the webhook is down", run: testOptOutWithSpoolWhileWebhookDown},
@@ -497,6 +501,15 @@ func testValidationErrors(t *testing.T, tn *tenant) {
 	}
 }
 
+const knativeQueueProxyImage = "ko.local/knative.dev/serving/cmd/queue"
+
+// setServingConfig sets a key in a ConfigMap of Knative Serving.
+func (tn *tenant) setServingConfig(configMap, key, value string) {
+	tn.t.Helper()
+	tn.kubectlAsAdmin("", "patch", "configmap", configMap, "--namespace="+servingNamespace, "--type=merge",
+		fmt.Sprintf(`--patch={"data": {%q: %q}}`, key, value))
+}
+
 // testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/queue-proxy.md
 // describes. It then switches back, as a Knative upgrade would. Running services must not change until their next
 // deployment.
@@ -510,18 +523,12 @@ func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
 		t.Fatalf("get config-agent: %v", err)
 	}
 	sidenoteImage := agentConfig.Data["queue-proxy-image"]
-	const knativeImage = "ko.local/knative.dev/serving/cmd/queue"
-
-	setServingConfig := func(configMap, key, value string) {
-		tn.kubectlAsAdmin("", "patch", "configmap", configMap, "--namespace="+servingNamespace, "--type=merge",
-			fmt.Sprintf(`--patch={"data": {%q: %q}}`, key, value))
-	}
 	agentInQueueProxy := checkAgentAndContainerCount(1)
 	agentInOwnContainer := checkAgentAndContainerCount(2)
 
 	// Switch to Sidenote's queue-proxy.
-	setServingConfig("config-features", "queueproxy.mount-podinfo", "allowed")
-	setServingConfig("config-deployment", "queue-sidecar-image", sidenoteImage)
+	tn.setServingConfig("config-features", "queueproxy.mount-podinfo", "allowed")
+	tn.setServingConfig("config-deployment", "queue-sidecar-image", sidenoteImage)
 	tn.waitForSubjects(v1alpha1.SubjectBound, "until the next Revision")
 	tn.assertServices(agentInOwnContainer)
 
@@ -530,7 +537,7 @@ func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
 	tn.waitForSubjects(v1alpha1.SubjectBound, "in queue-proxy")
 
 	// Switch back to Knative's queue-proxy.
-	setServingConfig("config-deployment", "queue-sidecar-image", knativeImage)
+	tn.setServingConfig("config-deployment", "queue-sidecar-image", knativeQueueProxyImage)
 	tn.waitForSubjects(v1alpha1.SubjectNotBound, sidenoteImage)
 	tn.assertServices(agentInQueueProxy)
 

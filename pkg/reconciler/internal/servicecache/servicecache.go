@@ -48,8 +48,8 @@ func placeholderSpec(spec *servingv1.RevisionSpec) servingv1.RevisionSpec {
 }
 
 // Trim is a cache.TransformFunc that shrinks a Knative Service in place. It drops kubectl's last-applied annotation,
-// the field sets in managedFields, and the template spec of a Service into which a binding has injected the agent.
-// Other objects are returned unchanged. It never returns an error.
+// the field sets in managedFields that no controller reads, and the template spec of a Service into which a binding has
+// injected the agent. Other objects are returned unchanged. It never returns an error.
 func Trim(object any) (any, error) {
 	service, ok := object.(*servingv1.Service)
 	if !ok {
@@ -58,6 +58,9 @@ func Trim(object any) (any, error) {
 
 	delete(service.Annotations, corev1.LastAppliedConfigAnnotation)
 	for i, entry := range service.ManagedFields {
+		if sidecar.TerraformOwnsContainers(entry) {
+			continue // sidecar.CheckFieldManagers reads this field set.
+		}
 		service.ManagedFields[i] = metav1.ManagedFieldsEntry{
 			Manager:     entry.Manager,
 			Subresource: entry.Subresource,
