@@ -33,9 +33,7 @@ func TestTableChart(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
 	shell := newCheckoutShell(t)
-	if _, err := runCommand("", "go", "-C", "hack/release", "build", "-o", shell.dir, "helm.sh/helm/v4/cmd/helm"); err != nil {
-		t.Fatal(err)
-	}
+	buildHelm(t, shell.dir)
 	image := regexp.MustCompile(`(\S+/sidenote-table):(\S+)`).FindStringSubmatch(shell.mustRun("cat table.yaml"))
 	values := fmt.Sprintf(companyValues, image[1], image[2])
 	if err := os.WriteFile(filepath.Join(shell.dir, "values.yaml"), []byte(values), 0o600); err != nil {
