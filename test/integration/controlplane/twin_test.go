@@ -144,7 +144,7 @@ func (w *twins) run(step string) {
 	case "restart":
 		// Knative Serving refuses this for a template with a name.
 		patch := fmt.Sprintf(`spec: {template: {metadata: {annotations: {restart: "%d"}}}}`, rand.Int())
-		w.kubectl("", "patch", "ksvc", twinName, "--type=merge", "--patch", patch)
+		_ = w.kubectl("", "patch", "ksvc", twinName, "--type=merge", "--patch", patch)
 	case "push":
 		w.pushes++
 	case "resize":
