@@ -26,7 +26,7 @@ var errTerraformOwnsContainers = errors.New("the containers are managed by Terra
 	"with a logger that needs no resources, spool or sink token")
 
 // CheckFieldManagers returns an error if the agent needs a container that the Knative Service's owner would reject.
-// managedFields are those of the Knative Service. The error is meant for the user and includes the remedy.
+// managedFields comes from the Knative Service. The error is meant for the user and includes the remedy.
 func CheckFieldManagers(managedFields []metav1.ManagedFieldsEntry, agent *Agent) error {
 	if !agent.FitsQueueProxy() && slices.ContainsFunc(managedFields, TerraformOwnsContainers) {
 		return errTerraformOwnsContainers

@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 )
 
-// verdict says whether a prompt or an answer was logged. Other values are those of the attribute omitted.
+// verdict says whether a prompt or an answer was logged. Any other value is an event's attribute omitted.
 type verdict string
 
 const (

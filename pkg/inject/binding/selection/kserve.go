@@ -16,7 +16,7 @@ import (
 // KServeRemedy says which change makes KServe create a Revision of a Knative Service that it owns, such as "change
 // spec.predictor.annotations of KServe's InferenceService iris". It returns "" if KServe does not own the service.
 //
-// KServe reports the observedGeneration of the Knative Service as that of its InferenceService, so the two generations
+// KServe copies the Knative Service's observedGeneration to the InferenceService's status, so the two generations
 // must advance together. Any other write to the template, even through the InferenceService's metadata.annotations,
 // makes an old status look current, and "helm upgrade --wait" then passes a crashing model.
 func KServeRemedy(service metav1.Object) string {
