@@ -17,10 +17,10 @@ import (
 	"math"
 	"os"
 	"os/signal"
+	"path"
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -30,6 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/network/clusterdns"
 )
 
 const (
@@ -65,7 +66,6 @@ func main() {
 	// net/http writes unsolicited responses from the model server to the standard logger, which could leak payloads.
 	log.SetOutput(io.Discard)
 
-	resolvConf, _ := os.ReadFile("/etc/resolv.conf") // Without the file, the namespace is unknown.
 	sidecar := agent.New(config, configErrs, agent.Environment{
 		Logger:       newLogger(config.LogLevel),
 		MaxOpenFiles: maxOpenFiles(),
@@ -73,7 +73,7 @@ func main() {
 		InPod: os.Getenv("KUBERNETES_SERVICE_HOST") != "",
 		// Knative sets K_REVISION in user containers. KServe copies SERVING_REVISION from queue-proxy's environment.
 		Revision: cmp.Or(os.Getenv("K_REVISION"), os.Getenv("SERVING_REVISION")),
-		Service:  qualifyServiceName(os.Getenv("K_SERVICE"), string(resolvConf)),
+		Service:  path.Join(clusterdns.Load().Namespace, os.Getenv("K_SERVICE")),
 	})
 
 	// The first signal starts a graceful shutdown. The second one aborts it.
@@ -125,22 +125,4 @@ func maxOpenFiles() int {
 		return fallbackMaxOpenFiles
 	}
 	return int(min(limit.Cur, math.MaxInt32))
-}
-
-// qualifyServiceName returns "<namespace>/<name>", or just name if the pod's dnsPolicy hides the namespace.
-//
-// The namespace file of the service account is not mounted in a pod without a token. The namespace is therefore taken
-// from the first search domain in resolv.conf, which is "<namespace>.svc.<cluster domain>".
-func qualifyServiceName(name, resolvConf string) string {
-	for line := range strings.Lines(resolvConf) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 || fields[0] != "search" {
-			continue
-		}
-		namespace, domain, _ := strings.Cut(fields[1], ".")
-		if strings.HasPrefix(domain, "svc.") {
-			return namespace + "/" + name
-		}
-	}
-	return name
 }

@@ -310,7 +310,7 @@ func adaptToLocalhost(
 ) (*corev1.PodSpec, map[string]string) {
 	t.Helper()
 	replacements := []string{
-		"http://broker-ingress.knative-eventing.svc.cluster.local", brokerURL,
+		"http://broker-ingress.knative-eventing.svc", brokerURL,
 		"/etc/sidenote", dir,
 		"/var/run/kserve/tls", dir,
 		"/mnt/models", *installDir + "/vllm/chat",

@@ -8,7 +8,6 @@ package delivery
 import (
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"strconv"
 	"testing"
 	"time"
@@ -53,27 +52,6 @@ func TestRequestedDelay(t *testing.T) {
 	} {
 		if got := requestedDelay(status, "100", time.Time{}, time.Minute); got != want {
 			t.Errorf("status %d: got %s, want %s", status, got, want)
-		}
-	}
-}
-
-func TestIsSafeForToken(t *testing.T) {
-	tests := map[string]bool{
-		"http://broker-ingress.knative-eventing.svc.cluster.local/a/b": true,
-
-		"https://sink.example/": true,
-		"http://b.ns.svc./":     true,
-		"http://sink.example/":  false,
-		"http://b.svc.example/": false,
-		"http://svc/":           false,
-	}
-	for rawURL, want := range tests {
-		sinkURL, err := url.Parse(rawURL)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := isSafeForToken(sinkURL); got != want {
-			t.Errorf("%s: got %t, want %t", rawURL, got, want)
 		}
 	}
 }

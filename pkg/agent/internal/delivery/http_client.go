@@ -101,8 +101,13 @@ func newHTTPClient(sinkURL *url.URL, destination agentconfig.Destination, config
 	if config.Delivery.RetryAfterMax != nil {
 		c.maxRetryAfter = *config.Delivery.RetryAfterMax
 	}
-	if destination.Audience != "" && isSafeForToken(sinkURL) {
-		c.tokenSource = &tokenSource{path: tokenFile, audience: destination.Audience}
+	if destination.Audience != "" {
+		c.tokenSource = &tokenSource{
+			path:          tokenFile,
+			audience:      destination.Audience,
+			isSinkTrusted: useTLS || config.Cluster.IsService(sinkURL.Hostname()),
+			onWithheld:    func(reason string) { config.onTokenWithheld(sinkURL.Host, reason) },
+		}
 	}
 	if useTLS {
 		c.pool.TLSConfig = &tls.Config{

@@ -7,7 +7,6 @@ package delivery
 
 import (
 	"encoding/base64"
-	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -17,17 +16,14 @@ import (
 // tokenRefreshInterval is how often the token file is read. The kubelet rotates a token long before it expires.
 const tokenRefreshInterval = time.Minute
 
-// isSafeForToken reports whether a bearer token may be sent to a URL: it must use TLS or name a cluster-local Service.
-func isSafeForToken(sinkURL *url.URL) bool {
-	host := strings.TrimSuffix(strings.ToLower(sinkURL.Hostname()), ".")
-	isClusterLocal := strings.HasSuffix(host, ".svc") || strings.HasSuffix(host, ".svc.cluster.local")
-	return sinkURL.Scheme == "https" || isClusterLocal
-}
-
 // tokenSource reads a projected service account token from a file. It is safe for concurrent use.
 type tokenSource struct {
 	path     string
 	audience string
+	// isSinkTrusted is true if the sink uses TLS or is a Service of the cluster.
+	isSinkTrusted bool
+	// onWithheld is called with the reason whenever a request gets no token.
+	onWithheld func(reason string)
 
 	// mu guards the fields below.
 	mu          sync.Mutex
@@ -35,8 +31,22 @@ type tokenSource struct {
 	lastReadAt  time.Time
 }
 
-// token returns the current token. It returns false if there is none, or if it was issued for another audience.
+// token returns the current token. It returns false if there is none, or if the sink must not get it.
 func (s *tokenSource) token(now time.Time) (string, bool) {
+	switch token := s.read(now); {
+	case !s.isSinkTrusted:
+		s.onWithheld("the sink may be outside the cluster; use https, or a host of the form NAME.NAMESPACE.svc")
+	case token == "":
+		s.onWithheld("no token is mounted at " + s.path + "; create a new Revision, or set --token-dir")
+	case !hasAudience(token, s.audience):
+		s.onWithheld("the mounted token has another audience; create a new Revision, or correct the volume")
+	default:
+		return token, true
+	}
+	return "", false
+}
+
+func (s *tokenSource) read(now time.Time) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -47,7 +57,7 @@ func (s *tokenSource) token(now time.Time) (string, bool) {
 		s.cachedToken = strings.Join(strings.Fields(string(content)), "")
 		s.lastReadAt = now
 	}
-	return s.cachedToken, hasAudience(s.cachedToken, s.audience)
+	return s.cachedToken
 }
 
 // hasAudience reports whether the claims of a JSON Web Token contain audience as a string. This is only a rough check
