@@ -20,6 +20,7 @@ import (
 
 	"github.com/cloudevents/sdk-go/v2/protocol"
 	"github.com/valyala/fasthttp"
+	"golang.org/x/time/rate"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -39,6 +40,8 @@ const (
 	maxConnections = 2 * maxConcurrency
 	// maxConnectionAge limits the reuse of a connection, so that new replicas of a Broker also receive traffic.
 	maxConnectionAge = 5 * time.Minute
+	// refusalCloseInterval limits the reconnections to a sink that refuses many events. Each may cost a TLS handshake.
+	refusalCloseInterval = time.Second
 
 	// maxResponseHeaderBytes is the size of the read buffer, which has to hold all response headers.
 	maxResponseHeaderBytes = 8 << 10
@@ -71,6 +74,8 @@ type httpClient struct {
 	tokenSource   *tokenSource
 	timeout       time.Duration
 	maxRetryAfter time.Duration
+	// refusalCloses paces the connections that shouldReconnect gives up after a 4xx.
+	refusalCloses *rate.Limiter
 }
 
 func newHTTPClient(sinkURL *url.URL, destination agentconfig.Destination, config Config, tokenFile string) *httpClient {
@@ -96,6 +101,7 @@ func newHTTPClient(sinkURL *url.URL, destination agentconfig.Destination, config
 		requestPrefix: formatRequestPrefix(sinkURL),
 		timeout:       timeout,
 		maxRetryAfter: defaultMaxRetryAfter,
+		refusalCloses: rate.NewLimiter(rate.Every(refusalCloseInterval), 1),
 	}
 
 	if config.Delivery.RetryAfterMax != nil {
@@ -250,12 +256,21 @@ func (c *httpClient) tryRoundTrip(startTime time.Time, request *event.HTTPMessag
 
 	// Bytes after the response would be mistaken for the response to the next event.
 	isReusable := err == nil && !response.ConnectionClose() && reader.Buffered() == 0
-	if isReusable {
+	if isReusable && !c.shouldReconnect(response.StatusCode()) {
 		c.pool.ReleaseConn(pooledConn)
 	} else {
 		c.pool.CloseConn(pooledConn)
 	}
 	return err
+}
+
+// shouldReconnect reports whether to close a connection after a response, so that a retry can reach another replica.
+// A Service keeps routing an open connection to its replica, even after that replica has left the Service.
+func (c *httpClient) shouldReconnect(status int) bool {
+	if status == fasthttp.StatusNotFound || status >= fasthttp.StatusInternalServerError {
+		return true
+	}
+	return status >= fasthttp.StatusBadRequest && c.refusalCloses.Allow()
 }
 
 // hasEarlyResponse reports whether the server responded without reading the whole request, as many do with one that is
