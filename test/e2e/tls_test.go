@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,6 +68,40 @@ func TestStrictTLSEventPolicy(t *testing.T) {
 
 	in.apply(policy)
 	in.model.predictUntilReceived("risk")
+}
+
+// TestStrictTLSFilteredEventPolicy admits only responses, so the Broker answers 403 to each request event.
+func TestStrictTLSFilteredEventPolicy(t *testing.T) {
+	in := newInstallation(t)
+	in.apply(`
+apiVersion: eventing.knative.dev/v1alpha1
+kind: EventPolicy
+metadata: {name: responses}
+spec:
+  to: [{ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}}]
+  from: [{sub: "system:serviceaccount:` + in.name + `:default"}]
+  filters: [{suffix: {type: .response}}]
+`)
+	var before admin.Status
+	in.model.waitForAgent("a final 403", func(s admin.Status) bool {
+		before = s
+		return s.Events.Lost["rejected"] > 0
+	})
+
+	const count = 50
+	requestIDs := in.model.predictTimes(count)
+	in.waitFor("each admitted event", func() error {
+		for _, event := range in.receivedEvents("risk") {
+			requestIDs = slices.DeleteFunc(requestIDs, func(id string) bool { return id == event.Attribute("requestid") })
+		}
+		if len(requestIDs) > 0 {
+			return fmt.Errorf("%d responses are missing", len(requestIDs))
+		}
+		return nil
+	})
+	in.model.waitForAgent("the refusal of each request event", func(s admin.Status) bool {
+		return len(s.Events.Lost) == 1 && s.Events.Lost["rejected"] >= before.Events.Lost["rejected"]+count
+	})
 }
 
 // TestStrictTLSTable verifies --issuer and --sender with the tokens that Knative Eventing sends for a Trigger.

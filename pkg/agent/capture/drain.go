@@ -28,13 +28,15 @@ const (
 // pendingEvents is what a shutdown has left to deliver.
 type pendingEvents struct {
 	exchangeEvents, reports uint64
+	// excluded counts the exchangeEvents that the sink has refused while it accepts others.
+	excluded uint64
 	// wasAdmitted is true once the sink has answered with any status but 401, 403 and 404.
 	wasAdmitted bool
 }
 
 // drainPolicy decides when a shutdown stops waiting for the sink. Waiting may tie up a GPU, so the deadline is extended
-// only if the sink has admitted this sidecar, and only while events other than reports are pending. The policy does not
-// read the clock.
+// only if the sink has admitted this sidecar, and only while pending events are neither reports nor excluded.
+// The policy does not read the clock.
 type drainPolicy struct {
 	deadline    time.Time
 	maxDeadline time.Time
@@ -49,7 +51,7 @@ func (p *drainPolicy) isDone(now time.Time, pending pendingEvents) bool {
 	if extended.After(p.maxDeadline) {
 		extended = p.maxDeadline
 	}
-	isWorthWaiting := pending.exchangeEvents > 0 && pending.wasAdmitted
+	isWorthWaiting := pending.exchangeEvents > pending.excluded && pending.wasAdmitted
 	if isWorthWaiting && extended.After(p.deadline) {
 		p.deadline = extended
 	}
@@ -71,6 +73,7 @@ func (c *Capture) waitForDelivery(ctx context.Context, deadline time.Time) {
 		pending := pendingEvents{
 			exchangeEvents: stats.Pending - stats.PendingReports,
 			reports:        stats.PendingReports,
+			excluded:       stats.PendingExcluded,
 			wasAdmitted:    sink.HasAdmitted,
 		}
 		if policy.isDone(now, pending) {

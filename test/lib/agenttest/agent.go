@@ -49,6 +49,7 @@ type Status struct {
 		Sent         uint64
 		DeadLettered uint64
 		Pending      uint64
+		Spooled      uint64
 		Retried      uint64
 		Lost         map[string]uint64
 		Filtered     map[string]uint64

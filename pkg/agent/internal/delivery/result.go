@@ -33,8 +33,9 @@ type sendResult struct {
 	panicked bool
 	// usedFallback is true if the attempt included a second request, in structured mode.
 	usedFallback bool
-	// canDeadLetter is true if a dead letter sink can take the event. The scheduler sets it.
-	canDeadLetter bool
+	// canSetAside is true if a refused event has another place to go: the dead letter sink, or after a 403 the
+	// scheduler's refusals. The scheduler sets it.
+	canSetAside bool
 }
 
 type outcome int
@@ -57,14 +58,14 @@ func (r *sendResult) outcome() outcome {
 	switch {
 	case r.status >= 200 && r.status <= 299:
 		return outcomeDelivered
-	case r.status < 100, r.status >= 500, r.refusesSender() && !r.canDeadLetter:
+	case r.status < 100, r.status >= 500, r.refusesSender() && !r.canSetAside:
 		return outcomeRetryable
 	default:
 		return outcomePermanentFailure
 	}
 }
 
-// refusesSender reports whether the response is about who sent the event, and not about the event.
+// refusesSender reports whether the response may be about who sent the event.
 func (r *sendResult) refusesSender() bool {
 	return r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
 }

@@ -253,6 +253,9 @@ func (s *simulation) printStats() {
 	for _, reason := range slices.Sorted(maps.Keys(stats.Lost)) {
 		fmt.Fprintf(&s.output, "lost %d: %s\n", stats.Lost[reason], reason)
 	}
+	if stats.PendingExcluded > 0 {
+		fmt.Fprintf(&s.output, "excluded %d\n", stats.PendingExcluded)
+	}
 	if stats.FailingSeconds > 0 {
 		fmt.Fprintf(&s.output, "sink failing for %vs\n", stats.FailingSeconds)
 	}

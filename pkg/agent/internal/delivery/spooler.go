@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 )
 
@@ -89,9 +90,25 @@ func (s *spooler) acknowledge() {
 	s.sender.withLock(func(time.Time) { s.sender.scheduler.updateSpoolStats(s.spool.Stats()) })
 }
 
+// evictRefused loses the oldest segments of refused events, until the spool is no longer full.
+func (s *spooler) evictRefused() {
+	for float64(s.spool.Stats().Bytes) > fullBacklog*float64(s.maxBytes) {
+		segment, _ := s.spool.NextRefused()
+		if segment == nil {
+			return
+		}
+		count := s.spool.Discard(segment)
+		s.sender.withLock(func(time.Time) {
+			s.sender.scheduler.stats.Lost[event.LostRejected] += count
+			s.sender.scheduler.updateSpoolStats(s.spool.Stats())
+		})
+	}
+}
+
 // spillSegment writes one batch of events to the spool, and reports whether to continue with another.
 func (s *spooler) spillSegment() bool {
 	limiter := s.sender.limiter
+	s.evictRefused()
 	var batch []*entry
 	s.sender.withLock(func(now time.Time) {
 		isMemoryLow := limiter.Used() > limiter.Limit()/lowMemoryDivisor
@@ -103,7 +120,12 @@ func (s *spooler) spillSegment() bool {
 
 	records := make([]spool.Record, 0, len(batch))
 	for _, e := range batch {
-		records = append(records, spool.Record{Sequence: e.sequence, CreatedAt: e.createdAt, Event: e.event})
+		records = append(records, spool.Record{
+			Sequence:  e.sequence,
+			CreatedAt: e.createdAt,
+			RefusedAt: e.refusedAt,
+			Event:     e.event,
+		})
 	}
 	var err error
 	if ok := s.sender.runRecovering(func() { err = s.spool.Write(records) }); !ok {
@@ -121,16 +143,11 @@ func (s *spooler) spillSegment() bool {
 // restoreSegment loads one segment if there is memory for it, and reports whether to continue with another.
 func (s *spooler) restoreSegment() bool {
 	limiter := s.sender.limiter
-	var shouldRestore bool
-	s.sender.withLock(func(time.Time) {
-		shouldRestore = s.sender.scheduler.shouldRestore(limiter.Limit() / readAheadDivisor)
-	})
-	if !shouldRestore {
-		return false
-	}
-
 	segment, memoryBytes := s.spool.Next()
 	if segment == nil {
+		segment, memoryBytes = s.spool.NextRefused()
+	}
+	if segment == nil || !s.shouldRestore(segment) {
 		return false
 	}
 	if memoryBytes > limiter.Limit() {
@@ -155,6 +172,7 @@ func (s *spooler) restoreSegment() bool {
 				reservation: reservation.Split(record.Bytes()),
 				sequence:    record.Sequence,
 				createdAt:   record.CreatedAt,
+				refusedAt:   segment.RefusedAt(),
 				segment:     segment,
 				enqueuedAt:  now,
 			})
@@ -162,6 +180,16 @@ func (s *spooler) restoreSegment() bool {
 		s.sender.dispatchLocked(now)
 	})
 	return true
+}
+
+func (s *spooler) shouldRestore(segment *spool.Segment) bool {
+	maxBytes := s.sender.limiter.Limit() / readAheadDivisor
+	s.sender.mu.Lock()
+	defer s.sender.mu.Unlock()
+	if segment.IsRefused() {
+		return s.sender.scheduler.shouldRestoreRefused(segment.RefusedAt(), maxBytes)
+	}
+	return s.sender.scheduler.shouldRestore(maxBytes)
 }
 
 func (s *spooler) handleError(err error) {

@@ -76,6 +76,8 @@ type Stats struct {
 	Pending uint64 `json:"pending"`
 	// PendingReports is the number of report events included in Pending.
 	PendingReports uint64 `json:"-"`
+	// PendingExcluded is the number of other pending events that have got a 403 from a sink that accepts other events.
+	PendingExcluded uint64 `json:"-"`
 	// Spooled is the number of pending events that are on disk, and would survive a restart.
 	Spooled uint64 `json:"spooled"`
 
@@ -85,7 +87,8 @@ type Stats struct {
 	Retried uint64 `json:"retried"`
 	// OmittedForSize counts the events whose data was omitted because a destination found them too large.
 	OmittedForSize uint64 `json:"-"`
-	// FailingSeconds is the time since the sink's circuit breaker tripped, or 0 if the sink is healthy.
+	// FailingSeconds is the time since the sink's circuit breaker tripped, or since the sink began to refuse every
+	// event. It is 0 if the sink is healthy.
 	FailingSeconds float64 `json:"failingSeconds"`
 
 	// SpoolBytes is the spool's disk usage.

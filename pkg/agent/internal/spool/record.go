@@ -20,6 +20,8 @@ const maxExtensions = 96
 type Record struct {
 	Sequence  uint64
 	CreatedAt time.Time
+	// RefusedAt is when the sink refused the event, or zero. Only Write reads it: see Segment.RefusedAt.
+	RefusedAt time.Time
 	Event     *event.Event
 }
 

@@ -12,6 +12,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
@@ -31,10 +32,18 @@ type Segment struct {
 	checksum uint32
 	// size is the length of the file in bytes.
 	size int64
+	// refusedAt is not stored in the file.
+	refusedAt time.Time
 
 	wasRead      bool
 	unackedCount uint64
 }
+
+// RefusedAt returns the latest Record.RefusedAt of the segment. It is zero if an earlier process wrote the file.
+func (s *Segment) RefusedAt() time.Time { return s.refusedAt }
+
+// IsRefused reports whether the sink has refused the segment's events.
+func (s *Segment) IsRefused() bool { return !s.refusedAt.IsZero() }
 
 func (s *Segment) fileName() string {
 	return fmt.Sprintf("%016x-%d-%08x.events", s.id, s.eventCount, s.checksum)

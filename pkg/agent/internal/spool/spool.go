@@ -11,6 +11,7 @@ package spool
 
 import (
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,10 +50,14 @@ type Stats struct {
 	Unread uint64
 	// UnreadReports counts the sidecar's own "report" events among Unread. It excludes events that Open recovered.
 	UnreadReports uint64
+	// UnreadRefused counts the other events among Unread that the sink has refused.
+	UnreadRefused uint64
 	// Lost is the number of events that were dropped before they were read.
 	Lost uint64
 	// Bytes is the disk usage of all segments.
 	Bytes int64
+	// RefusedBytes is the part of Bytes that unread segments of refused events use.
+	RefusedBytes int64
 }
 
 // Open opens the spool in directory, which it creates if necessary, and recovers the segments of earlier processes.
@@ -103,15 +108,29 @@ func (s *Spool) Write(records []Record) error {
 	if err := os.Rename(tempPath, s.path(segment)); err != nil {
 		return fmt.Errorf("commit spool segment: %w", err)
 	}
+	for _, record := range records {
+		if record.RefusedAt.After(segment.refusedAt) {
+			segment.refusedAt = record.RefusedAt
+		}
+	}
 	s.add(segment)
 	return nil
 }
 
-// Next returns the newest unread segment, or nil if there is none. memoryBytes is an upper bound for the sum of
-// Record.Bytes over the segment's records.
+// Next returns the newest unread segment that is not refused, or nil if there is none. memoryBytes is an upper bound
+// for the sum of Record.Bytes over the segment's records.
 func (s *Spool) Next() (segment *Segment, memoryBytes int64) {
-	for _, segment := range slices.Backward(s.segments) {
-		if !segment.wasRead {
+	return firstUnread(slices.Backward(s.segments), false)
+}
+
+// NextRefused is like Next, but returns the oldest unread segment that is refused.
+func (s *Spool) NextRefused() (segment *Segment, memoryBytes int64) {
+	return firstUnread(slices.All(s.segments), true)
+}
+
+func firstUnread(segments iter.Seq2[int, *Segment], isRefused bool) (segment *Segment, memoryBytes int64) {
+	for _, segment := range segments {
+		if !segment.wasRead && segment.IsRefused() == isRefused {
 			return segment, segment.size + int64(segment.eventCount)*event.Overhead(maxExtensions)
 		}
 	}
@@ -127,9 +146,7 @@ func (s *Spool) Read(segment *Segment) []Record {
 		return nil
 	}
 
-	segment.wasRead = true
-	s.stats.Unread -= segment.eventCount
-	s.stats.UnreadReports -= segment.reportCount
+	s.markRead(segment)
 	return records
 }
 
@@ -143,10 +160,15 @@ func (s *Spool) Ack(segment *Segment) {
 
 // Drop removes an unread segment, and counts its events as lost.
 func (s *Spool) Drop(segment *Segment) {
-	s.stats.Unread -= segment.eventCount
-	s.stats.UnreadReports -= segment.reportCount
 	s.stats.Lost += segment.eventCount
+	s.Discard(segment)
+}
+
+// Discard removes an unread segment, and returns its number of events for the caller to count.
+func (s *Spool) Discard(segment *Segment) uint64 {
+	s.markRead(segment)
 	s.remove(segment)
+	return segment.eventCount
 }
 
 // FreeBytes returns how large the next segment can be. It may be negative if the limit has been lowered.
@@ -170,6 +192,20 @@ func (s *Spool) add(segment *Segment) {
 	s.stats.Unread += segment.eventCount
 	s.stats.UnreadReports += segment.reportCount
 	s.stats.Bytes += segment.diskUsage()
+	if segment.IsRefused() {
+		s.stats.UnreadRefused += segment.eventCount - segment.reportCount
+		s.stats.RefusedBytes += segment.diskUsage()
+	}
+}
+
+func (s *Spool) markRead(segment *Segment) {
+	segment.wasRead = true
+	s.stats.Unread -= segment.eventCount
+	s.stats.UnreadReports -= segment.reportCount
+	if segment.IsRefused() {
+		s.stats.UnreadRefused -= segment.eventCount - segment.reportCount
+		s.stats.RefusedBytes -= segment.diskUsage()
+	}
 }
 
 func (s *Spool) remove(segment *Segment) {

@@ -1,0 +1,130 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"slices"
+	"sort"
+	"time"
+)
+
+const (
+	// policySpreadDelay is how long the replicas of a sink may disagree about a changed policy.
+	policySpreadDelay = 10 * time.Second
+	// fullBacklog is the share of the memory or the spool above which refused events are dropped. Above the same
+	// share, the Recorder would shed new exchanges.
+	fullBacklog = 0.8
+)
+
+// refusals holds the events that the sink has refused with 403, until another attempt is worthwhile.
+//
+// A 403 may be meant for the event, as under the filters of a Knative EventPolicy, or come from a policy that is briefly
+// wrong. Only the sink's answers to other events tell which. So a refusal is settled once policySpreadDelay has passed
+// since the sink accepted a later event, and a repeated 403 is then final:
+//
+//	 0 s  event 1 is refused
+//	42 s  event 9 is accepted
+//	52 s  event 1 is sent again, and is delivered or lost
+//
+// Until then, single events probe the sink, because an idle model produces no later event.
+type refusals struct {
+	// entries is ordered by refusedAt.
+	entries []*entry
+	// acceptances are those of the last policySpreadDelay, oldest first, and at most one for each tickInterval.
+	acceptances []acceptance
+	// settledBefore is the time before which all refusals are settled.
+	settledBefore time.Time
+
+	// since is the time of the first refusal after which the sink has accepted nothing, or zero.
+	since time.Time
+	// isSelective is true if the sink has accepted an event after refusing another, and no refused event since.
+	isSelective bool
+
+	nextProbeAt time.Time
+	probeCount  int
+}
+
+// acceptance records that the refusals before attemptedAt are settled from settlesAt on.
+type acceptance struct {
+	attemptedAt time.Time
+	settlesAt   time.Time
+}
+
+// recordRefusal records a 403 for e, and reports whether that 403 is final.
+func (r *refusals) recordRefusal(now time.Time, e *entry) (isFinal bool) {
+	if e.isLastAttempt {
+		r.isSelective = true
+		return true
+	}
+	if r.since.IsZero() {
+		r.since = now
+		r.nextProbeAt = now.Add(initialCooldown)
+	}
+	if !e.wasRefused() {
+		e.refusedAt = now
+	}
+	return false
+}
+
+// recordAcceptance records that the sink has accepted e.
+func (r *refusals) recordAcceptance(now time.Time, e *entry) {
+	// An attempt that overlaps the refusal may have arrived before the policy changed.
+	if !r.since.IsZero() && e.attemptedAt.After(r.since) {
+		r.since = time.Time{}
+		r.isSelective = true
+	}
+	if e.wasRefused() {
+		r.isSelective = false
+	}
+
+	settlesAt := now.Add(policySpreadDelay)
+	if len(r.acceptances) == 0 || settlesAt.After(r.acceptances[len(r.acceptances)-1].settlesAt) {
+		r.acceptances = append(r.acceptances, acceptance{settlesAt: settlesAt.Add(tickInterval)})
+	}
+	latest := &r.acceptances[len(r.acceptances)-1]
+	latest.attemptedAt = later(latest.attemptedAt, e.attemptedAt)
+}
+
+func (r *refusals) add(e *entry) {
+	index := sort.Search(len(r.entries), func(i int) bool { return r.entries[i].refusedAt.After(e.refusedAt) })
+	r.entries = slices.Insert(r.entries, index, e)
+}
+
+// takeDue removes and returns the events whose refusal is settled, and one more if a probe is due.
+func (r *refusals) takeDue(now time.Time) []*entry {
+	for len(r.acceptances) > 0 && !now.Before(r.acceptances[0].settlesAt) {
+		r.settledBefore = later(r.settledBefore, r.acceptances[0].attemptedAt)
+		r.acceptances = r.acceptances[1:]
+	}
+
+	var due []*entry
+	for len(r.entries) > 0 && r.isSettled(r.entries[0].refusedAt) {
+		e := popFront(&r.entries)
+		e.isLastAttempt = true
+		due = append(due, e)
+	}
+
+	if len(r.entries) > 0 && !now.Before(r.nextProbeAt) {
+		// The events take turns, because a corrected policy may still exclude some of them.
+		index := r.probeCount % len(r.entries)
+		due = append(due, r.entries[index])
+		r.entries = slices.Delete(r.entries, index, index+1)
+		r.probeCount++
+		r.nextProbeAt = now.Add(min(now.Sub(r.since), maxCooldown))
+	}
+	return due
+}
+
+func (r *refusals) isSettled(refusedAt time.Time) bool {
+	return refusedAt.Before(r.settledBefore)
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,115 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agent_test
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+)
+
+// admitResponses is a Broker whose EventPolicy has a filter on the type.
+func admitResponses(attempt agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+	if attempt.Event.Kind() != "response" {
+		w.WriteHeader(http.StatusForbidden)
+	}
+}
+
+// forEachBuffer runs a test with 2 MiB of memory, without and with a spool of 4 MiB.
+func forEachBuffer(t *testing.T, test func(t *testing.T, buffer agenttest.Option)) {
+	const memoryFlag = "--buffer-bytes=2097152"
+	t.Run("memory", func(t *testing.T) { test(t, agenttest.WithArgs(memoryFlag)) })
+	t.Run("spool", func(t *testing.T) {
+		test(t, agenttest.WithArgs(memoryFlag, "--spool-bytes=4194304", "--spool-dir="+t.TempDir()))
+	})
+}
+
+func TestRefusedEventsLeaveAFullBufferFirst(t *testing.T) {
+	forEachBuffer(t, func(t *testing.T, buffer agenttest.Option) {
+		h := newHarness(t, buffer, agenttest.WithSinkResponder(admitResponses))
+		for i := range 200 {
+			h.Post(predictPath, jsonString(60_000))
+			h.Sink.WaitForEvents(i + 1)
+		}
+
+		status := h.Status()
+		if lost := status.Events.Lost; len(lost) != 1 || lost["rejected"] == 0 || len(status.Omitted) > 0 {
+			t.Errorf("got losses %v and omissions %v, want only rejected events", lost, status.Omitted)
+		}
+	})
+}
+
+func TestRefusedEventsDoNotHoldAShutdown(t *testing.T) {
+	launch := agenttest.InProcess(func(args []string, proxy, admin net.Listener, logs io.Writer) agenttest.Instance {
+		config, configErrs := agentconfig.Parse(args)
+		return agent.New(config, configErrs, agent.Environment{
+			Logger:        newJSONLogger(logs, config.LogLevel),
+			Listener:      proxy,
+			AdminListener: admin,
+			DrainTimeout:  time.Millisecond,
+		})
+	})
+	forEachBuffer(t, func(t *testing.T, buffer agenttest.Option) {
+		h := agenttest.NewHarness(t, launch, buffer, agenttest.WithSinkResponder(admitResponses))
+		for i := range 20 {
+			h.Post(predictPath, jsonString(60_000))
+			h.Sink.WaitForEvents(i + 1)
+		}
+		// No acceptance follows these events, so their refusal never becomes final.
+		h.Model.Close()
+		h.Post(predictPath, "{}")
+
+		h.Terminate()
+		agenttest.Eventually(t, "the agent has exited", h.Exited)
+	})
+}
+
+// After a restart, the spool no longer knows which events were refused.
+func TestRefusedEventsDoNotBlockTheSpool(t *testing.T) {
+	t.Parallel()
+	h := spoolRefusedExchanges(t, 40)
+	h.Kill()
+	h.Sink.SetResponder(func(attempt agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+		if strings.TrimLeft(attempt.Event.Attribute("agentsequence"), "0") != "1" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	})
+	h.Restart()
+	h.Sink.WaitForEvents(1)
+}
+
+func TestSpoolOutlastsTotalRefusal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: waits for a policy to spread")
+	}
+	t.Parallel()
+	h := spoolRefusedExchanges(t, 40)
+	h.Sink.SetResponder(agenttest.Accept)
+	h.Sink.WaitForEvents(80)
+	if lost := h.WaitIdle().Events.Lost; len(lost) > 0 {
+		t.Errorf("got losses %v, want none", lost)
+	}
+}
+
+// spoolRefusedExchanges fills a spool with more refused events than the memory holds.
+func spoolRefusedExchanges(t *testing.T, count uint64) *agenttest.Harness {
+	t.Helper()
+	h := newHarness(t, agenttest.WithArgs("--buffer-bytes=2097152", "--spool-dir="+t.TempDir()),
+		agenttest.WithSinkResponder(agenttest.RespondWithStatuses(http.StatusForbidden)))
+	for range count {
+		h.Post(predictPath, jsonString(60_000))
+		agenttest.Eventually(t, "the spool has caught up", func() bool { return h.Status().MemoryUsed <= 1<<20 })
+	}
+	agenttest.Eventually(t, "all events are spooled", func() bool { return h.Status().Events.Spooled == 2*count })
+	return h
+}
