@@ -208,7 +208,7 @@ func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Res
 	}
 
 	var served []string
-	var problems []Result
+	var problems, otherPorts []Result
 	for i := range services.Items {
 		service := &services.Items[i]
 		selector := labels.SelectorFromSet(service.Spec.Selector)
@@ -221,6 +221,8 @@ func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Res
 				served = append(served, service.Name)
 			case m.modelPort():
 				problems = append(problems, m.explainBypass(service, port.TargetPort))
+			default:
+				otherPorts = append(otherPorts, checkOtherPort(service, port)...)
 			}
 		}
 	}
@@ -236,13 +238,28 @@ func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Res
 			problems[i].Status = Warning
 			problems[i].Remedy = m.targetPortRemedy()
 		}
-		return problems
-	case len(problems) > 0:
-		return problems
-	default:
-		return []Result{
+	case len(problems) == 0:
+		problems = []Result{
 			infof("no Service targets the sidecar; only requests to the pod's port %d are logged", m.config.Port),
 		}
+	}
+	return append(problems, otherPorts...)
+}
+
+// checkOtherPort warns if a port that bypasses the sidecar is declared as gRPC, which Triton and TensorFlow Serving
+// serve beside HTTP. Other ports usually serve metrics.
+func checkOtherPort(service *corev1.Service, port corev1.ServicePort) []Result {
+	declared := port.Name + " " + port.TargetPort.StrVal
+	if port.AppProtocol != nil {
+		declared += " " + strings.ToLower(*port.AppProtocol)
+	}
+	if !strings.Contains(declared, "grpc") && !strings.Contains(declared, "h2c") {
+		return nil
+	}
+	return []Result{
+		warningf("the gRPC port %d of Service %s bypasses the sidecar, and is not logged", port.Port, service.Name).
+			about(service.Name).
+			withRemedy("A sidecar logs one port. Send the requests that must be logged to that port."),
 	}
 }
 
