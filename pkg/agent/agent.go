@@ -34,6 +34,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/proxy"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 const (
@@ -156,6 +157,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 	}
 
 	maxRequests, limitRemedy := requestLimit(eventCapture.Status().MemoryLimit, maxModelConns)
+	keepsLocalAddress := !config.DialOnlyTarget && egress.IsLoopback(config.Target.Hostname())
 	proxyConfig := proxy.Config{
 		Target:        config.Target,
 		WrapTransport: eventCapture.Transport,
@@ -164,8 +166,11 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		LimitRemedy:   limitRemedy,
 		IsProbe:       func(r *http.Request) bool { return exchange.IsProbe(r, config.ProbePath) },
 		CheckReady:    agent.CheckReady,
+
+		FollowConnections: !agent.isBehindQueueProxy(),
+		KeepLocalAddress:  keepsLocalAddress,
 		// An injected sidecar must not expose a model server that listens only on loopback.
-		KeepLocalAddress: config.HasController(),
+		FallBackToLoopback: keepsLocalAddress && !config.Injected,
 	}
 	if env.ExternalTarget != nil {
 		proxyConfig.VerifyTLS = true
@@ -293,14 +298,18 @@ func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) (id
 // this: a native sidecar gets it only after the model server has exited.
 func (a *Agent) PreStop() {
 	// Behind queue-proxy, do nothing: it drains its own clients, and could not reconnect to another pod.
-	isBehindQueueProxy := a.env.Revision != "" || a.config.ListensOnLoopback()
-	if isBehindQueueProxy {
+	if a.isBehindQueueProxy() {
 		return
 	}
 	select {
 	case a.preStopped <- struct{}{}:
 	default:
 	}
+}
+
+// isBehindQueueProxy reports whether clients connect to another proxy in the pod, and not to the agent.
+func (a *Agent) isBehindQueueProxy() bool {
+	return a.config.Injected || a.env.Revision != "" || a.config.ListensOnLoopback()
 }
 
 // watchPreStop disables keep-alives for preStopPeriod after each call of PreStop, until ctx is done.
@@ -413,7 +422,7 @@ func (a *Agent) waitForKeyPair(ctx context.Context) bool {
 // waitForModel blocks until the model server accepts a connection or Drain is called. It returns false if ctx is done
 // first. No request is served in the meantime, so a probe of the proxy port fails until the model server is up.
 func (a *Agent) waitForModel(ctx context.Context) bool {
-	address := proxy.DialAddress(a.config.Target)
+	address := a.config.Target.Host
 	logTimer := time.AfterFunc(modelWaitLogDelay, func() {
 		a.logger.Info("waiting for the model server before serving requests", zap.String("model", address))
 	})
@@ -430,8 +439,9 @@ func (a *Agent) waitForModel(ctx context.Context) bool {
 }
 
 func (a *Agent) dialModel(ctx context.Context) error {
-	dialer := net.Dialer{Timeout: modelDialTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", proxy.DialAddress(a.config.Target))
+	ctx, cancel := context.WithTimeout(ctx, modelDialTimeout)
+	defer cancel()
+	conn, err := a.proxy.DialModel(ctx)
 	if err != nil {
 		return err
 	}
@@ -442,7 +452,7 @@ func (a *Agent) dialModel(ctx context.Context) error {
 // serveLastRequests blocks for as long as a request may still be forwarded to the agent, or until ctx is done. It
 // returns the start of the final period without requests.
 func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
-	if a.config.HasController() || a.config.ListensOnLoopback() {
+	if a.config.Injected || a.config.ListensOnLoopback() {
 		// A short wait is enough, because Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
 		return a.waitForQuietPeriod(ctx, quietPeriod)
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // newDirectHarness starts an agent as in a pod without Knative, whose clients connect to it directly.
-func newDirectHarness(t *testing.T) *agenttest.Harness {
+func newDirectHarness(t *testing.T, args ...string) *agenttest.Harness {
 	t.Helper()
 	launch := agenttest.InProcess(func(args []string, proxy, admin net.Listener, logs io.Writer) agenttest.Instance {
 		config, configErrs := agentconfig.Parse(args)
@@ -32,7 +32,7 @@ func newDirectHarness(t *testing.T) *agenttest.Harness {
 			AdminListener: admin,
 		})
 	})
-	return agenttest.NewHarness(t, launch, agenttest.WithArgs("--listen="))
+	return agenttest.NewHarness(t, launch, agenttest.WithArgs("--listen="), agenttest.WithArgs(args...))
 }
 
 // postReusesConnection sends a request, which must succeed, and reports whether its connection had been used before.

@@ -87,6 +87,7 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	}
 
 	flags := a.baseFlags()
+	flags.Injected = true
 	// Knative names the serving container's port user-port, and PodMonitors reach the model by that name.
 	flags.Listen = ""
 	modelAddress := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(modelPort.ContainerPort)))

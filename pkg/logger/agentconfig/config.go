@@ -40,7 +40,14 @@ const (
 // than from the zero value.
 type Config struct {
 	// Target is the URL of the model server, without a path. An https URL must have a loopback IP address as its host.
+	// A loopback address stands for the agent's own pod: a request goes to the IP address at which it arrived, and to
+	// loopback if nothing listens there.
 	Target *url.URL
+	// DialOnlyTarget sends every request to Target itself. Only KServe's arguments and "sidenote dev" set this field.
+	DialOnlyTarget bool
+	// Injected says that the control plane has added the agent to a Knative Service, behind queue-proxy. A model server
+	// that listens only on loopback then stays closed to other pods.
+	Injected bool
 	// Listen is the IP address that Port binds to. The default is the loopback address. Empty means all
 	// interfaces.
 	Listen string
@@ -112,8 +119,7 @@ func (c *Config) ListensOnLoopback() bool {
 	return c.Listen == "localhost" || net.ParseIP(c.Listen).IsLoopback()
 }
 
-// HasController reports whether the control plane has injected the agent into a Knative Service, and so writes the
-// arguments and the dynamic settings. Otherwise a person or KServe does.
+// HasController reports whether the control plane writes the settings. Otherwise a person or KServe does.
 func (c *Config) HasController() bool {
 	return c.SettingsURL != "" && !strings.HasPrefix(c.SettingsURL, "file:")
 }

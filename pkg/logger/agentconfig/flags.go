@@ -76,7 +76,11 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 		"The controller's public root `key`. Settings from an http or https --settings-url are verified with this key.")
 
 	flags.Var(funcValue{set: c.SetTarget, get: func() string { return c.Target.String() }}, "target",
-		"The `URL` of the model server. An https URL must have a loopback address.")
+		"The `URL` of the model server. An https URL must have a loopback address. "+
+			"With a loopback address, the address that the client used is tried first.")
+	flags.BoolVar(&c.Injected, "injected", c.Injected,
+		"Set by the control plane for a sidecar behind Knative's queue-proxy. "+
+			"A model server that listens only on loopback then stays closed to other pods.")
 	flags.StringVar(&c.Listen, "listen", c.Listen,
 		"The IP `address` that --port binds to. Empty means all interfaces.")
 	flags.Var(boundedInt(&c.Port, maxPort), "port",
@@ -138,7 +142,10 @@ func Parse(args []string) (Config, []error) {
 			errs = append(errs, fmt.Errorf("unknown flag --%s: see --help", name))
 			continue
 		}
-		if !hasValue && len(args) > 0 {
+		_, isBool := definition.Value.(interface{ IsBoolFlag() bool })
+		if !hasValue && isBool {
+			value = "true"
+		} else if !hasValue && len(args) > 0 {
 			value = args[0]
 			args = args[1:]
 		}

@@ -124,6 +124,8 @@ func (p *kserveParser) parseProxyConfig() agentconfig.Config {
 	// KServe leaves queue-proxy's probe on the model server (kserve/kserve#5569), so a request can arrive as soon as
 	// the model server listens. KServe probes the agent over HTTP, so an open port does not make the pod ready.
 	config.ListenEarly = true
+	// KServe's own agent reaches the model server on loopback too.
+	config.DialOnlyTarget = true
 	config.CACertsFile = kserveCACertDir + cmp.Or(p.flags["logger-ca-cert-file"], kserveDefaultCACertFile)
 
 	if err := config.SetTarget("http://127.0.0.1:" + p.flags["component-port"]); err != nil {

@@ -109,7 +109,7 @@ func (p *Proxy) acquireSlot(r *http.Request) (slots chan struct{}, ok bool) {
 func (p *Proxy) spareSlots(r *http.Request) chan struct{} {
 	isScrape := r.Method == http.MethodGet && r.ContentLength == 0 && strings.TrimSuffix(r.URL.Path, "/") == "/metrics"
 	switch {
-	case p.isProbe(r):
+	case p.config.IsProbe(r):
 		return p.probeSlots
 	case isScrape:
 		return p.scrapeSlots
@@ -148,6 +148,9 @@ func (p *Proxy) trackConn(conn net.Conn, state http.ConnState) {
 		p.idleSince.Store(conn, time.Now())
 	case http.StateClosed, http.StateHijacked:
 		<-p.connSlots
+		if dedicated, found := p.dedicatedConns.LoadAndDelete(conn); found {
+			dedicated.(*dedicatedConn).close()
+		}
 	default:
 	}
 }

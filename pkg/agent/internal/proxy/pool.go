@@ -59,7 +59,7 @@ func (p *connPool) RoundTrip(r *http.Request) (response *http.Response, err erro
 	host := r.URL.Host
 	conn, found := p.takeIdle(host)
 	if !found {
-		if conn, err = p.dialer.NewClientConn(r.Context(), r.URL.Scheme, DialAddress(r.URL)); err != nil {
+		if conn, err = p.dialer.NewClientConn(r.Context(), r.URL.Scheme, dialAddress(r.URL)); err != nil {
 			return nil, err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,20 +43,22 @@ const (
 	// are in the same pod, where a small window does not reduce throughput.
 	http2StreamWindow = 64 << 10
 	http2MaxStreams   = 250
+	// http2MinFrameBytes is the lowest limit of the frame size that RFC 9113 allows.
+	http2MinFrameBytes = 16 << 10
 )
 
 // Proxy is the HTTP server in front of the model server. It serves HTTP/1.1 and HTTP/2, over TLS if its listener
 // provides it.
 type Proxy struct {
 	server http.Server
-	target *url.URL
+	config Config
 	logger *zap.Logger
 
-	keepLocalAddress bool
-	checkReady       func() error
-
-	// transport connects to the model server, through Config.WrapTransport.
+	// upstream connects to the model server, and transport is upstream inside Config.WrapTransport.
+	upstream  *upstreamTransport
 	transport http.RoundTripper
+	// dedicatedConns maps each client's net.Conn to its *dedicatedConn, if Config.FollowConnections is set.
+	dedicatedConns sync.Map
 
 	// requestSlots and connSlots are semaphores for in-flight requests and for client connections. probeSlots and
 	// scrapeSlots are for the probes and the scrapes that found no request slot.
@@ -63,7 +66,6 @@ type Proxy struct {
 	connSlots    chan struct{}
 	probeSlots   chan struct{}
 	scrapeSlots  chan struct{}
-	isProbe      func(*http.Request) bool
 	// delayedRequests counts the requests that have had to wait for a slot, and delayLogger warns of them.
 	delayedRequests atomic.Uint64
 	delayLogger     *zap.Logger
@@ -87,6 +89,12 @@ type Config struct {
 	// KeepLocalAddress forwards a request to the IP address that it arrived at, with the port of Target. For example, a
 	// request to 10.1.2.3:9081 goes to 10.1.2.3:8080, which a model server refuses if it listens only on 127.0.0.1.
 	KeepLocalAddress bool
+	// FallBackToLoopback then tries Target and the loopback addresses of IPv4 and IPv6.
+	FallBackToLoopback bool
+	// FollowConnections ends a client's connection when the model server announces the end of its own, with
+	// "Connection: close" or GOAWAY, so that a Service balances clients as it would without the proxy. Each HTTP/2
+	// client then gets its own connection to the model server.
+	FollowConnections bool
 	// VerifyTLS verifies the certificate of an https Target. A model server in the same pod may have one that is valid
 	// only for the pod's name, not for the loopback address.
 	VerifyTLS bool
@@ -106,20 +114,18 @@ type Config struct {
 // New returns a proxy that is ready to Serve.
 func New(config Config, logger *zap.Logger) *Proxy {
 	baseCtx, cancelRequests := context.WithCancelCause(context.Background())
+	upstream := newUpstreamTransport(config, logger)
 	p := &Proxy{
-		target:         config.Target,
+		config:         config,
+		upstream:       upstream,
 		logger:         logger,
-		transport:      config.WrapTransport(newUpstreamTransport(config, logger)),
+		transport:      config.WrapTransport(upstream),
 		requestSlots:   make(chan struct{}, config.MaxRequests),
 		probeSlots:     make(chan struct{}, maxProbes),
 		scrapeSlots:    make(chan struct{}, maxScrapes),
 		delayLogger:    newDelayLogger(config, logger),
 		connSlots:      make(chan struct{}, config.MaxConns),
-		isProbe:        config.IsProbe,
 		cancelRequests: cancelRequests,
-
-		keepLocalAddress: config.KeepLocalAddress,
-		checkReady:       config.CheckReady,
 	}
 
 	// IdleTimeout is deliberately unset. If the proxy closed an idle connection, a request that the client was sending
@@ -139,7 +145,22 @@ func New(config Config, logger *zap.Logger) *Proxy {
 	p.server.Protocols.SetHTTP2(true)
 	p.server.Protocols.SetUnencryptedHTTP2(true)
 	disableHeaderCountLimit(&p.server)
+	if config.FollowConnections {
+		p.server.ConnContext = p.withDedicatedConn
+	}
 	return p
+}
+
+// withDedicatedConn is the server's ConnContext hook. trackConn closes the dedicated connection.
+func (p *Proxy) withDedicatedConn(ctx context.Context, client net.Conn) context.Context {
+	dedicated := &dedicatedConn{dialer: p.upstream.dedicatedDialer, slots: p.upstream.dedicatedSlots}
+	p.dedicatedConns.Store(client, dedicated)
+	return context.WithValue(ctx, dedicatedConnKey{}, dedicated)
+}
+
+// DialModel opens a TCP connection to the model server.
+func (p *Proxy) DialModel(ctx context.Context) (net.Conn, error) {
+	return p.config.dial(ctx, "tcp", dialAddress(p.config.Target))
 }
 
 // disableHeaderCountLimit lifts the limit of 500 header values per request that Go 1.27 adds, because the model server
@@ -171,7 +192,7 @@ func (p *Proxy) Serve(listener net.Listener) error {
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get(probeHeaderName) == probeHeaderValue {
 		// KServe configures this request as the kubelet's probe of its agent.
-		if err := p.checkReady(); err != nil {
+		if err := p.config.CheckReady(); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
@@ -193,10 +214,12 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // upstreamHost returns the host and port to which a request is forwarded. See Config.KeepLocalAddress.
 func (p *Proxy) upstreamHost(r *http.Request) string {
 	local, isTCP := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	if !p.keepLocalAddress || !isTCP {
-		return p.target.Host
+	modelPort := egress.Port(p.config.Target)
+	// With the model server's port on another address, the proxy would connect to itself.
+	if !p.config.KeepLocalAddress || !isTCP || strconv.Itoa(local.Port) == modelPort {
+		return p.config.Target.Host
 	}
-	return net.JoinHostPort(local.AddrPort().Addr().Unmap().String(), egress.Port(p.target))
+	return net.JoinHostPort(local.AddrPort().Addr().Unmap().String(), modelPort)
 }
 
 // DisableKeepAlives makes clients reconnect until ctx is done, so that a Service can send them to another pod. Every

@@ -78,7 +78,7 @@ func (p *proxiedRequest) forward() {
 // rewriteRequest points the outbound request at the model server and undoes the normalization by ReverseProxy. It is up
 // to the model server to validate what the client sent.
 func (p *proxiedRequest) rewriteRequest(r *httputil.ProxyRequest) {
-	r.Out.URL.Scheme = p.proxy.target.Scheme
+	r.Out.URL.Scheme = p.proxy.config.Target.Scheme
 	r.Out.URL.Host = p.proxy.upstreamHost(r.In)
 	r.Out.Host = r.In.Host
 
@@ -117,7 +117,8 @@ func (p *proxiedRequest) prepareResponse(response *http.Response) error {
 		// A nil value stops net/http from sniffing a content type.
 		p.writer.Header()["Content-Type"] = nil
 	}
-	if p.proxy.keepAlivesDisabled.Load() {
+	followsClose := p.proxy.config.FollowConnections && response.Close
+	if followsClose || p.proxy.keepAlivesDisabled.Load() {
 		// Under HTTP/2, net/http sends a GOAWAY in place of this header.
 		p.writer.Header().Set("Connection", "close")
 	}

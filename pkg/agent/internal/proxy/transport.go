@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -38,16 +39,19 @@ type upstreamTransport struct {
 	http1 *connPool
 	// http2 sends HTTP/2 requests. The standard pool is safe here, because GOAWAY says which requests were processed.
 	http2 *http.Transport
+	// dedicatedDialer and dedicatedSlots are shared by each dedicatedConn.
+	dedicatedDialer *http.Transport
+	dedicatedSlots  chan struct{}
 	// lacksHTTP2 is true once a model server with TLS has chosen HTTP/1.
 	lacksHTTP2 atomic.Bool
 	logger     *zap.Logger
 }
 
 func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport {
-	http1 := newHTTPTransport(config.VerifyTLS)
+	http1 := newHTTPTransport(config)
 	http1.Protocols.SetHTTP1(true)
 
-	http2 := newHTTPTransport(config.VerifyTLS)
+	http2 := newHTTPTransport(config)
 	if config.Target.Scheme == "https" {
 		// The client negotiated HTTP/2 with the agent, but the model server may support only HTTP/1.
 		http2.Protocols.SetHTTP1(true)
@@ -55,26 +59,36 @@ func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport 
 	} else {
 		http2.Protocols.SetUnencryptedHTTP2(true)
 	}
+
+	dedicatedDialer := newHTTPTransport(config)
+	dedicatedDialer.Protocols = http2.Protocols
+	dedicatedDialer.IdleConnTimeout = 0
+	// An idle connection keeps a buffer for its largest frame.
+	dedicatedDialer.HTTP2.MaxReadFrameSize = http2MinFrameBytes
+
 	return &upstreamTransport{
 		http1:  &connPool{dialer: http1},
 		http2:  http2,
 		logger: logger,
+
+		dedicatedDialer: dedicatedDialer,
+		dedicatedSlots:  make(chan struct{}, config.MaxRequests/requestSlotsPerDedicatedConn),
 	}
 }
 
-// DialAddress returns the host:port of an http or https URL.
-func DialAddress(target *url.URL) string {
+// dialAddress returns the host:port of an http or https URL.
+func dialAddress(target *url.URL) string {
 	return net.JoinHostPort(target.Hostname(), egress.Port(target))
 }
 
 // newHTTPTransport returns a transport with no protocol enabled yet. It ignores HTTP_PROXY, because the model server
 // is usually in the same pod.
-func newHTTPTransport(verifyTLS bool) *http.Transport {
+func newHTTPTransport(config Config) *http.Transport {
 	return &http.Transport{
 		Protocols:           new(http.Protocols),
 		HTTP2:               newHTTP2Config(),
-		DialContext:         dialUpstream,
-		TLSClientConfig:     &tls.Config{InsecureSkipVerify: !verifyTLS}, //nolint:gosec // See Config.VerifyTLS.
+		DialContext:         config.dial,
+		TLSClientConfig:     &tls.Config{InsecureSkipVerify: !config.VerifyTLS}, //nolint:gosec // See Config.VerifyTLS.
 		TLSHandshakeTimeout: dialTimeout,
 		DisableCompression:  true,
 		IdleConnTimeout:     upstreamIdleTimeout,
@@ -85,12 +99,17 @@ func newHTTPTransport(verifyTLS bool) *http.Transport {
 }
 
 // RoundTrip forwards the request with the HTTP version that the client used, as queue-proxy does. If the model server
-// cannot be dialed, it returns the 502 response that queue-proxy would return without the agent.
+// cannot be dialed, it returns the 502 response that queue-proxy would return without the agent. The response's
+// field Close says whether the model server has announced the end of the client's connection.
 func (t *upstreamTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := t.send(r)
 	if isConnectError(err) && r.Context().Err() == nil {
 		t.logger.Warn("failed to connect to the model server", zap.Error(err))
-		return newBadGatewayResponse(r, err.Error()), nil
+		response, err = newBadGatewayResponse(r, err.Error()), nil
+	}
+	if err == nil && r.ProtoMajor == 2 {
+		dedicated, hasDedicated := r.Context().Value(dedicatedConnKey{}).(*dedicatedConn)
+		response.Close = hasDedicated && !t.lacksHTTP2.Load() && dedicated.isGoingAway()
 	}
 	return response, err
 }
@@ -99,9 +118,25 @@ func (t *upstreamTransport) send(r *http.Request) (*http.Response, error) {
 	if r.ProtoMajor == 1 || t.lacksHTTP2.Load() {
 		return t.http1.RoundTrip(r)
 	}
-	response, err := t.http2.RoundTrip(r)
+	response, err := t.sendHTTP2(r)
 	if err == nil && response.ProtoMajor == 1 {
 		t.lacksHTTP2.Store(true)
+	}
+	return response, err
+}
+
+// sendHTTP2 prefers the client's dedicated connection to the shared ones.
+func (t *upstreamTransport) sendHTTP2(r *http.Request) (*http.Response, error) {
+	dedicated, hasDedicated := r.Context().Value(dedicatedConnKey{}).(*dedicatedConn)
+	if !hasDedicated {
+		return t.http2.RoundTrip(r)
+	}
+	response, err := dedicated.RoundTrip(r)
+	if errors.Is(err, errNotSent) {
+		return t.http2.RoundTrip(r)
+	}
+	if err != nil && r.Body != nil {
+		r.Body.Close()
 	}
 	return response, err
 }
@@ -123,6 +158,29 @@ func newBadGatewayResponse(r *http.Request, message string) *http.Response {
 		ContentLength: int64(len(message)),
 		Request:       r,
 	}
+}
+
+// dial connects to the model server at address, or else on loopback if FallBackToLoopback is set. If no address has a
+// listener, dial returns the first error.
+func (c Config) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, firstErr := dialUpstream(ctx, network, address)
+	if !c.FallBackToLoopback || !lacksListener(firstErr) {
+		return conn, firstErr
+	}
+	for _, host := range slices.Compact([]string{c.Target.Hostname(), "127.0.0.1", "::1"}) {
+		conn, err := dialUpstream(ctx, network, net.JoinHostPort(host, egress.Port(c.Target)))
+		if !lacksListener(err) {
+			return conn, err
+		}
+	}
+	return nil, firstErr
+}
+
+// lacksListener reports whether the kernel has rejected a dial, as for a closed port or without IPv6. A server that is
+// only busy causes a timeout instead.
+func lacksListener(err error) bool {
+	errno, isFromKernel := errors.AsType[syscall.Errno](err)
+	return isFromKernel && !errno.Temporary()
 }
 
 // dialUpstream connects to the model server. It retries while the process is out of file descriptors, which can happen

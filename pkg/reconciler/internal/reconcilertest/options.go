@@ -65,7 +65,7 @@ func WithAgent(args ...string) ServiceOption {
 		addRecord(service, &sidecar.ContainerOptions{Image: AgentImage})
 
 		agent := fixture.FromYAML[corev1.Container](agentContainer)
-		agent.Args = append([]string{"--listen="}, args...)
+		agent.Args = append([]string{"--injected=true", "--listen="}, args...)
 		pod := &service.Spec.Template.Spec
 		pod.Containers[0].Ports = nil
 		pod.Containers[0].Env = append(pod.Containers[0].Env, corev1.EnvVar{Name: "PORT", Value: "8080"})
