@@ -29,7 +29,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/network/clusterdns"
 )
 
@@ -51,17 +50,19 @@ func main() {
 		return
 	}
 
+	exitOnError(yieldToKServe(os.Args[1:]))
+
 	// Register for signals first, so that none is missed during startup.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
 
-	tuneRuntime()
-
-	config, configErrs := loggerspec.ParseArguments(os.Args[1:])
+	config, relayArguments, configErrs := parseArguments(os.Args[1:])
 	if errors.Is(errors.Join(configErrs...), agentconfig.ErrHelp) {
 		agentconfig.Usage(os.Stdout)
 		return
 	}
+
+	tuneRuntime(config)
 
 	// net/http writes unsolicited responses from the model server to the standard logger, which could leak payloads.
 	log.SetOutput(io.Discard)
@@ -85,7 +86,15 @@ func main() {
 		cancel()
 	}()
 
-	if err := sidecar.Run(ctx); err != nil {
+	if config.Relay != nil {
+		exitOnError(runWithRelay(ctx, sidecar, relayArguments))
+		return
+	}
+	exitOnError(sidecar.Run(ctx))
+}
+
+func exitOnError(err error) {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -93,15 +102,21 @@ func main() {
 
 // tuneRuntime sets GOMEMLIMIT, GOMAXPROCS and the timer slack for a small sidecar container. For the first two, the
 // environment variables take precedence.
-func tuneRuntime() {
+func tuneRuntime(config agentconfig.Config) {
 	// FromCgroup fails if there is no cgroup, in which case there is no limit to apply.
 	if containerLimit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
+		if config.Relay != nil {
+			containerLimit /= 2 // KServe's agent shares the container.
+		}
 		debug.SetMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(containerLimit, math.MaxInt64))))
 	}
 	if _, isSet := os.LookupEnv("GOMAXPROCS"); !isSet && runtime.GOMAXPROCS(0) == smallContainerProcs {
 		runtime.GOMAXPROCS(1)
 	}
-	raiseTimerSlack()
+	// KServe's batcher would inherit the slack, and send its batches late.
+	if config.Relay == nil {
+		raiseTimerSlack()
+	}
 }
 
 // newLogger returns a JSON logger with the same field names as Knative's containers in the pod.

@@ -19,3 +19,8 @@ func raiseTimerSlack() {
 	// Ignore the error. The call fails in a build with cgo, and the agent then just uses more CPU.
 	_, _, _ = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
 }
+
+// endWithParent returns the attributes of a child process that the kernel kills when the agent ends, even by a crash.
+func endWithParent() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+}

@@ -7,4 +7,8 @@ SPDX-License-Identifier: Apache-2.0
 
 package main
 
+import "syscall"
+
 func raiseTimerSlack() {}
+
+func endWithParent() *syscall.SysProcAttr { return nil }

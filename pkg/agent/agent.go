@@ -19,6 +19,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"net/url"
 	"runtime/debug"
 	"strconv"
 	"sync"
@@ -159,7 +160,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 	maxRequests, limitRemedy := requestLimit(eventCapture.Status().MemoryLimit, maxModelConns)
 	keepsLocalAddress := !config.DialOnlyTarget && egress.IsLoopback(config.Target.Hostname())
 	proxyConfig := proxy.Config{
-		Target:        config.Target,
+		Target:        cmp.Or(config.Relay, config.Target),
 		WrapTransport: eventCapture.Transport,
 		MaxRequests:   maxRequests,
 		MaxConns:      maxClientConns,
@@ -438,10 +439,18 @@ func (a *Agent) waitForModel(ctx context.Context) bool {
 	})
 }
 
+// dialModel returns an error unless the model server and its relay, if any, accept a connection.
 func (a *Agent) dialModel(ctx context.Context) error {
+	if err := a.dial(ctx, a.config.Target); err != nil || a.config.Relay == nil {
+		return err
+	}
+	return a.dial(ctx, a.config.Relay)
+}
+
+func (a *Agent) dial(ctx context.Context, server *url.URL) error {
 	ctx, cancel := context.WithTimeout(ctx, modelDialTimeout)
 	defer cancel()
-	conn, err := a.proxy.DialModel(ctx)
+	conn, err := a.proxy.Dial(ctx, server)
 	if err != nil {
 		return err
 	}
@@ -480,7 +489,7 @@ func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 
 // waitForModelExit blocks until the model server refuses a connection, or ctx is done.
 func (a *Agent) waitForModelExit(ctx context.Context) {
-	for !errors.Is(a.dialModel(ctx), syscall.ECONNREFUSED) {
+	for !errors.Is(a.dial(ctx, a.config.Target), syscall.ECONNREFUSED) {
 		select {
 		case <-ctx.Done():
 			return

@@ -35,13 +35,21 @@ var printableKey = regexp.MustCompile(`^[\w.-]{0,40}:?`)
 // Settings.UnknownFields. An error names the field and its expected format, and includes no value that could be a
 // secret. Even after an error, the returned settings hold the fields that could be decoded.
 func ParseSettings(settingsYAML []byte) (Settings, error) {
+	return Settings{}.Override(settingsYAML)
+}
+
+// Override is like ParseSettings, but starts from a copy of s. Attributes are added to those of s.
+func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 	var document yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(settingsYAML))
 	if err := decoder.Decode(&document); err != nil && !errors.Is(err, io.EOF) {
 		// The errors of package yaml are never wrapped, because they may quote the input.
 		return Settings{}, errors.New("must be valid YAML, such as {payload: None}")
 	}
-	var settings Settings
+	settings := s
+	settings.Metadata = maps.Clone(s.Metadata)
+	settings.Headers = maps.Clone(s.Headers)
+	settings.Fields = maps.Clone(s.Fields)
 	if err := settings.decode(&document, reflect.ValueOf(&settings).Elem(), nil); err != nil {
 		return settings, err
 	}

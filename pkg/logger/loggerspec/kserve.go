@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,12 +22,20 @@ const (
 	// kserveCACertDir is where KServe mounts the CA bundle for its logger.
 	kserveCACertDir         = "/etc/tls/logger/"
 	kserveDefaultCACertFile = "service-ca.crt"
+
+	useKServeImage = "use the image agent-kserve"
+
+	// kserveRelayPort is the port of KServe's agent behind Sidenote's. KServe's log marshaller takes 9083.
+	kserveRelayPort = "9084"
 )
+
+// relayFlags are the flags of KServe's batcher and model puller.
+var relayFlags = []string{"enable-batcher", "max-batchsize", "max-latency", "enable-puller", "config-dir", "model-dir"}
 
 // unsupportedKServeFlags maps the flags of the KServe agent features that Sidenote lacks to their warnings.
 var unsupportedKServeFlags = map[string]struct{ message, remedy string }{
-	"enable-batcher": {"batching is not supported: requests are forwarded individually", ""},
-	"enable-puller":  {"model pulling is not supported", "use KServe's own agent for this model"},
+	"enable-batcher": {"batching is not supported: requests are forwarded individually", useKServeImage},
+	"enable-puller":  {"model pulling is not supported", useKServeImage},
 	"log-store-path": {"logging to a bucket is not supported", "use the URL of a Broker or another CloudEvents sink"},
 }
 
@@ -35,7 +44,7 @@ var knownKServeFlags = []string{
 	// kserveParser reads these flags.
 	"component", "component-port", "inference-service", "log-mode", "log-url", "logger-ca-cert-file",
 	"logger-tls-skip-verify", "metadata-annotations", "metadata-headers", "namespace", "port",
-	// KServe always passes these flags. docs/install/kserve.md lists their attributes as differences.
+	// KServe always passes these flags. docs/reference/events.md lists their attributes as differences.
 	"endpoint", "source-uri",
 	// These flags only tune the features in unsupportedKServeFlags.
 	"config-dir", "model-dir", "max-batchsize", "max-latency",
@@ -70,6 +79,42 @@ func ParseArguments(arguments []string) (config agentconfig.Config, problems []e
 		return agentconfig.Parse(arguments)
 	}
 
+	return parseKServeFlags(flags)
+}
+
+// IsForKServeAgent reports whether arguments are KServe's, and do not ask for Sidenote.
+func IsForKServeAgent(arguments []string) bool {
+	_, isKServe := splitFlags(arguments)["component-port"]
+	return isKServe && !AsksForSidenote(arguments)
+}
+
+// ParseArgumentsWithRelay is ParseArguments for an image that also holds KServe's agent. If the model batches requests
+// or pulls models, config.Relay is set, and the caller must run KServe's agent with relayArguments.
+func ParseArgumentsWithRelay(
+	arguments []string,
+) (config agentconfig.Config, relayArguments []string, problems []error) {
+	flags := splitFlags(arguments)
+	modelPort, isKServe := flags["component-port"]
+	_, batches := flags["enable-batcher"]
+	_, pulls := flags["enable-puller"]
+	if needsRelay := isKServe && (batches || pulls); !needsRelay {
+		config, problems = ParseArguments(arguments)
+		return config, nil, problems
+	}
+
+	relayArguments = []string{"--port=" + kserveRelayPort, "--component-port=" + modelPort}
+	for _, name := range relayFlags {
+		if value, isSet := flags[name]; isSet {
+			relayArguments = append(relayArguments, "--"+name+"="+cmp.Or(value, "true"))
+			delete(flags, name)
+		}
+	}
+	config, problems = parseKServeFlags(flags)
+	config.Relay = &url.URL{Scheme: "http", Host: "127.0.0.1:" + kserveRelayPort}
+	return config, relayArguments, problems
+}
+
+func parseKServeFlags(flags map[string]string) (config agentconfig.Config, problems []error) {
 	parser := &kserveParser{flags: flags}
 	parser.reportUnsupportedFlags()
 	config = parser.parseProxyConfig()
@@ -145,8 +190,7 @@ func (p *kserveParser) parseProxyConfig() agentconfig.Config {
 
 // parseSettings builds a logger from the flags and resolves it with the default policy.
 func (p *kserveParser) parseSettings() agentconfig.Settings {
-	// KServe has no field for the profile, so users put it in the URL fragment ("#sidenote"), which is never sent to
-	// the sink.
+	// KServe has no fields for Sidenote's settings, so users put them in the URL fragment, which no sink receives.
 	logURL := strings.ReplaceAll(p.flags["log-url"], "{namespace}", p.flags["namespace"])
 	sinkURL, fragment, _ := strings.Cut(logURL, "#")
 	annotations := parseKServeAnnotations(p.flags["metadata-annotations"])
@@ -178,8 +222,7 @@ func (p *kserveParser) parseSettings() agentconfig.Settings {
 	settings.InferenceService = p.flags["inference-service"]
 	settings.Namespace = p.flags["namespace"]
 	settings.Component = p.flags["component"]
-	// The event source is the name that KServe gives the component's Service. KServe's own agent uses the pod name, but
-	// the pod has no name yet when KServe writes the flags.
+	// The event source is the name that KServe gives the component's Service.
 	settings.Service = strings.Trim(settings.InferenceService+"-"+settings.Component, "-")
 
 	maps.DeleteFunc(annotations, func(key, value string) bool {
@@ -189,7 +232,20 @@ func (p *kserveParser) parseSettings() agentconfig.Settings {
 	})
 	settings.Annotations = annotations
 	settings.KServeHeaders = headers
-	return *settings
+
+	settingsYAML := fragmentSettings(fragment)
+	if len(settingsYAML) == 0 {
+		return *settings
+	}
+	overridden, err := applyFragment(*settings, settingsYAML, policy.DeniedAnnotations)
+	if err != nil {
+		reasons := strings.ReplaceAll(err.Error(), "\n", "; ")
+		p.report("log-url", "bodies are omitted, because the settings after #sidenote are invalid: "+reasons,
+			"correct the logger's URL")
+		settings.Payload = agentconfig.PayloadNone
+		return *settings
+	}
+	return overridden
 }
 
 func (p *kserveParser) parseMode() agentconfig.Mode {
@@ -205,10 +261,11 @@ func (p *kserveParser) parseMode() agentconfig.Mode {
 // parseProfile defaults to KServe's format, because replacing the image affects every model in the cluster, and
 // their subscribers were written for KServe's logger.
 func (p *kserveParser) parseProfile(fragment string) agentconfig.Profile {
-	switch agentconfig.Profile(fragment) {
-	case "", agentconfig.ProfileKServe:
+	asked, _ := agentconfig.ParseSettings(fragmentSettings(fragment)) // applyFragment reports the errors.
+	switch {
+	case fragment == "", fragment == string(agentconfig.ProfileKServe), asked.Profile == agentconfig.ProfileKServe:
 		return agentconfig.ProfileKServe
-	case agentconfig.ProfileSidenote:
+	case fragmentPrefix.MatchString(fragment):
 		return agentconfig.ProfileSidenote
 	default:
 		p.report("log-url", "invalid profile in the URL fragment: must be #sidenote or #kserve; using #kserve", "")

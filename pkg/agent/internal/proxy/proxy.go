@@ -158,9 +158,9 @@ func (p *Proxy) withDedicatedConn(ctx context.Context, client net.Conn) context.
 	return context.WithValue(ctx, dedicatedConnKey{}, dedicated)
 }
 
-// DialModel opens a TCP connection to the model server.
-func (p *Proxy) DialModel(ctx context.Context) (net.Conn, error) {
-	return p.config.dial(ctx, "tcp", dialAddress(p.config.Target))
+// Dial opens a TCP connection to a server, as the proxy would for a request.
+func (p *Proxy) Dial(ctx context.Context, server *url.URL) (net.Conn, error) {
+	return p.config.dial(ctx, "tcp", dialAddress(server))
 }
 
 // disableHeaderCountLimit lifts the limit of 500 header values per request that Go 1.27 adds, because the model server

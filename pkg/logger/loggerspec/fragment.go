@@ -1,0 +1,79 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package loggerspec
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+)
+
+// fragmentPrefix matches the start of a URL fragment that asks for Sidenote: "#sidenote" or "#sidenote={payload: None}".
+// It also matches before a wrong separator, because KServe's agent would ignore the settings and send every body.
+var fragmentPrefix = regexp.MustCompile(`^sidenote\b=?`)
+
+// fragmentFields are the settings that a fragment may have. The others identify the model and its sink, or protect
+// secrets.
+var fragmentFields = []string{
+	"delivery", "fields", "headers", "maxPayloadBytes", "metadata", "mode", "off", "paths", "payload",
+	"payloadOptOutHeader", "profile", "sampling", "streams",
+}
+
+// AsksForSidenote reports whether the logger's URL in KServe's arguments has the fragment #sidenote.
+func AsksForSidenote(arguments []string) bool {
+	_, fragment, _ := strings.Cut(splitFlags(arguments)["log-url"], "#")
+	return fragmentPrefix.MatchString(fragment)
+}
+
+// fragmentSettings returns the YAML in a URL fragment, which may be percent-encoded, or nil.
+func fragmentSettings(fragment string) []byte {
+	if !fragmentPrefix.MatchString(fragment) {
+		return nil
+	}
+	if decoded, err := url.PathUnescape(fragment); err == nil {
+		fragment = decoded
+	}
+	return []byte(fragmentPrefix.ReplaceAllString(fragment, ""))
+}
+
+// applyFragment returns settings with the fields of a fragment's YAML. After an error, the result must not be used.
+func applyFragment(
+	settings agentconfig.Settings, settingsYAML []byte, denied metadata.Denylist,
+) (agentconfig.Settings, error) {
+	settings, err := settings.Override(settingsYAML)
+	if err != nil {
+		return settings, err
+	}
+	if len(settings.UnknownFields) > 0 {
+		return settings, errors.New(strings.Join(settings.UnknownFields, "; "))
+	}
+
+	var fields map[string]yaml.Node
+	_ = yaml.Unmarshal(settingsYAML, &fields) // Override has decoded the same map.
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if !slices.Contains(fragmentFields, name) {
+			errs = append(errs, fmt.Errorf("%s cannot be set in a URL", name))
+		}
+	}
+	for _, sources := range []map[string]string{settings.Headers, settings.Fields} {
+		for _, source := range slices.Sorted(maps.Values(sources)) {
+			if pattern, isDenied := denied.Match(source); isDenied {
+				errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", source, pattern))
+			}
+		}
+	}
+	return settings, errors.Join(errs...)
+}

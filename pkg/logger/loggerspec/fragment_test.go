@@ -1,0 +1,71 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package loggerspec_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+)
+
+func TestIsForKServeAgent(t *testing.T) {
+	for logURL, want := range map[string]bool{
+		"":                                 true,
+		"s3://logs":                        true,
+		"http://sidenote/sidenote":         true,
+		"http://sink#kserve":               true,
+		"http://sink#sidenotes":            true,
+		"http://sink#sidenote":             false,
+		"http://sink#sidenote={off: true}": false,
+		"http://sink#sidenote:{off: true}": false,
+	} {
+		if got := loggerspec.IsForKServeAgent(kserveArgs("--log-url", logURL)); got != want {
+			t.Errorf("%q: got %t, want %t", logURL, got, want)
+		}
+	}
+	if loggerspec.IsForKServeAgent([]string{"--sink=stdout"}) {
+		t.Error("Sidenote's own flags went to KServe's agent")
+	}
+}
+
+func TestFragmentSettings(t *testing.T) {
+	const omitted = "sidenote None 716800 0% map[xtenant:X-Tenant]"
+	tests := []struct{ settings, want, wantProblem string }{
+		{"", "sidenote All 716800 0% map[xtenant:X-Tenant]", ""},
+		{
+			"={maxPayloadBytes: 4000000, sampling: {percent: 10, by: xtenant}, headers: {userid: X-User}}",
+			"sidenote All 4000000 10% map[userid:X-User xtenant:X-Tenant]", "",
+		},
+		{"={profile: kserve}", "kserve All 716800 0% map[xtenant:X-Tenant]", ""},
+		{"=%7Bpayload:%20None%7D", omitted, ""},
+		{"={paylod: None}", omitted, "paylod"},
+		{"={payload: None", omitted, "valid YAML"},
+		{"&payload=None", omitted, "invalid"},
+		{"={sampling: {percent: 200}}", omitted, "sampling.percent"},
+		{"={sink: {url: 'http://other'}}", omitted, "sink cannot be set"},
+		{"={namespace: other}", omitted, "namespace cannot be set"},
+		{"={deniedValues: [x]}", omitted, "deniedValues cannot be set"},
+		{"={headers: {key: X-Secret-Token}}", omitted, "X-Secret-Token"},
+		{"={fields: {key: user.password}}", omitted, "user.password"},
+	}
+	for _, test := range tests {
+		t.Run(test.settings, func(t *testing.T) {
+			config, problems := loggerspec.ParseArguments(
+				kserveArgs("--log-url", "http://sink#sidenote"+test.settings, "--metadata-headers", "X-Tenant"))
+			s := config.SettingsFor("", nil)
+
+			got := fmt.Sprintf("%s %s %d %v%% %v", s.Profile, s.Payload, s.MaxPayloadBytes, s.Sampling.Percent, s.Headers)
+			if got != test.want || s.Sink.URL != "http://sink" || s.Namespace != "ml" {
+				t.Errorf("got %q for %s in %s, want %q", got, s.Sink.URL, s.Namespace, test.want)
+			}
+			if (len(problems) > 0) != (test.wantProblem != "") || !strings.Contains(fmt.Sprint(problems), test.wantProblem) {
+				t.Errorf("got problems %v, want %q", problems, test.wantProblem)
+			}
+		})
+	}
+}
