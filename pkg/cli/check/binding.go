@@ -106,6 +106,10 @@ func describeService(service *KnativeService) *Model {
 		Metadata: metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
 	}
 	name := service.Labels[kserveLabelKey]
+	if name != "" || selection.IsOwnedByKServe(service) {
+		template := &service.Spec.Template
+		model.Metadata = metadata.Object{Annotations: template.Annotations, Labels: template.Labels}
+	}
 	if name == "" {
 		return model
 	}
@@ -115,8 +119,6 @@ func describeService(service *KnativeService) *Model {
 	if component := service.Labels["component"]; component == "transformer" || component == "explainer" {
 		model.Component = component
 	}
-	template := &service.Spec.Template
-	model.Metadata = metadata.Object{Annotations: template.Annotations, Labels: template.Labels}
 	return model
 }
 

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package binding
 
 import (
+	"cmp"
 	"context"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
@@ -82,11 +84,12 @@ func newLoggedService(service *servingv1.Service) sidecar.LoggedService {
 		Logger:           new(v1beta1.LoggerSpec),
 		MetadataSource:   metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
 	}
-	if service.Labels[kserveInferenceServiceLabelKey] == "" {
+	if service.Labels[kserveInferenceServiceLabelKey] == "" && !selection.IsOwnedByKServe(service) {
 		return loggedService
 	}
 
-	loggedService.InferenceService = service.Labels[kserveInferenceServiceLabelKey]
+	// The service of an InferenceGraph lacks the label, and has the name of the graph.
+	loggedService.InferenceService = cmp.Or(service.Labels[kserveInferenceServiceLabelKey], service.Name)
 	component := v1beta1.ComponentType(service.Labels[kserveComponentLabelKey])
 	if component == v1beta1.TransformerComponent || component == v1beta1.ExplainerComponent {
 		loggedService.Component = component

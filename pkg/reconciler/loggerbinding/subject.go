@@ -92,7 +92,7 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 	}
 
 	result := s.evaluateTemplate(ctx, isNew)
-	hasRemedy := result.canInject || selection.KServeRemedy(service) != ""
+	hasRemedy := result.canInject || selection.IsOwnedByKServe(service)
 	isReplaceable := hasRemedy && result.mismatch != nil
 	if result.state == v1alpha1.SubjectNotBound || isReplaceable {
 		return result

@@ -13,6 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+// IsOwnedByKServe reports whether a Knative Service belongs to an InferenceService or an InferenceGraph of KServe.
+func IsOwnedByKServe(service metav1.Object) bool {
+	owner := metav1.GetControllerOfNoCopy(service)
+	return owner != nil && strings.HasPrefix(owner.APIVersion, "serving.kserve.io/")
+}
+
 // KServeRemedy says which change makes KServe create a Revision of a Knative Service that it owns, such as "change
 // spec.predictor.annotations of KServe's InferenceService iris". It returns "" if KServe does not own the service.
 //
@@ -20,10 +26,10 @@ import (
 // must advance together. Any other write to the template, even through the InferenceService's metadata.annotations,
 // makes an old status look current, and "helm upgrade --wait" then passes a crashing model.
 func KServeRemedy(service metav1.Object) string {
-	owner := metav1.GetControllerOfNoCopy(service)
-	if owner == nil || !strings.HasPrefix(owner.APIVersion, "serving.kserve.io/") {
+	if !IsOwnedByKServe(service) {
 		return ""
 	}
+	owner := metav1.GetControllerOfNoCopy(service)
 	// An InferenceGraph has no annotations in its spec.
 	field := "metadata.annotations"
 	if owner.Kind == "InferenceService" {
