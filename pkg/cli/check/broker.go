@@ -134,7 +134,7 @@ func checkBroker(s *Snapshot, m *Model) []Result {
 			"one subscriber that fails stops all", name, triggers).
 			withRemedy("Let it answer without waiting for them. The restart drops the events that Brokers with this "+
 				"annotation are still retrying.\nkubectl -n %s annotate --overwrite broker %s %s=true\n%s",
-				sink.namespace, sink.name, asyncAnnotationKey, broker.restartDispatcherCommand())}
+				sink.namespace, sink.name, asyncAnnotationKey, broker.restartDispatcherCommand()).editing(&broker.ObjectMeta)}
 	}
 	if broker.isInMemory() {
 		return []Result{okf("%s is ready; it is in memory, so use it only for evaluation", name)}
@@ -147,7 +147,7 @@ func checkBroker(s *Snapshot, m *Model) []Result {
 func diagnoseDispatcher(s *Snapshot, broker *Broker) (remedy string, isDown bool) {
 	if deployment := findNamed(s.System.Items, dispatcherName); deployment != nil {
 		kubectl := "kubectl -n " + deployment.Namespace
-		if desiredReplicas(deployment.Spec.Replicas) == 0 {
+		if desiredReplicas(deployment.Spec.Replicas) == 0 && metav1.GetControllerOfNoCopy(deployment) == nil {
 			return kubectl + " scale deploy " + dispatcherName + " --replicas=1", true
 		}
 		return "See why:\n" + kubectl + " describe deploy " + dispatcherName, deployment.Status.ReadyReplicas == 0

@@ -54,7 +54,7 @@ type project struct {
 var projects = []project{
 	{StepServing, "Knative Serving", "serving.knative.dev", "knative-serving", "1.23"},
 	{StepEventing, "Knative Eventing", "eventing.knative.dev", "knative-eventing", "1.23"},
-	{StepKServe, "KServe", kserveGroup, kserveController, "0.17"},
+	{StepKServe, "KServe", kserveGroup, kserveController, "0.20"},
 }
 
 // llmProject is KServe's controller for LLMInferenceServices, which is installed independently of the main controller.
@@ -198,7 +198,8 @@ func checkComponent(s *Snapshot, name string) Result {
 			withRemedy("Install the control plane again.")
 	case desiredReplicas(deployment.Spec.Replicas) == 0:
 		result = failuref("%s/%s is scaled to zero", deployment.Namespace, name).
-			withRemedy("kubectl -n %s scale deploy %s --replicas=%d", deployment.Namespace, name, defaultReplicas(name))
+			withRemedy("kubectl -n %s scale deploy %s --replicas=%d", deployment.Namespace, name, defaultReplicas(name)).
+			editing(deployment)
 	case deployment.Status.ReadyReplicas == 0:
 		result = failuref("%s/%s has no ready pod", deployment.Namespace, name).
 			withRemedy("See why:\nkubectl -n %s describe pods -l app.kubernetes.io/component=%s",

@@ -40,7 +40,6 @@ const (
 	kserveModeKey        = kserveLoggerKey + "-mode"
 	kserveHeadersKey     = kserveLoggerKey + "-metadata-headers"
 	kserveAnnotationsKey = kserveLoggerKey + "-metadata-annotations"
-	kservePullerKey      = "internal.serving.kserve.io/agent"
 )
 
 // KServeService is an InferenceService of KServe.
@@ -119,6 +118,8 @@ type kserveModel struct {
 	// running is the pod whose arguments were parsed into config, or the template if no pod runs the agent.
 	running *corev1.PodTemplateSpec
 	argErrs []error
+	// asksForSidenote is true if the logger's URL has #sidenote in any pod, or without pods in the template.
+	asksForSidenote bool
 }
 
 // findKServeModels adds the models whose agent KServe injects. In Knative mode, they replace those that were found as
@@ -136,7 +137,9 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 		}
 		// If a LoggerBinding selects the model while KServe still injects its own agent, the user is migrating to
 		// Sidenote. Keep the model as it was found, because the binding's status explains that state.
-		isMigrating := models[known].controller != "" && !s.hasOptedOut() && isKServeImage(config.image)
+		logURL := cmp.Or(service.Spec.Template.Annotations[kserveURLKey], config.defaultURL)
+		isUnasked := logURL != "" && !loggerspec.AsksForSidenote([]string{"--log-url=" + logURL})
+		isMigrating := models[known].controller != "" && !s.hasOptedOut() && (isKServeImage(config.image) || isUnasked)
 		if !isMigrating {
 			models[known] = newKnativeModeModel(s, config, service)
 		}
@@ -221,21 +224,37 @@ func (m *kserveModel) resolve(s *Snapshot) {
 		m.running = podAsTemplate(pod)
 		args = findContainer(&pod.Spec, kserveAgentContainer).Args
 	}
-	m.config, m.argErrs = loggerspec.ParseArguments(args)
+	m.config, _, m.argErrs = loggerspec.ParseArgumentsWithRelay(args)
+	m.asksForSidenote = loggerspec.AsksForSidenote(args) || slices.ContainsFunc(m.pods, asksForSidenote)
 	m.addAgents()
 	m.Agents = slices.DeleteFunc(m.Agents, func(agent *Agent) bool { return isKServeImage(agentImage(agent.Pod)) })
 
 	m.Settings = m.config.SettingsFor("", nil)
 	m.Logger = "the InferenceService"
-	m.formatRemedy = "Append #sidenote to the logger's url."
-	if m.running.Annotations[kserveURLKey] == "" {
-		m.formatRemedy = "Append #sidenote to the defaultUrl in " + kserveConfigName + "."
-	}
+	m.formatRemedy = "End " + m.urlSource() + " in #sidenote, without profile: kserve."
 	m.rules = []rule{
 		{step: StepLogger, run: m.checkLogger},
 		{step: StepAgent, run: m.checkAgent},
 		{step: StepSettings, run: m.checkSettings},
 	}
+}
+
+func (m *kserveModel) urlSource() string {
+	if m.running.Annotations[kserveURLKey] == "" {
+		return "the defaultUrl in " + kserveConfigName
+	}
+	return "the logger's url"
+}
+
+func asksForSidenote(pod *corev1.Pod) bool {
+	agent := findContainer(&pod.Spec, kserveAgentContainer)
+	return agent != nil && loggerspec.AsksForSidenote(agent.Args)
+}
+
+// isLeftToKServe reports whether the model is meant for KServe's own agent. An image without that agent logs unasked,
+// and then answers on its status port.
+func (m *kserveModel) isLeftToKServe() bool {
+	return !m.asksForSidenote && len(m.reportedSettings()) == 0
 }
 
 // predictArguments returns the arguments that KServe's webhook will give the agent of the next pod.
@@ -313,7 +332,7 @@ func (m *kserveModel) checkLogger(s *Snapshot, _ *Model) []Result {
 	switch {
 	case sinkURL == "" && !hasOwnURL && m.running == m.template && m.kserve.err != nil:
 		return []Result{unread(m.kserve.err).conclude()}
-	case sinkURL == "":
+	case sinkURL == "" && !m.isLeftToKServe():
 		return []Result{failuref("%s has no http or https URL", field).withRemedy("%s", setURL)}
 	case sinkURL == "http://"+kservePlaceholderSink && !hasOwnURL && lacksPlaceholder:
 		return []Result{
@@ -328,7 +347,10 @@ func (m *kserveModel) checkLogger(s *Snapshot, _ *Model) []Result {
 
 // checkAgent decides whether every request passes Sidenote's agent, now and after the next restart.
 func (m *kserveModel) checkAgent(s *Snapshot, _ *Model) []Result {
-	if results := firstFinding(s, m.checkImages, m.checkRoutes); results != nil {
+	if m.isLeftToKServe() {
+		return []Result{infof("KServe's own agent logs it, because %s lacks #sidenote", m.urlSource()).conclude()}
+	}
+	if results := firstFinding(s, m.checkImages, m.checkRoutes, m.checkUnasked); results != nil {
 		return results
 	}
 	if results := m.checkInjected("Wait for the rollout to finish. " + m.restartRemedy(s)); results != nil {
@@ -367,20 +389,33 @@ func (m *kserveModel) checkImages(s *Snapshot) []Result {
 					m.editConfig()),
 		}
 	case !isConfigured, original > 0 && m.kserve.err != nil:
-		return []Result{failuref("KServe injects its own agent, not Sidenote's").withRemedy("%s", setImage)}
+		return []Result{failuref("KServe injects its own agent, which ignores #sidenote and sends every body").
+			withRemedy("%s", setImage)}
 	case original > 0:
 		return []Result{
 			failuref("KServe's own agent still runs in %s, from before %s changed",
 				m.countPods(original), kserveConfigName).
 				withRemedy("%s", m.restartRemedy(s)),
 		}
-	case m.template.Annotations[kservePullerKey] != "":
-		return []Result{
-			failuref("the model needs the model puller, which only KServe's own agent has").
-				withRemedy("Give the model a storageUri, or restore KServe's image."),
-		}
 	default:
 		return nil
+	}
+}
+
+// checkUnasked reports the pods that are left to KServe's agent while others are not, as under a canary.
+func (m *kserveModel) checkUnasked(*Snapshot) []Result {
+	unasked := 0
+	for _, agent := range m.Agents {
+		if agent.Status == nil && !asksForSidenote(agent.Pod) {
+			unasked++
+		}
+	}
+	if unasked == 0 || !m.asksForSidenote {
+		return nil
+	}
+	return []Result{
+		failuref("KServe's own agent logs %s, whose URL lacks #sidenote", m.countPods(unasked)).
+			withRemedy("Finish the rollout, or deploy each version of the model with #sidenote."),
 	}
 }
 
@@ -409,7 +444,7 @@ func (m *kserveModel) checkRoutes(s *Snapshot) []Result {
 
 // checkRunning reports the state of the pods. checkImages has already ruled out KServe's own agent image.
 func (m *kserveModel) checkRunning(s *Snapshot) []Result {
-	const nextPod = "the image of KServe's agent is replaced"
+	const nextPod = "the logger asks for Sidenote's agent"
 	switch {
 	case s.Pods.Err != nil:
 		return []Result{unread(s.Pods.Err)}
@@ -425,7 +460,7 @@ func (m *kserveModel) checkRunning(s *Snapshot) []Result {
 	}
 
 	if slices.ContainsFunc(m.Agents, func(agent *Agent) bool { return agent.Status != nil }) {
-		return []Result{okf("runs as a sidecar, in place of KServe's agent")}
+		return []Result{okf("Sidenote's agent logs it")}
 	}
 	agent := m.Agents[0]
 	if agent.isReady() && errors.Is(agent.Err, syscall.ECONNREFUSED) {

@@ -38,11 +38,11 @@ func failMismatch(s *Snapshot, m *Model, match *triggerMatch) Result {
 	failure := failuref("Trigger %s has %s", name, match.describeDifference()).about(name)
 	if match.class == classRabbitMQ {
 		return failure.withRemedy("Recreate the Trigger with other values in spec.filter.attributes, none of them empty, "+
-			"or change the attributes that the model gets from %s.", m.Logger)
+			"or change the attributes that the model gets from %s.", m.Logger).editing(&match.ObjectMeta)
 	}
 	return failure.withRemedy(
 		"Change the filter, or the attributes that the model gets from %s:\nkubectl -n %s edit trigger %s",
-		m.Logger, match.Namespace, match.Name)
+		m.Logger, match.Namespace, match.Name).editing(&match.ObjectMeta)
 }
 
 // failIgnoredFilters is the failure for a Trigger of a RabbitMQ Broker that has spec.filters. The Trigger must be

@@ -128,6 +128,14 @@ func newPlainModel(
 	return model
 }
 
+// object returns the workload, or the pod if there is no workload.
+func (m *plainModel) object() metav1.Object {
+	if m.owner == nil {
+		return m.pods[0]
+	}
+	return m.owner.meta
+}
+
 // checkArguments decides whether the agent's arguments are valid and name a sink.
 func (m *plainModel) checkArguments(s *Snapshot, _ *Model) []Result {
 	edit := fmt.Sprintf("Correct the arguments of %s:\nkubectl -n %s edit %s %s",
@@ -144,11 +152,14 @@ func (m *plainModel) checkArguments(s *Snapshot, _ *Model) []Result {
 	mayHaveSink := m.config.SettingsURL != "" || m.args.hides("sink", "settings", "settings-url")
 	switch {
 	case m.config.Settings.Sink.URL == "" && !mayHaveSink && len(problems) == 0:
-		return []Result{failuref("the sidecar has no --sink").withRemedy("%s", edit)}
+		return []Result{failuref("the sidecar has no --sink").
+			withRemedy("%s", edit).editing(m.object())}
 	case m.config.Settings.Sink.URL == "" && !mayHaveSink:
-		return []Result{failuref("the sidecar has no sink: %s", strings.Join(problems, "; ")).withRemedy("%s", edit)}
+		return []Result{failuref("the sidecar has no sink: %s", strings.Join(problems, "; ")).
+			withRemedy("%s", edit).editing(m.object())}
 	case len(problems) > 0:
-		return []Result{warningf("%s", strings.Join(problems, "; ")).withRemedy("%s", edit)}
+		return []Result{warningf("%s", strings.Join(problems, "; ")).
+			withRemedy("%s", edit).editing(m.object())}
 	case len(m.args.hidden) > 0:
 		return []Result{infof("the arguments of container %s; the value of --%s is not in the pod's spec",
 			sidecarContainer, m.args.hidden[0])}
@@ -200,12 +211,12 @@ func (m *plainModel) checkStartOrder() []Result {
 	case agent.RestartPolicy == nil || *agent.RestartPolicy != corev1.ContainerRestartPolicyAlways:
 		return []Result{
 			failuref("the model server never starts, because it waits for the sidecar to exit").
-				withRemedy("Set restartPolicy: Always on the init container %s.", sidecarContainer),
+				withRemedy("Set restartPolicy: Always on the init container %s.", sidecarContainer).editing(m.object()),
 		}
 	case agent.StartupProbe != nil && m.needsModel(agent.StartupProbe):
 		return []Result{
 			failuref("the model server never starts, because the sidecar's startupProbe waits for it").
-				withRemedy("Remove the startupProbe of %s, or make it a readinessProbe.", sidecarContainer),
+				withRemedy("Remove the startupProbe of %s, or make it a readinessProbe.", sidecarContainer).editing(m.object()),
 		}
 	default:
 		return nil
@@ -227,9 +238,9 @@ func (m *plainModel) checkSettings(s *Snapshot, _ *Model) []Result {
 		case m.owner == nil:
 			result = result.withRemedy("Create the pod again, with that %s.", missing.kind)
 		case missing.lookup(m.owner.meta) != "":
-			result = result.withRemedy("Move it from metadata to spec.template.metadata of the %s.", m.Resource)
+			result = result.withRemedy("Move it from metadata to spec.template.metadata of the %s.", m.Resource).editing(m.object())
 		default:
-			result = result.withRemedy("Add it to spec.template.metadata of the %s.", m.Resource)
+			result = result.withRemedy("Add it to spec.template.metadata of the %s.", m.Resource).editing(m.object())
 		}
 		results = append(results, result)
 	}

@@ -236,7 +236,8 @@ func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Res
 	case len(served) > 0:
 		for i := range problems {
 			problems[i].Status = Warning
-			problems[i].Remedy = m.targetPortRemedy()
+			problems[i] = problems[i].withRemedy("%s", m.targetPortRemedy()).
+				editing(findNamed(services.Items, problems[i].Subject))
 		}
 	case len(problems) == 0:
 		problems = []Result{
@@ -268,9 +269,9 @@ func (m *podModel) explainBypass(service *corev1.Service, targetPort intstr.IntO
 		about(service.Name)
 	if targetPort.Type == intstr.String {
 		return result.withRemedy("Rename the model's port %q, and give that name to the sidecar's port %d.",
-			targetPort.StrVal, m.config.Port)
+			targetPort.StrVal, m.config.Port).editing(service)
 	}
-	return result.withRemedy("%s", m.targetPortRemedy())
+	return result.withRemedy("%s", m.targetPortRemedy()).editing(service)
 }
 
 func (m *podModel) targetPortRemedy() string {

@@ -16,6 +16,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // guideURL is the page that has a section for each step.
@@ -151,6 +153,17 @@ func (r Result) at(step Step, model *Model) Result {
 	r.Models = []string{model.String()}
 	r.models = []*Model{model}
 	return r
+}
+
+// editing declares that the remedy edits an object. If a controller owns that object and would revert the edit, the
+// remedy refers to the owner instead.
+func (r Result) editing(object metav1.Object) Result {
+	owner := metav1.GetControllerOfNoCopy(object)
+	if owner == nil {
+		return r
+	}
+	return r.withRemedy("%s %s controls %s, and would revert an edit. Correct this through that owner, "+
+		"or report it to the maintainers of its controller.", owner.Kind, owner.Name, object.GetName())
 }
 
 // conclude makes the result the last line about its model. It is for a state that is no failure, but leaves the later

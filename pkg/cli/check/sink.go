@@ -109,7 +109,7 @@ func checkService(s *Snapshot, objects *NamespaceObjects, d destination, name st
 			ports = append(ports, strconv.Itoa(int(port.Port)))
 		}
 		return failuref("%s has no port %d", name, d.port).
-			withRemedy("Use port %s in the URL, or add port %d to the Service.", joinWords(ports, "or"), d.port)
+			withRemedy("Use port %s in the URL.", joinWords(ports, "or"))
 	}
 	if server := s.findTable(d); server != nil {
 		return newResult(server.receiverStatus(), "%s is a table server", name)

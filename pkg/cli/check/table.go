@@ -270,7 +270,8 @@ func checkTable(s *Snapshot, m *Model, server *tableServer) []Result {
 func describeTableDown(server *tableServer, name string) Result {
 	kubectl := "kubectl -n " + server.Namespace
 	if desiredReplicas(server.Spec.Replicas) == 0 {
-		return failuref("%s is scaled to zero", name).withRemedy("%s scale deployment %s --replicas=1", kubectl, server.Name)
+		return failuref("%s is scaled to zero", name).
+			withRemedy("%s scale deployment %s --replicas=1", kubectl, server.Name).editing(&server.ObjectMeta)
 	}
 
 	for _, volume := range server.Spec.Template.Spec.Volumes {

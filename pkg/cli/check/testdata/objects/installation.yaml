@@ -36,7 +36,7 @@ metadata:
   name: kserve-controller-manager
   namespace: kserve
   labels: {app.kubernetes.io/name: kserve-controller-manager}
-spec: {replicas: 1, template: {spec: {containers: [{name: manager, image: "kserve/kserve-controller:v0.17.0"}]}}}
+spec: {replicas: 1, template: {spec: {containers: [{name: manager, image: "kserve/kserve-controller:v0.20.0"}]}}}
 status: {readyReplicas: 1}
 ---
 apiVersion: apps/v1
