@@ -63,7 +63,9 @@ func Read(paths []string) (*Manifests, error) {
 		obj.Metadata.Namespace = cmp.Or(obj.Metadata.Namespace, "default")
 		switch obj.APIVersion + " " + obj.Kind {
 		case "serving.kubeflow.org/v1beta1 InferenceService":
-			errs = append(errs, manifests.addInferenceService(obj))
+			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveLogger))
+		case "serving.kserve.io/v1beta1 InferenceService":
+			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveKServeLogger))
 		case "bindings.sidenote.dev/v1alpha1 LoggerBinding", "bindings.sidenote.dev/v1alpha1 ClusterLoggerBinding":
 			// Reject a binding instead of ignoring it, or its Triggers would seem to match nothing.
 			errs = append(errs, obj.fieldError("kind", errBinding))
@@ -79,26 +81,35 @@ func Read(paths []string) (*Manifests, error) {
 	return &manifests, nil
 }
 
-// addInferenceService adds a model for each component of a Sidenote InferenceService that has a logger.
-func (m *Manifests) addInferenceService(obj *object) error {
-	var spec map[string]struct {
-		Logger *json.RawMessage `json:"logger"`
-	}
+// componentSpec is the part of a predictor, a transformer or an explainer that concerns logging.
+type componentSpec struct {
+	Logger      *json.RawMessage  `json:"logger"`
+	Annotations map[string]string `json:"annotations"`
+}
+
+// addInferenceService adds a model for each component of an InferenceService that has a logger.
+func (m *Manifests) addInferenceService(obj *object, resolve func(*Model, *object, componentSpec) error) error {
+	var spec map[string]json.RawMessage
 	if err := json.Unmarshal(obj.Spec, &spec); err != nil {
 		return obj.fieldError("spec", err)
 	}
 
 	var errs []error
 	hasLogger := false
-	for _, component := range components {
-		logger := spec[component].Logger
-		if logger == nil {
+	for _, name := range components {
+		var component componentSpec
+		if value, exists := spec[name]; exists {
+			if err := json.Unmarshal(value, &component); err != nil {
+				return obj.fieldError("spec."+name, err)
+			}
+		}
+		if component.Logger == nil {
 			continue
 		}
 		hasLogger = true
 
-		model := newComponentModel(obj, component)
-		errs = append(errs, model.resolveLogger(obj, *logger))
+		model := newComponentModel(obj, name)
+		errs = append(errs, resolve(&model, obj, component))
 		m.Models = append(m.Models, model)
 	}
 	if !hasLogger {
@@ -125,9 +136,9 @@ func newComponentModel(inferenceService *object, component string) Model {
 
 // resolveLogger sets Logger, Settings and Warnings. The error lists the problems for which admission would reject the
 // logger.
-func (m *Model) resolveLogger(inferenceService *object, logger json.RawMessage) error {
+func (m *Model) resolveLogger(inferenceService *object, component componentSpec) error {
 	path := "spec." + m.Component + ".logger"
-	err := inferenceService.decodeStrict(path, logger, &m.Logger, "sink", "delivery", "spool", "resources")
+	err := inferenceService.decodeStrict(path, *component.Logger, &m.Logger, "sink", "delivery", "spool", "resources")
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package manifest_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -223,5 +224,34 @@ func TestReadAcceptsFieldsThatOnlyAClusterUses(t *testing.T) {
 	}
 	if want := []string{"Service s"}; !slices.Equal(manifests.Ignored, want) {
 		t.Errorf("got the ignored objects %q, want %q", manifests.Ignored, want)
+	}
+}
+
+func TestReadKServeInferenceService(t *testing.T) {
+	const service = `
+apiVersion: serving.kserve.io/v1beta1
+kind: InferenceService
+metadata: {name: iris, annotations: {team: risk, stage: test}}
+spec:
+  canary: []
+  predictor:
+    annotations: {stage: live}
+    logger: {url: "URL", metadataAnnotations: [team, stage]}
+`
+	for logURL, want := range map[string]string{
+		"":            "sidenote map[] 1 warnings",
+		"http://sink": "kserve map[] 1 warnings",
+		"http://sink#sidenote={headers: {userid: X-User}}": "sidenote map[userid:X-User] 0 warnings",
+	} {
+		manifests, err := manifest.Read([]string{writeManifest(t, strings.Replace(service, "URL", logURL, 1))})
+		if err != nil || len(manifests.Models) != 1 {
+			t.Fatalf("%q: got %+v and the error %v, want one model", logURL, manifests, err)
+		}
+		m := manifests.Models[0]
+		got := fmt.Sprintf("%s %v %s %v %d warnings",
+			m.Service, m.Settings.Metadata, m.Settings.Profile, m.Settings.Headers, len(m.Warnings))
+		if want = "iris-predictor map[stage:live team:risk] " + want; got != want {
+			t.Errorf("%q: got %q, want %q", logURL, got, want)
+		}
 	}
 }
