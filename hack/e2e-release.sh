@@ -26,6 +26,8 @@ prepare_cluster --kserve
 if ! uses_external_cluster; then
   use_base_image_for_both_architectures
 fi
+KSERVE_IMAGE=$(KO_DEFAULTPLATFORMS=linux/amd64,linux/arm64 build_kserve_base)
+export KSERVE_IMAGE
 
 make manifests VERSION=v0.1.1
 rm -rf "$upgrade_dir"

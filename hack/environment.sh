@@ -78,6 +78,19 @@ prepare_cluster() {
   eval "$exports"
 }
 
+kserve_version() {
+  go -C third_party/kserve list -m -f '{{.Version}}' github.com/kserve/kserve
+}
+
+# build_kserve_base pushes an image of KServe's own agent from the pinned module, and prints its reference.
+# Tests use it in place of the published image.
+build_kserve_base() {
+  local version
+  version=$(kserve_version)
+  (cd third_party/kserve && KO_DOCKER_REPO=$KO_DOCKER_REPO/kserve \
+    run_quietly ko build --sbom=none --base-import-paths --tags="$version" github.com/kserve/kserve/cmd/agent)
+}
+
 # install_sidenote installs Sidenote from this checkout and waits until it is ready.
 install_sidenote() {
   log_step 'Installing Sidenote (the first image build takes a minute or two)'

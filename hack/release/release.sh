@@ -97,6 +97,12 @@ log_step "Building the images for $KO_DEFAULTPLATFORMS, the manifests and the ch
 rm -rf dist
 add_licenses_to_images
 ./hack/release/manifests.sh dist
+if [[ $KO_DOCKER_REPO =~ ^(kind|ko)\.local ]]; then
+  echo "Skipping the image agent-kserve, which needs a registry in KO_DOCKER_REPO"
+else
+  echo 'Building the image agent-kserve'
+  ./hack/release/kserve-image.sh >>dist/images.txt
+fi
 package_charts
 
 if [[ ${1:-} != manifests ]]; then

@@ -155,7 +155,7 @@ func TestKServeAgentImage(t *testing.T) {
 	}
 
 	// A pod keeps the image that it was created with, until the remedy that sidenote check names.
-	const kserveImage = "kserve/agent:v0.17.0"
+	kserveImage, sidenoteImage := kserveImages(t)
 	ns.overrideKServeAgentImage(kserveImage)
 	standardModel := deploy("standard-mode", "Standard")
 	ns.waitFor("a pod with KServe's agent", func() error {
@@ -166,7 +166,7 @@ func TestKServeAgentImage(t *testing.T) {
 		return nil
 	})
 	ns.waitForReport(cause{step: "agent", message: []string{"injects its own agent"}}.verify)
-	ns.overrideKServeAgentImage(ns.agentConfigMapValue("image"))
+	ns.overrideKServeAgentImage(sidenoteImage)
 	ns.waitForReport(cause{
 		step: "agent", message: []string{"still runs"}, remedy: []string{"spec.predictor.annotations"},
 	}.verify)

@@ -40,7 +40,7 @@ func TestRelease(t *testing.T) {
 	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.0", "webhook v0.1.0")
 	shell.expect("kubectl logs --tail=-1 -c agent -l component=predictor -n "+withManifests.name, `"version":"v0.1.0"`)
 	agentVersion := "kubectl exec deployment/iris-predictor-00001-deployment -c agent -n " + withManifests.name +
-		" -- /ko-app/agent --version"
+		" -- /sidenote/agent --version"
 	shell.expect(agentVersion, "v0.1.0")
 
 	const listRevisions = "kubectl get revisions --all-namespaces --output=name"
@@ -100,6 +100,10 @@ func checkReleaseFiles(shell *pageShell) {
 	for image := range strings.FieldsSeq(shell.mustRun("cat images.txt")) {
 		for _, platform := range []string{"linux/amd64", "linux/arm64"} {
 			arguments := " --platform " + platform + " " + image
+			if strings.Contains(image, "/agent-kserve:v0.1.0-kserve-v") {
+				shell.expect("crane export"+arguments+" | tar -t", "ko-app/agent", "sidenote/agent", "sidenote/LICENSES.txt")
+				continue
+			}
 			shell.expect("cosign download sbom"+arguments+" | jq .spdxVersion", "SPDX")
 			shell.expect("crane export"+arguments+" | tar -t", "var/run/ko/LICENSES.txt")
 		}
