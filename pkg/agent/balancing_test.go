@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
@@ -170,7 +171,8 @@ func TestEachHTTP2ClientHasItsOwnConnection(t *testing.T) {
 	model.Start()
 	defer model.Close()
 	h := newDirectHarness(t, "--target="+model.URL)
-	first, second := agenttest.HTTP2Client(t), agenttest.HTTP2Client(t)
+	service := fakeService{pods: []string{h.Address()}}
+	first, second := service.route(agenttest.HTTP2Client(t)), agenttest.HTTP2Client(t)
 
 	peer := mustPost(t, first, h.URL)
 	if mustPost(t, second, h.URL) == peer {
@@ -191,9 +193,55 @@ func TestEachHTTP2ClientHasItsOwnConnection(t *testing.T) {
 		t.Error("the client has lost its connection to the model")
 	}
 
+	model.CloseClientConnections()
+	agenttest.Eventually(t, "the client is told to reconnect", func() bool {
+		postForStatus(first, h.URL, strings.NewReader(""))
+		return service.conns.Load() > 1
+	})
+
 	agenttest.Eventually(t, "the connections end with their clients", func() bool {
 		first.CloseIdleConnections()
 		second.CloseIdleConnections()
 		return openConns.Load() == 0
 	})
+}
+
+func TestUnprocessedHTTP2RequestTakesAnotherConnection(t *testing.T) {
+	for name, decline := range map[string]func(*http2.Framer) error{
+		"GOAWAY":         func(f *http2.Framer) error { return f.WriteGoAway(0, http2.ErrCodeNo, nil) },
+		"REFUSED_STREAM": func(f *http2.Framer) error { return f.WriteRSTStream(1, http2.ErrCodeRefusedStream) },
+		"INTERNAL_ERROR": func(f *http2.Framer) error { return f.WriteRSTStream(1, http2.ErrCodeInternal) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			var requests atomic.Int64
+			// An HTTP/1 server passes the first line of HTTP/2's preface to its handler.
+			model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				conn, rest, _ := http.NewResponseController(w).Hijack()
+				defer conn.Close()
+				_, _ = rest.Discard(len("SM\r\n\r\n"))
+				framer := http2.NewFramer(conn, rest)
+				_ = framer.WriteSettings()
+				for frame, err := framer.ReadFrame(); err == nil; frame, err = framer.ReadFrame() {
+					switch {
+					case frame.Header().Type != http2.FrameHeaders:
+					case requests.Add(1) == 1:
+						_ = decline(framer)
+					default:
+						const status200 = 0x88
+						_ = framer.WriteHeaders(http2.HeadersFrameParam{
+							StreamID: 1, BlockFragment: []byte{status200}, EndHeaders: true, EndStream: true,
+						})
+						_ = framer.WriteGoAway(1, http2.ErrCodeNo, nil)
+					}
+				}
+			}))
+			defer model.Close()
+			h := newDirectHarness(t, "--target="+model.URL)
+
+			status := postForStatus(agenttest.HTTP2Client(t), h.URL, strings.NewReader(""))
+			if mayBeProcessed := name == "INTERNAL_ERROR"; (status == http.StatusOK) == mayBeProcessed {
+				t.Errorf("got status %d after %d requests to the model", status, requests.Load())
+			}
+		})
+	}
 }

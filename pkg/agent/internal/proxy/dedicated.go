@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,29 +24,36 @@ const (
 	dedicatedCloseDelay = 2 * time.Second
 )
 
-// errNotSent means that no byte of a request was sent or read, so another connection can take the request.
-var errNotSent = errors.New("the dedicated connection cannot take the request")
+// errNotTaken means that a request is unprocessed and its body unread, so another connection can take the request.
+var errNotTaken = errors.New("the dedicated connection cannot take the request")
 
 // dedicatedConnKey is the context key of a request's *dedicatedConn.
 type dedicatedConnKey struct{}
 
+// dedicatedPool is what the dedicated connections to one model server share.
+type dedicatedPool struct {
+	dialer *http.Transport
+	// slots is the semaphore for the open connections.
+	slots chan struct{}
+	// maxStreams is the model server's limit of concurrent requests on a connection, or 0 before the first response.
+	maxStreams atomic.Int64
+}
+
 // dedicatedConn is the HTTP/2 connection to the model server that belongs to one client connection. A server whose
 // workers share a port balances connections, so clients on a shared connection would all reach one worker.
 type dedicatedConn struct {
-	dialer *http.Transport
-	// slots is the semaphore for all open dedicated connections.
-	slots chan struct{}
+	*dedicatedPool
 
 	// mu guards the fields below.
 	mu sync.Mutex
-	// conn is opened for the first request, and is never replaced.
+	// conn is opened for the first request.
 	conn *http.ClientConn
-	// maxStreams is the model server's limit of concurrent requests, as last observed.
-	maxStreams int
-	isClosed   bool
+	// hasEnded is true once the model server has closed a connection of this client.
+	hasEnded bool
+	isClosed bool
 }
 
-// RoundTrip returns errNotSent if the connection is full, is going away, or has found no slot.
+// RoundTrip returns errNotTaken if the connection is full, is going away, or has found no slot.
 func (c *dedicatedConn) RoundTrip(r *http.Request) (*http.Response, error) {
 	conn, err := c.reserve(r)
 	if err != nil {
@@ -56,14 +64,24 @@ func (c *dedicatedConn) RoundTrip(r *http.Request) (*http.Response, error) {
 	var isSent atomic.Bool
 	trace := &httptrace.ClientTrace{WroteHeaderField: func(string, []string) { isSent.Store(true) }}
 	attempt := r.WithContext(httptrace.WithClientTrace(r.Context(), trace))
-	if r.Body != nil && r.Body != http.NoBody {
+	hasBody := r.Body != nil && r.Body != http.NoBody
+	if hasBody {
 		attempt.Body = attemptBody{ReadCloser: r.Body, isSent: &isSent}
 	}
 	response, err := conn.RoundTrip(attempt)
-	if err != nil && !isSent.Load() && r.Context().Err() == nil {
-		return nil, errNotSent
+	if err == nil || r.Context().Err() != nil {
+		return response, err
 	}
-	return response, err
+	if !isSent.Load() || !hasBody && isUnprocessed(err) {
+		return nil, errNotTaken
+	}
+	return nil, err
+}
+
+// isUnprocessed reports whether the server guarantees that it has ignored a request (RFC 9113, section 8.7). net/http
+// exports neither error.
+func isUnprocessed(err error) bool {
+	return strings.Contains(err.Error(), "REFUSED_STREAM") || strings.Contains(err.Error(), "graceful shutdown GOAWAY")
 }
 
 // reserve opens the connection if necessary, and reserves a stream on it.
@@ -71,7 +89,16 @@ func (c *dedicatedConn) reserve(r *http.Request) (*http.ClientConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.conn == nil && !c.isClosed && tryAcquire(c.slots) {
+	if c.isClosed {
+		return nil, errNotTaken
+	}
+	if c.conn != nil && c.conn.Err() != nil {
+		c.conn.Close()
+		c.conn = nil
+		c.hasEnded = true
+		<-c.slots
+	}
+	if c.conn == nil && tryAcquire(c.slots) {
 		conn, err := c.dialer.NewClientConn(r.Context(), r.URL.Scheme, dialAddress(r.URL))
 		if err != nil {
 			<-c.slots
@@ -79,8 +106,15 @@ func (c *dedicatedConn) reserve(r *http.Request) (*http.ClientConn, error) {
 		}
 		c.conn = conn
 	}
-	if c.conn == nil || c.conn.Reserve() != nil {
-		return nil, errNotSent
+	if c.conn == nil {
+		return nil, errNotTaken
+	}
+
+	// A new connection assumes a limit of 100 until the server's settings arrive.
+	maxStreams := int(c.maxStreams.Load())
+	isFull := maxStreams > 0 && c.conn.InFlight() >= maxStreams
+	if isFull || c.conn.Reserve() != nil {
+		return nil, errNotTaken
 	}
 	return c.conn, nil
 }
@@ -90,14 +124,14 @@ func (c *dedicatedConn) reserve(r *http.Request) (*http.ClientConn, error) {
 func (c *dedicatedConn) isGoingAway() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.conn == nil {
-		return false
+	if c.conn == nil || c.hasEnded {
+		return c.hasEnded
 	}
 
 	// Streams may end between these calls. In this order, that cannot make a full connection look like a GOAWAY.
-	isBelowLimit := c.conn.InFlight() < max(c.maxStreams, 1)
+	isBelowLimit := c.conn.InFlight() < max(int(c.maxStreams.Load()), 1)
 	if available := c.conn.Available(); available > 0 {
-		c.maxStreams = available + c.conn.InFlight()
+		c.maxStreams.Store(int64(available + c.conn.InFlight()))
 		return false
 	}
 	return isBelowLimit || c.conn.Err() != nil

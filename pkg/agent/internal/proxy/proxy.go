@@ -153,7 +153,7 @@ func New(config Config, logger *zap.Logger) *Proxy {
 
 // withDedicatedConn is the server's ConnContext hook. trackConn closes the dedicated connection.
 func (p *Proxy) withDedicatedConn(ctx context.Context, client net.Conn) context.Context {
-	dedicated := &dedicatedConn{dialer: p.upstream.dedicatedDialer, slots: p.upstream.dedicatedSlots}
+	dedicated := &dedicatedConn{dedicatedPool: &p.upstream.dedicated}
 	p.dedicatedConns.Store(client, dedicated)
 	return context.WithValue(ctx, dedicatedConnKey{}, dedicated)
 }

@@ -38,10 +38,8 @@ const (
 type upstreamTransport struct {
 	http1 *connPool
 	// http2 sends HTTP/2 requests. The standard pool is safe here, because GOAWAY says which requests were processed.
-	http2 *http.Transport
-	// dedicatedDialer and dedicatedSlots are shared by each dedicatedConn.
-	dedicatedDialer *http.Transport
-	dedicatedSlots  chan struct{}
+	http2     *http.Transport
+	dedicated dedicatedPool
 	// lacksHTTP2 is true once a model server with TLS has chosen HTTP/1.
 	lacksHTTP2 atomic.Bool
 	logger     *zap.Logger
@@ -70,9 +68,10 @@ func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport 
 		http1:  &connPool{dialer: http1},
 		http2:  http2,
 		logger: logger,
-
-		dedicatedDialer: dedicatedDialer,
-		dedicatedSlots:  make(chan struct{}, config.MaxRequests/requestSlotsPerDedicatedConn),
+		dedicated: dedicatedPool{
+			dialer: dedicatedDialer,
+			slots:  make(chan struct{}, config.MaxRequests/requestSlotsPerDedicatedConn),
+		},
 	}
 }
 
@@ -107,9 +106,9 @@ func (t *upstreamTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		t.logger.Warn("failed to connect to the model server", zap.Error(err))
 		response, err = newBadGatewayResponse(r, err.Error()), nil
 	}
-	if err == nil && r.ProtoMajor == 2 {
+	if err == nil && r.ProtoMajor == 2 && response.ProtoMajor != 1 {
 		dedicated, hasDedicated := r.Context().Value(dedicatedConnKey{}).(*dedicatedConn)
-		response.Close = hasDedicated && !t.lacksHTTP2.Load() && dedicated.isGoingAway()
+		response.Close = hasDedicated && dedicated.isGoingAway()
 	}
 	return response, err
 }
@@ -132,7 +131,7 @@ func (t *upstreamTransport) sendHTTP2(r *http.Request) (*http.Response, error) {
 		return t.http2.RoundTrip(r)
 	}
 	response, err := dedicated.RoundTrip(r)
-	if errors.Is(err, errNotSent) {
+	if errors.Is(err, errNotTaken) {
 		return t.http2.RoundTrip(r)
 	}
 	if err != nil && r.Body != nil {
