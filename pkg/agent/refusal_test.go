@@ -101,6 +101,24 @@ func TestSpoolOutlastsTotalRefusal(t *testing.T) {
 	}
 }
 
+func TestFullSpoolGivesWayOnlyToOtherEvents(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, agenttest.WithArgs("--spool-bytes=8388608", "--spool-dir="+t.TempDir()),
+		agenttest.WithSinkResponder(agenttest.RespondWithStatuses(http.StatusForbidden)))
+	for i := range 150 {
+		h.Post(predictPath, jsonString(60_000))
+		agenttest.Eventually(t, "both events are refused", func() bool { return h.Sink.AttemptCount() >= 2*(i+1) })
+	}
+	agenttest.Eventually(t, "the spool is used", func() bool { return h.Status().Events.Spooled > 0 })
+	if lost := h.Status().Events.Lost; len(lost) > 0 {
+		t.Errorf("got losses %v, although the memory has room", lost)
+	}
+
+	h.Sink.SetResponder(agenttest.RespondWithStatuses(http.StatusUnauthorized))
+	h.Post(predictPath, jsonString(60_000))
+	agenttest.Eventually(t, "refused events have made room", func() bool { return h.Status().Events.Lost["rejected"] > 0 })
+}
+
 // spoolRefusedExchanges fills a spool with more refused events than the memory holds.
 func spoolRefusedExchanges(t *testing.T, count uint64) *agenttest.Harness {
 	t.Helper()

@@ -14,9 +14,13 @@ import (
 const (
 	// policySpreadDelay is how long the replicas of a sink may disagree about a changed policy.
 	policySpreadDelay = 10 * time.Second
-	// fullBacklog is the share of the memory or the spool above which refused events are dropped. Above the same
-	// share, the Recorder would shed new exchanges.
-	fullBacklog = 0.8
+	// maxWrongPolicy is how long a shutdown hopes for the end of a total refusal: a minute, a probe, and the spread.
+	maxWrongPolicy = 90 * time.Second
+
+	// fullBacklog is the share of the memory or the spool above which the Recorder would shed new exchanges. Refused
+	// events give way there, but may fill the memory up to maxRefusedBacklog while the sink refuses everything.
+	fullBacklog       = 0.8
+	maxRefusedBacklog = 0.95
 )
 
 // refusals holds the events that the sink has refused with 403, until another attempt is worthwhile.
@@ -40,8 +44,10 @@ type refusals struct {
 
 	// since is the time of the first refusal after which the sink has accepted nothing, or zero.
 	since time.Time
-	// isSelective is true if the sink has accepted an event after refusing another, and no refused event since.
-	isSelective bool
+	// isSelective is true if the sink has accepted an event after refusing another, until it accepts a refused event
+	// or has refused none for maxWrongPolicy.
+	isSelective   bool
+	lastRefusalAt time.Time
 
 	nextProbeAt time.Time
 	probeCount  int
@@ -55,6 +61,7 @@ type acceptance struct {
 
 // recordRefusal records a 403 for e, and reports whether that 403 is final.
 func (r *refusals) recordRefusal(now time.Time, e *entry) (isFinal bool) {
+	r.lastRefusalAt = now
 	if e.isLastAttempt {
 		r.isSelective = true
 		return true
@@ -76,7 +83,7 @@ func (r *refusals) recordAcceptance(now time.Time, e *entry) {
 		r.since = time.Time{}
 		r.isSelective = true
 	}
-	if e.wasRefused() {
+	if e.wasRefused() || now.Sub(r.lastRefusalAt) > maxWrongPolicy {
 		r.isSelective = false
 	}
 
@@ -101,7 +108,7 @@ func (r *refusals) takeDue(now time.Time) []*entry {
 	}
 
 	var due []*entry
-	for len(r.entries) > 0 && r.isSettled(r.entries[0].refusedAt) {
+	for len(r.entries) > 0 && r.entries[0].refusedAt.Before(r.settledBefore) {
 		e := popFront(&r.entries)
 		e.isLastAttempt = true
 		due = append(due, e)
@@ -118,8 +125,12 @@ func (r *refusals) takeDue(now time.Time) []*entry {
 	return due
 }
 
-func (r *refusals) isSettled(refusedAt time.Time) bool {
-	return refusedAt.Before(r.settledBefore)
+// duration returns for how long the sink has refused everything, or 0.
+func (r *refusals) duration(now time.Time) time.Duration {
+	if r.since.IsZero() {
+		return 0
+	}
+	return now.Sub(r.since)
 }
 
 func later(a, b time.Time) time.Time {

@@ -90,9 +90,11 @@ func (s *spooler) acknowledge() {
 	s.sender.withLock(func(time.Time) { s.sender.scheduler.updateSpoolStats(s.spool.Stats()) })
 }
 
-// evictRefused loses the oldest segments of refused events, until the spool is no longer full.
+// evictRefused loses the oldest segments of refused events, if other events need room in a full spool.
 func (s *spooler) evictRefused() {
-	for float64(s.spool.Stats().Bytes) > fullBacklog*float64(s.maxBytes) {
+	var needsSpool bool
+	s.sender.withLock(func(now time.Time) { needsSpool = s.sender.scheduler.needsSpool(now) })
+	for needsSpool && float64(s.spool.Stats().Bytes) > fullBacklog*float64(s.maxBytes) {
 		segment, _ := s.spool.NextRefused()
 		if segment == nil {
 			return
@@ -187,7 +189,7 @@ func (s *spooler) shouldRestore(segment *spool.Segment) bool {
 	s.sender.mu.Lock()
 	defer s.sender.mu.Unlock()
 	if segment.IsRefused() {
-		return s.sender.scheduler.shouldRestoreRefused(segment.RefusedAt(), maxBytes)
+		return s.sender.scheduler.shouldRestoreRefused(maxBytes)
 	}
 	return s.sender.scheduler.shouldRestore(maxBytes)
 }

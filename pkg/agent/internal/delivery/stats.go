@@ -76,7 +76,8 @@ type Stats struct {
 	Pending uint64 `json:"pending"`
 	// PendingReports is the number of report events included in Pending.
 	PendingReports uint64 `json:"-"`
-	// PendingExcluded is the number of other pending events that have got a 403 from a sink that accepts other events.
+	// PendingExcluded is the number of other pending events that have got a 403 from a sink that accepts other events,
+	// or that has refused everything for 90 s.
 	PendingExcluded uint64 `json:"-"`
 	// Spooled is the number of pending events that are on disk, and would survive a restart.
 	Spooled uint64 `json:"spooled"`
