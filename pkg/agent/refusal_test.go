@@ -74,10 +74,10 @@ func TestRefusedEventsDoNotHoldAShutdown(t *testing.T) {
 	})
 }
 
-// After a restart, the spool no longer knows which events were refused.
+// After an outage, the only admitted event lies behind more refused ones than the memory holds.
 func TestRefusedEventsDoNotBlockTheSpool(t *testing.T) {
 	t.Parallel()
-	h := spoolRefusedExchanges(t, 40)
+	h := spoolExchanges(t, 40, http.StatusNotFound)
 	h.Kill()
 	h.Sink.SetResponder(func(attempt agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
 		if strings.TrimLeft(attempt.Event.Attribute("agentsequence"), "0") != "1" {
@@ -93,7 +93,7 @@ func TestSpoolOutlastsTotalRefusal(t *testing.T) {
 		t.Skip("slow: waits for a policy to spread")
 	}
 	t.Parallel()
-	h := spoolRefusedExchanges(t, 40)
+	h := spoolExchanges(t, 40, http.StatusForbidden)
 	h.Sink.SetResponder(agenttest.Accept)
 	h.Sink.WaitForEvents(80)
 	if lost := h.WaitIdle().Events.Lost; len(lost) > 0 {
@@ -114,16 +114,19 @@ func TestFullSpoolGivesWayOnlyToOtherEvents(t *testing.T) {
 		t.Errorf("got losses %v, although the memory has room", lost)
 	}
 
+	h.Kill()
 	h.Sink.SetResponder(agenttest.RespondWithStatuses(http.StatusUnauthorized))
-	h.Post(predictPath, jsonString(60_000))
+	h.Restart()
+	agenttest.Eventually(t, "the spool is open", func() bool { return h.Status().Events.Recovered > 0 })
+	h.Post(predictPath, jsonString(200_000))
 	agenttest.Eventually(t, "refused events have made room", func() bool { return h.Status().Events.Lost["rejected"] > 0 })
 }
 
-// spoolRefusedExchanges fills a spool with more refused events than the memory holds.
-func spoolRefusedExchanges(t *testing.T, count uint64) *agenttest.Harness {
+// spoolExchanges fills a spool with more events than the memory holds, while the sink answers with status.
+func spoolExchanges(t *testing.T, count uint64, status int) *agenttest.Harness {
 	t.Helper()
 	h := newHarness(t, agenttest.WithArgs("--buffer-bytes=2097152", "--spool-dir="+t.TempDir()),
-		agenttest.WithSinkResponder(agenttest.RespondWithStatuses(http.StatusForbidden)))
+		agenttest.WithSinkResponder(agenttest.RespondWithStatuses(status)))
 	for range count {
 		h.Post(predictPath, jsonString(60_000))
 		agenttest.Eventually(t, "the spool has caught up", func() bool { return h.Status().MemoryUsed <= 1<<20 })

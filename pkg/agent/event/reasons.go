@@ -35,7 +35,7 @@ const (
 	LostShed     = "shed"     // The backlog was nearly full, so the whole exchange was shed. Another one has its weight.
 	LostMemory   = "memory"   // There was no memory for the event without its body, or with it in the kserve profile.
 	LostSpool    = "spool"    // A segment of the spool was corrupt or too large to load.
-	LostRejected = "rejected" // The sink responded with a permanent failure.
+	LostRejected = "rejected" // The sink responded with a permanent failure, or with 403 and the buffer was full.
 	LostRetries  = "retries"  // Retries were exhausted, and no dead letter sink accepted the event.
 	LostSize     = "size"     // The event was too large for the sink, and the kserve profile cannot omit its body.
 	LostShutdown = "shutdown" // The agent shut down before the event was delivered.

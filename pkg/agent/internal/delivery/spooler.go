@@ -90,34 +90,32 @@ func (s *spooler) acknowledge() {
 	s.sender.withLock(func(time.Time) { s.sender.scheduler.updateSpoolStats(s.spool.Stats()) })
 }
 
-// evictRefused loses the oldest segments of refused events, if other events need room in a full spool.
-func (s *spooler) evictRefused() {
-	var needsSpool bool
-	s.sender.withLock(func(now time.Time) { needsSpool = s.sender.scheduler.needsSpool(now) })
-	for needsSpool && float64(s.spool.Stats().Bytes) > fullBacklog*float64(s.maxBytes) {
-		segment, _ := s.spool.NextRefused()
-		if segment == nil {
-			return
-		}
-		count := s.spool.Discard(segment)
-		s.sender.withLock(func(time.Time) {
-			s.sender.scheduler.stats.Lost[event.LostRejected] += count
-			s.sender.scheduler.updateSpoolStats(s.spool.Stats())
-		})
+// evictRefused loses the oldest segment of refused events, and reports whether there was one.
+func (s *spooler) evictRefused() bool {
+	segment, _ := s.spool.NextRefused()
+	if segment == nil {
+		return false
 	}
+	count := s.spool.Discard(segment)
+	s.sender.withLock(func(time.Time) {
+		s.sender.scheduler.stats.Lost[event.LostRejected] += count
+		s.sender.scheduler.updateSpoolStats(s.spool.Stats())
+	})
+	return true
 }
 
 // spillSegment writes one batch of events to the spool, and reports whether to continue with another.
 func (s *spooler) spillSegment() bool {
 	limiter := s.sender.limiter
-	s.evictRefused()
 	var batch []*entry
+	var needsRoom bool
 	s.sender.withLock(func(now time.Time) {
 		isMemoryLow := limiter.Used() > limiter.Limit()/lowMemoryDivisor
 		batch = s.sender.scheduler.startSpill(now, isMemoryLow, limiter.Limit()/segmentSizeDivisor, s.spool.FreeBytes())
+		needsRoom = s.sender.scheduler.needsSpool(now)
 	})
 	if len(batch) == 0 {
-		return false
+		return needsRoom && s.evictRefused()
 	}
 
 	records := make([]spool.Record, 0, len(batch))

@@ -12,6 +12,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -22,6 +23,9 @@ const blockBytes = 4 << 10
 
 var errChecksumMismatch = errors.New("corrupt segment: checksum mismatch")
 
+// refusedSuffix ends the file name of a segment of refused events, so that they still give way after a restart.
+const refusedSuffix = ".refused.events"
+
 // Segment is a handle to one file of a Spool.
 type Segment struct {
 	id         uint64
@@ -31,27 +35,32 @@ type Segment struct {
 	// checksum is the CRC-32 (IEEE) of the whole file.
 	checksum uint32
 	// size is the length of the file in bytes.
-	size int64
-	// refusedAt is not stored in the file.
+	size      int64
+	isRefused bool
 	refusedAt time.Time
 
 	wasRead      bool
 	unackedCount uint64
 }
 
-// RefusedAt returns the latest Record.RefusedAt of the segment. It is zero if an earlier process wrote the file.
+// RefusedAt returns the latest Record.RefusedAt of the segment. If an earlier process wrote a refused segment, it is the
+// time of the file.
 func (s *Segment) RefusedAt() time.Time { return s.refusedAt }
 
 // IsRefused reports whether the sink has refused the segment's events.
-func (s *Segment) IsRefused() bool { return !s.refusedAt.IsZero() }
+func (s *Segment) IsRefused() bool { return s.isRefused }
 
 func (s *Segment) fileName() string {
-	return fmt.Sprintf("%016x-%d-%08x.events", s.id, s.eventCount, s.checksum)
+	suffix := ".events"
+	if s.isRefused {
+		suffix = refusedSuffix
+	}
+	return fmt.Sprintf("%016x-%d-%08x%s", s.id, s.eventCount, s.checksum, suffix)
 }
 
 // parseSegmentFileName is the inverse of fileName. It returns false for any other name.
 func parseSegmentFileName(name string) (*Segment, bool) {
-	segment := new(Segment)
+	segment := &Segment{isRefused: strings.HasSuffix(name, refusedSuffix)}
 	_, err := fmt.Sscanf(name, "%x-%d-%x", &segment.id, &segment.eventCount, &segment.checksum)
 	return segment, err == nil && segment.fileName() == name
 }

@@ -83,6 +83,9 @@ func Open(directory string, maxBytes int64) (*Spool, error) {
 			continue
 		}
 		segment.size = info.Size()
+		if segment.isRefused {
+			segment.refusedAt = info.ModTime()
+		}
 		s.add(segment)
 	}
 	s.stats.Recovered = s.stats.Unread
@@ -105,13 +108,14 @@ func (s *Spool) Write(records []Record) error {
 		return fmt.Errorf("write spool segment of %d bytes: the spool is full: raise its size limit", segment.size)
 	}
 
-	if err := os.Rename(tempPath, s.path(segment)); err != nil {
-		return fmt.Errorf("commit spool segment: %w", err)
-	}
 	for _, record := range records {
 		if record.RefusedAt.After(segment.refusedAt) {
 			segment.refusedAt = record.RefusedAt
 		}
+	}
+	segment.isRefused = !segment.refusedAt.IsZero()
+	if err := os.Rename(tempPath, s.path(segment)); err != nil {
+		return fmt.Errorf("commit spool segment: %w", err)
 	}
 	s.add(segment)
 	return nil
