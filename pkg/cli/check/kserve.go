@@ -118,6 +118,8 @@ type kserveModel struct {
 	// running is the pod whose arguments were parsed into config, or the template if no pod runs the agent.
 	running *corev1.PodTemplateSpec
 	argErrs []error
+	// logURL is the logger's URL in those arguments, with its fragment.
+	logURL string
 	// asksForSidenote is true if the logger's URL has #sidenote in any pod, or without pods in the template.
 	asksForSidenote bool
 }
@@ -138,7 +140,7 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 		// If a LoggerBinding selects the model while KServe still injects its own agent, the user is migrating to
 		// Sidenote. Keep the model as it was found, because the binding's status explains that state.
 		logURL := cmp.Or(service.Spec.Template.Annotations[kserveURLKey], config.defaultURL)
-		isUnasked := logURL != "" && !loggerspec.AsksForSidenote([]string{"--log-url=" + logURL})
+		isUnasked := logURL != "" && !loggerspec.AsksForSidenote(logURL)
 		isMigrating := models[known].controller != "" && !s.hasOptedOut() && (isKServeImage(config.image) || isUnasked)
 		if !isMigrating {
 			models[known] = newKnativeModeModel(s, config, service)
@@ -225,7 +227,8 @@ func (m *kserveModel) resolve(s *Snapshot) {
 		args = findContainer(&pod.Spec, kserveAgentContainer).Args
 	}
 	m.config, _, m.argErrs = loggerspec.ParseArgumentsWithRelay(args)
-	m.asksForSidenote = loggerspec.AsksForSidenote(args) || slices.ContainsFunc(m.pods, asksForSidenote)
+	m.logURL = loggerspec.LogURL(args)
+	m.asksForSidenote = loggerspec.AsksForSidenote(m.logURL) || slices.ContainsFunc(m.pods, asksForSidenote)
 	m.addAgents()
 	m.Agents = slices.DeleteFunc(m.Agents, func(agent *Agent) bool { return isKServeImage(agentImage(agent.Pod)) })
 
@@ -248,7 +251,7 @@ func (m *kserveModel) urlSource() string {
 
 func asksForSidenote(pod *corev1.Pod) bool {
 	agent := findContainer(&pod.Spec, kserveAgentContainer)
-	return agent != nil && loggerspec.AsksForSidenote(agent.Args)
+	return agent != nil && loggerspec.AsksForSidenote(loggerspec.LogURL(agent.Args))
 }
 
 // isLeftToKServe reports whether the model is meant for KServe's own agent. An image without that agent logs unasked,
@@ -316,12 +319,11 @@ func (m *kserveModel) checkLogger(s *Snapshot, _ *Model) []Result {
 	setURL := fmt.Sprintf("Set %s.url to the URL of a Broker or a table server.", field)
 
 	if !hasOwnURL && m.kserve.err == nil {
-		next, _ := loggerspec.ParseArguments(m.predictArguments(s))
 		usesDefault := m.running != m.template && m.template.Annotations[kserveURLKey] == ""
-		hasChanged := next.Settings.Sink.URL != sinkURL || next.Settings.Profile != m.config.Settings.Profile
-		if usesDefault && hasChanged {
+		if usesDefault && m.logURL != m.kserve.defaultURL {
 			return []Result{
-				warningf("the pod is older than the defaultUrl in %s, and has another sink or format", kserveConfigName).
+				warningf("the pod is older than the defaultUrl in %s, and has another sink or settings",
+					kserveConfigName).
 					withRemedy("%s", m.restartRemedy(s)),
 			}
 		}
@@ -348,6 +350,9 @@ func (m *kserveModel) checkLogger(s *Snapshot, _ *Model) []Result {
 // checkAgent decides whether every request passes Sidenote's agent, now and after the next restart.
 func (m *kserveModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	if m.isLeftToKServe() {
+		if services := m.checkServices(s, m.running); m.deployment != nil && hasFailure(services) {
+			return services
+		}
 		return []Result{infof("KServe's own agent logs it, because %s lacks #sidenote", m.urlSource()).conclude()}
 	}
 	if results := firstFinding(s, m.checkImages, m.checkRoutes, m.checkUnasked); results != nil {
@@ -380,12 +385,12 @@ func (m *kserveModel) checkImages(s *Snapshot) []Result {
 		}
 	}
 
-	setImage := "Set image under the key agent to Sidenote's, then restart the models:\n" + m.editConfig()
+	setImage := "Set image under the key agent to agent-kserve, then restart the models:\n" + m.editConfig()
 	switch isConfigured := !isKServeImage(m.kserve.image); {
 	case !isConfigured && original == 0 && len(m.Agents) > 0:
 		return []Result{
 			warningf("%s has KServe's own agent again, which the next pod will get", kserveConfigName).
-				withRemedy("An upgrade of KServe can reset it. Set image under the key agent to Sidenote's:\n%s",
+				withRemedy("An upgrade of KServe can reset it. Set image under the key agent to agent-kserve:\n%s",
 					m.editConfig()),
 		}
 	case !isConfigured, original > 0 && m.kserve.err != nil:
@@ -466,7 +471,7 @@ func (m *kserveModel) checkRunning(s *Snapshot) []Result {
 	if agent.isReady() && errors.Is(agent.Err, syscall.ECONNREFUSED) {
 		return []Result{
 			failuref("the agent container is not Sidenote's: %s has no status port", agentImage(agent.Pod)).
-				withRemedy("Set image under the key agent to Sidenote's, then restart the models:\n%s", m.editConfig()),
+				withRemedy("Set image under the key agent to agent-kserve, then restart the models:\n%s", m.editConfig()),
 		}
 	}
 	return []Result{unread(agent.Err)}

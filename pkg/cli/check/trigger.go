@@ -344,7 +344,7 @@ func checkRequiredTriggers(s *Snapshot, logged [][]Result) []Result {
 func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) Result {
 	subject := s.qualify(match.Namespace, match.Name)
 	if match.class == classRabbitMQ && len(match.Spec.Filters) > 0 && !match.filtersMatchAll() {
-		return failIgnoredFilters(match.Trigger, subject).about(subject)
+		return failIgnoredFilters(match.Trigger, subject).about(subject).editing(&match.ObjectMeta)
 	}
 
 	ready := match.Status.Condition("Ready")
@@ -435,7 +435,7 @@ func failUnmatched(s *Snapshot, m *Model, matches []*triggerMatch, results []Res
 	if len(matches) == 0 && len(results) == 1 {
 		// The only Trigger belongs to another Broker.
 		return []Result{failuref("%s has no Trigger: %s", s.describe(sink), results[0].Message).
-			withRemedy("Recreate the Trigger in the namespace %s, with spec.broker: %s, or change the sink in %s.",
+			withRemedy("Create a Trigger in the namespace %s, with spec.broker: %s, or change the sink in %s.",
 				sink.namespace, sink.name, m.Logger).about(results[0].Subject)}
 	}
 

@@ -31,9 +31,14 @@ var fragmentFields = []string{
 	"payloadOptOutHeader", "profile", "sampling", "streams",
 }
 
-// AsksForSidenote reports whether the logger's URL in KServe's arguments has the fragment #sidenote.
-func AsksForSidenote(arguments []string) bool {
-	_, fragment, _ := strings.Cut(splitFlags(arguments)["log-url"], "#")
+// LogURL returns the logger's URL in KServe's arguments, or an empty string.
+func LogURL(arguments []string) string {
+	return splitFlags(arguments)["log-url"]
+}
+
+// AsksForSidenote reports whether the URL of KServe's logger has the fragment #sidenote.
+func AsksForSidenote(logURL string) bool {
+	_, fragment, _ := strings.Cut(logURL, "#")
 	return fragmentPrefix.MatchString(fragment)
 }
 

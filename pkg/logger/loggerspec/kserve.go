@@ -85,7 +85,7 @@ func ParseArguments(arguments []string) (config agentconfig.Config, problems []e
 // IsForKServeAgent reports whether arguments are KServe's, and do not ask for Sidenote.
 func IsForKServeAgent(arguments []string) bool {
 	_, isKServe := splitFlags(arguments)["component-port"]
-	return isKServe && !AsksForSidenote(arguments)
+	return isKServe && !AsksForSidenote(LogURL(arguments))
 }
 
 // ParseArgumentsWithRelay is ParseArguments for an image that also holds KServe's agent. If the model batches requests
@@ -258,8 +258,8 @@ func (p *kserveParser) parseMode() agentconfig.Mode {
 	}
 }
 
-// parseProfile defaults to KServe's format, because replacing the image affects every model in the cluster, and
-// their subscribers were written for KServe's logger.
+// parseProfile defaults to KServe's format, because the subscribers of a logger that does not ask for Sidenote were
+// written for KServe's logger.
 func (p *kserveParser) parseProfile(fragment string) agentconfig.Profile {
 	asked, _ := agentconfig.ParseSettings(fragmentSettings(fragment)) // applyFragment reports the errors.
 	switch {

@@ -48,7 +48,7 @@ func (m *Model) resolveKServeLogger(inferenceService *object, component componen
 		"--metadata-headers=" + strings.Join(logger.MetadataHeaders, ","),
 		"--metadata-annotations=" + strings.Join(annotations, ","),
 	}
-	if logger.URL == "" || !loggerspec.AsksForSidenote(arguments) {
+	if !loggerspec.AsksForSidenote(logger.URL) {
 		m.Warnings = append(m.Warnings, "on a cluster, KServe's own agent logs this model, "+
 			"unless its URL ends in #sidenote: see "+path+".url, or else KServe's defaultUrl")
 	}
