@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package docs
 
 import (
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -56,6 +57,27 @@ func TestEveryAlertHasRunbook(t *testing.T) {
 		}
 		if !strings.Contains(rules, runbookPage+"#"+anchor+"\n") {
 			t.Errorf("the alert %s has no runbook_url that ends in %s#%s", alert[1], runbookPage, anchor)
+		}
+	}
+}
+
+func TestPodMonitorSkipsKServesAgent(t *testing.T) {
+	manifest, err := os.ReadFile("../config/monitoring/podmonitors.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	firstRegex := regexp.MustCompile(`regex: (.*)`).FindSubmatch(manifest)[1]
+	keep := regexp.MustCompile("^(?:" + string(firstRegex) + ")$")
+	for sourceLabels, want := range map[string]bool{
+		"sidenote-agent;mirror/agent;;":                          true,
+		"agent;sidenote/agent-kserve;true;":                      true,
+		"agent;sidenote/agent-kserve;true;http://sink#sidenote":  true,
+		"agent;sidenote/agent-kserve;true;http://sidenote-table": false,
+		"agent;sidenote/agent-kserve;;":                          false,
+		"agent;kserve/agent;true;http://sink#sidenote":           false,
+	} {
+		if got := keep.MatchString(sourceLabels); got != want {
+			t.Errorf("%s: got %t, want %t", sourceLabels, got, want)
 		}
 	}
 }

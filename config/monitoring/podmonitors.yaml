@@ -18,10 +18,15 @@ spec:
   # be selected by name. Instead, keep the target of the sidecar container's serving port, and rewrite
   # its address to the metrics port.
   - relabelings:
-    # Also keep the "agent" container that KServe injects, if it runs Sidenote's image.
+    # Also keep the "agent" container that KServe injects, if it runs Sidenote's image and its
+    # logger's URL has #sidenote. A pod does not show KServe's defaultUrl, so an empty URL counts too.
     - action: keep
-      sourceLabels: [__meta_kubernetes_pod_container_name, __meta_kubernetes_pod_container_image]
-      regex: sidenote-agent;.*|agent;.*sidenote.*
+      sourceLabels:
+      - __meta_kubernetes_pod_container_name
+      - __meta_kubernetes_pod_container_image
+      - __meta_kubernetes_pod_annotation_internal_serving_kserve_io_logger
+      - __meta_kubernetes_pod_annotation_internal_serving_kserve_io_logger_sink_url
+      regex: sidenote-agent;.*|agent;.*sidenote.*;true;(.*#sidenote.*)?
     - sourceLabels: [__address__]
       regex: (.+):\d+
       targetLabel: __address__
