@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: logger
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "6c490826"
+    knative.dev/example-checksum: "959c347b"
 data:
   _example: |
     ################################
@@ -115,7 +115,8 @@ data:
     # allowed-uri-hosts is a whitespace-separated list of patterns, such as
     # *.example.com, for the host of a sink given as uri or url. "*" matches any
     # sequence of characters. The list also applies to cluster-local hosts: add
-    # *.svc.cluster.local to allow them. If it is empty, all hosts are allowed.
+    # *.svc, and the same with your cluster's domain, to allow them. If it is
+    # empty, all hosts are allowed.
     #
     # The webhook rejects sinks with any other host, and existing ones stop
     # receiving events. The default sink is exempt.
