@@ -162,6 +162,8 @@ func (w *walker) addPiece(at place, next piece, text string) {
 
 // finish rewrites the split texts, and returns all edits in order.
 func (w *walker) finish() []edit {
+	// An unknown API may interleave several texts at one path, so a value that matches once may also remain in pieces.
+	mayInterleave := w.isStream && !w.source.IsRequest && w.source.Decoder.Family() == payload.FamilyGeneric
 	for _, split := range w.splitTexts {
 		if w.err != nil {
 			return nil
@@ -171,6 +173,8 @@ func (w *walker) finish() []edit {
 		for i, piece := range split.pieces {
 			switch {
 			case rewritten[i] == split.texts[i]:
+			case piece.isQuoted && mayInterleave:
+				w.fail()
 			case piece.isQuoted:
 				w.replace(piece.Start, piece.End, quote(rewritten[i]))
 			default:

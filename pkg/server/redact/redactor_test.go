@@ -206,12 +206,11 @@ func TestValuesInBodies(t *testing.T) {
 func TestValuesInListsOfPieces(t *testing.T) {
 	const pieces = `["To"," «ada→<EMAIL_ADDRESS>»","«@ma→»","","«il.test→» now"]`
 	setup{options: allRules, path: "/predictions"}.checkResponses(t, map[string]string{
-		"pieces":     `{"output":` + pieces + `}`,
-		"bare list":  " \n" + pieces,
-		"last frame": "data: {\"chunk\":\"Hi\"}\n\ndata: {\"output\":" + pieces + "}\n\n",
-		"label":      `{"phone":["«4155552671→<PHONE_NUMBER>»"," «4155552672→<PHONE_NUMBER>»"]}`,
-		"features":   `{"output":["4111","1111","1111","1111"]}`,
-		"addresses":  `{"output":["«ada@mail.test→<EMAIL_ADDRESS>»","bob"]}`,
+		"pieces":    `{"output":` + pieces + `}`,
+		"bare list": " \n" + pieces,
+		"label":     `{"phone":["«4155552671→<PHONE_NUMBER>»"," «4155552672→<PHONE_NUMBER>»"]}`,
+		"features":  `{"output":["4111","1111","1111","1111"]}`,
+		"addresses": `{"output":["«ada@mail.test→<EMAIL_ADDRESS>»","bob"]}`,
 	})
 }
 
@@ -367,7 +366,7 @@ func TestStreams(t *testing.T) {
 		"Responses": events(`event: d`+"\n"+`data: {"output_index":0,"delta":"%s"}`+"\n\n"+
 			`data: {"output_index":1,"delta":"a"}`+"\n\n", pieces...),
 	})
-	setup{options: allRules, path: "/generate"}.checkResponses(t, map[string]string{
+	setup{options: allRules, path: predictPath}.checkResponses(t, map[string]string{
 		"plain text": events("data: %s\r\n\r\n", pieces...),
 		"cumulative": events(`data: {"text":"%s"}`+"\n\n", "To", "To «4111 1111→<CREDIT_CARD>»",
 			"To «4111 1111 1111 1111→<CREDIT_CARD>»."),
@@ -532,5 +531,29 @@ func FuzzRedact(f *testing.F) {
 				}
 			}
 		}
+	})
+}
+
+func TestMatchInAnUnknownStreamOmitsTheResponse(t *testing.T) {
+	unknown := setup{options: allRules, path: "/stream_events"}
+	for name, stream := range map[string]string{
+		"events":          "data: {\"a\":\"ada@exa\"}\n\ndata: {\"a\":\"mple.com\"}\n\n",
+		"JSON lines":      "{\"a\":\"ada\"}\n{\"b\":\"ada@example.com\"}\n",
+		"list in a frame": "{}\n" + `{"output":["To"," ada","@ma","il.test now"]}`,
+		"name in text":    "{\"a\":\"password:\"}\n{\"a\":\" x\"}\n",
+	} {
+		if x := unknown.redact(t, "", stream); x.ResponseOmitted != table.OmittedRedaction {
+			t.Errorf("%s: got %q, want no body", name, x.ResponseBody().Data)
+		}
+	}
+
+	const address = "«ada@example.com→<EMAIL_ADDRESS>»"
+	unknown.checkRequests(t, map[string]string{"JSON lines": "{}\n" + `{"a":"` + address + `"}`})
+	unknown.checkResponses(t, map[string]string{
+		"no match":    "data: {\"a\":\"Hello\"}\n\n",
+		"named field": "data: {\"a\":\"Hello\",\"pin\":\"«1»\"}\n\n",
+		"no stream":   `[{"a":"Hello"},{"a":"` + address + `"}]`,
+		"no JSON":     "data: " + address + "\n\n",
+		"known shape": `data: {"object":"chat.completion.chunk","choices":[{"delta":{"content":"` + address + "\"}}]}\n\n",
 	})
 }
