@@ -8,6 +8,7 @@ package payload
 import (
 	"encoding/binary"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -57,9 +58,12 @@ func trailerField(trailer []byte, name string) string {
 	return ""
 }
 
+// protobufType matches subtypes such as grpc-web, x-protobuf, vnd.google.protobuf and connect+proto.
+var protobufType = regexp.MustCompile(`^application/(grpc|.*\bproto(\b|buf|col-?buf))`)
+
 // IsProtobuf reports whether the content type says protobuf, with or without gRPC prefixes. Such a body can be valid
 // UTF-8, but is never readable as it is.
 func (b Body) IsProtobuf() bool {
-	return hasMediaType(b.ContentType, "application/protobuf", "application/grpc") &&
-		!strings.Contains(b.ContentType, "+json")
+	mediaType, _, _ := strings.Cut(strings.ToLower(b.ContentType), ";")
+	return !strings.Contains(mediaType, "json") && protobufType.MatchString(mediaType)
 }

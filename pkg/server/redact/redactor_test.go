@@ -557,3 +557,16 @@ func TestMatchInAnUnknownStreamOmitsTheResponse(t *testing.T) {
 		"known shape": `data: {"object":"chat.completion.chunk","choices":[{"delta":{"content":"` + address + "\"}}]}\n\n",
 	})
 }
+
+func TestProtobufIsOmittedUnderEachContentType(t *testing.T) {
+	for subtype, want := range map[string]bool{
+		"proto": true, "X-Protobuf; messageType=a.Json": true, "vnd.google.protobuf": true, "connect+proto": true,
+		"grpc-web": true, "x-protobuffer": true,
+		"protobuf+json": false, "grpc+JSON": false, "xml; schema=a.proto": false, "vnd.protocol+xml": false,
+	} {
+		x := setup{options: allRules, path: "/m.M/Run", contentType: "application/" + subtype}.redact(t, "\n\x04fine", "")
+		if got := x.RequestOmitted == table.OmittedRedaction; got != want {
+			t.Errorf("%s: omitted is %t, want %t", subtype, got, want)
+		}
+	}
+}
