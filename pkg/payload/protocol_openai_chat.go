@@ -31,9 +31,6 @@ func (openAIChat) describe() traits {
 		credentials: []string{
 			// Azure OpenAI
 			"data_sources.*.parameters.authentication.key",
-			"data_sources.*.parameters.authentication.connection_string",
-			"data_sources.*.parameters.authentication.access_token",
-			"data_sources.*.parameters.authentication.encoded_api_key",
 			"data_sources.*.parameters.embedding_dependency.authentication.key",
 			// LiteLLM
 			"api_key", "aws_secret_access_key", "aws_session_token", "vertex_credentials",

@@ -570,3 +570,23 @@ func TestProtobufIsOmittedUnderEachContentType(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysAreMaskedAtAnyDepth(t *testing.T) {
+	samples := map[string]string{
+		"suffixes":    `{"a":[{"b":{"openai_api_key":"«x»"}},{"secret_key":"«x»"},{"db_connection_string":"«x»"}]}`,
+		"letter case": `{"a":{"HF_Access_TOKEN":"«x»"}}`,
+		"escape":      `{"a":{"api\u005fkey":"«x»"}}`,
+		"header":      `{"sources":[{"Headers":{"AUTHORIZATION":"«x»","Accept":"y"}}]}`,
+		"parameters":  `{"parameters":{"api_key":"«x»"},"tools":[{"search":{"api_key":"«x»"}}]}`,
+		"stream":      "data: {\"a\":{\"api_key\":\"«x»\"}}\n\n",
+		"cut off":     `{"a":{"api_key":«"ab→"***"»`,
+		"form":        "--b\r\nContent-Disposition: form-data; name=\"My_Api_Key\"\r\n\r\n«x»\r\n--b--\r\n",
+
+		"other names":  `{"a":{"api_key_id":"y","access_tokens":"y","Authorization":"granted","b":"api_key"}}`,
+		"other values": `{"a":{"has_api_key":true,"access_token":7,"secret_key":"","api_key":{"type":"string"}}}`,
+		"schemas": `{"tools":[{"function":{"parameters":{"examples":[{"api_key":"y"}]}}},` +
+			`{"input_schema":{"properties":{"a":{"default":{"api_key":"y"}}}}}]}`,
+	}
+	setup{path: "/invoke"}.checkRequests(t, samples)
+	setup{path: "/invoke"}.checkResponses(t, samples)
+}
