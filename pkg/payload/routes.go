@@ -8,6 +8,7 @@ package payload
 import (
 	"net/http"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -96,12 +97,13 @@ func ReturnsStoredObject(requestPath, responseID string) bool {
 	return isInPath && !isInferencePath(requestPath)
 }
 
-// ExchangesCredentials reports whether the bodies at a path consist of secrets, because a segment is "credentials" or
-// "client_secrets", as in OpenAI's /v1/vaults/ID/credentials and /v1/realtime/client_secrets.
+// credentialRoute matches the vaults and the realtime keys of OpenAI and Anthropic, after any prefix of a gateway.
+var credentialRoute = regexp.MustCompile(`/vaults/[^/]+/credentials(/|$)|/realtime/(translations/)?client_secrets$`)
+
+// ExchangesCredentials reports whether the bodies at a path consist of secrets.
 func ExchangesCredentials(requestPath string) bool {
-	isSecret := func(segment string) bool { return segment == "credentials" || segment == "client_secrets" }
-	// A server may resolve /credentials/../predict to another route.
-	return slices.ContainsFunc(strings.Split(path.Clean(requestPath), "/"), isSecret) && !isInferencePath(requestPath)
+	// A server may resolve /vaults/ID/credentials/../../../predict to another route.
+	return credentialRoute.MatchString(path.Clean(requestPath)) && !isInferencePath(requestPath)
 }
 
 // isInferencePath reports whether a protocol knows the path. Such a path can contain any word as a model's name.

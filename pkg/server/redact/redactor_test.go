@@ -590,3 +590,24 @@ func TestKeysAreMaskedAtAnyDepth(t *testing.T) {
 	setup{path: "/invoke"}.checkRequests(t, samples)
 	setup{path: "/invoke"}.checkResponses(t, samples)
 }
+
+func TestOnlyRoutesForCredentialsLoseTheirBodies(t *testing.T) {
+	for path, want := range map[string]bool{
+		"/v1/vaults/v/credentials":                 true,
+		"/team/openai/v1/vaults/v/credentials/c":   true,
+		"/openai/realtime/client_secrets/":         true,
+		"/v1/realtime/translations/client_secrets": true,
+		"/credentials/classify":                    false,
+		"/verify/credentials":                      false,
+		"/scan/client_secrets":                     false,
+		"/vaults/v/credentials/../../../predict":   false,
+	} {
+		x := setup{path: path}.redact(t, "{}", "{}")
+		if got := x.RequestOmitted == table.OmittedRedaction; got != want || x.ResponseOmitted != x.RequestOmitted {
+			t.Errorf("%s: got the reasons %q and %q", path, x.RequestOmitted, x.ResponseOmitted)
+		}
+	}
+	setup{path: "/credentials"}.checkRequests(t, map[string]string{
+		"LiteLLM": `{"credential_name":"a","credential_values":«{"aws_session_token":"x"}→"***"»}`,
+	})
+}
