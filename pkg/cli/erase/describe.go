@@ -8,11 +8,13 @@ package erase
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
@@ -66,6 +68,20 @@ func (t *eraseTarget) describeOtherTurns() (text string) {
 	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), conditions)
 	return text + fmt.Sprintf("\nIt keeps %s of the matched conversations. To see them:\n  %s --limit 0",
 		strutil.Count(turns.Count, "other turn"), command)
+}
+
+func (t *eraseTarget) describeRedacted(rows erasure.RedactedRows) string {
+	parameters, _ := url.ParseQuery(rows.Filter) // The server has encoded the query.
+	var conditions []string
+	for name, values := range parameters {
+		for _, value := range values {
+			conditions = append(conditions, table.ParameterComparison(name, value).String())
+		}
+	}
+	slices.Sort(conditions)
+	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), conditions)
+	return fmt.Sprintf("Kept %s in which the value that you erase by is redacted. To see them:\n  %s --limit 0\n",
+		strutil.Count(rows.Exchanges, "request"), command)
 }
 
 // describeKept returns a comment about an exchange, and on a second line the command that erases it.

@@ -811,6 +811,15 @@ components:
               service: {type: string}
               exchanges: {type: integer}
               accepted: {type: boolean}
+        redacted:
+          type: array
+          description: The remaining exchanges that hold a redaction's placeholder in the filter's attribute or session.
+          items:
+            type: object
+            required: [exchanges, filter]
+            properties:
+              exchanges: {type: integer}
+              filter: {type: string, description: A URL query that lists the exchanges.}
         covers_late_events:
           type: boolean
           description: Matching events from before the erasure are dropped if they arrive within 14 days.

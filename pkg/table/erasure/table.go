@@ -85,6 +85,9 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 	if err == nil {
 		w.result.Anonymous, err = w.countAnonymous(ctx)
 	}
+	if err == nil {
+		err = w.countRedacted(ctx)
+	}
 	w.result.AddUnreadable(w.unreadable...)
 	w.result.Kept = w.listKept()
 	if w.isKeptFull {

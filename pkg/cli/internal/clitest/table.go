@@ -41,10 +41,17 @@ func NewTable(t *testing.T) *Table {
 // NewTableWith is [NewTable] with other options.
 func NewTableWith(t *testing.T, configure func(*db.Options)) *Table {
 	t.Helper()
+	return NewServerWith(t, func(options *embedded.Options) { configure(&options.DB) })
+}
+
+// NewServerWith is [NewTableWith] for the options of the whole server.
+func NewServerWith(t *testing.T, configure func(*embedded.Options)) *Table {
+	t.Helper()
 	dir := t.TempDir()
-	options := db.Options{Dir: dir, Bucket: objstore.NewDirectory(dir, fsync.None{}), Syncer: fsync.None{}}
+	var options embedded.Options
+	options.DB = db.Options{Dir: dir, Bucket: objstore.NewDirectory(dir, fsync.None{}), Syncer: fsync.None{}}
 	configure(&options)
-	opened, err := embedded.Open(embedded.Options{DB: options})
+	opened, err := embedded.Open(options)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,65 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erase
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
+)
+
+func TestEraseCountsRowsWithARedactedValue(t *testing.T) {
+	for filter, want := range map[string]int{
+		"customer=ada@example.com":                 2,
+		"customer=ada@example.com plan=free":       1,
+		"customer=ada@example.com knee --since 1h": 1,
+		"customer=ada@example.com pin=1":           2,
+		"session_id=ada@example.com":               2,
+		"pin=1":                                    2,
+		"customer=ada@example.com service=other":   0,
+		"customer=ada@example.com --until 1h":      0,
+		"customer=ada@example.com plan=trial":      0,
+		"plan=free":                                0,
+		"--where customer=<EMAIL_ADDRESS>":         0,
+	} {
+		t.Run(filter, func(t *testing.T) {
+			source := clitest.NewServerWith(t, func(options *embedded.Options) {
+				options.Redact.Values = []string{"email"}
+				options.Redact.Names = []string{"pin"}
+			})
+			model := sidecar{t: t, server: source, service: "llm", agent: "llm", isLost: func() bool { return false }}
+			for _, row := range []struct{ text, customer, plan, pin string }{
+				{"knee", "ada@example.com", "free", "1"},
+				{"hip", "crm/bob@example.com", "paid", "2"},
+				{"toe", "<none>", "trial", ""},
+			} {
+				for _, kind := range []string{"request", "response"} {
+					model.send(kind, row.text, time.Now(), `"`+row.text+`"`, map[string]string{
+						"customer": row.customer, "sessionid": row.customer, "plan": row.plan, "pin": row.pin,
+						"bodyattributes": "customer=customer&sessionid=customer&pin=pin", "sampledrate": "10",
+					})
+				}
+			}
+
+			// The first run reads the head, and the second one the files.
+			for range 2 {
+				result := cli.Run(t, "erase --yes --from "+source.URL+" "+filter)
+				if want == 0 {
+					clitest.CheckResult(t, result, 0)
+					continue
+				}
+				clitest.CheckResult(t, result, 1, fmt.Sprintf("Kept %d request", want))
+				find := regexp.MustCompile(`find --from .*`).FindString(result.String())
+				clitest.CheckResult(t, cli.Run(t, strings.ReplaceAll(find, "'", "")), 0, fmt.Sprintf("%d of %[1]d request", want))
+			}
+		})
+	}
+}
