@@ -6647,23 +6647,6 @@ spec:
                               description: URL is the resolved URL.
                               type: string
                           type: object
-                        fieldAttributes:
-                          description: FieldAttributes lists the names of the metadata
-                            attributes that are read from fields of JSON requests.
-                            Each is added only if the request has its field. The list
-                            is empty if payload is None.
-                          items:
-                            type: string
-                          type: array
-                          x-kubernetes-list-type: atomic
-                        headerAttributes:
-                          description: HeaderAttributes lists the names of the metadata
-                            attributes that are read from request headers. Each is
-                            added only if the request has its header.
-                          items:
-                            type: string
-                          type: array
-                          x-kubernetes-list-type: atomic
                         mode:
                           description: 'Mode reports whether requests, responses or
                             both are logged: request, response or all.'
@@ -6701,6 +6684,14 @@ spec:
                             - reason
                             - type
                             type: object
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        requestAttributes:
+                          description: RequestAttributes lists the names of the metadata
+                            attributes that are read from a header or a field, if
+                            a request has it. Fields are not read if payload is None.
+                          items:
+                            type: string
                           type: array
                           x-kubernetes-list-type: atomic
                         sink:
@@ -6878,23 +6869,6 @@ spec:
                         description: URL is the resolved URL.
                         type: string
                     type: object
-                  fieldAttributes:
-                    description: FieldAttributes lists the names of the metadata attributes
-                      that are read from fields of JSON requests. Each is added only
-                      if the request has its field. The list is empty if payload is
-                      None.
-                    items:
-                      type: string
-                    type: array
-                    x-kubernetes-list-type: atomic
-                  headerAttributes:
-                    description: HeaderAttributes lists the names of the metadata
-                      attributes that are read from request headers. Each is added
-                      only if the request has its header.
-                    items:
-                      type: string
-                    type: array
-                    x-kubernetes-list-type: atomic
                   mode:
                     description: 'Mode reports whether requests, responses or both
                       are logged: request, response or all.'
@@ -6931,6 +6905,14 @@ spec:
                       - reason
                       - type
                       type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  requestAttributes:
+                    description: RequestAttributes lists the names of the metadata
+                      attributes that are read from a header or a field, if a request
+                      has it. Fields are not read if payload is None.
+                    items:
+                      type: string
                     type: array
                     x-kubernetes-list-type: atomic
                   sink:

@@ -106,11 +106,9 @@ type SettingsStatus struct {
 	Profile agentconfig.Profile `json:"profile"`
 	// AllowsOptOut is true if the settings name a payloadOptOutHeader.
 	AllowsOptOut bool `json:"allowsOptOut,omitempty"`
-	// Metadata, Headers and Fields name the attributes that have fixed values, come from request headers, and come from
-	// fields of the request. Each list is sorted.
-	Metadata []string `json:"metadata,omitempty"`
-	Headers  []string `json:"headers,omitempty"`
-	Fields   []string `json:"fields,omitempty"`
+	// Metadata names the attributes that have fixed values, and RequestAttributes those from headers and fields.
+	Metadata          []string `json:"metadata,omitempty"`
+	RequestAttributes []string `json:"requestAttributes,omitempty"`
 	// UnknownFields describes the unknown fields of hand-written settings. Bodies are omitted while there are any.
 	UnknownFields []string `json:"unknownFields,omitempty"`
 

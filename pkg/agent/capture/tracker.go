@@ -44,8 +44,7 @@ func (t *settingsTracker) recordApplied(now time.Time, settings agentconfig.Sett
 	// An attribute without a value is not sent.
 	isEmpty := func(name string) bool { return settings.Metadata[name] == "" }
 	t.status.Metadata = slices.DeleteFunc(slices.Sorted(maps.Keys(settings.Metadata)), isEmpty)
-	t.status.Headers = slices.Sorted(maps.Keys(settings.Headers))
-	t.status.Fields = settings.FieldAttributes()
+	t.status.RequestAttributes = settings.RequestAttributeNames()
 }
 
 func (t *settingsTracker) setInvalid(isInvalid bool) {

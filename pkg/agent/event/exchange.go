@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -62,16 +63,14 @@ type Exchange struct {
 	isQueryTooLong bool
 	// clientEventID is the request's Ce-Id header, if it is valid.
 	clientEventID string
-	// headerAttributes are the attributes whose values come from request headers.
-	headerAttributes []Attribute
-	// omittedHeaderAttributes names the attributes whose request header was invalid or too large.
-	omittedHeaderAttributes []string
-	// fieldAttributes come from fields of the request, and omittedFieldAttributes names those that are missing although
-	// the request may have their field. Builder.Request sets both. Until then, every such attribute counts as omitted.
-	fieldAttributes        []Attribute
-	omittedFieldAttributes []string
-	// maxFieldBytes limits the total size of fieldAttributes.
-	maxFieldBytes int
+	// requestAttributes come from the request's headers and fields. omittedAttributes names those that are invalid, too
+	// large or unreadable, which includes all fields until Builder.Request has read them.
+	requestAttributes []Attribute
+	omittedAttributes []string
+	// remainingBytes is what requestAttributes leave of the metadata size limit.
+	remainingBytes int
+	// maxValueBytes is an upper bound for the values of requestAttributes. Builder.Request does not change it.
+	maxValueBytes int64
 	// kserveMetadata is the value of the metadata attribute of the kserve profile, or empty.
 	kserveMetadata string
 	// mcpAttributes describe an MCP call. Builder.Request sets them, and Builder.Response repeats them.
@@ -122,8 +121,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		Path:   cmp.Or(exchange.Path, "/"), // An empty path would mean that it is unknown.
 		Header: request.Header,
 	})
-	var remainingBytes int
-	exchange.headerAttributes, exchange.omittedHeaderAttributes, remainingBytes = b.extractHeaderAttributes(request)
+	b.addHeaderAttributes(exchange, request)
 	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
 	}
@@ -131,13 +129,13 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		exchange.clientEventID = eventID
 	}
 
-	exchange.maxExtensions = baseExtensions + len(b.metadataAttributes) + len(exchange.headerAttributes)
+	exchange.maxExtensions = baseExtensions + len(b.metadataAttributes) + len(exchange.requestAttributes)
 	// Count omitted attributes too. That more than covers the memory for their names in omittedattributes.
-	exchange.maxExtensions += len(exchange.omittedHeaderAttributes)
-	if len(b.fieldNames) > 0 {
-		exchange.omittedFieldAttributes = b.fieldNames
-		exchange.maxFieldBytes = remainingBytes
-		exchange.maxExtensions += len(b.fieldNames) + 1 // With bodyattributes.
+	exchange.maxExtensions += len(exchange.omittedAttributes)
+	exchange.maxValueBytes = valueBytes(exchange.requestAttributes)
+	if len(b.fieldPaths) > 0 {
+		exchange.maxValueBytes += int64(exchange.remainingBytes)
+		exchange.maxExtensions++ // bodyattributes
 	}
 	if request.URL.RawQuery != "" {
 		exchange.maxExtensions++ // urlquerypartial
@@ -150,7 +148,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		encoded, isPartial := b.formatKServeMetadata(request)
 		exchange.kserveMetadata = encoded
 		if isPartial {
-			exchange.omittedHeaderAttributes = append(exchange.omittedHeaderAttributes, cloudevent.KServeMetadata)
+			exchange.omittedAttributes = append(exchange.omittedAttributes, cloudevent.KServeMetadata)
 		}
 	}
 	return exchange
@@ -198,12 +196,9 @@ func (x *Exchange) MayDecode(body *Body, head []byte) bool {
 	return x.decoder.MayDecode(head) || x.decoder.IsTentative() && body.IsCompressed()
 }
 
-// extractHeaderAttributes returns the attributes for the tracing and session headers, and for the headers that the
-// settings name. It skips denied values. omitted names those that are invalid, or too large for the remaining metadata
-// size limit. remainingBytes is what the attributes leave of that limit.
-func (b *Builder) extractHeaderAttributes(
-	request *http.Request,
-) (attributes []Attribute, omitted []string, remainingBytes int) {
+// addHeaderAttributes adds the attributes for the tracing and session headers, and for those that the settings name.
+func (b *Builder) addHeaderAttributes(x *Exchange, request *http.Request) {
+	var attributes []Attribute
 	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, cloudevent.RequestID, requestID)
 	}
@@ -220,37 +215,38 @@ func (b *Builder) extractHeaderAttributes(
 	}
 
 	// Add the session headers last, so that the configured headers take priority within the size limit.
-	mappings := slices.Clip(b.headerMappings)
+	sources := slices.Clip(b.requestAttributes)
 	for _, header := range b.sessionHeaders {
-		hasAttribute := func(mapping headerMapping) bool { return mapping.attribute == header.Attribute }
-		if headerValue(request, header.Name) != "" && !slices.ContainsFunc(mappings, hasAttribute) {
-			mappings = append(mappings, headerMapping{attribute: header.Attribute, header: header.Name})
+		hasAttribute := func(source agentconfig.RequestAttribute) bool { return source.Name == header.Attribute }
+		if headerValue(request, header.Name) != "" && !slices.ContainsFunc(sources, hasAttribute) {
+			sources = append(sources, agentconfig.RequestAttribute{Name: header.Attribute, Header: header.Name})
 		}
 	}
 
-	remainingBytes = b.maxRequestAttributeBytes
-	for _, mapping := range mappings {
-		value := headerValue(request, mapping.header)
-		if value == "" {
-			continue
+	x.requestAttributes, x.remainingBytes = attributes, b.maxRequestAttributeBytes
+	for _, source := range sources {
+		if source.Field != "" {
+			x.omittedAttributes = append(x.omittedAttributes, source.Name)
+		} else {
+			b.addRequestAttribute(x, source.Name, headerValue(request, source.Header), 0)
 		}
-		if metadata.ValidateValue(value) != nil {
-			omitted = append(omitted, mapping.attribute)
-			continue
-		}
-		if b.isDenied(value) {
-			continue
-		}
-		size := metadata.Size(mapping.attribute, value)
-		if size > remainingBytes {
-			omitted = append(omitted, mapping.attribute)
-			continue
-		}
-
-		remainingBytes -= size
-		attributes = appendAttribute(attributes, mapping.attribute, strings.Clone(value))
 	}
-	return attributes, omitted, remainingBytes
+}
+
+// addRequestAttribute skips an empty or denied value, and lists one as omitted if it is invalid or too large.
+func (b *Builder) addRequestAttribute(x *Exchange, name, value string, extraBytes int) (isAdded bool) {
+	isValid := metadata.ValidateValue(value) == nil
+	if value == "" || isValid && b.isDenied(value) {
+		return false
+	}
+	size := metadata.Size(name, value) + extraBytes
+	if !isValid || size > x.remainingBytes {
+		x.omittedAttributes = append(x.omittedAttributes, name)
+		return false
+	}
+	x.remainingBytes -= size
+	x.requestAttributes = appendAttribute(x.requestAttributes, name, strings.Clone(value))
+	return true
 }
 
 // headerValue returns the comma-separated values of a header, given its canonical name.
@@ -305,19 +301,19 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions
 	}
-	return Overhead(extensions) + x.stringBytes() + int64(x.maxFieldBytes)
+	return Overhead(extensions) + x.stringBytes() + x.maxValueBytes
 }
 
 // BuiltEventOverhead is like EventOverhead, but counts the actual extensions of e instead of an upper bound.
 func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 	const laterExtensions = 1 // agentsequence
-	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes() + valueBytes(x.fieldAttributes)
+	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes() + valueBytes(x.requestAttributes)
 }
 
 func (x *Exchange) stringBytes() int64 {
 	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
 	stringBytes += len(x.kserveMetadata)
-	return int64(stringBytes) + valueBytes(x.headerAttributes)
+	return int64(stringBytes)
 }
 
 func valueBytes(attributes []Attribute) (size int64) {

@@ -6,11 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -37,29 +37,21 @@ func (b *Builder) readFields(body *Body, data []byte, omittedReason string) payl
 	}
 }
 
-// extractFieldAttributes returns the attributes for the values of a request's fields, followed by bodyattributes. It
-// skips denied values. omitted names those that are unreadable, invalid, or too large for what the request's headers
-// have left of the metadata size limit.
-func (b *Builder) extractFieldAttributes(
-	exchange *Exchange, values payload.FieldValues,
-) (attributes []Attribute, omitted []string) {
+// addFieldAttributes adds the attributes for the fields that could be read, followed by bodyattributes.
+func (b *Builder) addFieldAttributes(x *Exchange, values payload.FieldValues) {
 	var sources []string
-	remainingBytes := exchange.maxFieldBytes
-	for i, name := range b.fieldNames {
-		value, isRead := values[b.fieldPaths[i]]
-		source := name + "=" + b.fieldPaths[i] // A valid name or path needs no escapes.
-		size := metadata.Size(name, value) + len(source) + len("&")
-		switch {
-		case isRead && (value == "" || b.isDenied(value)):
-		case !isRead || metadata.ValidateValue(value) != nil || size > remainingBytes:
-			omitted = append(omitted, name)
-		default:
-			remainingBytes -= size
-			attributes = appendAttribute(attributes, name, value)
+	for _, attribute := range b.requestAttributes {
+		value, isRead := values[attribute.Field]
+		if !isRead {
+			continue
+		}
+		x.omittedAttributes = slices.DeleteFunc(x.omittedAttributes, func(name string) bool { return name == attribute.Name })
+		source := attribute.Name + "=" + attribute.Field // A valid name or path needs no escapes.
+		if b.addRequestAttribute(x, attribute.Name, value, len(source)+len("&")) {
 			sources = append(sources, source)
 		}
 	}
-	return appendAttribute(attributes, cloudevent.BodyAttributes, strings.Join(sources, "&")), omitted
+	x.requestAttributes = appendAttribute(x.requestAttributes, cloudevent.BodyAttributes, strings.Join(sources, "&"))
 }
 
 func (b *Builder) isDenied(value string) bool {

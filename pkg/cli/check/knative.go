@@ -412,7 +412,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 				withRemedy("A change takes ten seconds to arrive. After that, read the sidecar's log:\n%s", readLog)
 		}
 		result = okf("logs %s", describeSettings(settings.Mode, settings.Payload,
-			slices.Concat(settings.Metadata, settings.Headers, settings.Fields)))
+			slices.Concat(settings.Metadata, settings.RequestAttributes)))
 	}
 	result.Message += describeEvents(m.Settings)
 	return result
@@ -498,8 +498,7 @@ func describeEvents(settings agentconfig.Settings) string {
 
 // describeExpected is describeSettings for the settings that the agent should follow.
 func (m *Model) describeExpected() string {
-	attributes := slices.Concat(slices.Sorted(maps.Keys(m.Settings.Metadata)),
-		slices.Sorted(maps.Keys(m.Settings.Headers)), m.Settings.FieldAttributes())
+	attributes := slices.Concat(slices.Sorted(maps.Keys(m.Settings.Metadata)), m.Settings.RequestAttributeNames())
 	return describeSettings(m.Settings.Mode, m.Settings.Payload, attributes)
 }
 

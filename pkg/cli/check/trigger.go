@@ -150,7 +150,7 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	// A sidecar can report attributes that appear in no readable object, for example from a settings file.
 	var unknown []string
 	for _, reported := range m.reportedSettings() {
-		unknown = slices.Concat(unknown, reported.Metadata, reported.Headers, reported.Fields)
+		unknown = slices.Concat(unknown, reported.Metadata, reported.RequestAttributes)
 	}
 	unknown = slices.DeleteFunc(unknown, func(name string) bool { return settings.Metadata[name] != "" })
 	settings.Metadata = maps.Clone(settings.Metadata)

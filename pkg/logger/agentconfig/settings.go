@@ -209,12 +209,7 @@ func (s Settings) Validate() error {
 	for name, value := range s.Metadata {
 		errs = append(errs, attributes.Add(name, value))
 	}
-	for name, header := range s.Headers {
-		errs = append(errs, metadata.ValidateName(name), metadata.ValidateHeader(header))
-	}
-	if err := s.validateFields(); err != nil {
-		errs = append(errs, fmt.Errorf("fields: %w", err))
-	}
+	errs = append(errs, s.validateRequestAttributes())
 
 	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
 		if err := deadLetterSink.validateURL(); err != nil {
@@ -249,33 +244,62 @@ func (s Settings) Validate() error {
 var ErrFieldWithoutRequest = errors.New(
 	"the mode response does not read requests; to fix: use the mode all, or take the attribute from a header")
 
-func (s Settings) validateFields() error {
-	var errs []error
-	for name, path := range s.Fields {
-		errs = append(errs, metadata.ValidateName(name), metadata.ValidateField(path))
-		if _, isHeader := s.Headers[name]; isHeader {
-			errs = append(errs, fmt.Errorf("attribute %q is also in headers; to fix: remove one of the two", name))
-		}
-	}
-	if len(s.Fields) > metadata.MaxAttributes {
-		errs = append(errs, fmt.Errorf("must have at most %d attributes", metadata.MaxAttributes))
-	}
-	if len(s.Fields) > 0 && s.Mode == ModeResponse {
-		errs = append(errs, ErrFieldWithoutRequest)
-	}
-	return errors.Join(errs...)
+// RequestAttribute is an attribute whose value comes from each request. Either Header or Field is set.
+type RequestAttribute struct {
+	Name, Header, Field string
 }
 
-// FieldAttributes returns the sorted names of the attributes in Fields that events can carry: none without bodies, and
-// none that Metadata defines too, because a client cannot override the owner.
-func (s Settings) FieldAttributes() []string {
-	if s.Payload != "" && s.Payload != PayloadAll {
-		return nil
+// RequestAttributes returns Headers and then Fields as one list, each sorted by name.
+func (s Settings) RequestAttributes() []RequestAttribute {
+	var attributes []RequestAttribute
+	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
+		attributes = append(attributes, RequestAttribute{Name: name, Header: s.Headers[name]})
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Fields)), func(name string) bool {
-		_, isFixed := s.Metadata[name]
-		return isFixed
-	})
+	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
+		attributes = append(attributes, RequestAttribute{Name: name, Field: s.Fields[name]})
+	}
+	return attributes
+}
+
+// Sends reports whether events can carry an attribute. A field needs bodies, and a client cannot override Metadata.
+func (s Settings) Sends(attribute RequestAttribute) bool {
+	_, isFixed := s.Metadata[attribute.Name]
+	hasBodies := s.Payload == "" || s.Payload == PayloadAll
+	return !isFixed && (attribute.Field == "" || hasBodies)
+}
+
+// RequestAttributeNames returns the names of the request attributes that events can carry.
+func (s Settings) RequestAttributeNames() []string {
+	var names []string
+	for _, attribute := range s.RequestAttributes() {
+		if s.Sends(attribute) {
+			names = append(names, attribute.Name)
+		}
+	}
+	return names
+}
+
+func (s Settings) validateRequestAttributes() error {
+	var errs []error
+	attributes := s.RequestAttributes()
+	for _, attribute := range attributes {
+		errs = append(errs, metadata.ValidateName(attribute.Name))
+		switch _, isHeader := s.Headers[attribute.Name]; {
+		case isHeader && attribute.Field != "":
+			errs = append(errs,
+				fmt.Errorf("fields: attribute %q is also in headers; to fix: remove one of the two", attribute.Name))
+		case isHeader:
+			errs = append(errs, metadata.ValidateHeader(attribute.Header))
+		case s.Mode == ModeResponse:
+			return fmt.Errorf("fields: %w", ErrFieldWithoutRequest)
+		default:
+			errs = append(errs, metadata.ValidateField(attribute.Field))
+		}
+	}
+	if len(attributes) > metadata.MaxAttributes {
+		errs = append(errs, fmt.Errorf("headers and fields: must have at most %d attributes", metadata.MaxAttributes))
+	}
+	return errors.Join(errs...)
 }
 
 // SamplingHeaders returns the request headers that can provide the value of Sampling.By, in order of precedence, or nil

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package loggerspec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -73,11 +74,10 @@ func applyFragment(
 			errs = append(errs, fmt.Errorf("%s cannot be set in a URL", name))
 		}
 	}
-	for _, sources := range []map[string]string{settings.Headers, settings.Fields} {
-		for _, source := range slices.Sorted(maps.Values(sources)) {
-			if pattern, isDenied := denied.Match(source); isDenied {
-				errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", source, pattern))
-			}
+	for _, attribute := range settings.RequestAttributes() {
+		source := cmp.Or(attribute.Header, attribute.Field)
+		if pattern, isDenied := denied.Match(source); isDenied {
+			errs = append(errs, fmt.Errorf("%s is denied by the pattern %q in Sidenote's deny list", source, pattern))
 		}
 	}
 	return settings, errors.Join(errs...)

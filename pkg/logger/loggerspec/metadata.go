@@ -157,9 +157,9 @@ func (r *resolver) resolveMetadata() {
 	r.addPatternMatches(attributes, patterns)
 
 	// Drop the placeholders of the attributes that the agent reads from each request.
-	maps.DeleteFunc(attributes, func(name, _ string) bool {
-		return r.settings.Headers[name] != "" || r.settings.Fields[name] != ""
-	})
+	for _, attribute := range r.settings.RequestAttributes() {
+		delete(attributes, attribute.Name)
+	}
 	r.settings.Metadata = attributes
 	r.settings.DeniedValues = deniedValuePatterns(r.policy.DeniedValues)
 

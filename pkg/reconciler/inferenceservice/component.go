@@ -109,8 +109,7 @@ func (r *componentReconciler) reconcileLogger(ctx context.Context) (*sidecar.Age
 	}
 	if settings != nil {
 		status.Attributes = slices.Sorted(maps.Keys(settings.Metadata))
-		status.HeaderAttributes = slices.Sorted(maps.Keys(settings.Headers))
-		status.FieldAttributes = settings.FieldAttributes()
+		status.RequestAttributes = settings.RequestAttributeNames()
 	}
 	isvc.Status.SetLogger(r.Type, status)
 	if loggedService.Sink == nil {

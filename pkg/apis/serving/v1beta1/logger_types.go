@@ -72,16 +72,11 @@ type LoggerStatus struct {
 	// +optional
 	// +listType=atomic
 	Attributes []string `json:"attributes,omitempty"`
-	// HeaderAttributes lists the names of the metadata attributes that are read from request headers. Each is added
-	// only if the request has its header.
+	// RequestAttributes lists the names of the metadata attributes that are read from a header or a field, if a request
+	// has it. Fields are not read if payload is None.
 	// +optional
 	// +listType=atomic
-	HeaderAttributes []string `json:"headerAttributes,omitempty"`
-	// FieldAttributes lists the names of the metadata attributes that are read from fields of JSON requests. Each is
-	// added only if the request has its field. The list is empty if payload is None.
-	// +optional
-	// +listType=atomic
-	FieldAttributes []string `json:"fieldAttributes,omitempty"`
+	RequestAttributes []string `json:"requestAttributes,omitempty"`
 	// AgentImage is the image of the sidecar container in the current template.
 	// +optional
 	AgentImage string `json:"agentImage,omitempty"`

@@ -239,13 +239,8 @@ func (in *LoggerStatus) DeepCopyInto(out *LoggerStatus) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
-	if in.HeaderAttributes != nil {
-		in, out := &in.HeaderAttributes, &out.HeaderAttributes
-		*out = make([]string, len(*in))
-		copy(*out, *in)
-	}
-	if in.FieldAttributes != nil {
-		in, out := &in.FieldAttributes, &out.FieldAttributes
+	if in.RequestAttributes != nil {
+		in, out := &in.RequestAttributes, &out.RequestAttributes
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
