@@ -37,7 +37,7 @@ func TestFieldAttributes(t *testing.T) {
 		"number":           {body: withFeature(`"a":1`, "42"), want: "42"},
 		"absent":           {body: `{"metadata":{}}`},
 		"empty body":       {},
-		"not JSON":         {body: "1,2,3"},
+		"not JSON":         {body: "1,2,3", isOmitted: true},
 		"object":           {body: withFeature(`"a":1`, "{}"), isOmitted: true},
 		"invalid":          {body: withFeature(`"a":1`, `"a\nb"`), isOmitted: true},
 		"denied":           {body: withFeature(`"a":1`, `"sk-`+strings.Repeat("a", 32)+`"`)},
@@ -85,6 +85,18 @@ func TestFieldAttributes(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestIndexIntoAShortenedHistoryIsOmitted(t *testing.T) {
+	const fields = "fields: {first: messages.0.role, later: messages.5.role, tag: tags.2}"
+	h := newHarness(t, agenttest.WithSettings(fields, "maxPayloadBytes: 2000"))
+	turns := strings.Repeat(`{"role":"user","content":"Hi"},{"role":"assistant","content":"Hello"},`, 100)
+
+	h.Post(chatPath, `{"messages":[`+turns+`{"role":"user","content":"Bye"}],"tags":["a","b","c"]}`)
+
+	checkAttributes(t, h.Sink.WaitForKind("request"), map[string]string{
+		"omitted": "history", "first": "user", "tag": "c", "later": "", "omittedattributes": "later",
+	})
 }
 
 func TestBodyAttributesNameFieldsAndClaims(t *testing.T) {

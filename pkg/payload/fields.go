@@ -20,8 +20,8 @@ import (
 // the body that is missing.
 type FieldValues map[string]string
 
-// ReadFields returns the values at the paths, which lead through objects only. A body has no fields unless it is a JSON
-// object. The caller removes any binary tensors after it. Of two fields with one name, either may count.
+// ReadFields returns the values at the paths, in which a number selects an element of a list. Only JSON can be read.
+// The caller removes any binary tensors after it. Of two fields with one name, either may count.
 func ReadFields(body []byte, paths []string) FieldValues {
 	return readFields(body, paths, false)
 }
@@ -35,6 +35,13 @@ func ReadPartialFields(body []byte, paths []string) FieldValues {
 func readFields(body []byte, paths []string, isPartial bool) FieldValues {
 	values := make(FieldValues, len(paths))
 	root := strings.TrimLeft(jsonview.View(body), jsonview.LeadingSpace)
+	isJSON := jsonview.StartsWithContainer(root)
+	if !isPartial {
+		isJSON = jsonview.IsValid(root) || jsonview.IsValid(jsonview.ReplaceNonFinite(root))
+	}
+	if !isJSON {
+		return values
+	}
 	for _, path := range paths {
 		if value, isRead := readField(root, path, isPartial); isRead {
 			values[path] = value
@@ -44,25 +51,13 @@ func readFields(body []byte, paths []string, isPartial bool) FieldValues {
 }
 
 func readField(text, path string, isPartial bool) (value string, isRead bool) {
-	for depth, name := range strings.Split(path, ".") {
-		mayBeEmptied := isPartial && depth >= jsonview.IntactLevels && strings.HasPrefix(text, "{}")
-		if text == "" || mayBeEmptied {
-			return "", false
-		}
-		seek := jsonview.SeekField
-		if depth == 0 && !isPartial {
-			seek = jsonview.SeekTopLevelField
-		}
-		var isAbsent bool
-		text, isAbsent = seek(text, name)
-		if isAbsent {
-			return "", true
-		}
+	field := gjson.Get(text, path) // A valid path has none of gjson's special characters.
+	if !field.Exists() || !jsonview.StartsWithContainer(text) {
+		return "", !isPartial || isKnownAbsent(text, path)
 	}
 
-	field := gjson.Parse(text)
 	// The end of the enclosing object follows a whole value.
-	isTruncated := len(field.Raw) == len(text)
+	isTruncated := field.Index+len(field.Raw) == len(text)
 	isShortened := isPartial && field.Str == jsonview.Ellipsis
 	value = field.Raw
 	if field.Type == gjson.String || field.Type == gjson.Null {
@@ -72,4 +67,20 @@ func readField(text, path string, isPartial bool) (value string, isRead bool) {
 		return "", false
 	}
 	return strings.Clone(value), true
+}
+
+// isKnownAbsent reports whether the innermost object or list on a path is whole in a partial body.
+func isKnownAbsent(text, path string) bool {
+	depth := 0
+	for name := range strings.SplitSeq(path, ".") {
+		child := gjson.Get(text, name)
+		if child.Type != gjson.JSON {
+			break
+		}
+		text = child.Raw
+		depth++
+	}
+	_, hasEnded := new(jsonview.ValueScanner).Scan(text)
+	mayBeEmptied := text == "[]" || text == "{}" && depth >= jsonview.IntactLevels
+	return hasEnded && !mayBeEmptied
 }

@@ -43,7 +43,11 @@ func TestReadFields(t *testing.T) {
 		"parent is null":         {`{"a":null}`, ""},
 		"parent is a list":       {`{"a":[{"b":"no"}]}`, ""},
 		"batch":                  {`[{"c":"the first half of the body"},{"a":{"b":"no"}}]`, ""},
-		"not JSON":               {`a.b=no`, ""},
+		"not JSON":               {`a.b=no`, unreadable},
+		"JSON in a form":         {`c={"a":{"b":"no"}}`, unreadable},
+		"text with a bracket":    {`[INFO] Ready`, unreadable},
+		"JSON string":            {`"{a}"`, ""},
+		"Python's NaN":           {`{"c":[NaN],"a":{"b":"x"}}`, "x"},
 		"object":                 {`{"a":{"b":{}}}`, unreadable},
 		"list":                   {`{"a":{"b":["x"]}}`, unreadable},
 		"too long":               {`{"a":{"b":"` + strings.Repeat("x", 1025) + `"}}`, unreadable},
@@ -51,6 +55,17 @@ func TestReadFields(t *testing.T) {
 	} {
 		if got := describeField(payload.ReadFields([]byte(test.body), []string{"a.b"}), "a.b"); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestFieldsInLists(t *testing.T) {
+	const body = `[{"a":[{"b":"x"},{"b":"y"}],"0":"key","c":[[NaN,-Infinity,Infinity,7]]}]`
+	for path, want := range map[string]string{
+		"0.a.0.b": "x", "0.a.1.b": "y", "0.0": "key", "0.c.0.3": "7", "0.a.2.b": "", "0.a.-1.b": "", "0.a.0": unreadable,
+	} {
+		if got := describeField(payload.ReadFields([]byte(body), []string{path}), path); got != want {
+			t.Errorf("%s: got %q, want %q", path, got, want)
 		}
 	}
 }
@@ -77,6 +92,9 @@ func TestScannerFindsFields(t *testing.T) {
 	for name, test := range map[string]struct{ body, path, want string }{
 		"after a tensor":         {`{"instances":` + numbers + `,"a":{"b":7}}`, "a.b", "7"},
 		"absent":                 {`{"instances":` + numbers + `,"a":{}}`, "a.b", ""},
+		"in a short list":        {`{"c":` + numbers + `,"a":[1,7]}`, "a.1", "7"},
+		"beyond a short list":    {`{"c":` + numbers + `,"a":[1,7]}`, "a.2", ""},
+		"in an emptied list":     {`{"a":` + numbers + `}`, "a.0", unreadable},
 		"in a binary tensor":     {"{\"c\":1}\x00{\"a\":{\"b\":1}}", "a.b", ""},
 		"in an emptied object":   {`{"a":{"b":{"d":"x",` + fields + `"e":1}}}`, "a.b.d", unreadable},
 		"shortened string":       {`{"a":{"b":{"d":"` + strings.Repeat("x", 300) + `"}}}`, "a.b.d", unreadable},

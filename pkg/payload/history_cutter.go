@@ -52,6 +52,12 @@ func (d Decoder) NewHistoryCutter(maxBytes int64) *HistoryCutter {
 	return &HistoryCutter{chat: chat, maxBytes: int(maxBytes)}
 }
 
+// MayCutField reports whether a HistoryCutter can move another value to a dotted path, such as messages.9.name.
+func (d Decoder) MayCutField(path string) bool {
+	rest, isInHistory := strings.CutPrefix(path, d.Protocol().traits().historyField+".")
+	return isInHistory && !hasAnyPrefix(rest, "0.", "1.") // Every opening has these two.
+}
+
 // SlackBytes returns by how much the request should be allowed to exceed the limit before Cut is called again.
 func (c *HistoryCutter) SlackBytes() int64 {
 	if c == nil || c.hasFailed {
@@ -98,11 +104,11 @@ func (c *HistoryCutter) Cut(data []byte, pendingBytes int) []byte {
 
 // findGap returns the offset after the opening and its comma, or 0 if text ends earlier or no message follows.
 func (c *HistoryCutter) findGap(text string) int {
-	list, _ := jsonview.SeekField(strings.TrimLeft(text, jsonview.LeadingSpace), c.chat.name().traits().historyField)
-	rest, isList := strings.CutPrefix(list, "[")
-	if !isList {
+	list := gjson.Get(text, c.chat.name().traits().historyField)
+	if !list.IsArray() {
 		return 0
 	}
+	rest := text[list.Index+len("["):]
 	var hasQuestion, hasAnswer, hasEnded bool
 	for count := 0; count < maxOpeningMessages && !hasEnded; count++ {
 		after := c.skipMessage(rest)
