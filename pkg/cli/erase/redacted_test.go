@@ -7,6 +7,7 @@ package erase
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"strings"
 	"testing"
@@ -61,5 +62,25 @@ func TestEraseCountsRowsWithARedactedValue(t *testing.T) {
 				clitest.CheckResult(t, cli.Run(t, strings.ReplaceAll(find, "'", "")), 0, fmt.Sprintf("%d of %[1]d request", want))
 			}
 		})
+	}
+}
+
+func TestAttributeFromAListIsRedactedLikeItsElement(t *testing.T) {
+	const body = `{"columns":["ssn","country"],"data":[["078","de"]]}`
+	attributes := map[string]string{
+		"team": "risk", "person": "078", "country": "de", "bodyattributes": "person=data.0.0&country=data.0.1",
+	}
+	for request, wantCountry := range map[string]string{body: "de", "": "***"} {
+		source := clitest.NewServerWith(t, func(options *embedded.Options) { options.Redact.Names = []string{"ssn"} })
+		model := sidecar{t: t, server: source, service: "llm", agent: "llm", isLost: func() bool { return false }}
+		ofRequest := maps.Clone(attributes)
+		if request == "" {
+			ofRequest["omitted"] = "size"
+		}
+		model.send("request", "a", time.Now(), request, ofRequest)
+		model.send("response", "a", time.Now(), "{}", attributes)
+
+		result := cli.Run(t, "erase --yes person=078 --where country="+wantCountry+" --from "+source.URL)
+		clitest.CheckResult(t, result, 1, "Kept 1 request", "country="+wantCountry, "person=***")
 	}
 }

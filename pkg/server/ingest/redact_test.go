@@ -204,3 +204,13 @@ func TestOmittedRequestHasTheIdentityOfItsBody(t *testing.T) {
 		}
 	}
 }
+
+func TestIndexDoesNotHideTheNameOfAField(t *testing.T) {
+	attributes := []string{"a", "1", "b", "2", "bodyattributes", "a=card.0.number&b=room.0.number"}
+	x := newFixture(t, redacting("card.number")).row(
+		newEvent(table.KindRequest, 1, "/predict", "", attributes...),
+		newEvent(table.KindResponse, 1, "/predict", "{}", attributes...))
+	if x.Metadata["a"] != "***" || x.Metadata["b"] != "2" {
+		t.Errorf("got %v", x.Metadata)
+	}
+}
