@@ -22,7 +22,7 @@ import (
 const maxHops = 4
 
 // MostExpensive returns up to limit requests that match a filter and have a known [Prices.Cost], the most expensive
-// first, and the latest first among equals. If several services logged one request, only the highest-ranked row is
+// first, and the latest first among equals. If several services logged one inference, only the highest-ranked row is
 // returned. Files that cannot be read are added to unreadable.
 //
 // It reads every match, but without bodies or texts ([table.ShortColumns]). Its memory grows only with limit.
@@ -49,7 +49,9 @@ func (p *Prices) MostExpensive(
 				return requests, nil
 			}
 			for _, other := range chains[i].Hops {
-				isListed[hop.NewRef(other)] = true
+				if hop.Repeats(x, other) {
+					isListed[hop.NewRef(other)] = true
+				}
 			}
 		}
 	}

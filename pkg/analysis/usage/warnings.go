@@ -58,21 +58,18 @@ func (r *Report) Warnings() []string {
 	if len(r.omittedScores) > 0 {
 		warn("A report has at most %d scores, and omits %s. Add a filter.", maxScores, listNames(r.omittedScores))
 	}
-	if r.MixesHops() {
-		warn("%s", r.mix.Warning())
-	}
-	return append(warnings, r.completenessWarnings()...)
+	return slices.Concat(warnings, r.mix.Warnings(), r.completenessWarnings())
 }
 
 // MixesHops reports whether some requests count several times, as when a gateway and its model both log them.
 func (r *Report) MixesHops() bool {
-	return len(r.mix) > 0
+	return len(r.mix.Conditions) > 0
 }
 
 // HopConditions returns the filter conditions to add so that a request logged by several services, such as a gateway
 // and its model, counts only once. It returns nil if each request already counts once.
 func (r *Report) HopConditions() []table.Comparison {
-	return r.mix
+	return r.mix.Conditions
 }
 
 // MayLackUnflushed reports whether the report may lack recent rows. That is the case if Trino, which sees only flushed

@@ -139,10 +139,13 @@ func Fit(a, b *table.Exchange) bool {
 
 // isSameResponse reports whether two rows share a response ID. A short ID also requires known, equal token counts.
 func isSameResponse(a, b *table.Exchange) bool {
-	isEqual := func(m, n *int64) bool { return m == n || m != nil && n != nil && *m == *n }
-	hasSameTokens := isEqual(a.InputTokens, b.InputTokens) && isEqual(a.OutputTokens, b.OutputTokens)
-	isTrusted := len(a.ResponseID) >= MinUniqueIDBytes || a.HasTokenCounts() && hasSameTokens
+	isTrusted := len(a.ResponseID) >= MinUniqueIDBytes || a.HasTokenCounts() && hasSameTokens(a, b)
 	return a.ResponseID != "" && a.ResponseID == b.ResponseID && isTrusted
+}
+
+func hasSameTokens(a, b *table.Exchange) bool {
+	isEqual := func(m, n *int64) bool { return m == n || m != nil && n != nil && *m == *n }
+	return isEqual(a.InputTokens, b.InputTokens) && isEqual(a.OutputTokens, b.OutputTokens)
 }
 
 // isCutShort reports whether a downstream service may have kept working after x ended: x's response is pending or lost,

@@ -226,3 +226,29 @@ func TestFindInBatches(t *testing.T) {
 		}
 	}
 }
+
+func TestMixAdvisesOnlyOnEvidence(t *testing.T) {
+	const (
+		advice, shared = "add the filter service!=a", "share an ID"
+		long, short    = "input_tokens=40 output_tokens=300", "input_tokens=40 output_tokens=120"
+		label          = "input_tokens=40 output_tokens=1"
+		derivedID      = " response_id=chatcmpl-request-1"
+	)
+	for name, test := range map[string]struct{ outer, inner, want string }{
+		"only the request ID":      {"", "", shared},
+		"two models":               {long, short, shared},
+		"two classifiers":          {label, label, shared},
+		"two embedders":            {"input_tokens=40", "input_tokens=40", shared},
+		"equal counts":             {long, long, advice},
+		"one response":             {long + " response_id=LONG", short + " response_id=LONG", advice},
+		"derived ID of two models": {long + derivedID, short + derivedID, shared},
+		"derived ID of one model":  {derivedID, short + derivedID, advice},
+	} {
+		rows := parseRows("a a 0 90 request_id=request-1 " + test.outer + "\nb b 1 50 request_id=request-1 " + test.inner)
+		counts := map[hop.Origin]int64{{Service: "a"}: 1, {Service: "b"}: 1}
+		mix, err := hop.FindMix(t.Context(), rowsQuerier{rows: rows}, table.Filter{}, counts, nil)
+		if got := mix.Warnings(); err != nil || len(got) != 1 || !strings.Contains(got[0], test.want) {
+			t.Errorf("%s: got %q and %v, want %q", name, got, err, test.want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -22,9 +23,13 @@ const (
 	sampledRowsPerOrigin = 25
 )
 
-// Mix lists filter conditions that keep a request from being counted twice if, for example, both a gateway and its
-// model logged it. The conditions exclude the upstream rows. A Mix is empty if no such duplicates are known.
-type Mix []table.Comparison
+// Mix describes the rows of a selection that several services have logged under one ID.
+type Mix struct {
+	// Conditions exclude the upstream rows that [Repeats] finds, so that no request is counted twice.
+	Conditions []table.Comparison
+	// sharesIDs is true if linked rows remain after Conditions.
+	sharesIDs bool
+}
 
 // CountOrigins counts the matching rows by service and component. The keys leave Namespace empty.
 func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filter) (map[Origin]int64, error) {
@@ -66,7 +71,7 @@ func FindMix(
 		lastDay := last.Truncate(day).Unix()
 		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 			if err != nil {
-				return nil, fmt.Errorf("read a sample of the selection: %w", err)
+				return Mix{}, fmt.Errorf("read a sample of the selection: %w", err)
 			}
 			samples[lastDay] = append(samples[lastDay], x)
 		}
@@ -76,30 +81,56 @@ func FindMix(
 	for _, lastDay := range slices.Sorted(maps.Keys(samples)) {
 		found, err := FindAmong(ctx, querier, filter, samples[lastDay], nil)
 		if err != nil {
-			return nil, err
+			return Mix{}, err
 		}
 		chains = append(chains, found...)
 	}
 	slices.SortStableFunc(chains, func(a, b Chain) int { return cmp.Compare(len(b.Hops), len(a.Hops)) })
 	var mix Mix
 	for _, chain := range chains {
-		hops := slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)
-		for len(hops) > 1 {
-			mix = append(mix, leaveOut(hops[0], hops[len(hops)-1], counts))
-			hops = slices.DeleteFunc(hops[1:], mix.leavesOut)
+		for i, outer := range chain.Hops {
+			for _, inner := range slices.Backward(chain.Hops[i+1:]) {
+				if Repeats(outer, inner) && !mix.leavesOut(outer) && !mix.leavesOut(inner) {
+					mix.Conditions = append(mix.Conditions, leaveOut(outer, inner, counts))
+				}
+			}
 		}
 	}
+	mix.sharesIDs = slices.ContainsFunc(chains, func(chain Chain) bool {
+		return len(slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)) > 1
+	})
 	return mix, nil
 }
 
-// Warning tells the user that requests are counted twice, and which filter avoids that. m must not be empty.
-func (m Mix) Warning() string {
-	return "Some requests appear twice or more, because several hops have logged them, such as a gateway and its model. " +
-		"To leave out the outer hops, add the filter " + table.JoinSearch(m, "")
+// Repeats reports whether there is evidence that two linked rows record the same inference. The link is no evidence,
+// because an application can call two models under one request ID.
+func Repeats(a, b *table.Exchange) bool {
+	// Two classifiers with one tokenizer agree in their input, and both answer with one token.
+	isAboveOne := func(count *int64) bool { return count != nil && *count > 1 }
+	sharesCounts := hasSameTokens(a, b) && isAboveOne(a.InputTokens) && isAboveOne(a.OutputTokens)
+
+	// Two models can return one ID if the ID is short, or is derived from X-Request-Id, as in vLLM.
+	mayCollide := len(a.ResponseID) < MinUniqueIDBytes || a.RequestID != "" && strings.HasSuffix(a.ResponseID, a.RequestID)
+	isCollision := mayCollide && a.HasTokenCounts() && b.HasTokenCounts() && !hasSameTokens(a, b)
+	sharesResponse := a.ResponseID != "" && a.ResponseID == b.ResponseID && !isCollision
+	return sharesResponse || sharesCounts || isUpstreamTransformer(a, b) || isUpstreamTransformer(b, a)
+}
+
+// Warnings says whether requests are counted twice, and which filter avoids that.
+func (m Mix) Warnings() []string {
+	var warnings []string
+	if len(m.Conditions) > 0 {
+		warnings = append(warnings, "Some requests appear twice or more, because several hops have logged them, such as a "+
+			"gateway and its model. To leave out the outer hops, add the filter "+table.JoinSearch(m.Conditions, ""))
+	}
+	if m.sharesIDs {
+		warnings = append(warnings, "Some rows of different services or components share an ID. Each row is counted.")
+	}
+	return warnings
 }
 
 func (m Mix) leavesOut(x *table.Exchange) bool {
-	return slices.ContainsFunc(m, func(c table.Comparison) bool {
+	return slices.ContainsFunc(m.Conditions, func(c table.Comparison) bool {
 		return (columnText(x, c.Field) == c.Value) == (c.Operator == table.NotEqual)
 	})
 }

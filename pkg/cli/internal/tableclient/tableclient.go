@@ -42,8 +42,8 @@ func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querie
 		return err
 	}
 	mix, err := hop.FindMix(ctx, querier, filter, counts, nil)
-	if len(mix) > 0 {
-		fmt.Fprintln(stderr, "Warning:", mix.Warning())
+	for _, warning := range mix.Warnings() {
+		fmt.Fprintln(stderr, "Warning:", warning)
 	}
 	return err
 }

@@ -46,7 +46,7 @@ func TestUsageLinksToItsAdviceOnHops(t *testing.T) {
 		x := newChat(n, "Q", "A")
 		x.Service, x.DurationMS = service, new(int64(9000-2000*n))
 		if service == "gateway" || service == "writer" {
-			x.RequestID = "q"
+			x.ResponseID = "chatcmpl-8c1f04b7e2d94a6b"
 		}
 		if service != "ranker" {
 			x.Time = table.NewTimestamp(x.Time.Time().AddDate(0, 0, -4)) // The last day alone has no hops.

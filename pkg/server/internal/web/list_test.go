@@ -362,6 +362,7 @@ func TestCostHeaderListsTheMostExpensiveRequests(t *testing.T) {
 		for _, service := range []string{"gateway", "model"} {
 			x := newTurn(n, "", fmt.Sprint(tokens), "ok")
 			x.Service, x.RequestID, x.Model, x.InputTokens = service, fmt.Sprint("request-", n), "llama", &tokens
+			x.ResponseID = fmt.Sprint("response-", n)
 			store.rows = append(store.rows, x)
 		}
 	}
