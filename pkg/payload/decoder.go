@@ -69,6 +69,8 @@ type Decoder struct {
 	fallback    protocol
 	// isClassifier reports that the response matches no LLM API, and that its usage lists only input tokens.
 	isClassifier bool
+	// mayPostPrompt is set only at a path that can name a stored object. See ReturnsStoredObject.
+	mayPostPrompt bool
 	// isBrief skips most of a long history (see Brief). isVerbatim keeps texts exactly as sent (see DecodeChat).
 	isBrief, isVerbatim bool
 }
@@ -106,6 +108,8 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 			}
 		}
 	}
+
+	d.mayPostPrompt = d.isPost() && !d.isPathKnown && hasLongSegment(d.path) && mayHavePrompt(body.Data)
 
 	// Guess an LLM API only for POST. Other methods access a stored response, whose tokens were already counted.
 	key := jsonview.FirstKey(body.Data)

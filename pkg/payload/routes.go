@@ -89,12 +89,17 @@ var derenderPaths = []string{"/v1/chat/completions/derender", "/v1/completions/d
 // minStoredIDBytes is the length from which a response's ID cannot be a word of a path by chance.
 const minStoredIDBytes = 16
 
+func hasLongSegment(requestPath string) bool {
+	return slices.ContainsFunc(strings.Split(requestPath, "/"), func(s string) bool { return len(s) >= minStoredIDBytes })
+}
+
 // ReturnsStoredObject reports whether a request addresses an object that an earlier request has created, because a
 // segment of its path is the response's own long ID, as in /v1/agents/sessions/ID or /v1/responses/ID/cancel. The
 // object's usage is not new. At the paths of inference, a client may choose both the ID and a segment, so they never count.
-func ReturnsStoredObject(requestPath, responseID string) bool {
-	isInPath := len(responseID) >= minStoredIDBytes && slices.Contains(strings.Split(requestPath, "/"), responseID)
-	return isInPath && !isInferencePath(requestPath)
+// Neither does a POST with a prompt, because an application may answer under the ID of its chat.
+func (d Decoder) ReturnsStoredObject(responseID string) bool {
+	isInPath := len(responseID) >= minStoredIDBytes && slices.Contains(strings.Split(d.path, "/"), responseID)
+	return isInPath && !d.mayPostPrompt && !isInferencePath(d.path)
 }
 
 // credentialRoute matches the vaults and the realtime keys of OpenAI and Anthropic, after any prefix of a gateway.

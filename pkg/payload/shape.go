@@ -211,3 +211,16 @@ func (s shape) isOpenAIError() bool {
 	details := s["error"]
 	return details.Get("message").Exists() && details.Get("type").Exists() && details.Get("param").Exists()
 }
+
+// mayHavePrompt reports whether a request has a prompt, or may hide one because it is compressed, truncated or a form.
+func mayHavePrompt(request []byte) bool {
+	for name, value := range jsonview.Fields(jsonview.Parse(request)) {
+		switch name {
+		case "messages", "message", "contents", "content", "prompt", "input", "inputs", "query", "question", "text":
+			if !jsonview.IsEmpty(value) {
+				return true
+			}
+		}
+	}
+	return len(request) > 0 && !jsonview.IsValid(jsonview.View(request))
+}

@@ -195,3 +195,22 @@ func TestAbortedMessageStream(t *testing.T) {
 		}
 	}
 }
+
+func TestPromptIsBilledUnderTheIDInItsPath(t *testing.T) {
+	const id = "1df44f43-224c-467e-a46c-870ddd1c4b89"
+	response := payload.Body{Data: []byte(`{"id":"` + id + `","usage":{"input_tokens":9,"output_tokens":5}}`)}
+	for request, want := range map[string]int64{
+		`{"messages":[{"role":"user","content":"Hi"}]}`: 5,
+		`{"message":"Hi"}`:             5,
+		`{"tools":[{"name":"trunc`:     5,
+		`{"metadata":{"prompt":"v2"}}`: 0,
+		`{"title":"Hi","input":null}`:  0,
+		``:                             0,
+	} {
+		body := payload.Body{Data: []byte(request)}
+		decoder := payload.Detect(payload.Request{Method: "POST", Path: "/chats/" + id, Body: body})
+		if got := decoder.ResponseMetadata(response).Usage.OutputTokens; got != want {
+			t.Errorf("%s: got %d output tokens, want %d", request, got, want)
+		}
+	}
+}

@@ -198,7 +198,7 @@ func (s *Stream) repeatsResponse() bool {
 	d := s.decoder
 	requested, isLLM := d.protocol.(llmProtocol)
 	isFetched := isLLM && requested.fetchesResponse(d.path)
-	return isFetched || slices.Contains(derenderPaths, d.path) || ReturnsStoredObject(d.path, s.summary.responseID)
+	return isFetched || slices.Contains(derenderPaths, d.path) || d.ReturnsStoredObject(s.summary.responseID)
 }
 
 // lacksChoice reports whether a response from OpenAI's /chat/completions has had no entry in "choices" so far. It

@@ -48,8 +48,7 @@ func InferenceStatus(x *table.Exchange) string {
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	// Methods other than POST only fetch or delete a stored response.
 	isPost := x.Method == "POST" || x.Method == ""
-	isGeneration := (namesLLM || operation != payload.OperationNone) && isPost &&
-		!payload.ReturnsStoredObject(x.Path, x.ResponseID)
+	isGeneration := (namesLLM || operation != payload.OperationNone) && isPost && !returnsStoredObject(x, byPath)
 	switch {
 	case !isGeneration:
 		return ""
@@ -68,6 +67,12 @@ func InferenceStatus(x *table.Exchange) string {
 	default:
 		return table.InferenceFinished
 	}
+}
+
+func returnsStoredObject(x *table.Exchange, byPath payload.Decoder) bool {
+	// The sidecar drops the counts of a stored object, so counts show that an omitted request had a prompt.
+	hadPrompt := !x.HasWholeRequest() && x.HasTokenCounts()
+	return byPath.ReturnsStoredObject(x.ResponseID) && !hadPrompt && x.RequestDecoder().ReturnsStoredObject(x.ResponseID)
 }
 
 // isRejected reports whether a failed request got an error before the model had generated anything.
