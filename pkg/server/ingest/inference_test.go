@@ -100,3 +100,28 @@ func TestFetchOfStoredResponseIsNoGeneration(t *testing.T) {
 		t.Errorf("got the status %q, want none", x.InferenceStatus)
 	}
 }
+
+func TestNestedTokenCountsAreMissing(t *testing.T) {
+	const id = "run_7f3a91c04be25d68"
+	const nested = `{"id":"` + id + `","output":[{"usage_metadata":{"output_tokens": 7}}]}`
+	for name, test := range map[string]struct {
+		method, path, request, response string
+		want                            bool
+	}{
+		"nested":        {"POST", "/batch", "{}", nested, true},
+		"stream":        {"POST", "/events", "{}", "data: {}\n\ndata: " + nested + "\n\n", true},
+		"prompt":        {"POST", "/runs/" + id, `{"input":"Hi"}`, nested, true},
+		"stored object": {"POST", "/runs/" + id, "{}", nested, false},
+		"listing":       {"GET", "/runs", "{}", nested, false},
+		"auxiliary":     {"POST", "/tokenize", "{}", nested, false},
+		"counter":       {"POST", "/count", "{}", `{"input_tokens":7}`, false},
+		"quotation":     {"POST", "/batch", "{}", `{"a":{"b":"{\"output_tokens\":7}"}}`, false},
+		"no count":      {"POST", "/batch", "{}", `{"a":{"max_tokens":7,"input_tokens":[7],"total_tokens":0}}`, false},
+	} {
+		events := newExchange(1, test.path, test.request, test.response, "httpmethod", test.method)
+		x := newFixture(t, PipelineOptions{}).row(events...)
+		if got := table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts()); got != test.want {
+			t.Errorf("%s: got missing tokens = %t, want %t", name, got, test.want)
+		}
+	}
+}

@@ -48,7 +48,9 @@ func InferenceStatus(x *table.Exchange) string {
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	// Methods other than POST only fetch or delete a stored response.
 	isPost := x.Method == "POST" || x.Method == ""
-	isGeneration := (namesLLM || operation != payload.OperationNone) && isPost && !returnsStoredObject(x, byPath)
+	usesTokens := namesLLM || operation != payload.OperationNone ||
+		!x.HasTokenCounts() && x.ResponseBody().HasNestedTokenCounts()
+	isGeneration := usesTokens && isPost && !returnsStoredObject(x, byPath)
 	switch {
 	case !isGeneration:
 		return ""
