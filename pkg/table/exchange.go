@@ -34,7 +34,8 @@ type Exchange struct {
 	// GRPCStatus is the gRPC status code, where 0 means OK. NULL if the response has none, as for plain HTTP.
 	GRPCStatus *int64 `json:"grpc_status,omitempty" column:"5,label"`
 	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
-	// body with status 200. It is also true if the client cancelled. NULL without a response or failure event.
+	// body with status 200. It is also true if the client cancelled, but false for a 307 or 308. NULL without a response
+	// or failure event.
 	Failed *bool `json:"failed,omitempty" column:"6,scalar"`
 	// Cancelled is when the client abandoned the request: before_output or during_output. Failure rates exclude such rows.
 	// NULL if the client did not cancel.
@@ -104,7 +105,7 @@ type Exchange struct {
 	ErrorType string `json:"error_type,omitempty" column:"27,label"`
 	// InferenceStatus is how an LLM's generation ended: finished, cut_off (by a limit or a filter), empty, interrupted
 	// (before the final token counts) or unanswered (no response event). It is auxiliary for a call that only tokenizes,
-	// renders or counts. NULL for other failures, and for other models.
+	// renders or counts, and for a 307 or 308. NULL for other failures, and for other models.
 	InferenceStatus string `json:"inference_status,omitempty" column:"67,label"`
 
 	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
@@ -233,6 +234,17 @@ const DerivedSummary = "sent by a replay or a judge"
 // Key returns the position of the exchange in the order of query results.
 func (x *Exchange) Key() Key {
 	return Key{Time: x.Time, CorrelationID: x.CorrelationID}
+}
+
+// IsRedirect reports whether the server told the client to repeat the request at another URL.
+func (x *Exchange) IsRedirect() bool {
+	const temporaryRedirect, permanentRedirect = 307, 308
+	return x.Status == temporaryRedirect || x.Status == permanentRedirect
+}
+
+// LacksOutput reports whether the response is a failure or a redirect, and so is not the model's output.
+func (x *Exchange) LacksOutput() bool {
+	return x.HasFailed() || x.IsRedirect()
 }
 
 // HasFailed reports whether the client got no usable response.

@@ -17,7 +17,7 @@ const (
 	InferenceUnanswered  = "unanswered"
 )
 
-// OnlyInferences returns the filter without the calls that only tokenize, render or count.
+// OnlyInferences returns the filter without redirects, and the calls that only tokenize, render or count.
 func (f Filter) OnlyInferences() Filter {
 	isInference := Comparison{Field: InferenceStatusColumn.Name, Operator: NotEqual, Value: InferenceAuxiliary}
 	if !slices.Contains(f.Comparisons, isInference) {

@@ -21,7 +21,7 @@ func (x *Exchange) Rows(reader *rows.Reader) *rows.Batch {
 		Decoder:           x.Decoder(),
 		Request:           x.RequestBody(),
 		Response:          x.ResponseBody(),
-		HasFailed:         x.HasFailed(),
+		HasFailed:         x.LacksOutput(),
 		IsRequestTooLarge: x.RequestOmitted == OmittedSize,
 		FeatureNames:      x.Metadata[FeatureNamesAttribute],
 	})

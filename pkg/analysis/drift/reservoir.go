@@ -106,11 +106,11 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 // outputs are absent only because the response was not logged, was redacted, or only acknowledges a job.
 func isOutputKnown(x *table.Exchange, batch *rows.Batch) bool {
 	const statusAccepted = 202 // The response only acknowledges an asynchronous job.
-	if x.Status == statusAccepted && !x.HasFailed() {
+	if x.Status == statusAccepted && !x.LacksOutput() {
 		return false
 	}
 	isIntact := x.Failed != nil && x.ResponseOmitted == "" && !x.Redacted
-	return isIntact || x.HasFailed() || batch.Outputs.Problem == rows.ProblemNone
+	return isIntact || x.LacksOutput() || batch.Outputs.Problem == rows.ProblemNone
 }
 
 // shareNames returns a copy of the first limit names. It returns previous if that is equal, so that rows share a slice.

@@ -73,7 +73,7 @@ func (e *Exporter) selectExchanges(ctx context.Context, query table.Query) iter.
 }
 
 // read yields the result of a query, reports the progress, and adds unreadable files to the summary. It skips and
-// counts derived exchanges. Any error that it yields is the last element.
+// counts derived exchanges and redirects. Any error that it yields is the last element.
 func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		for x, err := range table.SkipUnreadable(e.selectExchanges(ctx, query), &summary.Unreadable) {
@@ -82,6 +82,10 @@ func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary
 			}
 			if err == nil && x.DerivedFrom != "" {
 				summary.skip(table.DerivedSummary, 1)
+				continue
+			}
+			if err == nil && x.IsRedirect() {
+				summary.skip("redirected", 1)
 				continue
 			}
 			if !yield(x, err) || err != nil {

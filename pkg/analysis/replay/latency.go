@@ -57,7 +57,7 @@ func newInterval(start time.Time, x *table.Exchange) interval {
 
 // add records the latencies of a request that succeeded both times. Durations of failures are not comparable.
 func (b *latencyBuilder) add(result Result) {
-	if result.Failure != nil || result.Recorded.HasFailed() || result.Recorded.DurationMS == nil {
+	if result.Failure != nil || result.Recorded.LacksOutput() || result.Recorded.DurationMS == nil {
 		return
 	}
 	b.recorded = append(b.recorded, newInterval(result.Recorded.Time.Time(), result.Recorded))

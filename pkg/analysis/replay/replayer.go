@@ -87,11 +87,11 @@ func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 	r.target.send(ctx, &result)
 
 	switch {
-	case result.Failure != nil && recorded.HasFailed():
+	case result.Failure != nil && recorded.LacksOutput():
 		result.Replayed.Outcome = OutcomeFailedBefore
 	case result.Failure != nil:
 		result.Replayed.Outcome = OutcomeFailed
-	case recorded.HasFailed() || recorded.ResponseBytes == nil || recorded.ResponseOmitted != "":
+	case recorded.LacksOutput() || recorded.ResponseBytes == nil || recorded.ResponseOmitted != "":
 		result.Replayed.Outcome = OutcomeNew
 	default:
 		r.evaluate(&result, r.resample(ctx, &result))

@@ -31,3 +31,13 @@ func TestWarnsOfMixedHops(t *testing.T) {
 		t.Errorf("got a warning for one hop: %s", got)
 	}
 }
+
+func TestSkipsRedirectsAndKeepsFailures(t *testing.T) {
+	tt := clitest.NewTable(t)
+	tt.AddPredictions(`
+		{"instances":[[1]]} - statuscode=308
+		{"instances":[[1]]} {"predictions":[1]} statuscode=200
+		{"instances":[[2]]} - statuscode=500`)
+	t.Chdir(t.TempDir())
+	clitest.CheckResult(t, cli.Run(t, "export --output rows.parquet --from "+tt.URL), 0, "2 rows", "redirected")
+}

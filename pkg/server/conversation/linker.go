@@ -143,7 +143,7 @@ func (l *Linker) Assign(x *table.Exchange) {
 	case decoder.Operation() == payload.OperationChat:
 		link := l.decodeLink(x)
 		answer := l.decodeAnswer(x, link)
-		if x.HasFailed() {
+		if x.LacksOutput() {
 			answer = answer.interrupted()
 		}
 		t.complete(link, answer)

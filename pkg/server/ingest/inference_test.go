@@ -125,3 +125,15 @@ func TestNestedTokenCountsAreMissing(t *testing.T) {
 		}
 	}
 }
+
+func TestRedirectIsAuxiliaryAndNoFailure(t *testing.T) {
+	for status, want := range map[string]bool{"307": true, "308": true, "302": false, "404": false} {
+		x := newFixture(t, PipelineOptions{}).row(
+			newEvent(table.KindRequest, 1, "/predict", `{"age":41}`),
+			newEvent(table.KindFailure, 1, "/predict", "Moved", "statuscode", status))
+		isAuxiliary := x.InferenceStatus == table.InferenceAuxiliary
+		if isAuxiliary != want || x.HasFailed() == want || !x.LacksOutput() {
+			t.Errorf("%s: got %q, failed = %t, lacks output = %t", status, x.InferenceStatus, x.HasFailed(), x.LacksOutput())
+		}
+	}
+}

@@ -141,7 +141,7 @@ func endsInNumericCell(body string) bool {
 // placeholder as the model name or error type.
 func hasUnrecognizedAnswer(x *table.Exchange) bool {
 	isRecognized := x.InputTokens != nil || x.FinishReason != "" || x.ErrorType != ""
-	return isFromKServeLogger(x) && !isRecognized && !x.Redacted && x.NamesLLM()
+	return isFromKServeLogger(x) && !isRecognized && !x.Redacted && !x.IsRedirect() && x.NamesLLM()
 }
 
 // setResponseMetadata sets the model, the tokens and the failure that the response body reports.

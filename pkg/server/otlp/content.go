@@ -95,7 +95,7 @@ func (c *content) addToolCall(x *table.Exchange, request payload.Payload) {
 	if len(request.Messages) > 0 {
 		c.addText("gen_ai.tool.call.arguments", request.Messages[0].Parts[0].Text)
 	}
-	if !x.HasFailed() {
+	if !x.LacksOutput() {
 		c.addText("gen_ai.tool.call.result", x.Output)
 	}
 }
@@ -172,7 +172,7 @@ func (c *content) addOutputMessages(x *table.Exchange, response payload.Payload)
 		switch {
 		case len(response.FinishReasons) == len(response.Messages):
 			choice.FinishReason = standardFinishReason(response.FinishReasons[i])
-		case x.HasFailed():
+		case x.LacksOutput():
 			choice.FinishReason = "error"
 		default:
 			choice.FinishReason = "unknown" // Phoenix drops all messages if one has no reason.

@@ -77,7 +77,7 @@ func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 	hasSameOrigin := func(match *table.Exchange) bool { return hop.NewOrigin(match) == hop.NewOrigin(x) }
 	mayHaveFailed := x.Failed == nil && !x.IsPending // The response is lost.
 	switch {
-	case l.skipsFailures && x.HasFailed():
+	case l.skipsFailures && x.LacksOutput():
 	case slices.ContainsFunc(l.matches, hasSameOrigin), l.skipsFailures && mayHaveFailed:
 		l.isAmbiguous = true
 	default:

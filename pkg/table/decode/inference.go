@@ -26,7 +26,7 @@ const (
 func InferenceStatus(x *table.Exchange) string {
 	hasOutputTokens := x.OutputTokens != nil && *x.OutputTokens > 0
 	// Clients choose the path, so an auxiliary path must not exclude generated tokens from usage reports.
-	if payload.IsAuxiliary(x.Path) && !hasOutputTokens {
+	if x.IsRedirect() || payload.IsAuxiliary(x.Path) && !hasOutputTokens {
 		return table.InferenceAuxiliary
 	}
 

@@ -224,7 +224,7 @@ func (t *Turn) setOutput(x *table.Exchange, decoder payload.Decoder) {
 	t.Output = convertMessages(response.Messages)
 	switch {
 	case len(t.Output) > 0 || t.Error != "":
-	case x.HasFailed():
+	case x.LacksOutput():
 		t.Error = cmp.Or(payload.ErrorMessage(body.Data), response.Text)
 	default:
 		t.Output = textMessages(llm.RoleAssistant, response.Text)

@@ -126,7 +126,7 @@ func (t *thread) hasInstructions(instructions []llm.Message) bool {
 
 // addAnswer makes turn the thread's latest turn, and records its output and its unanswered tool calls.
 func (t *thread) addAnswer(turn *Turn) {
-	t.lastTurn, t.responseID, t.hasFailed = turn.Number, turn.Exchange.ResponseID, turn.Exchange.HasFailed()
+	t.lastTurn, t.responseID, t.hasFailed = turn.Number, turn.Exchange.ResponseID, turn.Exchange.LacksOutput()
 	for _, message := range turn.Output {
 		for _, part := range message.Parts {
 			switch part.Kind {

@@ -190,7 +190,7 @@ type costSum struct {
 func (s *costSum) addCost(prices *usage.Prices, x *table.Exchange) {
 	if cost := prices.Cost(x); cost.Valid {
 		s.Cost = decimal.NewNullDecimal(s.Cost.Decimal.Add(cost.Decimal))
-	} else if !x.HasFailed() {
+	} else if !x.LacksOutput() {
 		s.WithoutCost++
 	}
 }

@@ -246,7 +246,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	marker := formatter.marker
 	place := marker.FirstPlace(x)
 	outputRole := llm.RoleAssistant
-	if x.Decoder().Protocol() == payload.ProtocolMCP || x.HasFailed() {
+	if x.Decoder().Protocol() == payload.ProtocolMCP || x.LacksOutput() {
 		outputRole = llm.RoleTool
 	}
 	marker.HoldAnchor(place != "output")

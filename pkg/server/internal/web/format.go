@@ -75,6 +75,8 @@ func newStatusBadge(x *table.Exchange) statusBadge {
 		return statusBadge{Class: "error", Label: code + " broken", Title: "The response is incomplete or has an error"}
 	case x.HasFailed():
 		return statusBadge{Class: "error", Label: code, Title: "Failed"}
+	case x.IsRedirect():
+		return statusBadge{Class: "warning", Label: code, Title: "Redirected"}
 	case x.Status == 0:
 		return statusBadge{Class: "success", Label: "ok", Title: "Succeeded"}
 	default:

@@ -403,8 +403,8 @@ func TestTotalSaysWhyTheCardsDiffer(t *testing.T) {
 	assertEqual(t, "filtered", total("/?correlation_id=id/0001"), "1</b> stored request.")
 
 	store.rows[0].SampledRate, store.rows[1].InferenceStatus = new(int64(10)), table.InferenceAuxiliary
-	assertEqual(t, "sampled", total("/"), "3</b> stored requests. The cards omit 1 that only counted tokens. "+
-		"With sampling weights, the cards count ~11.")
+	assertEqual(t, "sampled", total("/"), "3</b> stored requests. The cards omit 1 that only counted tokens "+
+		"or got a redirect. With sampling weights, the cards count ~11.")
 }
 
 func TestRefusingTableSaysSo(t *testing.T) {

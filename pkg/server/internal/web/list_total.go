@@ -14,7 +14,7 @@ import (
 
 // totalView counts the requests of the list. It loads after the rows, because it looks at every match.
 type totalView struct {
-	// Stored counts the matching rows, and Auxiliary those among them that only ask the server to tokenize text. Weighted
+	// Stored counts the matching rows, and Auxiliary those among them that only tokenize text or got a redirect. Weighted
 	// counts the non-auxiliary rows, scaled up to estimate the traffic before sampling.
 	Stored, Auxiliary, Weighted int
 	IsSampled, ExceedsDownload  bool

@@ -425,7 +425,7 @@ func describeMissingOutput(turn *transcript.Turn) string {
 		return ""
 	case x.ResponseOmitted != "":
 		return describeOmission("response", x.ResponseOmitted)
-	case x.Failed == nil || x.HasFailed():
+	case x.Failed == nil || x.LacksOutput():
 		return newStatusBadge(x).Title + "."
 	case turn.IsWarmUp:
 		return "A warm-up, which asks for no answer."
