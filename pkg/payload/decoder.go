@@ -188,6 +188,12 @@ func (d Decoder) IsTentative() bool {
 	return d.isTentative
 }
 
+// IsKnownAPI reports whether the path or the bodies belong to a protocol. Token counts alone do not show that.
+func (d Decoder) IsKnownAPI() bool {
+	isGuess := d.Family() == FamilyLLM && d.isTentative
+	return d.isPathKnown || d.Family() != FamilyGeneric && !isGuess
+}
+
 // HasMetadata reports whether the bodies must be read for their Metadata. Predictive models have none, except
 // that Triton's generate extension reports errors with status 200.
 func (d Decoder) HasMetadata() bool {

@@ -24,8 +24,12 @@ const (
 	revisionField      = "revision"
 	responseModelField = "response_model"
 	derivedFromField   = "derived_from"
+	requestBytesField  = "request_bytes"
 	maxListedServices  = 5
 )
+
+const emptyBodiesAdvice = "Requests with an empty body, such as health checks, are left out. " +
+	"If they are inferences, name their method or path in the filter, as in method=GET or path=/predict"
 
 // serviceFields identify a service. A baseline and a candidate are paired only within one service.
 var serviceFields = []string{"namespace", "service", "component"}
@@ -44,6 +48,10 @@ type Comparison struct {
 	isNamed bool
 	// unpaired counts the groups of requests, such as services, that lack two values to compare.
 	unpaired int
+	// lacksBodies is true if a side has no requests left, and requests with an empty body were left out.
+	lacksBodies bool
+	// hasUnknownAPI is true if a candidate serves an API without a decoder.
+	hasUnknownAPI bool
 }
 
 // Pair compares a candidate with its baseline, such as two Revisions of one service.
@@ -101,6 +109,7 @@ type match struct {
 // namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
 // Revision with the oldest one, and each value of another field with the one that has the most requests.
 // Each pair is evaluated in its own [Period], without the requests that a replay or a judge has sent.
+// Requests with an empty body count only if the filter selects a method or a path.
 // The error matches [table.ErrInvalid] for a bad query.
 func New(
 	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string, now time.Time,
@@ -116,6 +125,12 @@ func New(
 	query.Step = ""
 	query.By = withServiceFields(query.By)
 	query.Filter = query.Filter.Without(derivedFromField, table.AnyValue)
+	emptyRequests := query.Filter.With(requestBytesField, "0")
+	// A condition such as path!=/metrics does not say that the other requests are inferences.
+	namesRoute := len(query.Filter.Where["method"]) > 0 || len(query.Filter.Where["path"]) > 0
+	if !namesRoute {
+		query.Filter = query.Filter.Without(requestBytesField, "0")
+	}
 	var err error
 	if c.Report, err = usage.NewReport(ctx, querier, query); err != nil {
 		return nil, err
@@ -145,6 +160,16 @@ func New(
 		c.Pairs = append(c.Pairs, pair)
 	}
 	slices.SortStableFunc(c.Pairs, func(a, b Pair) int { return comparePrecedence(a.Verdict, b.Verdict) })
+
+	lacksSide := len(c.Pairs) == 0 || min(c.Pairs[0].Baseline.whole.Logged, c.Pairs[0].Candidate.whole.Logged) == 0
+	if lacksSide && !namesRoute {
+		emptyRequests.Engine = c.Report.Filter.Engine
+		count, err := table.Count(ctx, querier, emptyRequests)
+		if err != nil {
+			return nil, fmt.Errorf("count the requests with an empty body: %w", err)
+		}
+		c.lacksBodies = count.Exchanges > 0
+	}
 	return c, nil
 }
 
@@ -244,11 +269,44 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 			pair.Verdict = TooFewRequests
 		}
 	}
+	if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
+		if c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate); err != nil {
+			return Pair{}, err
+		}
+	}
 	pair.Summary = c.summarize(pair)
 	if pair.Verdict == Better || pair.Verdict == NoDifference {
 		pair.RuledOut = pair.describeTolerances()
 	}
 	return pair, nil
+}
+
+// servesUnknownAPI reports whether the latest success at one of the busiest paths belongs to an API without a decoder.
+func servesUnknownAPI(ctx context.Context, querier table.Querier, side Side) (bool, error) {
+	const maxPaths = 10
+
+	filter := side.Filter.With("failed", "false")
+	// Only the table server selects rows, so read no more than the side's last day.
+	if lastDay := side.lastRequest.Add(-24 * time.Hour); lastDay.After(filter.Since) && lastDay.Before(filter.Until) {
+		filter.Since = lastDay
+	}
+	paths, err := querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: []string{"path"}, Limit: maxPaths})
+	if err != nil {
+		return false, fmt.Errorf("list the paths: %w", err)
+	}
+	filter.Engine = table.EngineEmbedded
+	for _, path := range paths.Groups {
+		query := table.Query{Filter: filter.With("path", path.Values[0]), Projection: table.AllColumns, Limit: 1}
+		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+			if err != nil {
+				return false, fmt.Errorf("read a request to detect its API: %w", err)
+			}
+			if !x.Decoder().IsKnownAPI() {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
 }
 
 // evaluate compares two samples on each measure. It returns the most serious verdict, and all measures.
@@ -321,11 +379,18 @@ func (p Pair) describeTolerances() string {
 
 // Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].
 func (c *Comparison) Notes() []string {
-	if len(c.Pairs) == 0 {
-		return []string{fmt.Sprintf("There is nothing to compare: no service has two such values of %s.", c.Field)}
+	var notes []string
+	if c.lacksBodies {
+		notes = append(notes, emptyBodiesAdvice+".")
 	}
-	notes := []string{"The verdicts treat requests as independent, " +
-		"so sticky routing or a batch that fails together can cause a false one."}
+	if len(c.Pairs) == 0 {
+		return append(notes, fmt.Sprintf("There is nothing to compare: no service has two such values of %s.", c.Field))
+	}
+	notes = append(notes, "The verdicts treat requests as independent, "+
+		"so sticky routing or a batch that fails together can cause a false one.")
+	if c.hasUnknownAPI {
+		notes = append(notes, "Sidenote has no decoder for this API, so errors inside a 200 response may be uncounted.")
+	}
 	if len(c.Report.Total.Scores) > 0 {
 		notes = append(notes, "The verdicts ignore scores: compare their means yourself.")
 	}
@@ -339,6 +404,14 @@ func (c *Comparison) Notes() []string {
 // Gate decides whether the candidates may be rolled out: they may if it returns false and nil. An error says why it
 // cannot tell.
 func (c *Comparison) Gate() (isWorse bool, err error) {
+	isWorse, err = c.decide()
+	if err != nil && c.lacksBodies {
+		return false, fmt.Errorf("%w. %s", err, emptyBodiesAdvice)
+	}
+	return isWorse, err
+}
+
+func (c *Comparison) decide() (isWorse bool, err error) {
 	services := c.services()
 	isOnResponseModel := func(condition table.Comparison) bool { return condition.Field == responseModelField }
 	switch {

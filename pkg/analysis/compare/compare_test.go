@@ -445,8 +445,8 @@ func TestPairDescribesItsPeriod(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if querier.passes != 3 {
-			t.Errorf("got %d passes, want one each for the names of scores, the report and the pair", querier.passes)
+		if querier.passes != 4 {
+			t.Errorf("got %d passes, want one each for the names of scores, the report, the pair and its paths", querier.passes)
 		}
 		pair := c.Pairs[0]
 		if want := (Period{Since: start.Add(10 * time.Minute), Until: test.wantUntil}); pair.Period != want {
@@ -456,6 +456,45 @@ func TestPairDescribesItsPeriod(t *testing.T) {
 		shown := int(*pair.Measures[0].Baseline)
 		if err != nil || shown != test.wantRequests || linked.Exchanges != shown {
 			t.Errorf("got %d requests, a filter for %d and %v, want %d", shown, linked.Exchanges, err, test.wantRequests)
+		}
+	}
+}
+
+func TestGateSaysWhatItCannotSee(t *testing.T) {
+	const v1 = "/v1/models/m:predict"
+	var all table.Filter
+	empty := new(int64(0))
+	for name, test := range map[string]struct {
+		path, response         string
+		size                   *int64
+		filter                 table.Filter
+		wantRemedy, wantCaveat bool
+	}{
+		"health checks":  {path: "/status", size: empty, wantRemedy: true},
+		"excluded path":  {path: "/status", size: empty, filter: all.Without("path", "/a"), wantRemedy: true},
+		"named path":     {path: "/own", size: empty, filter: all.With("path", "/own"), wantCaveat: true},
+		"named method":   {path: v1, size: empty, filter: all.With("method", "GET")},
+		"expired body":   {path: v1, size: new(int64(9))},
+		"unlogged body":  {path: v1},
+		"known by shape": {path: "/own", response: `{"choices":[{"message":{}}]}`},
+	} {
+		change := func(x *table.Exchange) {
+			x.Path, x.RequestBytes, x.Response = test.path, test.size, test.response
+			if test.size == empty {
+				x.Method = "GET"
+			}
+		}
+		querier := rowQuerier{rows: slices.Concat(steady("s-1", 600, 0, 900, change), steady("s-2", 600, 0, 900, change))}
+		c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}, Filter: test.filter}, "s-1", "s-2", now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Gate()
+		if (err != nil) != test.wantRemedy || err != nil && !strings.Contains(err.Error(), "method=GET") {
+			t.Errorf("%s: got the error %v, want the remedy = %t", name, err, test.wantRemedy)
+		}
+		if notes := strings.Join(c.Notes(), " "); strings.Contains(notes, "inside a 200") != test.wantCaveat {
+			t.Errorf("%s: got the notes %q, want the caveat = %t", name, notes, test.wantCaveat)
 		}
 	}
 }
