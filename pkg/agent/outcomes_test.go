@@ -199,6 +199,21 @@ func contentCases() []outcomeCase {
 		model:        respondWith(http.StatusOK, "application/cloudevents-batch+avro", "x"),
 		wantResponse: "response statuscode=200 application/octet-stream x",
 	}, {
+		name:        "JSON without a content type",
+		header:      http.Header{"Content-Type": nil},
+		body:        `{"a":1}`,
+		wantRequest: `request application/json {"a":1}`,
+	}, {
+		name:        "invalid JSON without a content type",
+		header:      http.Header{"Content-Type": nil},
+		body:        `{"a":`,
+		wantRequest: `request application/octet-stream {"a":`,
+	}, {
+		name:        "JSON with another content type",
+		header:      http.Header{"Content-Type": {"application/octet-stream"}},
+		body:        `{"a":1}`,
+		wantRequest: `request application/octet-stream {"a":1}`,
+	}, {
 		name: "V2 protocol with binary tensors",
 		header: http.Header{
 			"Content-Type":                    {"application/octet-stream"},

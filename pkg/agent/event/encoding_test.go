@@ -427,7 +427,7 @@ func TestDataContentType(t *testing.T) {
 		"application/cloudevents+json":                   jsonType,
 		"application/cloudevents+avro":                   binaryType,
 		"json":                                           binaryType,
-		"":                                               binaryType,
+		"":                                               jsonType,
 	}
 	userMetadataByMode := map[binding.Encoding]map[string]string{binaryMode: nil, structuredMode: forceStructured}
 
