@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -79,8 +81,10 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 		return ReplayAgentCall
 	}
 	// On replay, the target would call the recorded webhook again.
-	if webhook := jsonview.Parse(request.Data).Get("webhook"); webhook.Str != "" || webhook.IsObject() {
-		return ReplayWebhook
+	for name, value := range jsonview.Fields(jsonview.Parse(request.Data)) {
+		if isCallback(name, value) {
+			return ReplayWebhook
+		}
 	}
 	// The path and the body may suggest different protocols. Check both, so that a body that resembles another API cannot
 	// bypass the replay restrictions of the path's API.
@@ -91,6 +95,16 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 		}
 	}
 	return ReplaySafe
+}
+
+var callbackName = regexp.MustCompile(`(?i)(webhook|callback)([_-]?ur[li])?s?`)
+
+// isCallback reports whether a field asks the server to call another one. A longer name needs a URL in its value,
+// because the field may be a feature, such as wants_callback.
+func isCallback(name string, value gjson.Result) bool {
+	match := callbackName.FindString(name)
+	hasTarget := value.Str != "" || value.Type == gjson.JSON && !isEmptyContainer(value)
+	return match != "" && hasTarget && (match == name || strings.Contains(unescapeJSON(value.Raw), "://"))
 }
 
 var modelInPath = regexp.MustCompile(`/(models|deployments)/[^/:]+`)
