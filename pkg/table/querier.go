@@ -148,7 +148,7 @@ type ConversationPage struct {
 // Conversation sums up the matching exchanges that have one conversation ID, from [ConversationPage.Since] on. An
 // exchange without an ID is a conversation of its own.
 type Conversation struct {
-	// Latest is the last exchange, without its bodies. Its texts are cut to an [Excerpt].
+	// Latest is the last exchange, without its bodies. Its texts are cut as by [Exchange.Excerpts].
 	Latest *Exchange `json:"latest"`
 	// FirstInput is an [Excerpt] of the first input that is not empty, among the exchanges earlier than Latest.
 	FirstInput string `json:"first_input,omitempty"`

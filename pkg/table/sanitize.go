@@ -90,16 +90,17 @@ func toShortUTF8(text string) string {
 	return text
 }
 
+const maxExcerptRunes = 300
+
 // Excerpt returns a text as one line of at most 300 characters. A longer text loses its middle. Bidi control
-// characters are removed, because the one that ends their effect may be cut off.
+// characters are removed, because the one that ends their effect may be cut off. Never parse the result.
 func Excerpt(text string) string {
-	const maxRunes = 300
 	// Scan only this many bytes at each end of a text. They usually fill the excerpt, even with white space collapsed.
-	const maxScannedBytes = 4 * maxRunes
+	const maxScannedBytes = 4 * maxExcerptRunes
 
 	if len(text) > 2*maxScannedBytes {
 		text = text[:maxScannedBytes] + " … " + text[len(text)-maxScannedBytes:]
 	}
 	text = strings.Map(search.DropBidiControl, strings.ToValidUTF8(text, ""))
-	return strutil.Abridge(strings.Join(strings.Fields(text), " "), maxRunes)
+	return strutil.Abridge(strings.Join(strings.Fields(text), " "), maxExcerptRunes)
 }

@@ -198,22 +198,13 @@ func readExcerpts(ctx context.Context, m *merger, refs []reference) ([]*table.Ex
 		}
 		for _, x := range batch {
 			if x != nil {
-				shortenTexts(x)
+				x.Input, x.Output = x.Excerpts()
+				x.Reasoning = strings.Clone(table.Excerpt(x.Reasoning))
 			}
 		}
 		exchanges = append(exchanges, batch...)
 	}
 	return exchanges, nil
-}
-
-func shortenTexts(x *table.Exchange) {
-	for _, column := range table.Columns {
-		if column.Class == table.ClassText {
-			text, _ := column.Get(x)
-			// Clone the excerpt, so that the whole text can be freed.
-			column.Set(x, table.Value{Text: strings.Clone(table.Excerpt(text.Text))})
-		}
-	}
 }
 
 // findListed returns the IDs of those of the given conversations that an earlier page has listed.

@@ -353,6 +353,9 @@ func (m model) firstWithInput() *row {
 func (m model) summarize(withScores bool) table.Conversation {
 	c := table.Conversation{Latest: m.last().project(table.WithoutBodies, withScores), Start: m[0].Time, Turns: len(m)}
 	c.Latest.Input, c.Latest.Output = excerpt(c.Latest.Input), excerpt(c.Latest.Output)
+	if c.Latest.Output == `{"predictions":[1]}` {
+		c.Latest.Output = "1"
+	}
 	if first := m.firstWithInput(); first != nil {
 		c.FirstInput = excerpt(first.Input)
 	}

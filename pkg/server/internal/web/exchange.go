@@ -122,7 +122,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 		}
 	}
 	tabTitle := view.Title
-	if input := table.Excerpt(listInput(x)); input != "" {
+	if input, _ := x.Excerpts(); input != "" {
 		tabTitle = strutil.Abridge(input, maxTitleRunes) + " – " + view.Title
 	}
 	s.renderPage(w, r, http.StatusOK, tabTitle, "exchange.html", view)

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
@@ -245,8 +246,7 @@ func queryList(r *request, query table.ConversationQuery, hits listHits) (table.
 
 // withExcerpts shortens the texts of an exchange for a row of a list, and releases the memory of the whole texts.
 func withExcerpts(x *table.Exchange) *table.Exchange {
-	x.Input = strings.Clone(table.Excerpt(x.Input))
-	x.Output = strings.Clone(table.Excerpt(x.Output))
+	x.Input, x.Output = x.Excerpts()
 	x.Reasoning = ""
 	return x
 }
@@ -355,8 +355,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 			row.Models = append(row.Models, filter.link(model, "model", model))
 		}
 	}
-	latest.Input = listInput(latest)
-	latest.Output = listOutput(latest)
+	latest.Output = markup.WithoutBold(latest.Output)
 	latest.Path = table.Excerpt(latest.Path)
 	if conversation.Turns == 1 {
 		row.Summary = describeSortValue(filter.sort, latest)

@@ -414,3 +414,20 @@ func TestRefusingTableSaysSo(t *testing.T) {
 	list.assertContains("refuses all events", "The disk is full.")
 	list.assertLacks("No requests yet")
 }
+
+func TestListShowsOnlyNumbersThatWerePredicted(t *testing.T) {
+	list := func(element string) string { return "[" + strings.Repeat(element+",", 39) + element + "]" }
+	row := list("0.5177665112345678")
+	for _, values := range []string{row, list(row)} {
+		x := newChat(1, "a", "ok")
+		x.Path, x.FinishReason, x.ConversationID = "/v1/models/m:predict", "", ""
+		x.Input, x.Output = `{"instances":`+values+"}", `{"predictions":`+values+"}"
+		for _, target := range []string{"/", "/?_sort=duration_ms"} {
+			lines := newClient(t, newStore(x)).get(target).findAll(`>\s*(\[?0\.5178, [^<]*)<`)
+			assertEqual(t, "lines of "+target, len(lines), 2)
+			for _, line := range lines {
+				assertEqual(t, "other numbers", strings.Trim(strings.ReplaceAll(line, "0.5178", ""), "[], …\n"), "")
+			}
+		}
+	}
+}

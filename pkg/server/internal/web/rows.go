@@ -15,7 +15,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
-	"github.com/sidenote-dev/sidenote/pkg/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -113,35 +112,6 @@ func predictionViews(cells []rows.Cell) []cellView {
 		}
 	}
 	return views
-}
-
-// inputsAsOutputs gives a request's fields the names of response fields, so that payload.Prediction can summarize them.
-var inputsAsOutputs = strings.NewReplacer(`"instances":`, `"predictions":`, `"inputs":`, `"outputs":`)
-
-// listInput returns the input that the request list shows. For a predictive model, it extracts the first values.
-func listInput(x *table.Exchange) string {
-	if !isLLMExchange(x) {
-		if values := payload.Prediction(inputsAsOutputs.Replace(x.Input)); values != "" {
-			return table.Excerpt(values)
-		}
-	}
-	return x.Input
-}
-
-// listOutput returns the output that the list shows. For a predictive model, it extracts the prediction, which the
-// surrounding JSON would push out of sight. Nothing is extracted from an LLM's answer.
-func listOutput(x *table.Exchange) string {
-	if !isLLMExchange(x) && !x.HasFailed() {
-		if prediction := payload.Prediction(x.Output); prediction != "" {
-			return table.Excerpt(prediction)
-		}
-	}
-	return markup.WithoutBold(x.Output)
-}
-
-func isLLMExchange(x *table.Exchange) bool {
-	family := payload.ForPath(x.Path).Family()
-	return family == payload.FamilyLLM || family == payload.FamilyAgent || x.FinishReason != ""
 }
 
 // listedAttributes returns the sorted names of the metadata attributes that are worth filtering and grouping by.
