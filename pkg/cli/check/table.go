@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,8 @@ const (
 
 // tableLabels select the pods of table servers.
 var tableLabels = labels.Set{nameLabelKey: "sidenote", "app.kubernetes.io/component": "table"}
+
+var bucketFlag = regexp.MustCompile(`--(bucket|catalog)($|[= ].)`)
 
 // tableServer is the Deployment of a table server, with the objects of its namespace.
 type tableServer struct {
@@ -75,6 +78,13 @@ func hasLabels(actual, selector map[string]string) bool {
 }
 
 func (t *tableServer) isReady() bool { return t.Status.ReadyReplicas > 0 }
+
+// hasBucket reports whether flushed rows leave the volume, so that deleting them frees no space there.
+func (t *tableServer) hasBucket() bool {
+	return slices.ContainsFunc(t.Spec.Template.Spec.Containers, func(container corev1.Container) bool {
+		return slices.ContainsFunc(slices.Concat(container.Command, container.Args), bucketFlag.MatchString)
+	})
+}
 
 // metrics returns the table server's metrics, or nil if they were not read.
 func (t *tableServer) metrics() tableMetrics {
@@ -362,6 +372,9 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 	unflushed := metrics["oldest_unflushed_row_age_seconds"]
 
 	switch {
+	case metrics["volume_full"] > 0 && server.hasBucket():
+		return failuref("%s refuses events, because its volume is full of unflushed rows", name).
+			withRemedy("Fix any failing flush that the log names, or expand the claim %s:\n%s", server.Name, readLog)
 	case metrics["volume_full"] > 0:
 		return failuref("%s refuses events, because its volume is full", name).
 			withRemedy("Expand the claim %s, or shorten --retention, or delete old days:\nsidenote erase -n %s --until DATE",

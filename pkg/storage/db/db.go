@@ -112,7 +112,7 @@ func (db *DB) assemble() error {
 	db.retentionScheduler = &retentionScheduler{
 		options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp,
 	}
-	db.space = &spaceGuard{options: options, headBytes: func() int64 { return db.takeSample().headBytes }}
+	db.space = &spaceGuard{options: options, takeSample: db.takeSample}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.servers = &serverTracker{
 		options: options, table: exchanges, journal: db.journal, removals: db.removals, lock: semaphore.NewWeighted(1),

@@ -56,6 +56,8 @@ type flusher struct {
 
 	// flushes counts the flushed segments, and failures the failed flushes.
 	flushes, failures atomic.Uint64
+	// isFailing is true if the latest flush failed.
+	isFailing atomic.Bool
 }
 
 // catchUp reads the journal, and drops from the head the events that are already in the bucket or were erased
@@ -182,6 +184,7 @@ func (f *flusher) flushClosed(ctx context.Context) error {
 }
 
 func (f *flusher) countFailure(flushErr error) error {
+	f.isFailing.Store(flushErr != nil)
 	if flushErr != nil && !errors.Is(flushErr, context.Canceled) {
 		f.failures.Add(1)
 	}

@@ -35,8 +35,8 @@ type VolumeSpace struct {
 // a new version of one file at a time. It is safe for concurrent use.
 type spaceGuard struct {
 	options *Options
-	// headBytes returns the size of the heads of all tables.
-	headBytes func() int64
+	// takeSample returns the state of the heads of all tables.
+	takeSample func() sample
 
 	mu          sync.Mutex
 	largestFile int64
@@ -54,12 +54,21 @@ func (g *spaceGuard) check() error {
 	if space.Capacity == 0 || space.Free >= reserved(g.options.SegmentBytes, maxMerge.bytes) {
 		return nil
 	}
-	needed := reserved(g.headBytes(), g.measureLargestFile())
+	heads := g.takeSample()
+	needed := reserved(heads.headBytes, g.measureLargestFile())
 	if space.Free >= needed {
 		return nil
 	}
-	return fmt.Errorf("volume is full: it has %s free, and keeps %s for flushes and deletions. Expand the volume, "+
-		"shorten --retention, or delete old days with sidenote erase --until", format.Bytes(space.Free), format.Bytes(needed))
+	remedy := "Expand the volume"
+	switch {
+	case g.options.Location == objstore.Location{}: // Otherwise the old days are not on the volume.
+		remedy += ", shorten --retention, or delete old days with sidenote erase --until"
+	case heads.isFlushFailing:
+		// Every team sees this message, and the error of a flush can name another team.
+		remedy = "Flushes to the bucket or catalog are failing, and the log says why. Fix that, or expand the volume"
+	}
+	return fmt.Errorf("volume is full: it has %s free, and keeps %s for flushes and deletions. %s",
+		format.Bytes(space.Free), format.Bytes(needed), remedy)
 }
 
 // measureLargestFile returns the size of the largest block on the volume. If a listing fails, the last size stays.

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,10 @@ func TestEventsLeaveRoomForAFlushAndARewrite(t *testing.T) {
 				space.Free--
 				err = userExchange(4).appendTo(t.Context(), db)
 				if err == nil || !strings.HasPrefix(err.Error(), "volume is full") {
-					t.Errorf("got the error %v, want a full volume", err)
+					t.Fatalf("got the error %v, want a full volume", err)
+				}
+				if strings.Contains(err.Error(), "erase") != (name == "volume") || strings.Contains(err.Error(), "failing") {
+					t.Errorf("got the wrong remedy: %v", err)
 				}
 				if got := eraseOddUser(t, db).Exchanges; got != 2 {
 					t.Errorf("erased %d exchanges on a full volume, want 2", got)
@@ -50,5 +54,29 @@ func TestEventsLeaveRoomForAFlushAndARewrite(t *testing.T) {
 				check(t, userExchange(4).appendTo(t.Context(), db))
 			})
 		})
+	}
+}
+
+func TestFullVolumeNamesTheFailingFlush(t *testing.T) {
+	var space VolumeSpace
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db, err := Open(Options{
+		Dir: dir, Bucket: bucket, Location: objstore.Location{Bucket: "s3://a"}, Now: atNoon,
+		MeasureVolume: func(string) VolumeSpace { return space },
+	})
+	check(t, err)
+	defer db.Close()
+	check(t, userExchange(1).appendTo(t.Context(), db))
+	space.Capacity = 20 << 20
+
+	for _, outage := range []error{errors.New("denied"), nil} {
+		bucket.Before(objstoretest.Fail(objstoretest.OpCreate, outage))
+		if err := db.Flush(t.Context()); !errors.Is(err, outage) {
+			t.Fatalf("got the error %v, want %v", err, outage)
+		}
+		if err := db.CheckSpace(); err == nil || strings.Contains(err.Error(), "are failing") != (outage != nil) {
+			t.Errorf("after a flush with the error %v: got %v", outage, err)
+		}
 	}
 }
