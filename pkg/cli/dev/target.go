@@ -73,6 +73,12 @@ func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error
 	request.Trailer = inbound.Trailer // Its values arrive after the body.
 	t.addBasePath(request.URL)
 
+	// Gradio builds the URL for its clients from this header. A hosted API could route by it, so it gets none.
+	isLocalTarget := isLocalHost(t.baseURL.Host) || net.ParseIP(t.baseURL.Hostname()).IsUnspecified()
+	if isLocalTarget && request.Header.Get("X-Forwarded-Host") == "" {
+		request.Header.Set("X-Forwarded-Host", inbound.Host)
+	}
+
 	// Rewrite the Host header and add credentials only if Host names this machine. Any other Host is either meant for a
 	// gateway to route on, or comes from a DNS rebinding attack.
 	if isLocalHost(request.Host) {
