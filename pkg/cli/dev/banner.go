@@ -58,16 +58,8 @@ func printBanner(w io.Writer, topology *topology, uiURL string) {
 		} else {
 			fmt.Fprintf(&banner, "Trigger %s has an in-cluster subscriber, so delivery is simulated\n", trigger.Name)
 		}
-		if !slices.Contains(topology.brokerPaths(), triggerBrokerPath(trigger)) {
-			fmt.Fprintf(&banner, "  Warning: no model sends events to its Broker %s/%s\n",
-				trigger.Namespace, trigger.Broker)
-		}
 	}
-	for _, m := range topology.models {
-		for _, warning := range m.Warnings {
-			fmt.Fprintf(&banner, "Warning for the logger of %s: %s\n", m.Name, warning)
-		}
-	}
+	printWarnings(&banner, topology)
 	if len(topology.ignoredObjects) > 0 {
 		fmt.Fprintf(&banner, "Ignored without a cluster: %s\n", strings.Join(topology.ignoredObjects, ", "))
 	}
@@ -170,4 +162,19 @@ func exportCommand(name, value string) string {
 		return "set " + name + "=" + value
 	}
 	return "export " + name + "=" + value
+}
+
+// printWarnings names the parts of the manifests that will not work as they are written.
+func printWarnings(out io.Writer, topology *topology) {
+	for _, trigger := range topology.triggers {
+		if !slices.Contains(topology.brokerPaths(), triggerBrokerPath(trigger)) {
+			fmt.Fprintf(out, "Warning for Trigger %s: no model sends events to its Broker %s/%s\n",
+				trigger.Name, trigger.Namespace, trigger.Broker)
+		}
+	}
+	for _, m := range topology.models {
+		for _, warning := range m.Warnings {
+			fmt.Fprintf(out, "Warning for the logger of %s: %s\n", m.Name, warning)
+		}
+	}
 }

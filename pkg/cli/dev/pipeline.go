@@ -126,6 +126,7 @@ func (p *pipeline) run(ctx context.Context) error {
 		return err
 	}
 	if p.options.Once {
+		printWarnings(p.options.Stderr, p.topology)
 		// With Once, the shutdown starts by itself, so the first Ctrl-C aborts it.
 		context.AfterFunc(ctx, p.abort)
 		return p.sendSamplePredictions(ctx)

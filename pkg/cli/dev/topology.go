@@ -101,8 +101,7 @@ func readManifests(paths []string) (*manifest.Manifests, error) {
 		return nil, err
 	}
 	if len(manifests.Models) == 0 {
-		return nil, errors.New("no model in the manifests has a logger: " +
-			"add spec.predictor.logger to an InferenceService of serving.kubeflow.org/v1beta1")
+		return nil, errors.New("no model in the manifests has a logger: add spec.predictor.logger to an InferenceService")
 	}
 	return manifests, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 // kserveLogger is KServe's LoggerSpec.
@@ -61,8 +62,19 @@ func (m *Model) resolveKServeLogger(inferenceService *object, component componen
 	m.Settings = config.Settings
 	m.Settings.Delivery = agentconfig.Delivery{}
 	m.Logger.MaxPayloadBytes = new(m.Settings.MaxPayloadBytes)
-	if sinkURL := m.Settings.Sink.URL; sinkURL != "" {
-		m.Logger.URL = &sinkURL
-	}
+	m.Logger.Sink = localSink(m.Settings.Sink.URL)
 	return nil
+}
+
+// localSink returns the destination for a logger's URL, or nil for the default Broker. KServe has no references to
+// objects, so a host such as sink.team-a is taken for a Service, whose deliveries are simulated.
+func localSink(rawURL string) *loggerspec.Destination {
+	switch sinkURL, err := agentconfig.ParseURL(rawURL); {
+	case err != nil:
+		return nil
+	case egress.IsLoopback(sinkURL.Hostname()), strings.HasPrefix(sinkURL.Host, "broker-ingress."):
+		return &loggerspec.Destination{URI: rawURL}
+	default:
+		return &loggerspec.Destination{Ref: &loggerspec.ObjectReference{Kind: "Service", Name: sinkURL.Hostname()}}
+	}
 }
