@@ -22,8 +22,8 @@ import (
 )
 
 // fragmentPrefix matches the start of a URL fragment that asks for Sidenote: "#sidenote" or "#sidenote={payload: None}".
-// It also matches before a wrong separator, because KServe's agent would ignore the settings and send every body.
-var fragmentPrefix = regexp.MustCompile(`^sidenote\b=?`)
+// It forgives capitals and a wrong separator, because KServe's agent would ignore the settings and send every body.
+var fragmentPrefix = regexp.MustCompile(`(?i)^sidenote\b=?`)
 
 // fragmentFields are the settings that a fragment may have. The others identify the model and its sink, or protect
 // secrets.

@@ -22,7 +22,7 @@ func TestIsForKServeAgent(t *testing.T) {
 		"http://sink#sidenotes":            true,
 		"http://sink#sidenote":             false,
 		"http://sink#sidenote={off: true}": false,
-		"http://sink#sidenote:{off: true}": false,
+		"http://sink#Sidenote:{off: true}": false,
 	} {
 		if got := loggerspec.IsForKServeAgent(kserveArgs("--log-url", logURL)); got != want {
 			t.Errorf("%q: got %t, want %t", logURL, got, want)

@@ -36,7 +36,7 @@ var relayFlags = []string{"enable-batcher", "max-batchsize", "max-latency", "ena
 var unsupportedKServeFlags = map[string]struct{ message, remedy string }{
 	"enable-batcher": {"batching is not supported: requests are forwarded individually", useKServeImage},
 	"enable-puller":  {"model pulling is not supported", useKServeImage},
-	"log-store-path": {"logging to a bucket is not supported", "use the URL of a Broker or another CloudEvents sink"},
+	"log-store-path": {"logging to a bucket is not supported", "remove #sidenote, or use the URL of a Broker"},
 }
 
 // knownKServeFlags are the flags that need no warning.
