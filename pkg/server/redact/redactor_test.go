@@ -579,6 +579,7 @@ func TestKeysAreMaskedAtAnyDepth(t *testing.T) {
 		"header":      `{"sources":[{"Headers":{"AUTHORIZATION":"«x»","Accept":"y"}}]}`,
 		"parameters":  `{"parameters":{"api_key":"«x»"},"tools":[{"search":{"api_key":"«x»"}}]}`,
 		"stream":      "data: {\"a\":{\"api_key\":\"«x»\"}}\n\n",
+		"event list":  "event: messages\ndata: [{\"a\":\"y\"},{\"api_key\":\"«x»\"}]\n\ndata: [DONE]\n\n",
 		"cut off":     `{"a":{"api_key":«"ab→"***"»`,
 		"form":        "--b\r\nContent-Disposition: form-data; name=\"My_Api_Key\"\r\n\r\n«x»\r\n--b--\r\n",
 
