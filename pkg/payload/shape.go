@@ -215,6 +215,11 @@ func (s shape) isOpenAIError() bool {
 
 // mayHavePrompt reports whether a request has a prompt, or may hide one because it is compressed, truncated or a form.
 func mayHavePrompt(request []byte) bool {
+	// An update of a stored object is small, and parsing a predictive model's batch would double the sidecar's CPU time.
+	const maxUpdateBytes = 64 << 10
+	if len(request) > maxUpdateBytes {
+		return true
+	}
 	for name, value := range jsonview.Fields(jsonview.Parse(request)) {
 		switch name {
 		case "messages", "message", "contents", "content", "prompt", "input", "inputs", "query", "question", "text":
@@ -229,8 +234,9 @@ func mayHavePrompt(request []byte) bool {
 // HasNestedTokenCounts reports whether a response has a positive token count below its top level.
 func (b Body) HasNestedTokenCounts() bool {
 	text := jsonview.View(b.Data)
-	// Two searches spare most bodies one search for each key, and the parsing.
-	mayMention := strings.Contains(text, `okens"`) || strings.Contains(text, `ount"`)
+	// Three searches spare most bodies one search for each key, and the parsing.
+	mayMention := strings.Contains(text, `okens"`) || strings.Contains(text, "kenCount") ||
+		strings.Contains(text, "val_count")
 	if !mayMention || !mentionsTokenCount(text) {
 		return false
 	}

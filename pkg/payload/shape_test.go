@@ -199,8 +199,10 @@ func TestAbortedMessageStream(t *testing.T) {
 func TestPromptIsBilledUnderTheIDInItsPath(t *testing.T) {
 	const id = "1df44f43-224c-467e-a46c-870ddd1c4b89"
 	response := payload.Body{Data: []byte(`{"id":"` + id + `","usage":{"input_tokens":9,"output_tokens":5}}`)}
+	large := `{"document":"` + strings.Repeat("a", 64<<10) + `"}`
 	for request, want := range map[string]int64{
 		`{"messages":[{"role":"user","content":"Hi"}]}`: 5,
+		large:                          5,
 		`{"message":"Hi"}`:             5,
 		`{"tools":[{"name":"trunc`:     5,
 		`{"metadata":{"prompt":"v2"}}`: 0,
@@ -210,7 +212,7 @@ func TestPromptIsBilledUnderTheIDInItsPath(t *testing.T) {
 		body := payload.Body{Data: []byte(request)}
 		decoder := payload.Detect(payload.Request{Method: "POST", Path: "/chats/" + id, Body: body})
 		if got := decoder.ResponseMetadata(response).Usage.OutputTokens; got != want {
-			t.Errorf("%s: got %d output tokens, want %d", request, got, want)
+			t.Errorf("%.50s: got %d output tokens, want %d", request, got, want)
 		}
 	}
 }
