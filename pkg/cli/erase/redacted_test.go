@@ -84,3 +84,16 @@ func TestAttributeFromAListIsRedactedLikeItsElement(t *testing.T) {
 		clitest.CheckResult(t, result, 1, "Kept 1 request", "country="+wantCountry, "person=***")
 	}
 }
+
+func TestThreadDoesNotHideAMaskedSession(t *testing.T) {
+	for session, wantStatus := range map[string]int{"s1": 1, "": 0} {
+		source := clitest.NewServerWith(t, func(options *embedded.Options) { options.Redact.Names = []string{"chat"} })
+		model := sidecar{t: t, server: source, service: "llm", agent: "llm", isLost: func() bool { return false }}
+		for _, kind := range []string{"request", "response"} {
+			model.send(kind, "a", time.Now(), "{}", map[string]string{
+				"sessionid": session, "threadid": "t1", "bodyattributes": "sessionid=chat",
+			})
+		}
+		clitest.CheckResult(t, cli.Run(t, "erase --yes session_id=s1 --from "+source.URL), wantStatus)
+	}
+}
