@@ -9,7 +9,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
@@ -18,9 +17,6 @@ import (
 
 // maxListedValues limits the values of one field in RedactedRows.Filter. A field with more values gets no condition.
 const maxListedValues = 20
-
-// placeholder matches what any redaction leaves, because the flags may have changed since a row was stored.
-var placeholder = regexp.MustCompile(`<\w+>|` + regexp.QuoteMeta(table.RedactedValue))
 
 // RedactedRows counts the rows that might have matched an erasure, had their attribute or session not been redacted.
 type RedactedRows struct {
@@ -68,7 +64,7 @@ func (w *walker) splitRedactable() (others table.Filter, wanted map[string]strin
 	for name, values := range w.request.Filter.Where {
 		attribute := table.ParseField(name).MetadataKey
 		switch {
-		case placeholder.MatchString(values[0]), attribute != "" && attribute == w.TeamBy:
+		case table.HasPlaceholder(values[0]), attribute != "" && attribute == w.TeamBy:
 		case name == "session_id", attribute == cloudevent.SessionID:
 			wanted["session_id"] = values[0]
 			others = others.With(name, "")
@@ -88,7 +84,7 @@ func readRedactable(x *table.Exchange, wanted map[string]string) (stored map[str
 		if field := table.ParseField(name); field.IsMetadata() {
 			stored[name] = x.Metadata[field.MetadataKey]
 		}
-		if stored[name] != value && !placeholder.MatchString(stored[name]) {
+		if stored[name] != value && !table.HasPlaceholder(stored[name]) {
 			return nil, false
 		}
 	}
