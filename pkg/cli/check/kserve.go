@@ -102,8 +102,8 @@ func isKServeImage(image string) bool {
 	if i := strings.LastIndex(repository, ":"); i > strings.LastIndex(repository, "/") {
 		repository = repository[:i]
 	}
-	hasKServeName := strings.HasSuffix(repository, "kserve/agent") || strings.Contains(repository, "kserve-agent")
-	return hasKServeName && !strings.Contains(repository, "sidenote")
+	isRenamed := strings.Contains(repository, "kserve-agent") && !strings.Contains(repository, "sidenote")
+	return isRenamed || strings.HasSuffix("/"+repository, "/kserve/agent")
 }
 
 // kserveModel is a component of KServe's InferenceService that has a logger.
