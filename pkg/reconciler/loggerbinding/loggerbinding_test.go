@@ -309,7 +309,8 @@ func TestReconcileBlockedSubject(t *testing.T) {
 			iris(WithServicePatch(`
 metadata:
   labels: {component: explainer}
-  ownerReferences: [{apiVersion: serving.kserve.io/v1beta1, kind: InferenceService, name: m, controller: true}]`))),
+  ownerReferences: [{apiVersion: serving.kserve.io/v1beta1, kind: InferenceService, name: m, controller: true}]
+spec: {template: {metadata: {annotations: {team: risk}}}}`))),
 		waiting("traffic goes to the Revision without the sidecar",
 			"100% of the traffic goes to Revision iris-00001, which runs no sidecar: "+
 				"deploy that version of the model again, and give its traffic to the copy",
