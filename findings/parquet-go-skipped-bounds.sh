@@ -11,7 +11,8 @@
 # the empty text. ClickHouse believes it, skips the page, and finds no row by that
 # column. It reports no error.
 #
-# What to do: before Close, call Flush, and set the MaxValues of each page in
+# Version 0.34.1 omits the index of such a column. What to do in older versions:
+# before Close, call Flush, and set the MaxValues of each page in
 # File().ColumnIndexes() to a value above all others, such as sixteen bytes 0xFF.
 #
 # The output, which this script compares:

@@ -9,7 +9,6 @@ import (
 	"encoding/binary"
 	"math/big"
 	"regexp"
-	"slices"
 	"strconv"
 	"time"
 
@@ -33,7 +32,7 @@ const (
 // converter converts a value that is not NULL.
 type converter func(parquet.Value) rows.Cell
 
-func describe(field *parquet.Column, schema []format.SchemaElement) Column {
+func describe(field *parquet.Column) Column {
 	column := Column{Name: field.Name(), leaf: field}
 	if !field.Leaf() || field.Repeated() {
 		column.Unsupported = nestedReason
@@ -42,16 +41,6 @@ func describe(field *parquet.Column, schema []format.SchemaElement) Column {
 	var annotation format.LogicalTypeValue
 	if logicalType := field.Type().LogicalType(); logicalType != nil {
 		annotation = logicalType.Value
-	}
-	// Look for FLOAT16 in the raw schema, because parquet-go's column types do not expose it.
-	isFloat16 := func(element format.SchemaElement) bool {
-		_, hasType := element.LogicalType.Value.(*format.Float16Type)
-		return hasType && element.Name == field.Name()
-	}
-	hasTwoBytes := field.Type().Kind() == parquet.FixedLenByteArray && field.Type().Length() == 2
-	if hasTwoBytes && slices.ContainsFunc(schema, isFloat16) {
-		column.convert = convertFloat16
-		return column
 	}
 	_, column.IsDecimal = annotation.(*format.DecimalType)
 	column.convert, column.Unsupported = newConverter(field.Type(), annotation)
@@ -71,6 +60,8 @@ func newConverter(columnType parquet.Type, annotation format.LogicalTypeValue) (
 		return func(v parquet.Value) rows.Cell { return timeCell(v.Int64(), annotation.Unit.Value.Duration()) }, ""
 	case *format.TimeType:
 		return nil, timeReason
+	case *format.Float16Type:
+		return convertFloat16, ""
 	case *format.NullType:
 		return func(parquet.Value) rows.Cell { return rows.Cell{} }, ""
 	case *format.DecimalType:

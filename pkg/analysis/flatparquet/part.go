@@ -67,7 +67,7 @@ func (p *part) readFooter() error {
 				return fmt.Errorf("two columns have the name %q", field.Name())
 			}
 			names[field.Name()] = true
-			p.columns = append(p.columns, describe(field, p.file.Metadata().Schema))
+			p.columns = append(p.columns, describe(field))
 		}
 		return nil
 	})

@@ -8,7 +8,6 @@ package block
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"sync"
 
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/encoding/thrift"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -109,10 +107,6 @@ func (b *Block) readTail(src *source) error {
 }
 
 func (b *Block) readFooter(src *source) error {
-	if err := b.checkFooter(src); err != nil {
-		return err
-	}
-
 	// parquet-go keeps the reader that it is given, but never reads through it again: each later call passes its own
 	// source.
 	file, err := parquet.OpenFile(src, b.size, parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true),
@@ -168,35 +162,6 @@ func (b *Block) partAt(offset int64) objstore.Range {
 	}
 	next, _ := slices.BinarySearch(b.partBounds, offset+1)
 	return objstore.Range{Start: b.partBounds[next-1], End: b.partBounds[next]}
-}
-
-// checkFooter verifies the lengths of the lists in the footer. parquet-go allocates a list before it reads it, and a
-// damaged length would end the process.
-func (b *Block) checkFooter(src *source) error {
-	length := int64(binary.LittleEndian.Uint32(b.tail[len(b.tail)-trailerBytes:]))
-	if length > b.size-trailerBytes {
-		return errCorrupt
-	}
-	footer := make([]byte, length)
-	if _, err := src.ReadAt(footer, b.size-trailerBytes-length); err != nil {
-		return err
-	}
-	if !mayHaveLongList(footer) {
-		return nil // Checking every list would add a third to the time that opening a block takes.
-	}
-	// Decoding into an empty struct walks over every element without keeping it.
-	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
-}
-
-// mayHaveLongList quickly checks Thrift data for a list header of 16,384 or more elements: a byte from 0xF0, and a
-// varint of three or more bytes. See https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md.
-func mayHaveLongList(encoded []byte) bool {
-	for i := 0; i+2 < len(encoded); i++ {
-		if encoded[i] >= 0xF0 && encoded[i+1] >= 0x80 && encoded[i+2] >= 0x80 {
-			return true
-		}
-	}
-	return false
 }
 
 func checkVersion(file *parquet.File) error {

@@ -124,6 +124,10 @@ func TestEveryValueIsWithinItsPageBounds(t *testing.T) {
 	for _, group := range file.RowGroups() {
 		for leaf, chunk := range group.ColumnChunks() {
 			index, err := chunk.ColumnIndex()
+			if errors.Is(err, parquet.ErrMissingColumnIndex) {
+				checked[leaf] = true
+				continue
+			}
 			check(t, err)
 			compare := chunk.Type().Compare
 			for page, values := range readPages(t, chunk) {
