@@ -48,18 +48,19 @@ func (g orderedGroup) Fields() []parquet.Field {
 	return g.fields
 }
 
+// columnNode uses only the plain and the dictionary encoding. Some readers refuse the delta encodings, and fastparquet
+// returns wrong values for them.
 func columnNode(column *table.Column) parquet.Node {
 	var node parquet.Node
 	switch column.Type {
 	case table.TypeTimestamp:
 		// Store microseconds, because DuckDB cannot compare the default, nanoseconds, with a TIMESTAMPTZ.
-		return parquet.Encoded(parquet.Timestamp(parquet.Microsecond), &parquet.DeltaBinaryPacked)
+		return parquet.Encoded(parquet.Timestamp(parquet.Microsecond), &parquet.Plain)
 	case table.TypeMap:
 		text := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
 		return parquet.Map(parquet.FieldID(text, table.MetadataKeyID), parquet.FieldID(text, table.MetadataValueID))
 	case table.TypeInt:
-		// Use delta encoding: decompressing plain integers would take much of a chart's time.
-		node = parquet.Encoded(parquet.Int(64), &parquet.DeltaBinaryPacked)
+		node = parquet.Int(64)
 	case table.TypeBool:
 		node = parquet.Leaf(parquet.BooleanType)
 	case table.TypeString:
@@ -68,16 +69,18 @@ func columnNode(column *table.Column) parquet.Node {
 		node = parquet.Leaf(parquet.ByteArrayType)
 	}
 	if hasDictionary(column) {
-		node = parquet.Encoded(node, &parquet.RLEDictionary)
+		return parquet.Optional(parquet.Encoded(node, &parquet.RLEDictionary))
 	}
-	return parquet.Optional(node)
+	return parquet.Optional(parquet.Encoded(node, &parquet.Plain))
 }
 
 // hasDictionary reports whether a column is dictionary-encoded. That includes conversation_id, so that its bloom filter
 // is sized by conversations instead of rows.
 func hasDictionary(column *table.Column) bool {
 	isLabel := column.Class == table.ClassLabel && column.Type != table.TypeBool
-	return isLabel || column == table.ConversationIDColumn
+	// Durations and counts repeat, and decompressing them as plain integers would slow a chart down by a fifth.
+	isMeasure := column.Type == table.TypeInt && column.Name != "request_sequence" && column.Name != "response_sequence"
+	return isLabel || isMeasure || column == table.ConversationIDColumn
 }
 
 // hasBounds reports whether a file records a column's minimum and maximum. Strings without a dictionary are excluded,

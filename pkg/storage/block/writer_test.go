@@ -94,6 +94,18 @@ func TestSchema(t *testing.T) {
 	}
 }
 
+func TestOnlyCommonEncodingsAreWritten(t *testing.T) {
+	common := []string{"PLAIN", "RLE_DICTIONARY", "RLE"} // The levels use RLE.
+	file := openParquet(t, appendRows(t, rowset.Rows{fullRow()}, maxRowGroupBytes))
+	for _, column := range file.Metadata().RowGroups[0].Columns {
+		for _, encoding := range column.MetaData.Encoding {
+			if !slices.Contains(common, encoding.String()) {
+				t.Errorf("%s has the encoding %s", column.MetaData.PathInSchema, encoding)
+			}
+		}
+	}
+}
+
 func TestUnsetFieldsAreNull(t *testing.T) {
 	file := openParquet(t, writeRows(t, rowset.Rows{{Time: noon}}))
 	for i, path := range schema.Columns() {

@@ -168,6 +168,7 @@ install_python_packages polars==2.1.0 polars-runtime-32==2.1.0 || record_failure
 npm install --silent --prefix "${install_dir}" hyparquet@1.33.0 hyparquet-compressors@1.1.2 || record_failure hyparquet
 install_venv spark pyspark==4.1.4
 install_venv pandas pandas==3.1.1 pyarrow==27.0.0
+install_venv fastparquet pandas==3.1.1 fastparquet==2026.11.0
 install_venv daft daft==0.7.26 pyiceberg==0.12.0
 
 # Model servers and the MCP SDK.

@@ -3,7 +3,7 @@
 
 """Runs SQL queries over the Parquet files of an inference table, which they see as the view "exchanges".
 
-Usage: query_parquet.py duckdb|chdb|polars|pandas|daft|spark TABLE_DIR QUERY...
+Usage: query_parquet.py duckdb|chdb|polars|pandas|fastparquet|daft|spark TABLE_DIR QUERY...
 
 For each query, it prints all values of the result on one line.
 """
@@ -50,13 +50,13 @@ def open_polars():
     return lambda query: polars.SQLContext(exchanges=exchanges).execute(query).collect().rows()
 
 
-def open_pandas():
+def open_pandas(reader="pyarrow"):
     import sqlite3
 
     import pandas
 
     # pandas has no SQL, so the data frame that it has read is queried through SQLite.
-    exchanges = pandas.concat(map(pandas.read_parquet, glob.glob(file_pattern)))
+    exchanges = pandas.concat(pandas.read_parquet(path, engine=reader) for path in glob.glob(file_pattern))
     database = sqlite3.connect(":memory:")
     exchanges.assign(metadata=exchanges.metadata.map(str)).to_sql("exchanges", database)
     return lambda query: database.execute(query).fetchall()
@@ -97,6 +97,7 @@ ENGINES = {
     "chdb": open_clickhouse,
     "polars": open_polars,
     "pandas": open_pandas,
+    "fastparquet": lambda: open_pandas("fastparquet"),
     "daft": open_daft,
     "spark": open_spark,
 }

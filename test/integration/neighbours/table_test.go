@@ -189,6 +189,7 @@ func assertEnginesReturn(t *testing.T, tableDir string, allQueries []parquetQuer
 		{name: "ClickHouse", interpreter: "python3", module: "chdb"},
 		{name: "Polars", interpreter: "python3", module: "polars"},
 		{name: "pandas", interpreter: "pandas/bin/python", module: "pandas"},
+		{name: "fastparquet", interpreter: "fastparquet/bin/python", module: "fastparquet"},
 		{name: "Daft", interpreter: "daft/bin/python", module: "daft"},
 		{name: "Spark", interpreter: "spark/bin/python", module: "spark"},
 		{name: "hyparquet", interpreter: "node", module: "node_modules/hyparquet", usesFilters: true},
@@ -337,13 +338,14 @@ func writeSampleRows(t *testing.T, tableDir string) {
 // writeOlderSchemaFile writes one row in a file that lacks most columns, as if an older version had written it.
 func writeOlderSchemaFile(t *testing.T, tableDir string) {
 	t.Helper()
+	// The map is last, as in our files. fastparquet overlooks the NULLs in the columns after a map.
 	type olderRow struct {
 		Time          time.Time         `parquet:"time,timestamp(microsecond)"`
-		Metadata      map[string]string `parquet:"metadata"`
 		Status        int64             `parquet:"status,optional"`
 		Failed        bool              `parquet:"failed,optional"`
 		Request       string            `parquet:"request,optional"`
 		CorrelationID string            `parquet:"correlation_id,optional"`
+		Metadata      map[string]string `parquet:"metadata"`
 	}
 	rows := []olderRow{{
 		Time:          time.Date(2026, 12, 20, 14, 0, 0, 0, time.UTC),
@@ -357,7 +359,9 @@ func writeOlderSchemaFile(t *testing.T, tableDir string) {
 	if err := os.MkdirAll(partitionDir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := parquet.WriteFile(filepath.Join(partitionDir, "default.my-model.1.parquet"), rows); err != nil {
+	path := filepath.Join(partitionDir, "default.my-model.1.parquet")
+	err := parquet.WriteFile(path, rows, parquet.DefaultEncoding(&parquet.Plain), parquet.DataPageVersion(1))
+	if err != nil {
 		t.Fatal(err)
 	}
 }
