@@ -20,7 +20,8 @@ import (
 
 // sqlTypes are the names under which query engines such as DuckDB show the types of columns.
 var sqlTypes = map[table.Type]string{
-	table.TypeTimestamp: "TIMESTAMP",
+	table.TypeTimestamp: "TIMESTAMP WITH TIME ZONE",
+	table.TypeFloat:     "DOUBLE",
 	table.TypeInt:       "BIGINT",
 	table.TypeBool:      "BOOLEAN",
 	table.TypeString:    "VARCHAR",
@@ -40,7 +41,8 @@ func renderTableColumns(out *bytes.Buffer) error {
 	}
 	fields := reflect.VisibleFields(reflect.TypeFor[table.Exchange]())
 
-	rows := markdownTable{{"Column", "ID", "Type", "Description"}}
+	header := []string{"Column", "ID", "Type", "Description"}
+	requests, scores, replays := markdownTable{header}, markdownTable{header}, markdownTable{header}
 	for i, column := range table.Columns {
 		name := fields[i].Name
 		prefix := name + " is "
@@ -54,9 +56,25 @@ func renderTableColumns(out *bytes.Buffer) error {
 		if !ok {
 			return fmt.Errorf("the type of column %s is missing from sqlTypes", column.Name)
 		}
-		rows = append(rows, []string{code(column.Name), strconv.Itoa(column.ID), sqlType, escapeMarkup(description)})
+		row := []string{code(column.Name), strconv.Itoa(column.ID), sqlType, escapeMarkup(description)}
+		switch {
+		case table.RequestFile.Has(column):
+			requests = append(requests, row)
+		case table.ScoreFile.Has(column):
+			scores = append(scores, row)
+		default:
+			replays = append(replays, row)
+		}
 	}
-	rows.writeTo(out)
+	requests.writeTo(out)
+	out.WriteString("\n## Scores\n\n" +
+		"Each row in `scores/` is one version of a score. It has the `time`, `namespace`, `service`, `source` and " +
+		"`correlation_id` of its exchange, and only the `--team-by` attribute in `metadata`. " +
+		"It also has its own `search_text`, and these columns:\n\n")
+	scores.writeTo(out)
+	out.WriteString("\n## Replays\n\n" +
+		"The file of `sidenote replay --save` has the columns of an exchange, and these:\n\n")
+	replays.writeTo(out)
 	return nil
 }
 

@@ -19,6 +19,7 @@ func TestTableOfFirstReleaseIsRead(t *testing.T) {
 		"find parcel --where team=risk":   "Where is order 1003?",
 		"find --where id=chatcmpl-1001":   "Parcel 1001 is on its way.",
 		"find --where score.helpful<1":    "Where is order 1004?",
+		"show order-1004":                 "0.25 vague (human, id reviewer): It gives no date.",
 		"usage --by team --output csv":    "\nsupport,2,0,",
 		"usage --by feature --output csv": "\ntracking,3,0,",
 	}

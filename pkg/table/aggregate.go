@@ -104,7 +104,7 @@ func checkGroupField(name string) error {
 // measureNames lists the names that a query may use in Sums or Histograms.
 var measureNames = func() []string {
 	names := []string{MissingTokens}
-	for _, column := range Columns {
+	for _, column := range RequestFile.Columns() {
 		if column.Type == TypeInt || column.Type == TypeBool {
 			names = append(names, column.Name)
 		}

@@ -6,8 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"unsafe"
@@ -19,6 +22,7 @@ import (
 //	json:"NAME,omitempty"   the name of the column
 //	column:"ID,CLASS"       its ID, and one of the values of Class
 //	attribute:"NAME"        optional: the metadata attribute that fills the column
+//	files:"KIND,..."        optional: each [FileKind] that has the column; the default is requests,replays
 type Column struct {
 	Name string
 	// ID identifies the column in the head's records, and is its Iceberg field ID. It never changes and is never reused.
@@ -28,9 +32,30 @@ type Column struct {
 	// Attribute is the metadata attribute that fills the column, such as userid for user_id, or empty.
 	Attribute string
 
+	files []FileKind
 	// fieldOffset is the field's byte offset in an Exchange. toPointer converts its address to a typed pointer.
 	fieldOffset uintptr
 	toPointer   func(unsafe.Pointer) any
+}
+
+// FileKind says what the rows of a file are. Each kind of file has only its own columns.
+type FileKind string
+
+// Values of FileKind.
+const (
+	RequestFile FileKind = "requests"
+	ScoreFile   FileKind = "scores"
+	ReplayFile  FileKind = "replays"
+)
+
+// Has reports whether files of this kind have a column.
+func (k FileKind) Has(column *Column) bool {
+	return slices.Contains(column.files, k)
+}
+
+// Columns returns the columns of this kind of file, in the order of [Columns].
+func (k FileKind) Columns() []*Column {
+	return slices.DeleteFunc(slices.Clone(Columns), func(column *Column) bool { return !k.Has(column) })
 }
 
 // Type is the data type of a column.
@@ -45,6 +70,7 @@ const (
 	TypeBytes
 	// TypeMap maps strings to strings.
 	TypeMap
+	TypeFloat
 )
 
 // Class says how large and how repetitive the values of a column are. It decides the encoding, and which queries read
@@ -106,15 +132,18 @@ var SearchedColumns = func() []*Column {
 	return columns
 }()
 
-// LookupColumn returns the column with the given name.
+// LookupColumn returns the column of a [RequestFile] with the given name. A query cannot name the other columns.
 func LookupColumn(name string) (*Column, bool) {
 	column, exists := columnsByName[name]
-	return column, exists
+	if !exists || !RequestFile.Has(column) {
+		return nil, false
+	}
+	return column, true
 }
 
 // MustColumn returns the column with the given name, and panics if there is none. It is for constant names.
 func MustColumn(name string) *Column {
-	column, exists := LookupColumn(name)
+	column, exists := columnsByName[name]
 	if !exists {
 		panic("table: no column " + name)
 	}
@@ -128,17 +157,22 @@ func (c *Column) IsShort() bool {
 
 // IsNumeric reports whether the column's values are in [Value.Int].
 func (c *Column) IsNumeric() bool {
-	return c.Type == TypeTimestamp || c.Type == TypeInt || c.Type == TypeBool
+	return c.Type == TypeTimestamp || c.Type == TypeInt || c.Type == TypeBool || c.Type == TypeFloat
 }
 
 // Value is a value of a column that is not NULL. For a map column it is one entry.
 type Value struct {
-	// Int holds a timestamp, an integer, or a boolean as 0 or 1.
+	// Int holds a timestamp, an integer, a boolean as 0 or 1, or the bits of a float.
 	Int int64
 	// Text holds a string, bytes, or the value of a map entry.
 	Text string
 	// Key holds the key of a map entry.
 	Key string
+}
+
+// Float returns the value of a column of [TypeFloat].
+func (v Value) Float() float64 {
+	return math.Float64frombits(uint64(v.Int))
 }
 
 // Format returns a value as it is written in a filter.
@@ -162,6 +196,16 @@ func (c *Column) Get(x *Exchange) (Value, bool) {
 	switch field := c.field(x).(type) {
 	case *Timestamp:
 		return Value{Int: int64(*field)}, true
+	case **Timestamp:
+		if *field == nil {
+			return Value{}, false
+		}
+		return Value{Int: int64(**field)}, true
+	case **float64:
+		if *field == nil {
+			return Value{}, false
+		}
+		return Value{Int: int64(math.Float64bits(**field))}, true
 	case *int64:
 		return Value{Int: *field}, *field != 0
 	case **int64:
@@ -209,6 +253,10 @@ func (c *Column) Set(x *Exchange, value Value) {
 	switch field := c.field(x).(type) {
 	case *Timestamp:
 		*field = Timestamp(value.Int)
+	case **Timestamp:
+		*field = new(Timestamp(value.Int))
+	case **float64:
+		*field = new(value.Float())
 	case *int64:
 		*field = value.Int
 	case **int64:
@@ -270,6 +318,10 @@ func parseColumn(field reflect.StructField) (*Column, error) {
 	column := &Column{Attribute: field.Tag.Get("attribute"), fieldOffset: field.Offset}
 	column.Name, _, _ = strings.Cut(field.Tag.Get("json"), ",")
 
+	for kind := range strings.SplitSeq(cmp.Or(field.Tag.Get("files"), "requests,replays"), ",") {
+		column.files = append(column.files, FileKind(kind))
+	}
+
 	id, class, _ := strings.Cut(field.Tag.Get("column"), ",")
 	column.ID, _ = strconv.Atoi(id)
 	column.Class = Class(class)
@@ -281,6 +333,10 @@ func parseColumn(field reflect.StructField) (*Column, error) {
 	switch reflect.Zero(field.Type).Interface().(type) {
 	case Timestamp:
 		column.Type, column.toPointer = TypeTimestamp, toPointer[Timestamp]
+	case *Timestamp:
+		column.Type, column.toPointer = TypeTimestamp, toPointer[*Timestamp]
+	case *float64:
+		column.Type, column.toPointer = TypeFloat, toPointer[*float64]
 	case int64:
 		column.Type, column.toPointer = TypeInt, toPointer[int64]
 	case *int64:

@@ -24,6 +24,7 @@ func TestEachColumnStoresItsOwnValue(t *testing.T) {
 	samples := map[table.Type]table.Value{
 		table.TypeTimestamp: {Int: 7},
 		table.TypeInt:       {Int: math.MinInt64},
+		table.TypeFloat:     {Int: int64(math.Float64bits(0.5))},
 		table.TypeBool:      {Int: 1},
 		table.TypeString:    {Text: "text"},
 		table.TypeBytes:     {Text: "\x00\xff"},
@@ -75,5 +76,13 @@ func TestRowsReadReturnsCopies(t *testing.T) {
 	*read[0].DurationMS, read[0].RequestBinary[0], read[0].Metadata["a"] = 2, 2, "c"
 	if diff := cmp.Diff(original(), rows[1]); diff != "" {
 		t.Errorf("the stored row changed:\n%s", diff)
+	}
+}
+
+func TestColumnsOfOtherFilesDoNotHideAttributes(t *testing.T) {
+	for name, want := range map[string]bool{"outcome": true, "score_name": true, "source": false} {
+		if got := table.ParseField(name).IsMetadata(); got != want {
+			t.Errorf("%s is an attribute: got %t, want %t", name, got, want)
+		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 type Exchange struct {
 	// Time is when the sidecar received the request, in UTC with microsecond precision. For KServe's logger it is when the
 	// event was sent. If the sender's clock is implausible, the arrival time at the table server is used. Never NULL.
-	Time Timestamp `json:"time" column:"1,scalar"`
+	Time Timestamp `json:"time" column:"1,scalar" files:"requests,scores,replays"`
 	// DurationMS is the time from the start of the request to the end of the response, in milliseconds. NULL without a
 	// response event, and for KServe's logger.
 	DurationMS *int64 `json:"duration_ms,omitempty" column:"2,scalar"`
@@ -51,12 +51,12 @@ type Exchange struct {
 	QueryPartial bool `json:"query_partial,omitempty" column:"10,scalar"`
 
 	// Namespace is the Kubernetes namespace of the model. NULL if the events do not name one.
-	Namespace string `json:"namespace,omitempty" column:"11,label"`
+	Namespace string `json:"namespace,omitempty" column:"11,label" files:"requests,scores,replays"`
 	// Service is the name of the InferenceService, or the source of the events if they name no InferenceService. NULL
 	// only if neither is a usable name.
-	Service string `json:"service,omitempty" column:"12,label"`
+	Service string `json:"service,omitempty" column:"12,label" files:"requests,scores,replays"`
 	// Source is the CloudEvents source: the name of the Knative Service, or a URL for KServe's logger. Never NULL.
-	Source string `json:"source,omitempty" column:"13,label"`
+	Source string `json:"source,omitempty" column:"13,label" files:"requests,scores,replays"`
 	// Component is the component of the InferenceService: predictor, transformer or explainer. NULL if the events do
 	// not name one.
 	Component string `json:"component,omitempty" column:"14,label"`
@@ -122,7 +122,7 @@ type Exchange struct {
 	// SearchText is extra text for full-text search, one string per line. It holds the strings in binary tensors,
 	// multipart forms and other binary bodies, texts that are split into parts, and the decoded form of percent escapes,
 	// character references and base64. NULL if there are none.
-	SearchText string `json:"search_text,omitempty" column:"31,body"`
+	SearchText string `json:"search_text,omitempty" column:"31,body" files:"requests,scores,replays"`
 
 	// Request is the request body, decompressed and after redaction. NULL if the body is empty, omitted or binary.
 	Request string `json:"request,omitempty" column:"32,body"`
@@ -177,7 +177,7 @@ type Exchange struct {
 	ClientRequestID string `json:"client_request_id,omitempty" column:"65,scalar"`
 	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which
 	// a client can choose and so may not be unique. Never NULL.
-	CorrelationID string `json:"correlation_id,omitempty" column:"46,scalar"`
+	CorrelationID string `json:"correlation_id,omitempty" column:"46,scalar" files:"requests,scores,replays"`
 	// ResponseID is the ID of the response itself, which is usually the top-level JSON field id. LLM servers generate
 	// this ID, and the Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `json:"response_id,omitempty" column:"47,scalar"`
@@ -204,18 +204,34 @@ type Exchange struct {
 	ResponseSequence int64 `json:"response_sequence,omitempty" column:"53,scalar"`
 
 	// Outcome is the result of comparing a replayed response with the recorded one: same, changed, failed,
-	// "failed before" or new. NULL except in the files that sidenote replay writes.
-	Outcome string `json:"outcome,omitempty" column:"54,label"`
+	// "failed before" or new.
+	Outcome string `json:"outcome,omitempty" column:"54,label" files:"replays"`
 	// ChangeKind is the most severe change in a replayed response: binary, wording, number, label or "tool call".
-	// NULL except for a changed response in the files that sidenote replay writes.
-	ChangeKind string `json:"change_kind,omitempty" column:"59,label"`
+	// NULL except for a changed response.
+	ChangeKind string `json:"change_kind,omitempty" column:"59,label" files:"replays"`
 	// ChangePPM is how much of a replayed response changed, in parts per million. NULL if change_kind is NULL.
-	ChangePPM int64 `json:"change_ppm,omitempty" column:"60,scalar"`
+	ChangePPM int64 `json:"change_ppm,omitempty" column:"60,scalar" files:"replays"`
+
+	// ScoreName is what was scored, such as helpful. Never NULL.
+	ScoreName string `json:"score_name,omitempty" column:"71,label" files:"scores"`
+	// ScoreValue is the score's number, rounded to six decimals. NULL if the score has only a label.
+	ScoreValue *float64 `json:"score_value,omitempty" column:"72,scalar" files:"scores"`
+	// ScoreLabel is the score's label, such as wrong. NULL if the score has only a number.
+	ScoreLabel string `json:"score_label,omitempty" column:"73,label" files:"scores"`
+	// ScoreExplanation is the reason for the score. NULL if there is none, and after the body retention.
+	ScoreExplanation string `json:"score_explanation,omitempty" column:"74,text" files:"scores"`
+	// ScoreID is the ID that the sender chose. Never NULL.
+	ScoreID string `json:"score_id,omitempty" column:"75,scalar" files:"scores"`
+	// ScoreSource is who gave the score: human, code or llm. NULL if the sender did not say.
+	ScoreSource string `json:"score_source,omitempty" column:"76,label" files:"scores"`
+	// ScoreTime is when the score was given, in UTC. Of an exchange's rows with the same score_name and score_id, the
+	// newest counts. Never NULL.
+	ScoreTime *Timestamp `json:"score_time,omitempty" column:"77,scalar" files:"scores"`
 
 	// Metadata is a map of the user-defined event attributes, such as team. MCP calls add mcpmethod and genaitool. The key
 	// omittedattributes is set if the sidecar omitted attributes. The headers that KServe's logger sends have names such
 	// as header.x_tenant. Never NULL, but empty if there are no such attributes.
-	Metadata map[string]string `json:"metadata,omitempty" column:"55,label"`
+	Metadata map[string]string `json:"metadata,omitempty" column:"55,label" files:"requests,scores,replays"`
 
 	// Scores has the newest version of each score, ordered by name and ID, if [Query.WithScores] is set. It is no column:
 	// scores are stored apart, and joined at query time.
@@ -298,7 +314,7 @@ func (x *Exchange) SizeBytes() int64 {
 
 	size := baseBytes
 	size += len(x.Request) + len(x.RequestBinary) + len(x.Response) + len(x.ResponseBinary)
-	size += len(x.Input) + len(x.Output) + len(x.Reasoning) + len(x.SearchText)
+	size += len(x.Input) + len(x.Output) + len(x.Reasoning) + len(x.SearchText) + len(x.ScoreExplanation)
 	for name, value := range x.Metadata {
 		size += len(name) + len(value)
 	}

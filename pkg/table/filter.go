@@ -360,7 +360,7 @@ func ColumnFields() []string {
 
 // sortedFields returns the given names and the names of the filterable columns, sorted.
 func sortedFields(names ...string) []string {
-	for _, column := range Columns {
+	for _, column := range RequestFile.Columns() {
 		if isFilterable(column) {
 			names = append(names, column.Name)
 		}

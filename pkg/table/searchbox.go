@@ -64,7 +64,7 @@ func quoteConditions(words string) string {
 	return `"` + strings.Join(search.Split(words), `" "`) + `"`
 }
 
-// SplitSearch separates what a user typed into a search box into conditions, such as status!=200 or outcome="failed
+// SplitSearch separates what a user typed into a search box into conditions, such as status!=200 or stage="failed
 // before", and the rest, which is a [Filter.Search]. Nothing inside a quoted phrase is a condition.
 func SplitSearch(text string) (conditions []Comparison, words string) {
 	var terms []string

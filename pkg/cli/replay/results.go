@@ -45,7 +45,7 @@ func createResultFile(dir string) (*resultFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot use --save: %w", err)
 	}
-	return &resultFile{dir: dir, temp: temp, writer: block.NewWriter(temp)}, nil
+	return &resultFile{dir: dir, temp: temp, writer: block.NewWriter(temp, table.ReplayFile)}, nil
 }
 
 // add appends a result. After an error, the file can only be discarded.

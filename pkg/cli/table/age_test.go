@@ -143,7 +143,7 @@ func addDays(t *testing.T, bucket objstore.Storage, days, daysWithRows int) {
 				if age >= daysWithRows {
 					return nil
 				}
-				return block.Write(t.Context(), w, rows, rowset.AllRows(rows))
+				return block.Write(t.Context(), w, table.RequestFile, rows, rowset.AllRows(rows))
 			})
 			if err != nil {
 				t.Fatal(err)

@@ -275,7 +275,7 @@ func TestOpenFromBucket(t *testing.T) {
 	bucket := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	rows := rowset.Rows{{Time: noon, Request: randomText(newRandom(1), 4*tailBytes)}}
 	check(t, bucket.Create(t.Context(), testFile, func(output io.Writer) error {
-		return Write(t.Context(), output, rows, rowset.AllRows(rows))
+		return Write(t.Context(), output, anyFile, rows, rowset.AllRows(rows))
 	}))
 	objects, err := bucket.List(t.Context(), MonthPrefix)
 	if err != nil || len(objects) != 1 {

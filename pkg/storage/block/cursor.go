@@ -384,6 +384,11 @@ func newVector(values encoding.Values, length int, column *table.Column) (vector
 	case values.Kind() == encoding.Int64:
 		v.ints = values.Int64()
 		isValid = len(v.ints) >= length
+	case values.Kind() == encoding.Double:
+		doubles, _ := values.Data()
+		bits := encoding.Int64ValuesFromBytes(doubles) // A table.Value holds the bits of a float.
+		v.ints = bits.Int64()
+		isValid = len(v.ints) >= length
 	case values.Kind() == encoding.Boolean:
 		v.data = values.Boolean()
 		isValid = 8*len(v.data) >= length

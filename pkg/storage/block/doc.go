@@ -13,7 +13,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Format
 //
-// A block is plain Parquet with zstd compression, and has one column for each of [table.Columns], with the column's ID
+// A block is plain Parquet with zstd compression, and has the columns of its [table.FileKind], with each column's ID
 // as its Iceberg field ID. Its key-value metadata has the [FormatVersion]. Adding a column needs no new version: it is
 // NULL in older files.
 //

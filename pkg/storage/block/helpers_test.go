@@ -63,7 +63,7 @@ func check(t testing.TB, err error) {
 func appendRows(t testing.TB, rows rowset.Rows, maxGroupBytes int64) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	writer := NewWriter(&file)
+	writer := NewWriter(&file, anyFile)
 	writer.maxGroupBytes = maxGroupBytes
 	for _, x := range rows {
 		check(t, writer.Append(x))
@@ -76,7 +76,7 @@ func appendRows(t testing.TB, rows rowset.Rows, maxGroupBytes int64) []byte {
 func writeRows(t testing.TB, set rowset.RowSet) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	check(t, Write(t.Context(), &file, set, rowset.AllRows(set)))
+	check(t, Write(t.Context(), &file, anyFile, set, rowset.AllRows(set)))
 	return file.Bytes()
 }
 
@@ -126,6 +126,12 @@ func assertRows(t testing.TB, got, want rowset.Rows) {
 	}
 }
 
+// anyFile is a kind of file with all columns, so that the tests cover each type.
+var anyFile = func() table.FileKind {
+	schemas["any"] = newSchema(table.Columns)
+	return "any"
+}()
+
 // randomRows fills every column. Each is always, often, seldom or never NULL.
 func randomRows(random *rand.Rand, count int) rowset.Rows {
 	rows := make(rowset.Rows, count)
@@ -157,6 +163,8 @@ func randomValue(random *rand.Rand, column *table.Column) table.Value {
 	case table.TypeInt:
 		choices := []int64{0, 1, -1, 200, math.MinInt64, math.MaxInt64, random.Int64N(1000)}
 		return table.Value{Int: choices[random.IntN(len(choices))]}
+	case table.TypeFloat:
+		return table.Value{Int: int64(math.Float64bits(random.NormFloat64()))}
 	case table.TypeBool:
 		return table.Value{Int: random.Int64N(2)}
 	case table.TypeMap:

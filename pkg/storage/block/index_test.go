@@ -194,7 +194,7 @@ func TestRandomTextIsNotIndexed(t *testing.T) {
 
 func TestRowsAfterAFullIndexAreScanned(t *testing.T) {
 	var file bytes.Buffer
-	writer := newIndexedWriter(&file)
+	writer := newIndexedWriter(&file, anyFile)
 	for i, x := range numberedRows(4) {
 		if i == 2 {
 			incompressible := make([]byte, maxIndexBytes)

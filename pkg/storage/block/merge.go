@@ -99,12 +99,12 @@ func (m *Merge) Name() Name {
 
 // Write writes the rows of the inputs grouped by conversation, as [Write] does. It holds a batch of rows, a row group,
 // the index, and about 100 bytes for each row: 120 MiB for the largest file of short chats.
-func (m *Merge) Write(ctx context.Context, output io.Writer) error {
+func (m *Merge) Write(ctx context.Context, output io.Writer, kind table.FileKind) error {
 	texts := make([]string, len(m.flushes))
 	for i, flush := range m.flushes {
 		texts[i] = flush.String()
 	}
-	return write(ctx, output, m.rows, rowset.AllRows(m.rows), strings.Join(texts, ","))
+	return write(ctx, output, kind, m.rows, rowset.AllRows(m.rows), strings.Join(texts, ","))
 }
 
 // CompareSegments orders the IDs of segments by their age, oldest first, unless the clock has jumped between them.

@@ -50,7 +50,7 @@ func mergeBlocks(t *testing.T, inputs ...*Block) *Block {
 	merge, err := NewMerge(inputs)
 	check(t, err)
 	var file bytes.Buffer
-	check(t, merge.Write(t.Context(), &file))
+	check(t, merge.Write(t.Context(), &file, anyFile))
 	return openNamed(t, merge.Name(), &memoryReader{content: file.Bytes()})
 }
 

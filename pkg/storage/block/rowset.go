@@ -318,10 +318,10 @@ func (r *columnReader) value(at position) table.Value {
 
 // number returns a value of a numeric column by its index in the decoded page or dictionary.
 func (r *columnReader) number(index int) int64 {
-	switch values := &r.values.vector; r.column.Type {
-	case table.TypeBool:
+	switch values := &r.values.vector; {
+	case r.column.Type == table.TypeBool:
 		return values.bit(index)
-	case table.TypeTimestamp:
+	case r.column == table.TimeColumn:
 		return int64(clampTime(values.ints[index]))
 	default:
 		return values.ints[index]

@@ -25,16 +25,32 @@ const (
 	versionProperty = "sidenote.format_version"
 )
 
-var schema = newSchema()
+// fileSchema describes the files of one kind, as this package writes them.
+type fileSchema struct {
+	parquet *parquet.Schema
+	columns []*table.Column
+	layout  layout
+}
 
-func newSchema() *parquet.Schema {
+var schemas = map[table.FileKind]fileSchema{
+	table.RequestFile: newSchema(table.RequestFile.Columns()),
+	table.ScoreFile:   newSchema(table.ScoreFile.Columns()),
+	table.ReplayFile:  newSchema(table.ReplayFile.Columns()),
+}
+
+func newSchema(columns []*table.Column) fileSchema {
 	root := orderedGroup{Group: make(parquet.Group)}
-	for _, column := range table.Columns {
+	for _, column := range columns {
 		node := parquet.FieldID(columnNode(column), column.ID)
 		root.Group[column.Name] = node
 		root.fields = append(root.fields, parquet.Group{column.Name: node}.Fields()...)
 	}
-	return parquet.NewSchema("exchange", root)
+	schema := fileSchema{parquet: parquet.NewSchema("exchange", root), columns: columns, layout: make(layout)}
+	for index, path := range schema.parquet.Columns() {
+		column := table.MustColumn(path[0])
+		schema.layout[column] = append(schema.layout[column], index)
+	}
+	return schema
 }
 
 // orderedGroup keeps its fields in the order of table.Columns, which SELECT * shows. A parquet.Group would sort them
@@ -55,18 +71,23 @@ func columnNode(column *table.Column) parquet.Node {
 	switch column.Type {
 	case table.TypeTimestamp:
 		// Store microseconds, because DuckDB cannot compare the default, nanoseconds, with a TIMESTAMPTZ.
-		return parquet.Encoded(parquet.Timestamp(parquet.Microsecond), &parquet.Plain)
+		node = parquet.Timestamp(parquet.Microsecond)
 	case table.TypeMap:
 		text := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
 		return parquet.Map(parquet.FieldID(text, table.MetadataKeyID), parquet.FieldID(text, table.MetadataValueID))
 	case table.TypeInt:
 		node = parquet.Int(64)
+	case table.TypeFloat:
+		node = parquet.Leaf(parquet.DoubleType)
 	case table.TypeBool:
 		node = parquet.Leaf(parquet.BooleanType)
 	case table.TypeString:
 		node = parquet.String()
 	case table.TypeBytes:
 		node = parquet.Leaf(parquet.ByteArrayType)
+	}
+	if column == table.TimeColumn {
+		return parquet.Encoded(node, &parquet.Plain)
 	}
 	if hasDictionary(column) {
 		return parquet.Optional(parquet.Encoded(node, &parquet.RLEDictionary))
@@ -93,15 +114,6 @@ func hasBounds(column *table.Column) bool {
 // layout maps a column to the indexes of the Parquet columns that store it in a file: for a map, its keys and its
 // values. It has no entry for a column that the file lacks.
 type layout map[*table.Column][]int
-
-var ownLayout = func() layout {
-	leaves := make(layout, len(table.Columns))
-	for index, path := range schema.Columns() {
-		column := table.MustColumn(path[0])
-		leaves[column] = append(leaves[column], index)
-	}
-	return leaves
-}()
 
 // newLayout checks a file's schema. A file can lack any column but the time, because it may be older than the column.
 // It does not matter which fields are optional, because most engines make all of them so. A cursor refuses the NULLs
@@ -166,7 +178,7 @@ type nullability struct {
 func newNullability(leaf *parquet.Column, column *table.Column) nullability {
 	n := nullability{column: column, setLevel: leaf.MaxDefinitionLevel()}
 	switch {
-	case column.Type == table.TypeTimestamp:
+	case column == table.TimeColumn:
 		n.unsetLevel = -1
 	case column.Type == table.TypeMap && leaf.Optional():
 		n.unsetLevel = n.setLevel - 2

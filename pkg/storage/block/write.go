@@ -17,23 +17,25 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// Write writes the given rows of a set as one file.
+// Write writes the given rows of a set as one file, with the columns of its kind.
 //
 // The file is in block order: conversations are contiguous and sorted by the time of their first row, and the rows of
 // each are sorted by time. A row without a conversation stands alone. Write reads whole rows in the batches of
 // [rowset.ReadEach]. If the set is a merged [Block], the file names the same inputs.
-func Write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset.Selection) error {
+func Write(ctx context.Context, output io.Writer, kind table.FileKind, set rowset.RowSet, rows rowset.Selection) error {
 	flushList := ""
 	if original, isBlock := set.(*Block); isBlock {
 		flushList = original.flushList()
 	}
-	return write(ctx, output, set, rows, flushList)
+	return write(ctx, output, kind, set, rows, flushList)
 }
 
 // WriteExpired rewrites a block as [Write] does, but removes the bodies and texts of the rows in expired.
-func WriteExpired(ctx context.Context, output io.Writer, original *Block, expired rowset.Selection) error {
+func WriteExpired(
+	ctx context.Context, output io.Writer, kind table.FileKind, original *Block, expired rowset.Selection,
+) error {
 	set := expiredRows{RowSet: original, expired: expired}
-	return write(ctx, output, set, rowset.AllRows(set), original.flushList())
+	return write(ctx, output, kind, set, rowset.AllRows(set), original.flushList())
 }
 
 // expiredRows is a row set whose Read omits the bodies of the expired rows. Write gets bodies only through Read.
@@ -54,13 +56,15 @@ func (e expiredRows) Read(
 	return exchanges, err
 }
 
-func write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset.Selection, flushList string) error {
+func write(
+	ctx context.Context, output io.Writer, kind table.FileKind, set rowset.RowSet, rows rowset.Selection, flushList string,
+) error {
 	ordered, err := sortRows(ctx, set, rows)
 	if err != nil {
 		return err
 	}
 
-	writer := newIndexedWriter(output)
+	writer := newIndexedWriter(output, kind)
 	if flushList != "" {
 		writer.SetProperty(flushesProperty, flushList)
 	}

@@ -108,7 +108,7 @@ func TestOnlyCommonEncodingsAreWritten(t *testing.T) {
 
 func TestUnsetFieldsAreNull(t *testing.T) {
 	file := openParquet(t, writeRows(t, rowset.Rows{{Time: noon}}))
-	for i, path := range schema.Columns() {
+	for i, path := range schemas[anyFile].parquet.Columns() {
 		value := readPages(t, file.RowGroups()[0].ColumnChunks()[i])[0][0]
 		if value.IsNull() == (path[0] == "time") {
 			t.Errorf("%s: got %v", path, value)
@@ -147,14 +147,14 @@ func TestEveryValueIsWithinItsPageBounds(t *testing.T) {
 					checked[leaf] = true
 					low, high := index.MinValue(page), index.MaxValue(page)
 					if compare(value, low) < 0 || compare(value, high) > 0 {
-						t.Fatalf("%s: %q is not between %q and %q", schema.Columns()[leaf], value, low, high)
+						t.Fatalf("%s: %q is not between %q and %q", schemas[anyFile].parquet.Columns()[leaf], value, low, high)
 					}
 				}
 			}
 		}
 	}
-	if len(checked) != len(schema.Columns()) {
-		t.Errorf("checked %d of %d columns", len(checked), len(schema.Columns()))
+	if len(checked) != len(schemas[anyFile].parquet.Columns()) {
+		t.Errorf("checked %d of %d columns", len(checked), len(schemas[anyFile].parquet.Columns()))
 	}
 }
 
@@ -197,7 +197,7 @@ func TestLongFileIsWrittenInParts(t *testing.T) {
 	for name, x := range map[string]*table.Exchange{"body": {Response: text}, "label": {Path: text}} {
 		t.Run(name, func(t *testing.T) {
 			var file bytes.Buffer
-			writer := NewWriter(&file)
+			writer := NewWriter(&file, anyFile)
 			writer.maxGroupBytes = 50 << 10
 			for range 3 {
 				check(t, writer.Append(x))
@@ -224,7 +224,7 @@ func TestDensestFileIsReadable(t *testing.T) {
 	}
 	const numRows = 200_000
 	var file bytes.Buffer
-	writer := NewWriter(&file)
+	writer := NewWriter(&file, anyFile)
 	x := &table.Exchange{Time: noon}
 	for range numRows {
 		check(t, writer.appendSanitized(x))
@@ -246,7 +246,7 @@ func TestWriteSortsByConversation(t *testing.T) {
 	// Without row 1, conversation a begins together with b.
 	selection := rowset.AllRows(rows).Without(rowset.Selection{1})
 	var file bytes.Buffer
-	check(t, Write(t.Context(), &file, rows, selection))
+	check(t, Write(t.Context(), &file, anyFile, rows, selection))
 
 	b, _ := openBytes(t, file.Bytes())
 	assertRows(t, readAll(t, b), rowset.Rows{
@@ -324,13 +324,13 @@ func TestWritePassesOnErrors(t *testing.T) {
 	rows := rowset.Rows{{Request: randomText(newRandom(1), 200<<10), ConversationID: "c"}}
 	size := len(writeRows(t, rows))
 	for _, limit := range []int{0, size / 2, size - 1} {
-		err := Write(t.Context(), &limitedWriter{remaining: limit, err: failure}, rows, rowset.AllRows(rows))
+		err := Write(t.Context(), &limitedWriter{remaining: limit, err: failure}, anyFile, rows, rowset.AllRows(rows))
 		if !errors.Is(err, failure) {
 			t.Errorf("after %d of %d bytes: got %v, want the output's error", limit, size, err)
 		}
 	}
 	set := &batchRecorder{Rows: rows, err: failure}
-	if err := Write(t.Context(), io.Discard, set, rowset.AllRows(set)); !errors.Is(err, failure) {
+	if err := Write(t.Context(), io.Discard, anyFile, set, rowset.AllRows(set)); !errors.Is(err, failure) {
 		t.Errorf("got %v, want the set's error", err)
 	}
 }

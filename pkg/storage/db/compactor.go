@@ -311,7 +311,7 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	if err := c.purger.scheduleMerge(copies); err != nil {
 		return err
 	}
-	write := func(w io.Writer) error { return merge.Write(ctx, w) }
+	write := func(w io.Writer) error { return merge.Write(ctx, w, c.files.kind) }
 	if err := c.files.swap(ctx, inputs, merge.Name(), write); err != nil {
 		return err
 	}

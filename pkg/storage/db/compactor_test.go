@@ -183,7 +183,9 @@ func TestMergeDoesNotBringBackAnErasedRow(t *testing.T) {
 			return bucket.Delete(t.Context(), object)
 		},
 		"replaced": func(t *testing.T, bucket objstore.Bucket, object objstore.Object) error {
-			return bucket.Replace(t.Context(), object, func(w io.Writer) error { return block.NewWriter(w).Close() })
+			return bucket.Replace(t.Context(), object, func(w io.Writer) error {
+				return block.NewWriter(w, table.RequestFile).Close()
+			})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -77,7 +77,7 @@ func Open(options Options) (*DB, error) {
 
 	config := tableConfig{
 		options:          options,
-		files:            newFileStore(options.Bucket, db.caches),
+		files:            newFileStore(table.RequestFile, options.Bucket, db.caches),
 		acquireOwnership: db.AcquireOwnership,
 		finalizeRow:      options.FinalizeRow,
 		onCommit:         db.onCommit,

@@ -371,9 +371,11 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 	defer opened.Close()
 
 	if r.onlyBodies {
-		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.WriteExpired(ctx, w, opened, r.rows) })
+		err = files.replace(ctx, r.file, func(w io.Writer) error {
+			return block.WriteExpired(ctx, w, files.kind, opened, r.rows)
+		})
 	} else if kept := rowset.AllRows(opened).Without(r.rows); len(kept) > 0 {
-		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, opened, kept) })
+		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, files.kind, opened, kept) })
 	} else {
 		err = files.delete(ctx, r.file)
 	}

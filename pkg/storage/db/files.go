@@ -54,15 +54,16 @@ func (l fileList) find(name string) (file, bool) {
 // fileStore is the bucket with its caches. All changes go through it, which keeps the caches valid. It is safe for
 // concurrent use.
 type fileStore struct {
+	kind   table.FileKind
 	bucket objstore.Bucket
 	caches *caches
 	// cached reads the bucket through the caches, and can return outdated files. Queries use it.
 	cached cachedBucket
 }
 
-func newFileStore(bucket objstore.Bucket, caches *caches) *fileStore {
+func newFileStore(kind table.FileKind, bucket objstore.Bucket, caches *caches) *fileStore {
 	shared := objstore.Chunked{Bucket: bucket, Chunks: caches.chunks, Tails: caches.tails}
-	return &fileStore{bucket: bucket, caches: caches, cached: cachedBucket{Chunked: shared, caches: caches}}
+	return &fileStore{kind: kind, bucket: bucket, caches: caches, cached: cachedBucket{Chunked: shared, caches: caches}}
 }
 
 // access says how much of a file its reader needs.

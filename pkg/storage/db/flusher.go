@@ -278,7 +278,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 			continue
 		}
 		var content bytes.Buffer
-		if err := block.Write(ctx, &content, rows, plan.Rows); err != nil {
+		if err := block.Write(ctx, &content, f.files.kind, rows, plan.Rows); err != nil {
 			return fmt.Errorf("encode %s: %w", plan.Name, err)
 		}
 		// An existing block of this name holds the same rows, because the name includes their checksum.

@@ -270,7 +270,7 @@ func findOnDisk(t testing.TB, dir, text string) []string {
 
 func writeRows(rows rowset.Rows) func(io.Writer) error {
 	return func(w io.Writer) error {
-		return block.Write(context.Background(), w, rows, rowset.AllRows(rows))
+		return block.Write(context.Background(), w, table.RequestFile, rows, rowset.AllRows(rows))
 	}
 }
 

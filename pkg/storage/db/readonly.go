@@ -48,8 +48,8 @@ func OpenReadOnly(dir string, bucket objstore.Storage) (*Reader, error) {
 	options.applyDefaults()
 
 	caches := newCaches(&options)
-	r := &Reader{files: newFileStore(options.Bucket, caches)}
-	r.scores = &Reader{files: newFileStore(options.Bucket.Scores(), caches)}
+	r := &Reader{files: newFileStore(table.RequestFile, options.Bucket, caches)}
+	r.scores = &Reader{files: newFileStore(table.ScoreFile, options.Bucket.Scores(), caches)}
 	saved := new(stateFile)
 	if dir != "" {
 		var err error

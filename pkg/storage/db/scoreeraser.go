@@ -63,7 +63,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 				if score, _ := scoring.ParseRow(row); !matcher.HasText(score) {
 					continue
 				}
-				row.Output = ""
+				row.ScoreExplanation = ""
 			}
 			if !yield(row, err) {
 				return

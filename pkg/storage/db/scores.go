@@ -60,7 +60,7 @@ func newScoreKeeper(
 		options:          options,
 		journal:          journal,
 		acquireOwnership: acquireOwnership,
-		files:            newFileStore(options.Bucket.Scores(), caches),
+		files:            newFileStore(table.ScoreFile, options.Bucket.Scores(), caches),
 		opened:           make(chan struct{}),
 	}
 	k.source = &source{files: k.files, takeView: k.takeView, teamBy: options.TeamBy}

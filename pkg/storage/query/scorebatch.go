@@ -21,8 +21,6 @@ import (
 // storedScoreBytes estimates the memory for joining one score, including strings of up to shortTextBytes.
 const storedScoreBytes, shortTextBytes = 768, 64
 
-var outputColumn = table.MustColumn("output")
-
 // scoreBatch joins some exchanges with their scores, one column at a time. A score belongs to the exchange with the same
 // time, correlation ID, namespace and team: see [scoring.Row].
 type scoreBatch struct {
@@ -108,17 +106,21 @@ func (b *scoreBatch) scan(ctx context.Context, set rowset.RowSet, rows rowset.Se
 	}
 	visitors := map[*table.Column]func(int, table.Value){
 		table.CorrelationIDColumn: func(i int, v table.Value) { scores[i].Exchange = keep(v.Text) },
-		table.MetadataColumn: func(i int, v table.Value) {
-			if text := keep(v.Text); !scoring.SetAttribute(&scores[i].Score, v.Key, text) && b.checksTenants {
-				scores[i].teamBy, scores[i].team = keep(v.Key), text
-			}
-		},
+		scoring.NameColumn:        func(i int, v table.Value) { scores[i].Name = keep(v.Text) },
+		scoring.ValueColumn:       func(i int, v table.Value) { scores[i].Value = scoring.StoredValue(v.Float()) },
+		scoring.LabelColumn:       func(i int, v table.Value) { scores[i].Label = keep(v.Text) },
+		scoring.IDColumn:          func(i int, v table.Value) { scores[i].ID = keep(v.Text) },
+		scoring.SourceColumn:      func(i int, v table.Value) { scores[i].Source = table.ScoreSource(keep(v.Text)) },
+		scoring.TimeColumn:        func(i int, v table.Value) { scores[i].Time = table.Timestamp(v.Int).Time() },
 	}
 	if b.checksTenants {
+		visitors[table.MetadataColumn] = func(i int, v table.Value) {
+			scores[i].teamBy, scores[i].team = keep(v.Key), keep(v.Text)
+		}
 		visitors[table.NamespaceColumn] = func(i int, v table.Value) { scores[i].namespace = keep(v.Text) }
 	}
 	if b.withExplanations {
-		visitors[outputColumn] = func(i int, v table.Value) { scores[i].Explanation = keep(v.Text) }
+		visitors[scoring.ExplanationColumn] = func(i int, v table.Value) { scores[i].Explanation = keep(v.Text) }
 	}
 	for column, visit := range visitors {
 		if err := rowset.ScanIndexed(ctx, set, column, rows, visit); err != nil {

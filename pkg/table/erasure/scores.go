@@ -45,6 +45,8 @@ func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) err
 			Time: x.Time, Namespace: x.Namespace, Service: x.Service, Component: x.Component, Metadata: x.Metadata,
 			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ClientRequestID: x.ClientRequestID,
 			ResponseID: x.ResponseID,
+			// A target that is itself a score must stay one, or the exchange would lose its other scores too.
+			ScoreName: x.ScoreName, ScoreID: x.ScoreID, ScoreValue: x.ScoreValue, ScoreLabel: x.ScoreLabel,
 		})
 	}
 	for _, server := range w.Servers {

@@ -124,7 +124,7 @@ func (m *Matcher) isTargeted(score table.Score, isOwner func(*table.Exchange) bo
 // stored in the row, because --team-by may have changed since.
 func HasSameTenant(row, x *table.Exchange) bool {
 	for name, value := range row.Metadata {
-		if isTeam := !SetAttribute(new(table.Score), name, value); isTeam && x.Metadata[name] != value {
+		if x.Metadata[name] != value {
 			return false
 		}
 	}

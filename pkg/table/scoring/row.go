@@ -9,59 +9,59 @@ package scoring
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-// The metadata attributes of a [Row]. The first three are from OpenTelemetry's gen_ai.evaluation.result.
-const (
-	NameAttribute   = "gen_ai.evaluation.name"
-	ValueAttribute  = "gen_ai.evaluation.score.value"
-	LabelAttribute  = "gen_ai.evaluation.score.label"
-	IDAttribute     = "sidenote.score.id"
-	SourceAttribute = "sidenote.score.source"
-	TimeAttribute   = "sidenote.score.time"
+// The columns of a [Row] that hold the score.
+var (
+	NameColumn        = table.MustColumn("score_name")
+	ValueColumn       = table.MustColumn("score_value")
+	LabelColumn       = table.MustColumn("score_label")
+	ExplanationColumn = table.MustColumn("score_explanation")
+	IDColumn          = table.MustColumn("score_id")
+	SourceColumn      = table.MustColumn("score_source")
+	TimeColumn        = table.MustColumn("score_time")
 )
 
-// scoreTimeLayout has a fixed width, so that SQL can order the versions of a score by its text.
-const scoreTimeLayout = "2006-01-02T15:04:05.000000Z"
-
-// Row returns the row that stores a valid score of an exchange. It has the time, correlation ID, namespace, service
-// and team attribute of the exchange, the explanation as its output, and the rest of the score in its metadata. The
-// value is rounded to six decimals, and the time of the score to microseconds.
+// Row returns the row of a [table.ScoreFile] that stores a valid score of an exchange. Its metadata has only the
+// exchange's team attribute. The value is rounded to six decimals, and the time of the score to microseconds.
 func Row(x *table.Exchange, score table.Score, teamBy string) *table.Exchange {
-	metadata := map[string]string{
-		NameAttribute:   score.Name,
-		LabelAttribute:  score.Label,
-		IDAttribute:     score.ID,
-		SourceAttribute: string(score.Source),
-		TimeAttribute:   score.Time.UTC().Format(scoreTimeLayout),
+	row := &table.Exchange{
+		Time:             x.Time,
+		CorrelationID:    x.CorrelationID,
+		Namespace:        x.Namespace,
+		Service:          x.Service,
+		Source:           x.Source,
+		SearchText:       searchText(score),
+		ScoreName:        score.Name,
+		ScoreLabel:       score.Label,
+		ScoreExplanation: score.Explanation,
+		ScoreID:          score.ID,
+		ScoreSource:      string(score.Source),
+		ScoreTime:        new(table.NewTimestamp(score.Time)),
 	}
 	if score.Value != nil {
-		metadata[ValueAttribute] = table.FormatScoreValue(*score.Value)
+		row.ScoreValue = StoredValue(*score.Value)
 	}
-	maps.DeleteFunc(metadata, func(_, value string) bool { return value == "" })
 	if teamBy != "" {
 		// Store the team attribute even if it is empty: its name tells readers of the files what to join by.
-		metadata[teamBy] = x.Team(teamBy)
+		row.Metadata = map[string]string{teamBy: x.Team(teamBy)}
 	}
-	return &table.Exchange{
-		Time:          x.Time,
-		CorrelationID: x.CorrelationID,
-		Namespace:     x.Namespace,
-		Service:       x.Service,
-		Source:        x.Source,
-		Output:        score.Explanation,
-		SearchText:    searchText(score),
-		Metadata:      metadata,
+	return row
+}
+
+// StoredValue rounds a score's value to six decimals. It returns nil for a number that no score can have.
+func StoredValue(value float64) *float64 {
+	if math.IsNaN(value) || math.Abs(value) > table.MaxScoreValue {
+		return nil
 	}
+	millionths := int64(math.Round(value * table.ScoreScale))
+	return new(float64(millionths) / table.ScoreScale)
 }
 
 // searchText decodes the escapes and the base64 in a score to make them searchable, as Exchange.SearchText does.
@@ -73,35 +73,19 @@ func searchText(score table.Score) string {
 // ParseRow is the inverse of [Row], with the correlation ID as Score.Exchange. It returns false for a row that
 // is no valid score.
 func ParseRow(row *table.Exchange) (table.Score, bool) {
-	score := table.Score{Exchange: row.CorrelationID, Explanation: row.Output}
-	for name, value := range row.Metadata {
-		SetAttribute(&score, name, value)
+	score := table.Score{
+		Exchange:    row.CorrelationID,
+		Name:        row.ScoreName,
+		Value:       row.ScoreValue,
+		Label:       row.ScoreLabel,
+		Explanation: row.ScoreExplanation,
+		ID:          row.ScoreID,
+		Source:      table.ScoreSource(row.ScoreSource),
+	}
+	if row.ScoreTime != nil {
+		score.Time = row.ScoreTime.Time()
 	}
 	return score, score.IsComplete()
-}
-
-// SetAttribute copies one metadata attribute of a [Row] into s. It returns false for the team attribute.
-func SetAttribute(s *table.Score, name, text string) bool {
-	switch name {
-	case NameAttribute:
-		s.Name = text
-	case ValueAttribute:
-		value, err := strconv.ParseFloat(text, 64)
-		if err == nil && -table.MaxScoreValue <= value && value <= table.MaxScoreValue {
-			s.Value = &value
-		}
-	case LabelAttribute:
-		s.Label = text
-	case IDAttribute:
-		s.ID = text
-	case SourceAttribute:
-		s.Source = table.ScoreSource(text)
-	case TimeAttribute:
-		s.Time, _ = time.Parse(time.RFC3339, text) // Without a time, it is the oldest version.
-	default:
-		return false
-	}
-	return true
 }
 
 // IsWaitingRow reports whether a row holds a score that still waits for its exchange.

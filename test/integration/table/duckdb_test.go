@@ -176,7 +176,7 @@ func writeReplayResults(t *testing.T, source table.Querier) string {
 	}
 
 	var content bytes.Buffer
-	if err := block.Write(t.Context(), &content, results, rowset.AllRows(results)); err != nil {
+	if err := block.Write(t.Context(), &content, table.ReplayFile, results, rowset.AllRows(results)); err != nil {
 		t.Fatalf("encode replay results: %v", err)
 	}
 	dir := t.TempDir()

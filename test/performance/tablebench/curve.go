@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
@@ -35,7 +36,7 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 
 	for days := 1; days <= slices.Max(curveDays); days++ {
 		rows := slices.Collect(b.busyDay(days - 1).Exchanges(b.corpus))
-		if err := writeDay(ctx, requestsDir(dir), rows); err != nil {
+		if err := writeDay(ctx, requestsDir(dir), table.RequestFile, rows); err != nil {
 			return result, err
 		}
 		log.Printf("%d busy days have %.0f MB", days, tableMegabytes(dir))
@@ -54,7 +55,7 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 
 // writeDay writes one file for each team, as a compaction leaves them. It saves the head and the merges, which no
 // query of a past day reads, and holds all rows in memory instead.
-func writeDay(ctx context.Context, dir string, rows rowset.Rows) error {
+func writeDay(ctx context.Context, dir string, kind table.FileKind, rows rowset.Rows) error {
 	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.Must(uuid.NewV7()))
 	if err != nil {
 		return err
@@ -64,7 +65,7 @@ func writeDay(ctx context.Context, dir string, rows rowset.Rows) error {
 	}
 	for _, plan := range plans {
 		var file bytes.Buffer
-		if err := block.Write(ctx, &file, rows, plan.Rows); err != nil {
+		if err := block.Write(ctx, &file, kind, rows, plan.Rows); err != nil {
 			return err
 		}
 		if err := os.WriteFile(filepath.Join(dir, plan.Name.String()), file.Bytes(), 0o600); err != nil {

@@ -101,5 +101,5 @@ func writeScores(ctx context.Context, dir string, rows rowset.Rows) error {
 		}
 		scores = append(scores, scoring.Row(x, score, traffic.TeamBy))
 	}
-	return writeDay(ctx, filepath.Join(dir, objstore.ScoresName), scores)
+	return writeDay(ctx, filepath.Join(dir, objstore.ScoresName), table.ScoreFile, scores)
 }

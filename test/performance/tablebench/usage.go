@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
@@ -130,7 +131,7 @@ func (b *bench) ensureMonth(
 				return "", err
 			}
 		}
-		if err := writeDay(ctx, requestsDir(unfinished), rows); err != nil {
+		if err := writeDay(ctx, requestsDir(unfinished), table.RequestFile, rows); err != nil {
 			return "", err
 		}
 	}

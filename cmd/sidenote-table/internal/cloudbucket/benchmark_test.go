@@ -31,7 +31,7 @@ func BenchmarkErase(b *testing.B) {
 		rows = append(rows, &table.Exchange{Time: table.NewTimestamp(rowTime), UserID: fmt.Sprint(i), Request: request})
 	}
 	var content bytes.Buffer
-	must(b, block.Write(b.Context(), &content, rows, rowset.AllRows(rows)))
+	must(b, block.Write(b.Context(), &content, table.RequestFile, rows, rowset.AllRows(rows)))
 
 	for by, filter := range map[string]table.Filter{
 		"user": {Where: map[string][]string{"user_id": {"absent"}}},

@@ -36,7 +36,7 @@ func TestQueryMakesFewRequests(t *testing.T) {
 	}}
 	for n := range files {
 		must(t, bucket.Create(t.Context(), fmt.Sprintf("month=2026-12/%d.parquet", n), func(w io.Writer) error {
-			return block.Write(t.Context(), w, rows, rowset.AllRows(rows))
+			return block.Write(t.Context(), w, table.RequestFile, rows, rowset.AllRows(rows))
 		}))
 	}
 

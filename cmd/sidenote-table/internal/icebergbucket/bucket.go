@@ -136,18 +136,18 @@ func New(options Options) *Storage {
 	scoresNamespace := slices.Clone(options.Namespace)
 	scoresNamespace[len(scoresNamespace)-1] += "_" + objstore.ScoresName
 	return &Storage{
-		Bucket:  options.newBucket(options.Namespace, options.Fallback),
-		scores:  options.newBucket(scoresNamespace, options.Fallback.Scores()),
+		Bucket:  options.newBucket(table.RequestFile, options.Namespace, options.Fallback),
+		scores:  options.newBucket(table.ScoreFile, scoresNamespace, options.Fallback.Scores()),
 		outside: options.Fallback,
 	}
 }
 
-func (o Options) newBucket(namespace []string, fallback objstore.Bucket) *Bucket {
+func (o Options) newBucket(kind table.FileKind, namespace []string, fallback objstore.Bucket) *Bucket {
 	return &Bucket{
 		catalog:  o.Catalog,
 		tables:   &tableCache{catalog: o.Catalog, namespace: namespace, now: o.Now, entries: map[string]cacheEntry{}},
 		fallback: fallback,
-		schema:   newSchema(table.Columns),
+		schema:   newSchema(kind.Columns()),
 		logger:   cmp.Or(o.Logger, zap.NewNop()),
 		now:      o.Now,
 	}

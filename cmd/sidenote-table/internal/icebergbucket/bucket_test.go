@@ -30,7 +30,7 @@ var errTimeout = errors.New("the request timed out")
 func TestBucket(t *testing.T) {
 	objstoretest.Suite{
 		NewBucket: func(t *testing.T) objstore.Storage { return newWarehouse(t).newBucket() },
-		Content:   func(t *testing.T, label string) []byte { return blockContent(t, label) },
+		Content:   func(t *testing.T, kind table.FileKind, label string) []byte { return fileContent(t, kind, label) },
 	}.Run(t)
 }
 

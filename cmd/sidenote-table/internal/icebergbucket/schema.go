@@ -50,6 +50,7 @@ var initialProperties = iceberg.Properties{
 var fieldTypes = map[table.Type]iceberg.Type{
 	table.TypeTimestamp: iceberg.PrimitiveTypes.TimestampTz,
 	table.TypeInt:       iceberg.PrimitiveTypes.Int64,
+	table.TypeFloat:     iceberg.PrimitiveTypes.Float64,
 	table.TypeBool:      iceberg.PrimitiveTypes.Bool,
 	table.TypeString:    iceberg.PrimitiveTypes.String,
 	table.TypeBytes:     iceberg.PrimitiveTypes.Binary,

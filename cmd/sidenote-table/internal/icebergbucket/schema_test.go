@@ -26,7 +26,7 @@ import (
 // nextID is the ID of the next column that Sidenote will add.
 func nextID() int {
 	id := table.MetadataValueID
-	for _, column := range table.Columns {
+	for _, column := range table.RequestFile.Columns() {
 		id = max(id, column.ID)
 	}
 	return id + 1
@@ -38,7 +38,7 @@ func withColumns(ids map[string]int) []*table.Column {
 	for name, id := range ids {
 		columns = append(columns, &table.Column{Name: name, ID: id, Type: table.TypeString})
 	}
-	return append(columns, table.Columns...)
+	return append(columns, table.RequestFile.Columns()...)
 }
 
 func (w *warehouse) createManagedTable(fields ...iceberg.NestedField) {

@@ -304,6 +304,11 @@ func blockName(n int) string {
 // blockContent returns a block with one row for each request. The request is also its user ID and a metadata value.
 func blockContent(t testing.TB, requests ...string) []byte {
 	t.Helper()
+	return fileContent(t, table.RequestFile, requests...)
+}
+
+func fileContent(t testing.TB, kind table.FileKind, requests ...string) []byte {
+	t.Helper()
 	var rows rowset.Rows
 	for _, request := range requests {
 		rows = append(rows, &table.Exchange{
@@ -315,7 +320,7 @@ func blockContent(t testing.TB, requests ...string) []byte {
 		})
 	}
 	var content bytes.Buffer
-	must(t, block.Write(t.Context(), &content, rows, rowset.AllRows(rows)))
+	must(t, block.Write(t.Context(), &content, kind, rows, rowset.AllRows(rows)))
 	return content.Bytes()
 }
 

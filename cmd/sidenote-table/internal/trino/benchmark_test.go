@@ -83,7 +83,7 @@ func writeMonth(b *testing.B, count int) string {
 	namespace := newNamespace()
 	bucket := openBucket(b, namespace)
 	for _, rows := range teams {
-		flush(b, bucket, namespace, rows)
+		flush(b, bucket, namespace, table.RequestFile, rows)
 	}
 	return namespace
 }

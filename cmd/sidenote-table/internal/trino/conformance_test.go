@@ -56,21 +56,23 @@ func newFixture(t *testing.T, exchanges, scores rowset.Rows) *fixture {
 	f := &fixture{
 		Executor:  query.NewExecutor(querytest.RowsSource(exchanges)),
 		client:    open(t, lab.trinoURL()),
-		exchanges: flush(t, bucket, namespace, exchanges),
-		scores:    flush(t, bucket.Scores(), namespace+"_scores", scores),
+		exchanges: flush(t, bucket, namespace, table.RequestFile, exchanges),
+		scores:    flush(t, bucket.Scores(), namespace+"_scores", table.ScoreFile, scores),
 	}
 	f.Scores = querytest.RowsSource(scores)
 	return f
 }
 
 // flush returns the table of each file that it writes.
-func flush(t testing.TB, bucket objstore.Bucket, namespace string, rows rowset.Rows) (tables [][]string) {
+func flush(
+	t testing.TB, bucket objstore.Bucket, namespace string, kind table.FileKind, rows rowset.Rows,
+) (tables [][]string) {
 	t.Helper()
 	plans, err := block.PlanFlush(t.Context(), rows, storetest.TeamAttribute, uuid.Must(uuid.NewV7()))
 	check(t, err)
 	var change objstore.Change
 	for _, plan := range plans {
-		write := func(w io.Writer) error { return block.Write(t.Context(), w, rows, plan.Rows) }
+		write := func(w io.Writer) error { return block.Write(t.Context(), w, kind, rows, plan.Rows) }
 		change.Added = append(change.Added, objstore.Upload{Name: plan.Name.String(), Write: write})
 		tables = append(tables, []string{namespace, plan.Name.CatalogTable()})
 	}

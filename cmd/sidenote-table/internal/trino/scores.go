@@ -20,10 +20,10 @@ const scoreNamesField = table.ScorePrefix + "*"
 // scoreVersion is [scoring.ParseRow] in SQL. Comparing these rows field by field orders a score's versions. No field is
 // NULL, because Trino cannot order such rows.
 const scoreVersion = `CAST(ROW(
-	coalesce(?, ''), coalesce(?, ''), coalesce(round(try_cast(? AS DOUBLE) * ?), -infinity()), coalesce(?, ''), ?,
-	coalesce(?, ROW('', ''))
+	coalesce(?, TIMESTAMP '0001-01-01 00:00:00 UTC'), coalesce(?, ''), coalesce(round(? * ?), -infinity()),
+	coalesce(?, ''), ?, coalesce(?, ROW('', ''))
 ) AS ROW(
-	at VARCHAR, id VARCHAR, number DOUBLE, label VARCHAR, name VARCHAR,
+	at TIMESTAMP(6) WITH TIME ZONE, id VARCHAR, number DOUBLE, label VARCHAR, name VARCHAR,
 	team ROW(attribute VARCHAR, name VARCHAR)
 ))`
 
@@ -69,23 +69,18 @@ func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment)
 
 // listVersions returns a query that groups score rows by keys into an array column named versions.
 func listVersions(tables [][]string, period table.TimeRange, keys, keyNames fragment) (fragment, error) {
-	name := attribute(scoring.NameAttribute)
-	value := attribute(scoring.ValueAttribute)
-	label := attribute(scoring.LabelAttribute)
-	isScoreAttribute := isAmong(build("attribute"), []string{
-		scoring.NameAttribute, scoring.ValueAttribute, scoring.LabelAttribute,
-		scoring.IDAttribute, scoring.SourceAttribute, scoring.TimeAttribute,
-	})
-	team := build("element_at(map_entries(map_filter(?, (attribute, text) -> NOT ?)), 1)",
-		column(table.MetadataColumn), isScoreAttribute)
+	name := column(scoring.NameColumn)
+	value := column(scoring.ValueColumn)
+	label := column(scoring.LabelColumn)
+	team := build("element_at(map_entries(?), 1)", column(table.MetadataColumn))
 	version := build(scoreVersion,
-		attribute(scoring.TimeAttribute), attribute(scoring.IDAttribute), value, table.ScoreScale, label, name, team)
+		column(scoring.TimeColumn), column(scoring.IDColumn), value, table.ScoreScale, label, name, team)
 
 	rows, err := union(tables, keys, version)
 	return build(`SELECT ?, array_agg(?) AS versions
 FROM ?
 ?
-WHERE ? AND ? IS NOT NULL AND coalesce(?, ?) IS NOT NULL
+WHERE ? AND ? IS NOT NULL AND (? IS NOT NULL OR ? IS NOT NULL)
 GROUP BY ?`, keyNames, version, rows, keys, periodCondition(period), name, value, label, keyNames), err
 }
 

@@ -37,6 +37,7 @@ func filledEvent(n int) *table.Event {
 		}
 	}
 	event.Exchange.Time = table.Timestamp(n)
+	event.Exchange.ScoreValue = new(float64(n) / 3) // The bits above can be NaN, which equals nothing.
 	return event
 }
 

@@ -133,12 +133,13 @@ func (r *RowSet) Scan(
 	buffer := membudget.NewScope(ctx)
 	defer buffer.Release()
 	section := columnSection(column)
+	bit := columnBit(column)
 
 	var row int
 	visitValue := func(value table.Value) { visit(row, value) }
 	for _, row = range rows {
 		at := r.rows[row]
-		if at.columns&columnBit(column) == 0 {
+		if at.columns&bit == 0 {
 			continue
 		}
 		if err := ctx.Err(); err != nil {

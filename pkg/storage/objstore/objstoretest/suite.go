@@ -38,7 +38,7 @@ type Suite struct {
 	NewBucket func(t *testing.T) objstore.Storage
 	// Content returns valid file content that differs for each label. By default it returns the label itself. All labels
 	// are equally long, so that a bucket cannot tell versions apart by their size.
-	Content func(t *testing.T, label string) []byte
+	Content func(t *testing.T, kind table.FileKind, label string) []byte
 	// CannotPurge is set if PurgeVersions is expected to return errors.ErrUnsupported.
 	CannotPurge bool
 }
@@ -69,7 +69,7 @@ func (s Suite) Run(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			storage := s.NewBucket(t)
-			tc.run(&fixture{T: t, suite: s, storage: storage, bucket: storage})
+			tc.run(&fixture{T: t, suite: s, storage: storage, bucket: storage, kind: table.RequestFile})
 		})
 	}
 }
@@ -264,7 +264,7 @@ func testTransferOwnership(f *fixture) {
 }
 
 func testScoresAreApart(f *fixture) {
-	scores := &fixture{T: f.T, suite: f.suite, bucket: f.storage.Scores()}
+	scores := &fixture{T: f.T, suite: f.suite, bucket: f.storage.Scores(), kind: table.ScoreFile}
 	exchanges := f.create(firstName, "old")
 	scores.wantNames("")
 	scores.wantContent(scores.create(firstName, "new"), "new")
@@ -282,6 +282,7 @@ type fixture struct {
 	suite   Suite
 	storage objstore.Storage
 	bucket  objstore.Bucket
+	kind    table.FileKind
 	races   int
 }
 
@@ -289,7 +290,7 @@ func (f *fixture) content(label string) []byte {
 	if f.suite.Content == nil {
 		return []byte(label)
 	}
-	return f.suite.Content(f.T, label)
+	return f.suite.Content(f.T, f.kind, label)
 }
 
 func (f *fixture) write(label string) func(io.Writer) error {

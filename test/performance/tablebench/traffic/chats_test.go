@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
@@ -29,7 +30,7 @@ func TestExpiredChatsTakeAFifth(t *testing.T) {
 	rows := rowset.Rows(slices.Collect(chats.Exchanges(corpus)))
 
 	var whole, expired bytes.Buffer
-	if err := block.Write(t.Context(), &whole, rows, rowset.AllRows(rows)); err != nil {
+	if err := block.Write(t.Context(), &whole, table.RequestFile, rows, rowset.AllRows(rows)); err != nil {
 		t.Fatal(err)
 	}
 	const name = "chats.parquet"
@@ -42,7 +43,7 @@ func TestExpiredChatsTakeAFifth(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer opened.Close()
-	if err := block.WriteExpired(t.Context(), &expired, opened, rowset.AllRows(opened)); err != nil {
+	if err := block.WriteExpired(t.Context(), &expired, table.RequestFile, opened, rowset.AllRows(opened)); err != nil {
 		t.Fatal(err)
 	}
 	if 5*expired.Len() > whole.Len() {
