@@ -177,7 +177,7 @@ func TestEraseReportsRemainsUntilTheyAreGone(t *testing.T) {
 			clitest.CheckResult(t, cli.Run(t, erase+" --where team=risk"), 2, "unknown column or attribute", cause.Error())
 
 			bucket.Before(nil)
-			clitest.CheckResult(t, cli.Run(t, erase), 0, "Erased 0 ", "Kafka", "spools", "backups")
+			clitest.CheckResult(t, cli.Run(t, erase), 0, "Erased 0 ", "Kafka", "spools", "warehouses", "backups")
 		})
 	}
 }
