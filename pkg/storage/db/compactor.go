@@ -37,7 +37,7 @@ const (
 	// maxRetryRounds bounds the runs of compaction between two attempts at a merge that keeps failing.
 	maxRetryRounds = 64
 	// shortRetentionDays is the retention up to which months are not merged. Such a table has few days anyway, and
-	// retention would soon rewrite each merged file daily.
+	// retention would soon rewrite each merged file daily. A body retention of this length only postpones the merge.
 	shortRetentionDays = 62
 )
 
@@ -72,6 +72,8 @@ type compactor struct {
 	unpurged map[string]time.Time
 	// interrupted is the period whose compaction was canceled, as by a shutdown. It is empty if there is none.
 	interrupted calendarPeriod
+	// bodyCutoff is the table.Timestamp before which this process has last expired bodies. Retention sets it.
+	bodyCutoff atomic.Int64
 
 	merges, failures atomic.Uint64
 }
@@ -110,6 +112,7 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 		case period.isMonth() && !isSettled:
 		case period.isMonth() && hasShortRetention:
 			err = c.periods.remove(period)
+		case period.isMonth() && c.awaitsBodyExpiry(period):
 		default:
 			err = c.compactPeriod(ctx, period, isSettled)
 		}
@@ -123,6 +126,13 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 		}
 	}
 	return summarize(errs)
+}
+
+// awaitsBodyExpiry reports whether a month has bodies that will soon expire. The clock cannot tell: until retention has
+// run, the files may be too large to merge, and the month would leave the compaction list unmerged.
+func (c *compactor) awaitsBodyExpiry(month calendarPeriod) bool {
+	days := c.options.BodyRetentionDays
+	return days > 0 && days <= shortRetentionDays && int64(month.times().Max) >= c.bodyCutoff.Load()
 }
 
 // completeInterrupted deletes the inputs of a merge that the shutdown interrupted. Otherwise other programs would see

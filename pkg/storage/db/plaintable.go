@@ -201,7 +201,10 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 		return errors.Join(retentionErr, t.purger.purgeDue(ctx), t.receipts.expire(ctx, today))
 	})
 	if days := t.options.BodyRetentionDays; days > 0 {
-		err = errors.Join(err, t.retention.expireBodiesBefore(ctx, today.AddDate(0, 0, -days)))
+		cutoff := today.AddDate(0, 0, -days)
+		err = errors.Join(err, t.retention.expireBodiesBefore(ctx, cutoff))
+		// Advance after an error too, so that one team's failing file does not stop the merges of all teams.
+		t.compactor.bodyCutoff.Store(int64(table.NewTimestamp(cutoff)))
 		t.files.caches.purge()
 	}
 	return err
