@@ -18,7 +18,8 @@ With BASELINE, the suites agent, pod, table and bucket also build that Git commi
 The sidecar:
   agent    Throughput, long connections, overload, CPU, latency and memory.
   pod      What is logged of a busy GPU pod's traffic, with CPU and memory, against a bare proxy and KServe's agent.
-           Takes about 12 minutes. FLAGS=-help lists its options.
+           Takes about 14 minutes. FLAGS=-help lists its options. To measure only the table server, in 2 minutes:
+           FLAGS=-workloads=chats-table,coding-table,embeddings-table
   outage   Lost events and memory during a sink outage, against KServe's agent.
   delay    An event's delay, against an API call for each event and KServe's agent (KSERVE_AGENT=PATH).
   vllm     The latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
@@ -57,6 +58,10 @@ agent | pod)
     git archive "$BASELINE" | tar -x -C "$tree"
     go -C "$tree" build -o agent ./cmd/agent
     flags+=(-baseline-agent="$tree/agent")
+    if [[ $1 == pod ]]; then
+      go -C "$tree" build -o sidenote ./cmd/sidenote
+      flags+=(-baseline-cli="$tree/sidenote")
+    fi
   fi
   go run ./test/performance/compare "${flags[@]}"
   ;;

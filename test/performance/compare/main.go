@@ -49,12 +49,14 @@ type binaries struct {
 	baselineAgent string
 	// queueProxy is built only for -cost.
 	queueProxy string
+	// tableServers holds the builds of the CLI, for the workloads of -pod that need a table server.
+	tableServers []build
 }
 
-// build is one build of Sidenote's agent.
+// build is one build of Sidenote's agent or CLI.
 type build struct {
 	name, binary string
-	// runtimeLimit is the agent's GOMEMLIMIT.
+	// runtimeLimit is the process's GOMEMLIMIT.
 	runtimeLimit string
 }
 
@@ -73,6 +75,7 @@ type options struct {
 	sidenoteAgent      string
 	kserveAgent        string
 	baselineAgent      string
+	baselineCLI        string
 	measureCost        bool
 	measureOverload    bool
 	measureThroughput  bool
@@ -90,6 +93,7 @@ func main() {
 	flag.StringVar(&opts.kserveAgent, "kserve-agent", "",
 		"path of KServe's agent binary (default: build it from source)")
 	flag.StringVar(&opts.baselineAgent, "baseline-agent", "", "path of an earlier build of Sidenote's agent")
+	flag.StringVar(&opts.baselineCLI, "baseline-cli", "", "path of an earlier build of sidenote, as a table server")
 	flag.BoolVar(&opts.measureOverload, "overload", false,
 		"measure what arrives at 1.1 to 10 times the sink's capacity; requires an idle machine")
 	flag.BoolVar(&opts.measureCost, "cost", false, "measure CPU time, latency and memory; requires an idle machine")
@@ -145,6 +149,11 @@ func run(ctx context.Context, opts options) error {
 				return err
 			}
 		}
+		if slices.ContainsFunc(scenarios, func(s podScenario) bool { return s.isIngested }) {
+			if err := bins.buildTableServers(ctx, binDir, opts.baselineCLI); err != nil {
+				return err
+			}
+		}
 		return comparePods(ctx, bins, scenarios)
 	}
 	if opts.measureThroughput {
@@ -186,6 +195,16 @@ func run(ctx context.Context, opts options) error {
 		return fmt.Errorf("build queue-proxy: %w", err)
 	}
 	return compareCost(ctx, bins)
+}
+
+// buildTableServers builds the CLI in binDir. baseline is the path of an earlier build, or empty.
+func (b *binaries) buildTableServers(ctx context.Context, binDir, baseline string) error {
+	if baseline != "" {
+		b.tableServers = append(b.tableServers, build{"baseline", baseline, tableRuntimeLimit})
+	}
+	current := filepath.Join(binDir, "cli")
+	b.tableServers = append(b.tableServers, build{"sidenote", current, tableRuntimeLimit})
+	return goBuild(ctx, ".", "./cmd/sidenote", current)
 }
 
 // ensureKServeAgent builds KServe's agent in binDir, unless a flag has named one.

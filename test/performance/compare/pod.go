@@ -58,6 +58,9 @@ type podScenario struct {
 	isSampled, isOutage bool
 	proxies             []string
 	columns             []podColumn
+	// isIngested measures table servers on the events of the only proxy, which logs bodies of up to maxPayloadBytes.
+	isIngested      bool
+	maxPayloadBytes int
 }
 
 var podScenarios = []podScenario{
@@ -106,6 +109,21 @@ var podScenarios = []podScenario{
 		name: "coding-outage", title: "A sink outage under 256 coding agents",
 		script: codingTrace.stream, clients: 256, isStreamed: true, seconds: 60, isOutage: true,
 		proxies: []string{defaultProxy}, columns: []podColumn{outageColumn},
+	},
+	{
+		name: "chats-table", title: "A table server for 256 chats, played 4 times as fast",
+		script: chatTrace.stream, clients: 256, isStreamed: true, seconds: 10, speedup: 4,
+		proxies: []string{defaultProxy}, isIngested: true,
+	},
+	{
+		name: "coding-table", title: "A table server for 256 coding agents",
+		script: codingTrace.stream, clients: 256, isStreamed: true, seconds: 30,
+		proxies: []string{defaultProxy}, isIngested: true,
+	},
+	{
+		name: "embeddings-table", title: "A table server for embeddings of 2.8 MB, logged whole",
+		script: distinctEmbeddings, clients: 4, seconds: 6,
+		proxies: []string{defaultProxy}, isIngested: true, maxPayloadBytes: 4_000_000,
 	},
 }
 
@@ -207,7 +225,17 @@ func (s podScenario) run(ctx context.Context, bins binaries) error {
 			return fmt.Errorf("%s: %w", p.proxyName, err)
 		}
 	}
-	return s.printTable(pods)
+	if !s.isIngested {
+		return s.printTable(pods)
+	}
+	fmt.Printf("\n%s:\n\n", s.title)
+	events, measuredBytes := pods[0].sink.recording()
+	seconds := float64(s.seconds)
+	if s.isStreamed {
+		// Count tokens and not time, so that neither a speedup nor a slow machine changes the pod's traffic.
+		seconds = float64(pods[0].traffic.tokens.Load()) / float64(s.clients*stepsPerSecond)
+	}
+	return compareIngestion(ctx, bins.tableServers, completeExchanges(events), float64(measuredBytes)/seconds)
 }
 
 // pod is a proxy with its own clients, model and sink, and with its measurements.
@@ -241,6 +269,7 @@ func (p *pod) start(ctx context.Context, bins binaries) error {
 	context.AfterFunc(ctx, func() { model.Close() })
 
 	p.sink = newCheckingSink(p.traffic)
+	p.sink.isRecording = p.isIngested
 	sink, err := startServer(anyLoopbackPort, p.sink)
 	if err != nil {
 		return fmt.Errorf("start sink: %w", err)
@@ -281,6 +310,10 @@ func (p *pod) proxyStarter(bins binaries) (_ agentStarter, err error) {
 	args := []string{"--admin-port", strconv.Itoa(parsePort(p.adminAddress))}
 	if p.isSampled {
 		args = append(args, "--settings", `{service: iris, namespace: default, sampling: {percent: "10"}}`)
+	}
+	if p.maxPayloadBytes > 0 {
+		settings := fmt.Sprintf("{service: iris, namespace: default, maxPayloadBytes: %d}", p.maxPayloadBytes)
+		args = append(args, "--settings", settings)
 	}
 	return sidenoteStarter(agent, args...), nil
 }

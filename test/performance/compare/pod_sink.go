@@ -33,10 +33,14 @@ type checkingSink struct {
 	isDown  atomic.Bool
 	events  atomic.Int64
 	buffers sync.Pool
+	// isRecording makes the sink keep the events instead of checking them.
+	isRecording bool
 
 	mu sync.Mutex
 	// prompts and answers are keyed by the exchange's ID.
 	prompts, answers map[string]verdict
+	recorded         []recordedEvent
+	measuredBytes    atomic.Int64
 }
 
 func newCheckingSink(t *traffic) *checkingSink {
@@ -61,6 +65,10 @@ func (s *checkingSink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.events.Add(1)
+	if s.isRecording {
+		s.record(recordedEvent{header: r.Header.Clone(), data: bytes.Clone(body.Bytes())})
+		return
+	}
 
 	verdicts, isLogged := s.answers, x.hasAnswer
 	if strings.HasSuffix(r.Header.Get("Ce-Type"), ".request") {
@@ -76,6 +84,20 @@ func (s *checkingSink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	verdicts[x.id] = result
+}
+
+func (s *checkingSink) record(event recordedEvent) {
+	s.traffic.count(&s.measuredBytes, int64(len(event.data)))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.recorded = append(s.recorded, event)
+}
+
+// recording returns all recorded events, and the size of the bodies that arrived during the measurement.
+func (s *checkingSink) recording() (events []recordedEvent, measuredBytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.recorded), s.measuredBytes.Load()
 }
 
 // hasPrompt reports whether data is valid JSON with the newest message. Older messages may be missing.

@@ -207,9 +207,10 @@ const (
 	embeddingTokens     = 250
 )
 
-// embeddingsBody has 2.8 MB. As in vLLM's responses, each number is a float32 with the digits of a float64.
-var embeddingsBody = sync.OnceValue(func() []byte {
-	random := rand.New(rand.NewPCG(0, 0))
+var embeddingsBody = sync.OnceValue(func() []byte { return newEmbeddingsBody(rand.New(rand.NewPCG(0, 0))) })
+
+// newEmbeddingsBody returns 2.8 MB. As in vLLM's responses, each number is a float32 with the digits of a float64.
+func newEmbeddingsBody(random *rand.Rand) []byte {
 	var vectors [][]byte
 	for i := range embeddingInputs {
 		var numbers [][]byte
@@ -221,7 +222,7 @@ var embeddingsBody = sync.OnceValue(func() []byte {
 	}
 	return fmt.Appendf(nil, `{"object":"list","model":%q,"data":[%s],"usage":{"prompt_tokens":%d,"total_tokens":%[3]d}}`,
 		podModelName, joinJSON(vectors), embeddingInputs*embeddingTokens)
-})
+}
 
 // embeddings is the script of requests to OpenAI's Embeddings API that take half a second.
 func embeddings(c podClient) exchange {
@@ -237,6 +238,13 @@ func embeddings(c podClient) exchange {
 		steps:         stepsPerSecond / 2,
 		body:          embeddingsBody(),
 	}
+}
+
+// distinctEmbeddings is like embeddings with new vectors in each response, because a table compresses repetitions.
+func distinctEmbeddings(c podClient) exchange {
+	x := embeddings(c)
+	x.body = newEmbeddingsBody(c.random)
+	return x
 }
 
 // smallPrediction is the script of requests and responses of 1 KiB that end with the model's next step.
