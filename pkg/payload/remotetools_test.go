@@ -66,6 +66,20 @@ func TestMCPServerIsFoundAnywhere(t *testing.T) {
 	}
 }
 
+func TestEscapedNamesOfSecrets(t *testing.T) {
+	for _, body := range []string{
+		`{"a":{"\u0041PI_KEY":"SECRET"}}`,
+		`{"a":{"api_ke\u0079":"SECRET"}}`,
+		`{"a":{"` + strings.Repeat("long", 50) + `\u00e9_api\u005fkey":"SECRET"}}`,
+		`{"a":{"path":"C:\\","api_key":"SECRET"}}`,
+		`{"a":{"text":"\u003c \"api_key\":\"quoted\""}}`,
+	} {
+		if got, want := redactCredentials(body), strings.ReplaceAll(body, "SECRET", "***"); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func TestOtherObjectsAreNoMCPServer(t *testing.T) {
 	for _, body := range []string{
 		`{"instances":[{"type":"mcp","angle":4}]}`,
