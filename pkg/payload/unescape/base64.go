@@ -62,6 +62,11 @@ func Blobs(key, value string) iter.Seq[Blob] {
 	return func(yield func(Blob) bool) { yieldBlobs(key, value, yield) }
 }
 
+// IsTooShortForBlob is a fast check that [Blobs] yields nothing for a value, or for any shorter one.
+func IsTooShortForBlob(key, value string) bool {
+	return len(value) < min(minUndeclaredChars, len(dataURLMarker)) && !strings.Contains(key, "64")
+}
+
 func yieldBlobs(key, value string, yield func(Blob) bool) {
 	if value != "" && base64Length(value, true) == len(value) {
 		if blob, isBase64 := wholeBlob(key, value); isBase64 {
