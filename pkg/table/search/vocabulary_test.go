@@ -137,6 +137,16 @@ func FuzzVocabulary(f *testing.F) {
 	})
 }
 
+func TestVocabularyKeepsWordsWholeAtAnyOffset(t *testing.T) {
+	for offset := range 600 {
+		v := collectWords(strings.Repeat(" ", offset) + `one\ntwo café f00 x\u0079z end`)
+		got := string(v.Words) + string(v.HexWords)
+		if want := "ONE\nNTWO\nCAFÉ\nU0079Z\nXYZ\nEND\nF00\n"; got != want {
+			t.Fatalf("at offset %d: got %q, want %q", offset, got, want)
+		}
+	}
+}
+
 func TestVocabularyStopsAtItsLimit(t *testing.T) {
 	var v Vocabulary
 	if !v.Add("one two one two", 8) || v.Add("three", 8) || v.SizeBytes() > 8 {
