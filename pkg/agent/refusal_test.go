@@ -66,7 +66,7 @@ func TestRefusedEventsDoNotHoldAShutdown(t *testing.T) {
 			h.Sink.WaitForEvents(i + 1)
 		}
 		// No acceptance follows these events, so their refusal never becomes final.
-		h.Model.Close()
+		h.Sink.SetResponder(agenttest.RespondWithStatuses(http.StatusForbidden))
 		h.Post(predictPath, "{}")
 
 		h.Terminate()
