@@ -85,14 +85,11 @@ func TestDirectoryListsOnlyObjects(t *testing.T) {
 	}
 }
 
-func TestDirectoryRefusesOtherLayouts(t *testing.T) {
-	const oldName = "day=2026-12-21/a.parquet"
-	for _, path := range []string{name, oldName, "requests/" + oldName, "scores/" + oldName} {
-		root := t.TempDir()
-		writeFile(t, root, path)
-		writeFile(t, root, "requests/"+name)
-		objstoretest.WantLayoutError(t, objstore.NewDirectory(root, fsync.None{}))
-	}
+func TestDirectoryRefusesAMisplacedMonth(t *testing.T) {
+	root := t.TempDir()
+	writeFile(t, root, name)
+	writeFile(t, root, "requests/"+name)
+	objstoretest.WantLayoutError(t, objstore.NewDirectory(root, fsync.None{}))
 }
 
 func TestDirectoryRemovesEmptyDays(t *testing.T) {

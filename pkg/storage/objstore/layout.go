@@ -44,25 +44,12 @@ var ErrLayout = errors.New("unsupported layout")
 // ListFunc lists objects like [Bucket.List], but from the table's root directory instead of requests/.
 type ListFunc func(ctx context.Context, prefix string) ([]Object, error)
 
-// CheckLayout returns [ErrLayout] for a month= directory outside [RequestsName], and for the day= directories of the
-// versions before 0.1.0.
+// CheckLayout returns [ErrLayout] for a month= directory outside [RequestsName].
 func CheckLayout(ctx context.Context, list ListFunc) error {
-	const oldRemedy = "versions before 0.1.0 wrote day= directories, and this one reads only month= directories: " +
-		"use a new, empty directory or prefix, and read the old files with the version that wrote them"
-
-	for _, layout := range []struct{ prefix, remedy string }{
-		{"month=", "move the month= directories into requests/, or name the parent directory if this is requests/ itself"},
-		{"day=", oldRemedy},
-		{RequestsName + "/day=", oldRemedy},
-		{ScoresName + "/day=", oldRemedy},
-	} {
-		found, err := list(ctx, layout.prefix)
-		if err != nil {
-			return err
-		}
-		if len(found) > 0 {
-			return fmt.Errorf("%w: found %s: %s", ErrLayout, found[0].Name, layout.remedy)
-		}
+	found, err := list(ctx, "month=")
+	if err != nil || len(found) == 0 {
+		return err
 	}
-	return nil
+	return fmt.Errorf("%w: found %s: move the month= directories into requests/, "+
+		"or name the parent directory if this is requests/ itself", ErrLayout, found[0].Name)
 }

@@ -302,16 +302,8 @@ func (b *Bucket) findCurrent(ctx context.Context, name block.Name) (team *teamTa
 }
 
 // AcquireOwnership implements objstore.Storage. Only the fallback bucket has an owner: table servers can share a
-// catalog. It refuses a catalog that has only tables of another layout. Beside usable tables, such a table is only its
-// own team's fault.
+// catalog.
 func (s *Storage) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
-	if usable, faults, err := s.tables.all(ctx); err == nil && len(usable) == 0 {
-		for name, fault := range faults {
-			if errors.Is(fault, objstore.ErrLayout) {
-				return "", fmt.Errorf("load the Iceberg table %s: %w", name, fault)
-			}
-		}
-	}
 	return s.outside.AcquireOwnership(ctx, candidate)
 }
 

@@ -107,17 +107,13 @@ func prefixMonths(prefix string) monthRange {
 	return months
 }
 
-// hasOnlyTransform reports whether a transform of the time is the only field of a spec, which may be nil.
-func hasOnlyTransform(spec *iceberg.PartitionSpec, transform iceberg.Transform) bool {
+// isByMonth reports whether month(time) is the only field of a spec, which may be nil.
+func isByMonth(spec *iceberg.PartitionSpec) bool {
 	if spec == nil || spec.NumFields() != 1 {
 		return false
 	}
 	field := spec.Field(0)
-	return field.SourceID() == table.TimeColumn.ID && field.Transform.Equals(transform)
-}
-
-func isByMonth(spec *iceberg.PartitionSpec) bool {
-	return hasOnlyTransform(spec, iceberg.MonthTransform{})
+	return field.SourceID() == table.TimeColumn.ID && field.Transform.Equals(iceberg.MonthTransform{})
 }
 
 // manifestMonths returns a manifest's range of months, from the partition bounds in the manifest list.

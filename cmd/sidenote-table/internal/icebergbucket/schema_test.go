@@ -7,7 +7,6 @@ package icebergbucket_test
 
 import (
 	"bytes"
-	"errors"
 	"maps"
 	"slices"
 	"testing"
@@ -18,8 +17,6 @@ import (
 	"github.com/apache/iceberg-go/catalog"
 	icebergtable "github.com/apache/iceberg-go/table"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -248,15 +245,9 @@ func fieldIDs(t *testing.T, schema *iceberg.Schema) map[string]int {
 	return ids
 }
 
-func TestTableOfTheOldLayoutIsRefused(t *testing.T) {
+func TestTableWithOtherPartitionsTakesNoFile(t *testing.T) {
 	w := newWarehouse(t)
 	w.createPartitionedTable(iceberg.DayTransform{}, timeField)
-	bucket := w.newBucket()
-	const want = "partitioned tables by day"
-	wantMessage(t, bucket.Create(t.Context(), blockName(1), writeBlock(t, "one")), want)
-	_, err := bucket.Open(t.Context(), objstoretest.MustFind(t, bucket, "month="))
-	wantMessage(t, err, want)
-	if _, err := bucket.AcquireOwnership(t.Context(), "volume"); !errors.Is(err, objstore.ErrLayout) {
-		t.Errorf("got the error %v at the start, want ErrLayout", err)
-	}
+	err := w.newBucket().Create(t.Context(), blockName(1), writeBlock(t, "one"))
+	wantMessage(t, err, "must be partitioned by month(time)")
 }

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
 	"github.com/apache/iceberg-go/io/gocloud/blobfs"
 	icebergtable "github.com/apache/iceberg-go/table"
@@ -24,7 +23,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
 const (
@@ -315,10 +313,6 @@ func (c *tableCache) store(name string, entry cacheEntry) {
 func (c *tableCache) newTeamTable(
 	ctx context.Context, name string, loaded *icebergtable.Table, previous *teamTable,
 ) (*teamTable, error) {
-	if hasOnlyTransform(loaded.Metadata().PartitionSpecByID(0), iceberg.DayTransform{}) {
-		return nil, fmt.Errorf("%w: versions before 0.1.0 partitioned tables by day, and this one reads only tables "+
-			"that were created by month: use a new namespace", objstore.ErrLayout)
-	}
 	team := &teamTable{Table: loaded, name: name}
 	isSameTable := previous != nil && previous.Metadata().TableUUID() == loaded.Metadata().TableUUID() &&
 		previous.Location() == loaded.Location()
