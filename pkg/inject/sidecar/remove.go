@@ -194,12 +194,9 @@ func (m templateMerge) applyAgentEdits(model, injectedModel *corev1.Container) {
 		}
 	}
 
-	// Compare the probes in the model's terms, because older templates have a TCP probe of the agent's port.
-	baseProbe := redirectToModel(base.ReadinessProbe, model.ReadinessProbe)
-	incomingProbe := redirectToModel(incoming.ReadinessProbe, model.ReadinessProbe)
 	isProbeMoved := injectedModel.ReadinessProbe == nil
-	if isProbeMoved && !equality.Semantic.DeepEqual(baseProbe, incomingProbe) {
-		model.ReadinessProbe = incomingProbe
+	if isProbeMoved && !equality.Semantic.DeepEqual(base.ReadinessProbe, incoming.ReadinessProbe) {
+		model.ReadinessProbe = redirectToModel(incoming.ReadinessProbe, model.ReadinessProbe)
 	}
 }
 
