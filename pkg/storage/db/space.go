@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
@@ -24,6 +26,8 @@ const (
 	flushGrowth = 2
 	// largestFileMaxAge is how long the size of the largest file is remembered.
 	largestFileMaxAge = time.Second
+	// volumeListTimeout bounds the listing of the volume, for which events wait.
+	volumeListTimeout = 5 * time.Second
 )
 
 // VolumeSpace is the size of a file system, in bytes. It is zero if the size is unknown.
@@ -83,10 +87,13 @@ func (g *spaceGuard) measureLargestFile() int64 {
 	}
 	defer func() { g.listedAt = time.Now() }()
 
+	ctx, cancel := context.WithTimeout(context.Background(), volumeListTimeout)
+	defer cancel()
 	var largest int64
 	for _, bucket := range []objstore.Bucket{g.options.Bucket, g.options.Bucket.Scores()} {
-		objects, err := bucket.List(context.Background(), "")
+		objects, err := bucket.List(ctx, "")
 		if err != nil {
+			g.options.Logger.Error("failed to list the volume, so too little room may be kept for deletions", zap.Error(err))
 			return g.largestFile
 		}
 		for _, object := range objects {

@@ -6,10 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
@@ -79,4 +83,34 @@ func TestFullVolumeNamesTheFailingFlush(t *testing.T) {
 			t.Errorf("after a flush with the error %v: got %v", outage, err)
 		}
 	}
+}
+
+func TestSlowListingOfTheVolumeIsAbandonedAndLogged(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		bucket := faultyDirectory(dir)
+		core, logs := observer.New(zap.ErrorLevel)
+		db, err := Open(Options{
+			Dir: dir, Bucket: bucket, Now: atNoon, Logger: zap.New(core),
+			MeasureVolume: func(string) VolumeSpace { return VolumeSpace{Free: 20 << 20, Capacity: 20 << 20} },
+		})
+		check(t, err)
+		defer db.Close()
+		flushUsers(t, db, 1, 2)
+
+		for _, delay := range []time.Duration{time.Second, time.Minute} {
+			bucket.Before(func(objstoretest.Op, string) error {
+				time.Sleep(delay)
+				return nil
+			})
+			time.Sleep(largestFileMaxAge)
+			check(t, db.CheckSpace())
+			bucket.Before(nil)
+
+			isLogged := logs.FilterField(zap.Error(context.DeadlineExceeded)).Len() > 0
+			if isLogged != (delay == time.Minute) {
+				t.Errorf("after a delay of %s: got the log %v", delay, logs.All())
+			}
+		}
+	})
 }

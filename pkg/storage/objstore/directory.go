@@ -105,7 +105,7 @@ func (d *directoryBucket) ListFiltered(ctx context.Context, prefix string, keep 
 	if err := CheckLayout(ctx, d.parent.listObjects); err != nil {
 		return nil, err
 	}
-	return d.listFiltered(prefix, keep)
+	return d.listFiltered(ctx, prefix, keep)
 }
 
 // ListDirectories implements [Bucket].

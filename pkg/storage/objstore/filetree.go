@@ -44,16 +44,16 @@ type fileTree struct {
 	recovered bool
 }
 
-func (t *fileTree) listObjects(_ context.Context, prefix string) ([]Object, error) {
-	return t.listFiltered(prefix, keepAll)
+func (t *fileTree) listObjects(ctx context.Context, prefix string) ([]Object, error) {
+	return t.listFiltered(ctx, prefix, keepAll)
 }
 
 func keepAll(string) bool { return true }
 
-func (t *fileTree) listFiltered(prefix string, keep func(name string) bool) ([]Object, error) {
+func (t *fileTree) listFiltered(ctx context.Context, prefix string, keep func(name string) bool) ([]Object, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	objects, err := t.appendObjects(nil, "", prefix, keep)
+	objects, err := t.appendObjects(ctx, nil, "", prefix, keep)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,9 @@ func (t *fileTree) listFiltered(prefix string, keep func(name string) bool) ([]O
 
 // appendObjects appends the objects under dir, which is empty or ends in a slash. Another process can merge files
 // during the listing, so it rereads the directory until no new name appears.
-func (t *fileTree) appendObjects(objects []Object, dir, prefix string, keep func(string) bool) ([]Object, error) {
+func (t *fileTree) appendObjects(
+	ctx context.Context, objects []Object, dir, prefix string, keep func(string) bool,
+) ([]Object, error) {
 	isVisited := make(map[string]bool)
 	for numVisited := -1; numVisited < len(isVisited); {
 		numVisited = len(isVisited)
@@ -72,12 +74,15 @@ func (t *fileTree) appendObjects(objects []Object, dir, prefix string, keep func
 			return nil, err
 		}
 		for _, name := range names {
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
 			if isVisited[name] {
 				continue
 			}
 			isVisited[name] = true
 			if strings.HasSuffix(name, "/") {
-				objects, err = t.appendObjects(objects, name, prefix, keep)
+				objects, err = t.appendObjects(ctx, objects, name, prefix, keep)
 			} else if keep(name) {
 				objects, err = t.appendObject(objects, name)
 			}
