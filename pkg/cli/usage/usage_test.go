@@ -88,7 +88,7 @@ func TestGuide(t *testing.T) {
 
 	got := cli.Run(t, commands[0]+" --from "+server.URL)
 	countedUntil := regexp.MustCompile(`counted up to \S+`)
-	want := strings.ReplaceAll(blocks["text"], "2026-12-21", at.Format(time.DateOnly))
+	want := strings.ReplaceAll(blocks["text"], "2026-12-21", at.Local().Format(time.DateOnly))
 	if countedUntil.ReplaceAllString(got.Stdout, "T") != countedUntil.ReplaceAllString(want, "T") {
 		t.Errorf("want stdout:\n%sgot %s", want, got)
 	}
