@@ -8,6 +8,8 @@
 
 # A skipped test now fails. See hack/stricttest.
 export CI=true
+# The package tzdata would ask for a time zone.
+export DEBIAN_FRONTEND=noninteractive
 # Never touch a cluster that the environment happens to point to.
 unset KUBECONFIG KO_DOCKER_REPO
 
@@ -50,12 +52,13 @@ install_tools() {
   ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
 }
 
-# install_promtool unpacks only that program, because installing Debian's package starts a Prometheus.
+# install_promtool unpacks only that program. Before Debian 13, it is part of the package prometheus,
+# whose installation starts a server.
 install_promtool() {
   command -v promtool >/dev/null && return
   as_root apt-get update --quiet &&
-    (cd "$state_dir" && apt-get download --quiet prometheus) &&
-    dpkg-deb --extract "$state_dir"/prometheus_*.deb "$state_dir/prometheus" &&
+    (cd "$state_dir" && { apt-get download --quiet promtool 2>/dev/null || apt-get download --quiet prometheus; }) &&
+    dpkg-deb --extract "$state_dir"/prom*.deb "$state_dir/prometheus" &&
     as_root install "$state_dir/prometheus/usr/bin/promtool" /usr/local/bin
 }
 

@@ -16,9 +16,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+	_ "time/tzdata"
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
@@ -44,6 +47,7 @@ var notInCI = map[string]string{
 const standIn = `#!/usr/bin/env bash
 name=${0##*/}
 echo "$name $*" >>"$CALLS"
+[[ "$name $1" != "make test" ]] || echo "zone $TZ" >>"$CALLS"
 case "$name $1" in
 "make $LEAK") sleep infinity & ;;
 "make $HANG") echo hanging; sleep infinity ;;
@@ -51,8 +55,10 @@ esac
 [[ $CI == true && -z ${KUBECONFIG:-} && " $FAIL " != *" $1 "* && " $FAIL " != *" ${2:-none} "* ]]
 `
 
-// identityStandIns let a test be any user, as USER_ID says. sudo records its command without its four options.
-var identityStandIns = map[string]string{
+// systemStandIns let a test choose the user with USER_ID, and the hour with UTC_HOUR. sudo records its command without
+// its four options.
+var systemStandIns = map[string]string{
+	"date": "#!/usr/bin/env bash\necho ${UTC_HOUR:-0}\n",
 	"id":   "#!/usr/bin/env bash\necho ${USER_ID:-0}\n",
 	"sudo": "#!/usr/bin/env bash\nshift 4\necho \"sudo $1 $2\" >>\"$CALLS\"\nexec \"$@\"\n",
 }
@@ -82,7 +88,9 @@ func newMachine(t *testing.T, env ...string) *machine {
 	for _, name := range strings.Fields(standIns) {
 		m.must(os.WriteFile(filepath.Join(m.binDir, name), []byte(standIn), 0o700))
 	}
-	for name, script := range identityStandIns {
+	// The scripts look for the zones in TZDIR, so a machine without tzdata gives the same calls.
+	m.must(os.Mkdir(filepath.Join(m.binDir, "Etc"), 0o700))
+	for name, script := range systemStandIns {
 		m.must(os.WriteFile(filepath.Join(m.binDir, name), []byte(script), 0o700))
 	}
 	m.must(os.WriteFile(m.callsFile(), nil, 0o600))
@@ -128,7 +136,7 @@ func (m *machine) run(script string, args ...string) result {
 	readFile(m.t, script)
 
 	cmd := exec.Command(filepath.Join(repoRoot, script), args...)
-	cmd.Env = append(m.env, "PATH="+m.binDir, "CALLS="+m.callsFile(), "KUBECONFIG=production")
+	cmd.Env = append(m.env, "PATH="+m.binDir, "CALLS="+m.callsFile(), "TZDIR="+m.binDir, "KUBECONFIG=production")
 	stdout, err := cmd.StdoutPipe()
 	m.must(err)
 	cmd.Stderr = cmd.Stdout
@@ -261,6 +269,19 @@ func TestStages(t *testing.T) {
 			expectEqual(t, "steps", strings.ReplaceAll(strings.Join(got.summary, " "), " passed", ""), test.wantSummary)
 			expectEqual(t, "commands as root", strings.Join(m.calls("sudo"), ", "), test.wantSudo)
 		})
+	}
+}
+
+func TestTestsRunOnAnotherDateThanUTC(t *testing.T) {
+	for _, hour := range []int{0, 9, 10, 11, 12, 23} {
+		m := newMachine(t, "UTC_HOUR="+strconv.Itoa(hour))
+		expectEqual(t, "status", m.run(".ci/run", "test").status, 0)
+		zone, err := time.LoadLocation(strings.Join(m.calls("zone"), ""))
+		m.must(err)
+
+		if now := time.Date(2027, time.January, 2, hour, 30, 0, 0, time.UTC); now.In(zone).Day() == now.Day() {
+			t.Errorf("at %s: got the zone %s, which has the same date", now, zone)
+		}
 	}
 }
 
