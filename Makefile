@@ -5,7 +5,7 @@
 # writing it takes a tenth of the compiler's time.
 export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w
 export CGO_ENABLED := 0
-# Use the toolchain of go.mod even if the local Go configuration pins another.
+# Download the toolchain of go.mod if the local Go is older, even if its configuration says local. A newer Go stays.
 export GOTOOLCHAIN := auto
 
 # The Go modules whose binaries are released.
@@ -26,7 +26,7 @@ help:
 # GOGC=400 shortens the compilation.
 .PHONY: quickstart
 quickstart: ## Send one prediction and print its events. Needs only Go.
-	@echo 'Building the sidenote CLI. The first build takes a minute or two.'
+	@echo 'Building the sidenote CLI. The first build takes a few minutes.'
 	@GOGC=400 go build -o bin/sidenote ./cmd/sidenote
 	@bin/sidenote dev -f samples/quickstart --once
 	@echo
@@ -133,6 +133,10 @@ stores: ## Test with MinIO, Garage, the emulators of Google and Azure, and Icebe
 .PHONY: llminferenceservice
 llminferenceservice: ## Test the sidecar in pods that KServe's LLMInferenceService controller renders.
 	$(call go-test,test/integration/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
+
+.PHONY: portability
+portability: ## Run quickstart and test from an archive of HEAD, without root and with Go 1.27. Vet for macOS.
+	@./hack/portability.sh
 
 .PHONY: fuzz
 fuzz: FUZZ_TIME ?= 20s

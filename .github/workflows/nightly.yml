@@ -16,7 +16,7 @@ jobs:
       matrix:
         # GitHub ends a job after six hours, so the suites are divided. test/integration/ci checks that none is missing.
         suites:
-        - vulncheck kafka trino stores scale
+        - vulncheck portability kafka trino stores scale
         - race-cloud fuzz soak
         - neighbours llminferenceservice
         - quickstart-cluster e2e bench-check
