@@ -24,8 +24,8 @@ list_repo_files |
       printf '%s\0' "${file}"
     fi
   done |
-  tar --create --null --files-from=- |
-  tar --extract --directory="${temp_root}"
+  tar -c -f - --null -T - |
+  tar -x -f - -C "${temp_root}"
 
 if ! "${temp_root}/hack/update-codegen.sh" >"${temp_root}/update.log" 2>&1; then
   cat "${temp_root}/update.log" >&2
@@ -34,14 +34,14 @@ fi
 rm "${temp_root}/update.log"
 
 changed_files="$(list_repo_files | while IFS= read -r -d '' file; do
-  cmp --silent "${file}" "${temp_root}/${file}" || echo "${file}"
+  cmp -s "${file}" "${temp_root}/${file}" || echo "${file}"
 done)"
-missing_files="$(find "${temp_root}" -type f -printf '%P\n' | while IFS= read -r file; do
-  [[ -e "${repo_root}/${file}" ]] || echo "${file}"
+missing_files="$(cd "${temp_root}" && find . -type f | while IFS= read -r file; do
+  [[ -e "${repo_root}/${file}" ]] || echo "${file#./}"
 done)"
 
 if [[ -n "${changed_files}${missing_files}" ]]; then
   echo 'Generated files are out of date. Run "make codegen" to update:' >&2
-  printf '%s\n' "${changed_files}${missing_files:+$'\n'${missing_files}}" >&2
+  printf '%s\n' "${changed_files}" "${missing_files}" | grep . >&2
   exit 1
 fi
