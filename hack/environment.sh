@@ -58,12 +58,21 @@ check_external_cluster() {
   fi
 }
 
+# node_platforms prints the platforms of the cluster's nodes, such as linux/amd64,linux/arm64.
+node_platforms() {
+  kubectl get nodes -o 'jsonpath={range .items[*]}linux/{.status.nodeInfo.architecture}{"\n"}{end}' |
+    sort -u | paste -s -d , -
+}
+
 # prepare_cluster [--kserve|--standard] points the environment at a cluster with Knative, with
 # Knative and KServe, or with KServe only. It starts the local cluster if necessary.
 prepare_cluster() {
   if uses_external_cluster; then
     log_step "Using the cluster in KUBECONFIG=$KUBECONFIG"
     check_external_cluster "$@"
+    # ko builds for amd64 by default, but kind's nodes on an arm64 Mac are arm64.
+    KO_DEFAULTPLATFORMS=${KO_DEFAULTPLATFORMS:-$(node_platforms)}
+    export KO_DEFAULTPLATFORMS
     return
   fi
 
