@@ -1,0 +1,42 @@
+# Copyright 2026 The Sidenote Authors
+# SPDX-License-Identifier: Apache-2.0
+
+version: 2
+updates:
+# third_party pins the test cluster, and is updated by hand.
+- package-ecosystem: gomod
+  directories:
+  - /
+  - /cmd/sidenote-table
+  - /hack/release
+  - /hack/tools
+  - /test/integration/chart
+  - /test/integration/client
+  - /test/integration/table
+  schedule:
+    interval: monthly
+  commit-message:
+    prefix: deps
+  # One pull request covers all modules, because three of them import the main module from this checkout.
+  groups:
+    go:
+      patterns: ['*']
+  ignore:
+  # These follow the release of Knative that we test with.
+  - dependency-name: knative.dev/*
+  - dependency-name: k8s.io/*
+  - dependency-name: sigs.k8s.io/*
+  - dependency-name: go.opentelemetry.io/otel*
+  # Filters, delays and admission policies must be evaluated as by Eventing and the API server.
+  - dependency-name: github.com/cloudevents/sdk-go/sql/v2
+  - dependency-name: github.com/rickb777/date
+  - dependency-name: github.com/google/cel-go
+- package-ecosystem: github-actions
+  directory: /
+  schedule:
+    interval: monthly
+  commit-message:
+    prefix: deps
+  groups:
+    actions:
+      patterns: ['*']
