@@ -17,9 +17,7 @@ const (
 	// maxWrongPolicy is how long a shutdown hopes for the end of a total refusal: a minute, a probe, and the spread.
 	maxWrongPolicy = 90 * time.Second
 
-	// fullBacklog is the share of the memory above which the Recorder would shed new exchanges. Refused
-	// events give way there, but may fill the memory up to maxRefusedBacklog while the sink refuses everything.
-	fullBacklog       = 0.8
+	// Refused events give way at memory.FullBacklog, but only at maxRefusedBacklog while the sink refuses everything.
 	maxRefusedBacklog = 0.95
 )
 

@@ -11,21 +11,18 @@ import (
 	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
-const (
-	// shedBacklog is the fill level of the event buffer (Sender.Backlog) above which some exchanges are not logged.
-	shedBacklog = 0.8
-	// shedExponent sets how steeply the share of logged exchanges falls above shedBacklog. With 4, a load of ten times
-	// the sink's capacity fills only half of the remaining buffer, which leaves room for outstanding responses. During
-	// an outage, ever fewer exchanges are logged, so the sample spans its whole duration.
-	shedExponent = 4
-)
+// shedExponent sets how steeply the share of logged exchanges falls above memory.FullBacklog. With 4, a load of ten
+// times the sink's capacity fills only half of the remaining buffer, which leaves room for outstanding responses.
+// During an outage, ever fewer exchanges are logged, so the sample spans its whole duration.
+const shedExponent = 4
 
-// admittedShare returns the share of new exchanges to record. It falls from 1 at shedBacklog to 0 at a backlog of 1.
+// admittedShare returns the share of new exchanges to record. It falls from 1 at a full buffer to 0 at a backlog of 1.
 func admittedShare(backlog float64) float64 {
-	remainingRoom := (1 - backlog) / (1 - shedBacklog)
+	remainingRoom := (1 - backlog) / (1 - memory.FullBacklog)
 	return math.Pow(min(max(remainingRoom, 0), 1), shedExponent)
 }
 
@@ -77,7 +74,7 @@ func (w *shedWeights) passTo(info *event.Exchange) {
 
 // IsShedding reports whether the backlog is so large that new exchanges may be shed.
 func (r *Recorder) IsShedding() bool {
-	return r.sender.Backlog() > shedBacklog
+	return r.sender.Backlog() > memory.FullBacklog
 }
 
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its

@@ -8,6 +8,9 @@ package memory
 
 import "sync/atomic"
 
+// FullBacklog is the [Limiter.Backlog] above which the event buffer counts as full, and some exchanges are not logged.
+const FullBacklog = 0.8
+
 const (
 	// headroomDivisor determines the share of the limit (1/16) that bodies cannot use.
 	headroomDivisor = 16
