@@ -41,7 +41,8 @@ require (
 	github.com/shopspring/decimal v1.6.0
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
-	github.com/tidwall/gjson v1.22.1
+	// From 1.21.0 on, gjson skips the NaN that Python writes, and takes the next key for its value.
+	github.com/tidwall/gjson v1.20.7
 	github.com/valyala/fasthttp v1.81.0
 	github.com/x448/float16 v0.8.4
 	github.com/yuin/goldmark v1.8.8

@@ -31,6 +31,9 @@ updates:
   - dependency-name: github.com/cloudevents/sdk-go/sql/v2
   - dependency-name: github.com/rickb777/date
   - dependency-name: github.com/google/cel-go
+  # See go.mod.
+  - dependency-name: github.com/tidwall/gjson
+    versions: ['>= 1.21.0']
 - package-ecosystem: github-actions
   directory: /
   schedule:
