@@ -39,18 +39,27 @@ func TestIndexAgreesWithTheTableOfMaturity(t *testing.T) {
 }
 
 func TestLayoutAssignsEachFolderToAPart(t *testing.T) {
-	parts := regexp.MustCompile(`(?m)^\| The (logger|inference table|CLI) \|(.*)\|(.*)\|$`).
-		FindAllStringSubmatch(readFile(t, "README.md"), -1)
+	_, layout, _ := strings.Cut(readFile(t, "docs/architecture/README.md"), "\n## Packages\n")
+	layout, _, _ = strings.Cut(layout, "\n## ")
+	parts := strings.Split(layout, "\n**The ")[1:]
 	if len(parts) != 3 {
 		t.Fatalf("got the parts %q, want 3", parts)
 	}
-	for column, parent := range map[int]string{2: "cmd", 3: "pkg"} {
+	// A folder is named in the text, or at the start of a line in the listing of pkg.
+	mentions := map[string]*regexp.Regexp{
+		"cmd": regexp.MustCompile("`cmd/([a-z-]+)`"),
+		"pkg": regexp.MustCompile("(?:`pkg/|\n  )([a-z]+(?:, [a-z]+)*)(?:`|  )"),
+	}
+	for parent, mention := range mentions {
 		var got, want []string
 		for _, part := range parts {
-			folders := strings.Fields(strings.NewReplacer("`", "", ",", "").Replace(part[column]))
+			var folders []string
+			for _, match := range mention.FindAllStringSubmatch(part, -1) {
+				folders = append(folders, strings.Split(match[1], ", ")...)
+			}
 			got = append(got, folders...)
 			pattern := "./" + parent + "/{" + strings.Join(slices.Sorted(slices.Values(folders)), ",") + "}/..."
-			if part[1] == "logger" && !strings.Contains(readFile(t, "CONTRIBUTING.md"), pattern) {
+			if strings.HasPrefix(part, "logger") && !strings.Contains(readFile(t, "CONTRIBUTING.md"), pattern) {
 				t.Errorf("CONTRIBUTING.md does not test %s", pattern)
 			}
 		}
@@ -63,7 +72,7 @@ func TestLayoutAssignsEachFolderToAPart(t *testing.T) {
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
-			t.Errorf("the README has the folders %q of %s, want %q", got, parent, want)
+			t.Errorf("the architecture page has the folders %q of %s, want %q", got, parent, want)
 		}
 	}
 }
