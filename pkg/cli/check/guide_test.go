@@ -24,8 +24,10 @@ func readRepositoryFile(t *testing.T, path string) string {
 
 func TestEveryStepHasItsAnchor(t *testing.T) {
 	_, path, _ := strings.Cut(guideURL, "/blob/main/")
+	_, section, _ := strings.Cut(readRepositoryFile(t, path), "\n## The steps\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	var headings []Step
-	for _, match := range regexp.MustCompile(`(?m)^### (.+)$`).FindAllStringSubmatch(readRepositoryFile(t, path), -1) {
+	for _, match := range regexp.MustCompile(`(?m)^### (.+)$`).FindAllStringSubmatch(section, -1) {
 		headings = append(headings, Step(match[1]))
 	}
 	if !slices.Equal(headings, Steps()) {
