@@ -38,6 +38,22 @@ func TestIndexAgreesWithTheTableOfMaturity(t *testing.T) {
 	}
 }
 
+func TestAlphaPagesSaySoFirst(t *testing.T) {
+	const firstLines = 3
+	rows := maturityRow.FindAllStringSubmatch(readFile(t, "docs/reference/stability.md"), -1)
+	if len(rows) == 0 {
+		t.Fatal("the table of maturity has no rows")
+	}
+	for _, row := range rows {
+		page, mark := path.Join("docs/reference", row[1]), row[2]
+		lines := strings.Split(readFile(t, page), "\n")
+		got := strings.Contains(strings.Join(lines[:firstLines], "\n"), "[alpha](../reference/stability.md)")
+		if want := mark == "Alpha"; got != want {
+			t.Errorf("%s: the first %d lines say alpha: got %t, want %t", page, firstLines, got, want)
+		}
+	}
+}
+
 func TestLayoutAssignsEachFolderToAPart(t *testing.T) {
 	_, layout, _ := strings.Cut(readFile(t, "docs/architecture/README.md"), "\n## Packages\n")
 	layout, _, _ = strings.Cut(layout, "\n## ")
