@@ -68,8 +68,8 @@ func TestBrokersDoNotWaitForSubscribers(t *testing.T) {
 			}
 		}
 	}
-	if brokers < 7 {
-		t.Errorf("got %d Brokers, want at least 7", brokers)
+	if brokers < 6 {
+		t.Errorf("got %d Brokers, want at least 6", brokers)
 	}
 }
 

@@ -28,7 +28,8 @@ func TestQueueProxyPage(t *testing.T) {
 	cluster.preserveConfig(servingNamespace, "config-features", "queueproxy.mount-podinfo")
 	cluster.preserveConfig(servingNamespace, "config-deployment", "queue-sidecar-image")
 
-	namespace := runPage(t, "docs/install/queue-proxy.md")
+	_, bindingSteps, _ := strings.Cut(readPage(t, "docs/install/loggerbinding.md"), "\n3. ")
+	namespace := runPage(t, "docs/install/queue-proxy.md", "4. Continue with step 3 of", bindingSteps)
 
 	images := cluster.kubectlIn(namespace, "get", "ksvc/my-model",
 		"--output=jsonpath={.spec.template.spec.containers[*].image}")
