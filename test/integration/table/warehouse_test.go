@@ -110,4 +110,16 @@ func TestWarehouseEqualsTable(t *testing.T) {
 			}
 		}
 	}
+
+	// A copy that is older than one of the columns must still follow an erasure.
+	_, err = warehouse.Exec("ALTER TABLE requests DROP COLUMN model")
+	check(err)
+	check(add("joe", 26))
+	_, err = store.Erase(ctx, erasure.Request{Filter: table.Filter{}.With("user_id", "ada")})
+	check(err)
+	_, err = warehouse.Exec(script)
+	check(err)
+	if got := queryRows(t, warehouse, "SELECT user_id FROM requests"); !slices.Equal(got, []string{"joe"}) {
+		t.Errorf("after a new column: got the users %q, want only joe", got)
+	}
 }
