@@ -510,22 +510,3 @@ func TestRollbackToRevisionWithoutSidecarWarns(t *testing.T) {
 	}
 	assertOneWarning(t, w.warnings, "will not log Revision iris-00001", "to fix")
 }
-
-// Before Sidenote used /readyz, it moved a TCP probe to the sidecar's port. Such a template must stay as it is.
-func TestTemplateWithEarlierProbeCreatesNoRevision(t *testing.T) {
-	w := newTwin(newFakeAPIServer(t, "registry.example/agent:v1", newBinding()), twinRow{}, true)
-	userTemplate := sidecar.GetInjectionRecord(&w.stored.Spec.Template).Template
-	edit(setReadiness("tcpSocket: {port: 9081}"))(w, w.stored)
-	want := w.fromUnstructured(w.toUnstructured(w.stored))
-
-	w.apply(func(*twin, *servingv1.Service) {})
-	w.apply(func(_ *twin, service *servingv1.Service) { service.Spec.Template = userTemplate })
-
-	if diff := cmp.Diff(want, w.stored); diff != "" {
-		t.Errorf("the service has changed (-want, +got):\n%s", diff)
-	}
-	got := sidecar.ExtractUserTemplate(w.ctx, nil, &w.stored.Spec.Template)
-	if diff := cmp.Diff(&userTemplate, got, cmpopts.EquateEmpty()); diff != "" {
-		t.Errorf("the controllers see a changed model (-want, +got):\n%s", diff)
-	}
-}

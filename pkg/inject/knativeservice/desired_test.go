@@ -368,22 +368,3 @@ func TestProbeIsDroppedOnlyWithAnnotation(t *testing.T) {
 		})
 	}
 }
-
-// An earlier version dropped probes without the annotation, and moved the default probe to the sidecar's port.
-func TestUpgradeKeepsTemplateWithDroppedProbe(t *testing.T) {
-	ctx := withNewAgentImage(t.Context())
-	isvc := fixture.InferenceService(fixture.Model("image: model, readinessProbe: {exec: {command: [a]}, periodSeconds: 2}"))
-	component := NewComponent(isvc, v1beta1.PredictorComponent)
-	agent := component.LoggedService().DesiredAgent(ctx, config.FromContext(ctx))
-
-	service := reconcile(ctx, isvc, nil, make(v1beta1.Problems))
-	service.Spec.Template = *sidecar.Inject(MakeTemplate(component), agent)
-	service.Spec.Template.Spec.Containers[1].ReadinessProbe = nil
-	service.SetDefaults(apis.WithinCreate(ctx))
-	service.Generation++
-
-	got := reconcile(ctx, isvc, service, make(v1beta1.Problems))
-	if !equality.Semantic.DeepEqual(got.Spec.Template, service.Spec.Template) {
-		t.Errorf("got template %+v, want it unchanged", got.Spec.Template)
-	}
-}

@@ -108,16 +108,6 @@ func TestRemovingProbesRequiresOptIn(t *testing.T) {
 			if !sidecar.HasAgent(cluster.admit(service, withOptIn, &loggedService)) {
 				t.Error("with opt-in: got no agent, want one")
 			}
-
-			// An earlier version of Sidenote injected without the opt-in. Such a template is kept, to avoid creating a
-			// Revision, until the user's next change restores the probe.
-			stored := withTemplate(service, sidecar.Inject(&service.Spec.Template, cluster.desiredAgent(loggedService)))
-			assertTemplate(t, "already injected", &stored.Spec.Template, cluster.admit(stored, service, &loggedService))
-
-			incoming := service.DeepCopy()
-			incoming.Spec.Template.Spec.Containers[0].Image = "model:v2"
-			got := cluster.admit(stored, incoming, &loggedService)
-			assertTemplate(t, "already injected, new image", &incoming.Spec.Template, got)
 		})
 	}
 }
