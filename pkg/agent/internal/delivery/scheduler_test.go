@@ -30,8 +30,8 @@ import (
 //
 //	init [retry=2] [policy=linear] [delay=1s] [dead-letter-sink]
 //	    Create the scheduler with these delivery settings.
-//	enqueue count=3 [exchange=a]
-//	    Add new events, optionally with a correlation ID.
+//	enqueue count=3 [exchange=a] [data-bytes=20000]
+//	    Add new events, optionally with a correlation ID and data.
 //	respond status=503 events=(1,2) [retry-after=5s]
 //	    Finish the attempts for these events.
 //	auto-respond status=202 [failing-event=3]
@@ -71,6 +71,19 @@ func TestScheduler(t *testing.T) {
 	})
 }
 
+// A scrape reads its snapshot without the lock, so a shared map could crash the agent.
+func TestSnapshotSharesNoCounters(t *testing.T) {
+	s := newScheduler(Config{}, memory.NewLimiter(simulatedMemoryBytes), nil)
+	snapshot := s.snapshot(simulationStart)
+
+	s.stats.Lost[event.LostShed]++
+	s.stats.Filtered[event.FilteredMode]++
+
+	if len(snapshot.Lost) > 0 || len(snapshot.Filtered) > 0 {
+		t.Errorf("got the later counts %v and %v in the snapshot", snapshot.Lost, snapshot.Filtered)
+	}
+}
+
 var simulationStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Each simulated event reserves one byte, so these limits are also numbers of events.
@@ -107,8 +120,12 @@ func (s *simulation) runCommand(t *testing.T, d *datadriven.TestData) {
 		d.ScanArgs(t, "count", &count)
 		var exchange string
 		d.MaybeScanArgs(t, "exchange", &exchange)
+		var dataBytes int
+		d.MaybeScanArgs(t, "data-bytes", &dataBytes)
 		for range count {
-			s.enqueue().event.SetExtension("correlationid", exchange)
+			e := s.enqueue().event
+			e.SetExtension("correlationid", exchange)
+			e.DataEncoded = make([]byte, dataBytes)
 		}
 	case "respond":
 		s.respond(t, d)
