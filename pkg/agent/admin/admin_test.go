@@ -160,6 +160,31 @@ func TestMetricsEndpoint(t *testing.T) {
 	}
 }
 
+func TestHistogramIsCumulative(t *testing.T) {
+	var status admin.Status
+	durations := &status.Events.DeliveryDurations
+	durations.Counts[1] = 2
+	durations.Counts[3] = 1
+	durations.Counts[len(delivery.DurationBounds)] = 1
+	durations.SumSeconds = 4000.5
+
+	body := get(t, startServer(t, func() admin.Status { return status }), "/metrics", http.StatusOK)
+
+	for _, sample := range []string{
+		`_bucket{le="0.001"} 0`,
+		`_bucket{le="0.005"} 2`,
+		`_bucket{le="0.025"} 2`,
+		`_bucket{le="0.1"} 3`,
+		`_bucket{le="+Inf"} 4`,
+		`_sum 4000.5`,
+		`_count 4`,
+	} {
+		if want := admin.DeliveryDuration.Name + sample; !strings.Contains(body, want+"\n") {
+			t.Errorf("/metrics lacks the line %s", want)
+		}
+	}
+}
+
 // If connections waited for a free slot, the probe would wait for the read timeout, and nothing would be logged.
 func TestIdleConnectionsDoNotBlockServer(t *testing.T) {
 	var warnings atomic.Int64
