@@ -166,6 +166,33 @@ func TestActiveStreamReleasesFramesUnderPressure(t *testing.T) {
 	}
 }
 
+// A stream whose decoder lacks memory asks all streams for their frames. The stream must not wait for its own lock.
+func TestStreamContinuesWithoutMemory(t *testing.T) {
+	answer := strings.Repeat("word ", 20_000)
+	body := `data: {"choices":[{"delta":{"content":"` + answer + `"}}]}` + "\n\ndata: [DONE]\n\n"
+	model := func(*http.Request) (*http.Response, error) {
+		reader := io.NopCloser(strings.NewReader(body))
+		return &http.Response{StatusCode: http.StatusOK, Body: reader, ContentLength: -1}, nil
+	}
+	// Some of these sizes have room for the frames, but not for the decoder.
+	for freeBytes := int64(0); freeBytes <= 256<<10; freeBytes += 8 << 10 {
+		limiter := memory.NewLimiter(8 << 20)
+		response := post(t, newRecorder(&fakeSender{}, limiter, time.Now), model, "/v1/chat/completions", nil)
+		limiter.Reserve(limiter.FreeWithHeadroom() - freeBytes)
+
+		received := make(chan int64, 1)
+		go func() {
+			size, _ := io.Copy(io.Discard, response.Body)
+			response.Body.Close()
+			received <- size
+		}()
+		agenttest.Eventually(t, "the client has read the stream", func() bool { return len(received) > 0 })
+		if got := <-received; got != int64(len(body)) {
+			t.Errorf("with %d free bytes: got %d bytes, want %d", freeBytes, got, len(body))
+		}
+	}
+}
+
 // Making room for the decompressor releases the frames, which it still has to read.
 func TestCompressedStreamKeepsItsAnswerUnderPressure(t *testing.T) {
 	const limit = 8 << 20
