@@ -25,7 +25,9 @@ import (
 
 // startProxy runs a proxy in front of model until the test finishes, and returns the proxy and its URL. The connection
 // limit is twice maxRequests.
-func startProxy(t *testing.T, model http.Handler, maxRequests int, logger *zap.Logger) (*proxy.Proxy, string) {
+func startProxy(
+	t *testing.T, model http.Handler, maxRequests int, logger *zap.Logger, options ...func(*proxy.Config),
+) (*proxy.Proxy, string) {
 	t.Helper()
 	target, err := url.Parse(agenttest.Serve(t, model).URL)
 	if err != nil {
@@ -36,13 +38,17 @@ func startProxy(t *testing.T, model http.Handler, maxRequests int, logger *zap.L
 		t.Fatal(err)
 	}
 
-	p := proxy.New(proxy.Config{
+	config := proxy.Config{
 		Target:        target,
 		WrapTransport: func(transport http.RoundTripper) http.RoundTripper { return transport },
 		MaxRequests:   maxRequests,
 		MaxConns:      2 * maxRequests,
 		IsProbe:       func(*http.Request) bool { return false },
-	}, logger)
+	}
+	for _, option := range options {
+		option(&config)
+	}
+	p := proxy.New(config, logger)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
