@@ -85,6 +85,11 @@ func TestTwinUpdates(t *testing.T) {
 		{name: "kn --probe-readiness", model: httpProbe, action: kn(setReadiness("tcpSocket: {port: 8080}"))},
 		{name: "kn --probe-liveness", model: httpProbe, needsProbing: true, action: kn(setLiveness)},
 		{
+			name:   "kn --probe-readiness-opts keeps the other options",
+			model:  "readinessProbe: {httpGet: {path: /up}, periodSeconds: 2, timeoutSeconds: 4, successThreshold: 2}",
+			action: kn(setReadiness("periodSeconds: 5, initialDelaySeconds: 30")),
+		},
+		{
 			name:       "kn --probe-readiness-opts back to a default",
 			model:      httpProbe,
 			action:     kn(setReadiness("periodSeconds: 5, failureThreshold: 3")),
@@ -491,6 +496,19 @@ func TestKnUpdateWithoutDigestWarns(t *testing.T) {
 			}
 			assertOneWarning(t, w.warnings, "is not pinned", test.wantReason, "to fix")
 		})
+	}
+}
+
+// kn pins only digests, so a tag is the owner's choice, even if all images of a mirror share one repository.
+func TestTagFromSidecarRepositoryIsKept(t *testing.T) {
+	const image = "registry.example/agent:model-v2"
+	// The Revision is not stored, so only the repository can identify the sidecar's image.
+	w := newTwin(newFakeAPIServer(t, "registry.example/agent:v1", newBinding()), twinRow{}, true)
+
+	w.apply(kn(setImage(image)))
+
+	if got := w.stored.Spec.Template.Spec.Containers[0].Image; got != image || len(w.warnings) > 0 {
+		t.Errorf("got image %s and the warnings %q, want %s and no warning", got, w.warnings, image)
 	}
 }
 
