@@ -476,6 +476,20 @@ func TestAdmitRestrictsControllerUpdates(t *testing.T) {
 	}
 }
 
+// encoding/json skips a field of the wrong type. A sidecar built from the other fields would have the wrong port.
+func TestAdmitLeavesPartlyDecodedServiceUnchanged(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding())
+	request := newRequest(t, nil, newPredictor(t))
+	request.Object.Raw = bytes.Replace(request.Object.Raw, []byte(":8080"), []byte(`:"9000"`), 1)
+
+	response := server.callWebhook(request)
+
+	if !response.Allowed || len(response.Patch) > 0 {
+		t.Errorf("got rejection %+v and patch %s, want neither", response.Result, response.Patch)
+	}
+	assertOneWarning(t, response.Warnings, "decode object", "containerPort")
+}
+
 func TestAdmitPassesThroughOtherRequests(t *testing.T) {
 	server := newFakeAPIServer(t, "agent:v1", newBinding())
 	predictor := newPredictor(t)
