@@ -682,8 +682,13 @@ func TestModeChangesDuringExchange(t *testing.T) {
 				agenttest.WithArgs(server.urlFlag(testService), rootFlag))
 			finish := sync.OnceFunc(func() { close(release) })
 			defer finish()
+			// No step waits for a backoff. With the default timeout, two failed cases would outlast "go test".
+			waitUntil := func(description string, condition func() bool) {
+				t.Helper()
+				agenttest.EventuallyWithin(t, time.Minute, description, condition)
+			}
 			waitForMode := func(mode string) {
-				agenttest.Eventually(t, "the mode is "+mode, func() bool {
+				waitUntil("the mode is "+mode, func() bool {
 					return strings.Contains(h.AdminBody("/status"), `"mode":"`+mode+`"`)
 				})
 			}
@@ -695,11 +700,11 @@ func TestModeChangesDuringExchange(t *testing.T) {
 				`{"instances":[]}`); err != nil {
 				t.Fatal(err)
 			}
-			h.Sink.WaitForKind("request")
+			waitUntil("the request is logged", func() bool { return slices.Contains(eventKinds(h.Sink), "request") })
 			server.setSettings("mode: " + test.to)
 			waitForMode(test.to)
 			finish()
-			h.WaitIdle()
+			waitUntil("the agent is idle", func() bool { return h.Status().IsIdle() })
 
 			var got []string
 			for _, e := range h.Sink.Events() {

@@ -61,6 +61,11 @@ type Status struct {
 	SettingsErrors uint64
 }
 
+// IsIdle reports whether no request is in flight, no event is pending and all event memory is released.
+func (s Status) IsIdle() bool {
+	return s.OpenRequests == 0 && s.Events.Pending == 0 && s.MemoryUsed == 0
+}
+
 // Status fetches and decodes /status.
 func (a *Agent) Status() Status {
 	a.t.Helper()
@@ -73,14 +78,13 @@ func (a *Agent) Status() Status {
 	return status
 }
 
-// WaitIdle waits until no request is in flight, no event is pending and all event memory is released.
-// It returns the status at that point.
+// WaitIdle waits until the agent is idle, and returns the status at that point.
 func (a *Agent) WaitIdle() Status {
 	a.t.Helper()
 	var status Status
 	Eventually(a.t, "the agent is idle", func() bool {
 		status = a.Status()
-		return status.OpenRequests == 0 && status.Events.Pending == 0 && status.MemoryUsed == 0
+		return status.IsIdle()
 	})
 	return status
 }
