@@ -85,7 +85,8 @@ func TestRefusedEventsDoNotBlockTheSpool(t *testing.T) {
 		}
 	})
 	h.Restart()
-	h.Sink.WaitForEvents(1)
+	// The new agent's first report also has the sequence number 1.
+	h.Sink.WaitForKind("request")
 }
 
 func TestSpoolOutlastsTotalRefusal(t *testing.T) {
@@ -109,7 +110,7 @@ func TestFullSpoolGivesWayOnlyToOtherEvents(t *testing.T) {
 		h.Post(predictPath, jsonString(60_000))
 		agenttest.Eventually(t, "both events are refused", func() bool { return h.Sink.AttemptCount() >= 2*(i+1) })
 	}
-	agenttest.Eventually(t, "the spool is used", func() bool { return h.Status().Events.Spooled > 0 })
+	agenttest.Eventually(t, "the spool is full", func() bool { return h.Status().Events.SpoolBytes > 8<<20-200_000 })
 	if lost := h.Status().Events.Lost; len(lost) > 0 {
 		t.Errorf("got losses %v, although the memory has room", lost)
 	}
@@ -118,7 +119,10 @@ func TestFullSpoolGivesWayOnlyToOtherEvents(t *testing.T) {
 	h.Sink.SetResponder(agenttest.RespondWithStatuses(http.StatusUnauthorized))
 	h.Restart()
 	agenttest.Eventually(t, "the spool is open", func() bool { return h.Status().Events.Recovered > 0 })
-	h.Post(predictPath, jsonString(200_000))
+	// The previous agent may have dropped a segment for its final report, so send more than a segment holds.
+	for range 12 {
+		h.Post(predictPath, jsonString(200_000))
+	}
 	agenttest.Eventually(t, "refused events have made room", func() bool { return h.Status().Events.Lost["rejected"] > 0 })
 }
 
@@ -131,6 +135,10 @@ func spoolExchanges(t *testing.T, count uint64, status int) *agenttest.Harness {
 		h.Post(predictPath, jsonString(60_000))
 		agenttest.Eventually(t, "the spool has caught up", func() bool { return h.Status().MemoryUsed <= 1<<20 })
 	}
-	agenttest.Eventually(t, "all events are spooled", func() bool { return h.Status().Events.Spooled == 2*count })
+	agenttest.Eventually(t, "all events are spooled", func() bool {
+		// On a slow machine, the events include a periodic report.
+		events := h.Status().Events
+		return events.Spooled >= 2*count && events.Spooled == events.Numbered
+	})
 	return h
 }

@@ -50,6 +50,7 @@ type Status struct {
 		DeadLettered uint64
 		Pending      uint64
 		Spooled      uint64
+		SpoolBytes   int64
 		Retried      uint64
 		Lost         map[string]uint64
 		Filtered     map[string]uint64
