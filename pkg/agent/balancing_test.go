@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package agent_test
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -44,6 +45,33 @@ func (s *fakeService) route(client *http.Client) *http.Client {
 	return client
 }
 
+// postOnOneConnection sends up to limit HTTP/1 requests until the server announces a close, and returns their number.
+// An http.Client would also drop a connection whose writing goroutine has waited 50 ms for the CPU.
+func (s *fakeService) postOnOneConnection(t *testing.T, limit int) int {
+	t.Helper()
+	conn, err := s.dial(t.Context(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+
+	reader := bufio.NewReader(conn)
+	for count := 1; ; count++ {
+		if _, err := io.WriteString(conn, "POST / HTTP/1.1\r\nHost: model\r\nContent-Length: 0\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		response, err := http.ReadResponse(reader, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		agenttest.ReadAll(t, response)
+		response.Body.Close()
+		if response.Close || count == limit {
+			return count
+		}
+	}
+}
+
 func TestTwinsSpreadRequestsAlike(t *testing.T) {
 	closing := func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }
 	streaming := func(w http.ResponseWriter, _ *http.Request) { w.(http.Flusher).Flush() }
@@ -73,9 +101,8 @@ func TestTwinsSpreadRequestsAlike(t *testing.T) {
 				logged.pods = append(logged.pods, newDirectHarness(t, append(test.args, "--target="+model.URL)...).Address())
 			}
 			spread := func(service *fakeService) string {
-				client := service.route(agenttest.HTTP1Client(t))
-				for range 30 {
-					mustPost(t, client, "http://model")
+				for remaining := 30; remaining > 0; {
+					remaining -= service.postOnOneConnection(t, remaining)
 				}
 				return fmt.Sprint([]int64{counts[0].Swap(0), counts[1].Swap(0), counts[2].Swap(0)})
 			}
@@ -170,6 +197,8 @@ func TestEachHTTP2ClientHasItsOwnConnection(t *testing.T) {
 	}
 	model.Start()
 	defer model.Close()
+	unblock := sync.OnceFunc(func() { close(release) })
+	defer unblock()
 	h := newDirectHarness(t, "--target="+model.URL)
 	service := fakeService{pods: []string{h.Address()}}
 	first, second := service.route(agenttest.HTTP2Client(t)), agenttest.HTTP2Client(t)
@@ -186,7 +215,7 @@ func TestEachHTTP2ClientHasItsOwnConnection(t *testing.T) {
 	}
 	agenttest.Eventually(t, "the connection is full", func() bool { return blocked.Load() == maxStreams })
 	mustPost(t, first, h.URL)
-	close(release)
+	unblock()
 	requests.Wait()
 	agenttest.Eventually(t, "the shared connection has expired", func() bool { return openConns.Load() <= 2 })
 	if mustPost(t, first, h.URL) != peer {
