@@ -68,11 +68,6 @@ func WithDeadLetterSink(sink *Sink) Option {
 	return func(h *Harness) { h.DeadLetterSink = sink }
 }
 
-// WithDeadLetterResponder creates a dead letter sink that uses the given Responder.
-func WithDeadLetterResponder(responder Responder) Option {
-	return func(h *Harness) { h.DeadLetterSink = NewSink(h.t, WithResponder(responder)) }
-}
-
 // WithoutSink is an Option that starts the agent without the --sink flag.
 func WithoutSink(h *Harness) {
 	h.omitSinkFlag = true
