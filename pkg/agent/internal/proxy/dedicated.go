@@ -7,9 +7,7 @@ package proxy
 
 import (
 	"errors"
-	"io"
 	"net/http"
-	"net/http/httptrace"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -60,19 +58,12 @@ func (c *dedicatedConn) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 
-	// A GOAWAY can still arrive between the reservation and the request's first byte.
-	var isSent atomic.Bool
-	trace := &httptrace.ClientTrace{WroteHeaderField: func(string, []string) { isSent.Store(true) }}
-	attempt := r.WithContext(httptrace.WithClientTrace(r.Context(), trace))
-	hasBody := r.Body != nil && r.Body != http.NoBody
-	if hasBody {
-		attempt.Body = attemptBody{ReadCloser: r.Body, isSent: &isSent}
-	}
+	attempt, isSent := newAttempt(r)
 	response, err := conn.RoundTrip(attempt)
 	if err == nil || r.Context().Err() != nil {
 		return response, err
 	}
-	if !isSent.Load() || !hasBody && isUnprocessed(err) {
+	if !isSent.Load() || !hasBody(r) && isUnprocessed(err) {
 		return nil, errNotTaken
 	}
 	return nil, err
@@ -154,17 +145,4 @@ func (c *dedicatedConn) close() {
 		c.conn.Close()
 		<-c.slots
 	})
-}
-
-// attemptBody is a request body that stays open if its request fails before it is sent.
-type attemptBody struct {
-	io.ReadCloser
-	isSent *atomic.Bool
-}
-
-func (b attemptBody) Close() error {
-	if !b.isSent.Load() {
-		return nil
-	}
-	return b.ReadCloser.Close()
 }

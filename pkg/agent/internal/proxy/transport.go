@@ -118,6 +118,9 @@ func (t *upstreamTransport) send(r *http.Request) (*http.Response, error) {
 		return t.http1.RoundTrip(r)
 	}
 	response, err := t.sendHTTP2(r)
+	if err != nil && r.Body != nil {
+		r.Body.Close()
+	}
 	if err == nil && response.ProtoMajor == 1 {
 		t.lacksHTTP2.Store(true)
 	}
@@ -127,17 +130,14 @@ func (t *upstreamTransport) send(r *http.Request) (*http.Response, error) {
 // sendHTTP2 prefers the client's dedicated connection to the shared ones.
 func (t *upstreamTransport) sendHTTP2(r *http.Request) (*http.Response, error) {
 	dedicated, hasDedicated := r.Context().Value(dedicatedConnKey{}).(*dedicatedConn)
-	if !hasDedicated {
-		return t.http2.RoundTrip(r)
+	if hasDedicated {
+		response, err := dedicated.RoundTrip(r)
+		if !errors.Is(err, errNotTaken) {
+			return response, err
+		}
 	}
-	response, err := dedicated.RoundTrip(r)
-	if errors.Is(err, errNotTaken) {
-		return t.http2.RoundTrip(r)
-	}
-	if err != nil && r.Body != nil {
-		r.Body.Close()
-	}
-	return response, err
+	attempt, _ := newAttempt(r)
+	return t.http2.RoundTrip(attempt)
 }
 
 // isConnectError reports whether the model server cannot be reached, has an untrusted certificate, or lacks TLS.
