@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package proxy
 
 import (
-	"errors"
 	"io"
 	"log"
 	"net/http"
@@ -63,6 +62,14 @@ func (p *proxiedRequest) forward() {
 	// Deferred because ReverseProxy aborts a response by panicking with http.ErrAbortHandler.
 	defer p.flushIfAborted()
 
+	// From Go 1.27 on, ReverseProxy closes the body that it is given, so it must not get the inbound one.
+	request := *p.inbound
+	if request.ContentLength != 0 {
+		p.body = &requestBody{inbound: request.Body, isHTTP2: request.ProtoMajor == 2}
+		defer p.body.Close()
+	}
+	request.Body = http.NoBody
+
 	reverseProxy := httputil.ReverseProxy{
 		Rewrite:        p.rewriteRequest,
 		Transport:      p.proxy.transport,
@@ -72,7 +79,7 @@ func (p *proxiedRequest) forward() {
 		BufferPool:     &copyBuffers,
 		ErrorLog:       discardLog,
 	}
-	reverseProxy.ServeHTTP(p.writer, p.inbound)
+	reverseProxy.ServeHTTP(p.writer, &request)
 }
 
 // rewriteRequest points the outbound request at the model server and undoes the normalization by ReverseProxy. It is up
@@ -98,11 +105,7 @@ func (p *proxiedRequest) rewriteRequest(r *httputil.ProxyRequest) {
 	// Share the map rather than copy it, because trailer values arrive only after the body.
 	r.Out.Trailer = r.In.Trailer
 
-	if r.Out.Body != nil {
-		p.body = &requestBody{ReadCloser: r.Out.Body}
-		if r.In.ProtoMajor == 2 {
-			p.body.inboundBody = r.In.Body
-		}
+	if p.body != nil {
 		r.Out.Body = p.body
 	}
 }
@@ -165,28 +168,32 @@ func abortResponse(http.ResponseWriter, *http.Request, error) {
 }
 
 type requestBody struct {
-	io.ReadCloser
-	sawEOF atomic.Bool
-	// inboundBody is the body of the client's request under HTTP/2, and nil under HTTP/1. See Close.
-	inboundBody io.Closer
+	inbound  io.ReadCloser
+	isHTTP2  bool
+	sawEOF   atomic.Bool
+	isClosed atomic.Bool
 }
 
 func (b *requestBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
+	// The transport can outlive the handler, after which the inbound body must not be read.
+	if b.isClosed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	n, err := b.inbound.Read(p)
 	if err == io.EOF {
 		b.sawEOF.Store(true)
 	}
 	return n, err
 }
 
-// Close is called when the transport needs no more of the body. ReverseProxy does not close the inbound body, because
-// that can block under HTTP/1. Under HTTP/2, closing it does not block and is required: otherwise the exchange would
-// keep waiting for the client after an early response from the model server.
+// Close is called when the transport needs no more of the body. Under HTTP/1, the inbound body stays open, because
+// closing it waits for the client. Under HTTP/2, closing it does not block and is required: otherwise the exchange
+// would keep waiting for the client after an early response from the model server.
 func (b *requestBody) Close() error {
-	if b.inboundBody != nil {
-		return errors.Join(b.ReadCloser.Close(), b.inboundBody.Close())
+	if wasClosed := b.isClosed.Swap(true); wasClosed || !b.isHTTP2 {
+		return nil
 	}
-	return b.ReadCloser.Close()
+	return b.inbound.Close()
 }
 
 type responseBody struct {
