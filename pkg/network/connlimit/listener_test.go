@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -170,13 +171,13 @@ func TestHeaderLinesAreBounded(t *testing.T) {
 	server.Start()
 	defer server.Close()
 
-	// The requests share a connection, and the lines of their bodies do not count.
-	for _, test := range []struct{ lines, want int }{{200, 200}, {200, 200}, {2000, 400}} {
+	// The requests share a connection, and the lines of their bodies do not count. Go 1.27 itself refuses 500 lines.
+	for _, test := range []struct{ lines, want int }{{200, 200}, {200, 200}, {450, 400}} {
 		request, err := http.NewRequest(http.MethodPost, server.URL, strings.NewReader(strings.Repeat("\n", 10_000)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		request.Header["A"] = make([]string, test.lines)
+		request.Header["A"] = slices.Repeat([]string{strings.Repeat("a", 100)}, test.lines)
 		response, err := server.Client().Do(request)
 		if err != nil && test.want == http.StatusBadRequest {
 			continue // The server has closed the connection before the client had sent all.

@@ -10,6 +10,7 @@ import (
 	"hash/crc32"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -163,7 +164,11 @@ func TestVocabularyVersion(t *testing.T) {
 	v := collectWords(text.String(), `a\nb\u00e9c\\u00e9d\\\u00e9 f00`, "a\x00b\x00")
 
 	got := fmt.Sprintf("%s %x %x", VocabularyVersion, crc32.ChecksumIEEE(v.Words), crc32.ChecksumIEEE(v.HexWords))
-	if want := "3-unicode-15.0.0 52d1bc29 315de8ce"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+	want := []string{
+		"3-unicode-15.0.0 52d1bc29 315de8ce", // Go 1.26
+		"3-unicode-17.0.0 fedc494d 315de8ce", // Go 1.27
+	}
+	if !slices.Contains(want, got) {
+		t.Errorf("got %q, want one of %q", got, want)
 	}
 }
