@@ -73,7 +73,7 @@ race race-cloud: export GORACE := atexit_sleep_ms=0
 
 .PHONY: race
 race: ## Run the unit tests of the main module under the race detector. Needs a C compiler.
-	$(call go-test,.) -p=4 -race -short $(call with-tests,.,./cmd/... ./pkg/...)
+	$(call go-test,.) -p=4 -race -short -timeout=20m $(call with-tests,.,./cmd/... ./pkg/...)
 
 .PHONY: race-cloud
 race-cloud: ## Do the same for the module cmd/sidenote-table.
