@@ -157,11 +157,12 @@ verify: lint ## Run the linters, and check formatting and generated files.
 
 # golangci-lint has 200 dependencies, so it is pinned in its own module, hack/tools.
 # actionlint cannot join it: the two need different versions of one YAML library.
+# The fault tests and hack/cluster compile only for Linux, so a Mac lints for Linux too.
 .PHONY: lint
 lint: ## Run golangci-lint and actionlint.
 	@golangci=$$(go -C hack/tools tool -n golangci-lint) || exit; \
 	for module in $(SHIPPED_MODULES) hack/cluster; do \
-	  echo "golangci-lint in $$module" && (cd $$module && $$golangci run ./...) || exit; \
+	  echo "golangci-lint in $$module" && (cd $$module && GOOS=linux $$golangci run ./...) || exit; \
 	done
 	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
