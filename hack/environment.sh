@@ -5,7 +5,7 @@
 # repository root.
 #
 # If both KUBECONFIG and KO_DOCKER_REPO are set, the scripts use that cluster (for example, kind).
-# Otherwise, on a host without Docker, they start the local cluster from hack/cluster.
+# Otherwise, on a Linux host without Docker, they start the local cluster from hack/cluster.
 
 # The same settings as in the Makefile, for scripts that are run directly.
 export GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w' CGO_ENABLED=0 GOTOOLCHAIN=auto
@@ -76,6 +76,9 @@ prepare_cluster() {
     return
   fi
 
+  if [[ $(uname) != Linux ]]; then
+    fail 'no cluster configured: create one with kind (see docs/getting-started.md)'
+  fi
   if docker info >/dev/null 2>&1 && [[ ! -d .cluster ]]; then
     fail 'no cluster configured: create one with kind (see docs/getting-started.md), or build one with "make up"'
   fi
