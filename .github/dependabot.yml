@@ -3,7 +3,7 @@
 
 version: 2
 updates:
-# third_party pins the test cluster, and is updated by hand.
+# third_party and test/integration/llminferenceservice pin what we test against, and are updated by hand.
 - package-ecosystem: gomod
   directories:
   - /
@@ -34,6 +34,9 @@ updates:
   # See go.mod.
   - dependency-name: github.com/tidwall/gjson
     versions: ['>= 1.21.0']
+  # These versions need Go 1.27.
+  - dependency-name: github.com/trinodb/trino-go-client
+    versions: ['>= 1.2.0']
 - package-ecosystem: github-actions
   directory: /
   schedule:
