@@ -112,7 +112,7 @@ func (db *DB) assemble() error {
 	db.retentionScheduler = &retentionScheduler{
 		options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp,
 	}
-	db.space = &spaceGuard{options: options, takeSample: db.takeSample}
+	db.space = &spaceGuard{options: options, takeSample: db.takeSample, largestFile: maxMerge.bytes}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.servers = &serverTracker{
 		options: options, table: exchanges, journal: db.journal, removals: db.removals, lock: semaphore.NewWeighted(1),

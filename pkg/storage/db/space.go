@@ -42,7 +42,8 @@ type spaceGuard struct {
 	// takeSample returns the state of the heads of all tables.
 	takeSample func() sample
 
-	mu          sync.Mutex
+	mu sync.Mutex
+	// largestFile is the worst case until a listing succeeds.
 	largestFile int64
 	listedAt    time.Time
 }
@@ -93,7 +94,8 @@ func (g *spaceGuard) measureLargestFile() int64 {
 	for _, bucket := range []objstore.Bucket{g.options.Bucket, g.options.Bucket.Scores()} {
 		objects, err := bucket.List(ctx, "")
 		if err != nil {
-			g.options.Logger.Error("failed to list the volume, so too little room may be kept for deletions", zap.Error(err))
+			g.options.Logger.Error("failed to list the volume, so the room for deletions is estimated: expand the volume",
+				zap.Error(err))
 			return g.largestFile
 		}
 		for _, object := range objects {

@@ -114,3 +114,36 @@ func TestSlowListingOfTheVolumeIsAbandonedAndLogged(t *testing.T) {
 		}
 	})
 }
+
+func TestUnlistedVolumeKeepsRoomForTheLargestRewrite(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		var space VolumeSpace
+		dir := t.TempDir()
+		bucket := faultyDirectory(dir)
+		db, err := Open(Options{
+			Dir: dir, Bucket: bucket, Now: atNoon, MeasureVolume: func(string) VolumeSpace { return space },
+		})
+		check(t, err)
+		defer db.Close()
+
+		outage := errors.New("input/output error")
+		for _, step := range []struct {
+			name     string
+			freeMiB  int64
+			listErr  error
+			wantFull bool
+		}{
+			{"never listed, with room for any file", 320, outage, false},
+			{"never listed", 100, outage, true},
+			{"listed", 100, nil, false},
+			{"listed earlier", 100, outage, false},
+		} {
+			bucket.Before(objstoretest.Fail(objstoretest.OpList, step.listErr))
+			space = VolumeSpace{Free: step.freeMiB << 20, Capacity: 1 << 30}
+			time.Sleep(largestFileMaxAge)
+			if err := db.CheckSpace(); (err != nil) != step.wantFull {
+				t.Errorf("%s: got the error %v, want a full volume: %t", step.name, err, step.wantFull)
+			}
+		}
+	})
+}
