@@ -29,11 +29,13 @@ func TestUnsentRequestOutlivesItsSharedConnection(t *testing.T) {
 	defer transport.http2.CloseIdleConnections()
 
 	// The model ends a connection after the transport has chosen it for the second request.
+	hasEnded := false
 	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
 		if !info.Reused {
 			return
 		}
 		model.CloseClientConnections()
+		hasEnded = true
 		for info.Conn.SetDeadline(time.Time{}) == nil {
 			time.Sleep(time.Millisecond)
 		}
@@ -60,5 +62,8 @@ func TestUnsentRequestOutlivesItsSharedConnection(t *testing.T) {
 		if string(got) != want {
 			t.Errorf("got the echo %q and the error %v, want %q", got, err, want)
 		}
+	}
+	if !hasEnded {
+		t.Error("the second request did not reuse the connection, so the model ended none")
 	}
 }
