@@ -42,7 +42,7 @@ func TestDemo(t *testing.T) {
 
 	// This is what drift sees of a demo that starts just after midnight.
 	localMidnight := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.Local)
-	midnight := slices.MaxFunc([]time.Time{localMidnight, now.Truncate(24 * time.Hour)}, time.Time.Compare)
+	midnight := slices.MaxFunc([]time.Time{localMidnight, now.UTC().Truncate(24 * time.Hour)}, time.Time.Compare)
 	firstSecond := "--since " + midnight.Format(time.RFC3339) +
 		" --until " + midnight.Add(time.Second).Format(time.RFC3339)
 	for command, pattern := range map[string]string{
