@@ -60,12 +60,11 @@ type build struct {
 	runtimeLimit string
 }
 
-// sidenoteBuilds returns the current build, followed by the baseline if there is one. The baseline has the earlier
-// default limit, so that a comparison includes what the higher limit costs.
+// sidenoteBuilds returns the current build, followed by the baseline if there is one.
 func (b binaries) sidenoteBuilds() []build {
 	builds := []build{{"Sidenote agent", b.sidenoteAgent, defaultRuntimeLimit}}
 	if b.baselineAgent != "" {
-		builds = append(builds, build{"Sidenote agent, baseline at 128Mi", b.baselineAgent, smallRuntimeLimit})
+		builds = append(builds, build{"Sidenote agent, baseline", b.baselineAgent, defaultRuntimeLimit})
 	}
 	return builds
 }
