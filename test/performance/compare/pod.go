@@ -67,17 +67,17 @@ var podScenarios = []podScenario{
 	{
 		name: "chats", title: "256 chats",
 		script: chatTrace.stream, clients: 256, isStreamed: true, seconds: 15,
-		proxies: smallProxies, columns: streamColumns,
+		proxies: allProxies, columns: streamColumns,
 	},
 	{
 		name: "reasoning", title: "256 reasoning streams, of whose clients every fifth cancels",
 		script: reasoningTrace.streamWithCancellations, clients: 256, isStreamed: true, seconds: 25,
-		proxies: smallProxies, columns: append([]podColumn{cancelledColumn}, streamColumns...),
+		proxies: allProxies, columns: append([]podColumn{cancelledColumn}, streamColumns...),
 	},
 	{
 		name: "coding", title: "256 coding agents",
 		script: codingTrace.stream, clients: 256, isStreamed: true, seconds: 25,
-		proxies: smallProxies, columns: streamColumns,
+		proxies: allProxies, columns: streamColumns,
 	},
 	{
 		name: "coding-sampled", title: "256 coding agents with 10% sampling",
