@@ -94,7 +94,8 @@ func (g *spaceGuard) measureLargestFile() int64 {
 	for _, bucket := range []objstore.Bucket{g.options.Bucket, g.options.Bucket.Scores()} {
 		objects, err := bucket.List(ctx, "")
 		if err != nil {
-			g.options.Logger.Error("failed to list the volume, so the room for deletions is estimated: expand the volume",
+			g.options.Logger.Error(
+				"failed to list the volume, so the room for deletions is estimated: fix the cause, or expand the volume",
 				zap.Error(err))
 			return g.largestFile
 		}
