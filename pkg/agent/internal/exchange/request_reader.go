@@ -35,6 +35,8 @@ type requestBodyReader struct {
 	isWithheld atomic.Bool
 	// readMu keeps the chunks in order. The HTTP/2 transport may still be in Read when it calls Close.
 	readMu sync.Mutex
+	// sawEOF is guarded by readMu.
+	sawEOF bool
 	// done is closed once there is no reason to wait for more of the body.
 	done     chan struct{}
 	doneOnce sync.Once
@@ -72,7 +74,14 @@ func (r *requestBodyReader) Read(p []byte) (int, error) {
 	r.readMu.Lock()
 	defer r.readMu.Unlock()
 
+	// The HTTP/1 transport of Go 1.26 reads again after the last byte, and aborts the response if that fails. A server
+	// without full duplex, such as queue-proxy, may have started the response by then, which closes the body. See
+	// https://github.com/knative/serving/issues/12387.
+	if r.sawEOF {
+		return 0, io.EOF
+	}
 	n, err := r.ReadCloser.Read(p)
+	r.sawEOF = err == io.EOF
 	if n > 0 {
 		r.isWithheld.Store(false)
 	}
