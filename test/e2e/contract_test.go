@@ -18,6 +18,11 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
+// fullDuplexKey is the annotation that a model needs for long responses. Without it, the activator and the queue-proxy
+// of Knative 1.23 abort about one in 500 on a busy machine, whether or not the model is logged. See
+// https://github.com/knative/serving/issues/12387.
+const fullDuplexKey = "features.knative.dev/http-full-duplex"
+
 // TestEventContract runs the conformance suite through a Broker and a Trigger. It skips the steps that need their own
 // agent settings. test/conformance runs those.
 //
@@ -46,12 +51,13 @@ spec:
 `, strings.Join(annotationKeys, ", ")))
 	// Once the binding is Ready, the webhook has seen it too.
 	ns.waitForReady("loggerbinding/conformance")
+	const templateAnnotations = minScaleOne + ", " + fullDuplexKey + ": Enabled"
 	model := ns.applyKnativeService(knativeServiceOptions{
 		name:                "conformance",
 		annotations:         strings.Join(annotations, ", "),
-		templateAnnotations: minScaleOne,
+		templateAnnotations: templateAnnotations,
 	})
-	plainModel := ns.applyKnativeService(knativeServiceOptions{name: "plain", templateAnnotations: minScaleOne})
+	plainModel := ns.applyKnativeService(knativeServiceOptions{name: "plain", templateAnnotations: templateAnnotations})
 	model.waitUntilServing()
 	plainModel.waitUntilServing()
 	env := clusterEnvironment{model: model}

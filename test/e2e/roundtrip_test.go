@@ -60,7 +60,7 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 		sources = append(sources, fmt.Sprintf("{attribute: %s, field: %s}", attribute, field))
 	}
 	const predictor = "minReplicas: 1, logger: {metadataAnnotations: ['example.com/*'], metadata: [%s]}"
-	annotations := make(map[string]string)
+	annotations := map[string]string{fullDuplexKey: "Enabled"}
 	for name, value := range deployment.Annotations {
 		annotations["example.com/"+name] = value
 	}
