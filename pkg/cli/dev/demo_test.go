@@ -72,6 +72,9 @@ func TestDemo(t *testing.T) {
 }
 
 func TestSavedDemo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector, under which TestDemo runs the demo already")
+	}
 	start := time.Now()
 	dir := filepath.Join(t.TempDir(), "my-table")
 	output, stop := startDev(t, dev.Options{Demo: true, SaveDir: dir})
