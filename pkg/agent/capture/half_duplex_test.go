@@ -12,7 +12,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"strings"
-	"sync"
 	"testing"
 
 	"go.uber.org/zap/zaptest"
@@ -23,7 +22,8 @@ import (
 )
 
 // By default, queue-proxy is half duplex: its server closes a request's body when the response starts. The response
-// must survive a transport that has sent the whole body by then, but has yet to check for excess bytes.
+// must survive a transport that has sent the whole body by then, but has yet to check for excess bytes. Requests that
+// are filtered or shed are left as the proxy would treat them.
 func TestResponseOvertakesTransportInHalfDuplexProxy(t *testing.T) {
 	samplingPercents := map[string]float64{"sampled": 100, "not sampled": 0.0001}
 	for name, percent := range samplingPercents {
@@ -69,12 +69,11 @@ func TestResponseOvertakesTransportInHalfDuplexProxy(t *testing.T) {
 	}
 }
 
-// pausingTransport sends one request with http.DefaultTransport. Once the body has been read, a further Read waits
-// until resume is closed, as if the transport had lost its core.
+// pausingTransport sends one request with http.DefaultTransport, and stands in for the request's body. A Read after
+// io.EOF waits until resume is closed, as if the transport had been descheduled.
 type pausingTransport struct {
 	resume     chan struct{}
 	bodyClosed chan struct{}
-	closeOnce  sync.Once
 
 	body        io.ReadCloser
 	lastReadErr error
@@ -97,6 +96,6 @@ func (p *pausingTransport) Read(buffer []byte) (int, error) {
 }
 
 func (p *pausingTransport) Close() error {
-	defer p.closeOnce.Do(func() { close(p.bodyClosed) })
+	defer close(p.bodyClosed)
 	return p.body.Close()
 }

@@ -74,9 +74,9 @@ func (r *requestBodyReader) Read(p []byte) (int, error) {
 	r.readMu.Lock()
 	defer r.readMu.Unlock()
 
-	// The HTTP/1 transport of Go 1.26 reads again after the last byte, and aborts the response if that fails. A server
-	// without full duplex, such as queue-proxy, may have started the response by then, which closes the body. See
-	// https://github.com/knative/serving/issues/12387.
+	// A body with a Content-Length returns io.EOF with its last bytes. Go's HTTP/1 transport reads again all the same,
+	// and aborts the response if that fails. A server without full duplex, such as queue-proxy, may have started the
+	// response by then, which closes the body. See https://github.com/knative/serving/issues/12387.
 	if r.sawEOF {
 		return 0, io.EOF
 	}
