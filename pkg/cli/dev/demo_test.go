@@ -73,7 +73,7 @@ func TestDemo(t *testing.T) {
 
 func TestSavedDemo(t *testing.T) {
 	if testing.Short() {
-		t.Skip("too slow for the race detector, under which TestDemo runs the demo already")
+		t.Skip("slow, especially under the race detector: run make test FULL=1")
 	}
 	start := time.Now()
 	dir := filepath.Join(t.TempDir(), "my-table")
