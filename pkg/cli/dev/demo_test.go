@@ -72,9 +72,6 @@ func TestDemo(t *testing.T) {
 }
 
 func TestSavedDemo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow, especially under the race detector: run make test FULL=1")
-	}
 	start := time.Now()
 	dir := filepath.Join(t.TempDir(), "my-table")
 	output, stop := startDev(t, dev.Options{Demo: true, SaveDir: dir})
