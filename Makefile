@@ -106,7 +106,7 @@ screenshots: ## Regenerate the screenshots in docs/images. Needs the tools of ma
 
 .PHONY: control-plane
 control-plane: ## Test the webhook and controller on a real API server without nodes.
-	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build
+	@[ -n "$(KUBEBUILDER_ASSETS)" ] || ./hack/cluster.sh build
 	$(call go-test,test/integration/controlplane) -tags=e2e -count=1
 
 .PHONY: kafka
@@ -191,20 +191,20 @@ conformance: ## Test the event contract on your cluster, with the Sidenote that 
 	@./hack/conformance.sh $(if $(BROKER),-broker=$(abspath $(BROKER)))
 
 .PHONY: up
-up: ## Build Kubernetes and Knative from source and start them, without Docker. Needs root.
-	@go -C hack/cluster run . up
+up: ## Start Kubernetes and Knative without Docker. Needs Linux on amd64, micromamba and root.
+	@./hack/cluster.sh up
 
 .PHONY: up-kserve
 up-kserve: ## Start the same cluster with KServe.
-	@go -C hack/cluster run . up --kserve
+	@./hack/cluster.sh up --kserve
 
 .PHONY: up-standard
 up-standard: ## Start the same cluster with KServe in Standard mode, and without Knative.
-	@go -C hack/cluster run . up --standard
+	@./hack/cluster.sh up --standard
 
 .PHONY: down
 down: ## Stop that cluster. Its binaries are kept.
-	@go -C hack/cluster run . down
+	@./hack/cluster.sh down
 
 ##@ Benchmarks (run them on an idle machine)
 
@@ -214,7 +214,7 @@ bench: ## Run the benchmarks of one SUITE, such as agent or table. Without SUITE
 
 .PHONY: scale
 scale: ## Measure the controller with 10,000 Knative Services on a real API server.
-	go -C hack/cluster run . build
+	@[ -n "$(KUBEBUILDER_ASSETS)" ] || ./hack/cluster.sh build
 	$(call go-test,test/performance/scale) -tags=scale -v -count=1 -timeout=20m
 
 ##@ Code generation and releases

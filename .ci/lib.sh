@@ -62,6 +62,19 @@ install_promtool() {
     as_root install "$state_dir/prometheus/usr/bin/promtool" /usr/local/bin
 }
 
+# Debian has no micromamba. GitHub's runners have conda, which can install it.
+export PATH="$PATH:$PWD/bin/micromamba/bin"
+install_micromamba() {
+  if command -v micromamba >/dev/null; then
+    return
+  fi
+  if ! command -v conda >/dev/null; then
+    echo 'ci: micromamba is not installed: see https://mamba.readthedocs.io' >&2
+    return 1
+  fi
+  conda create --quiet --yes --prefix "$PWD/bin/micromamba" --override-channels --channel conda-forge micromamba
+}
+
 # step NAME COMMAND... runs a command, and records its outcome and its duration.
 step() {
   local name=$1 start=$SECONDS outcome=passed
@@ -96,9 +109,10 @@ run_step() {
   finish_job $!
 }
 
-# start_cluster TARGET builds the cluster from source even where Docker runs, to test the versions
-# that third_party pins. TARGET is up, up-kserve or up-standard.
+# start_cluster TARGET starts the local cluster even where Docker runs, to test the pinned
+# versions. TARGET is up, up-kserve or up-standard.
 start_cluster() {
+  install_micromamba || return
   touch "$state_dir/cluster"
   as_root make "$1"
 }

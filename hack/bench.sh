@@ -69,7 +69,7 @@ outage)
   go run ./test/performance/compare
   ;;
 delay)
-  [[ -n ${KUBEBUILDER_ASSETS:-} ]] || go -C hack/cluster run . build
+  [[ -n ${KUBEBUILDER_ASSETS:-} ]] || ./hack/cluster.sh build
   go -C test/performance/compare test -tags=e2e -count=1 -timeout=30m \
     -kserve-agent="${KSERVE_AGENT:+$(realpath "$KSERVE_AGENT")}"
   ;;

@@ -84,9 +84,9 @@ prepare_cluster() {
   fi
 
   log_step 'Starting a local cluster without Docker (the first build takes about 20 minutes on 2 cores)'
-  go -C hack/cluster run . up "$@"
+  ./hack/cluster.sh up "$@"
   local exports
-  exports=$(go -C hack/cluster run . env)
+  exports=$(./hack/cluster.sh env)
   eval "$exports"
 }
 

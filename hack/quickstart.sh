@@ -129,7 +129,7 @@ show_events() {
 
 show_next_steps() {
   log_step 'Next steps'
-  uses_external_cluster || echo '  eval "$(go -C hack/cluster run . env)"'
+  uses_external_cluster || echo '  eval "$(./hack/cluster.sh env)"'
   cat <<EOF
   kubectl -n $namespace get $resource
   kubectl -n $namespace logs -f deployment/fraud-detection &
@@ -147,7 +147,7 @@ EOF
   curl -H 'Content-Type: application/json' -d '$request_body' $(printf '%q ' "${curl_args[@]}")
 EOF
   echo '  # To run the sidecar inside queue-proxy, see docs/install/queue-proxy.md.'
-  uses_external_cluster || echo '  go -C hack/cluster run . down'
+  uses_external_cluster || echo '  ./hack/cluster.sh down'
 }
 
 prepare_cluster

@@ -9,71 +9,33 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
-	"path"
 	"runtime"
-	"strings"
 )
 
 // goBuild describes one go build invocation in a module under third_party.
 type goBuild struct {
-	// module is the name of the directory under third_party, and of the build stamp.
+	// module is the name of the directory under third_party, of the binary and of the build stamp.
 	module string
 	// estimate is the duration of the first build, as shown in the progress log.
-	estimate string
-	packages []string
-	ldflags  string
+	estimate    string
+	mainPackage string
 	// generateModfile, if set, writes a go.mod to use instead of the module's own and returns its path.
 	generateModfile func(ctx context.Context, l layout) (string, error)
 }
 
-const kubernetesVersion = "1.35.6"
-
-var kubernetesBuild = goBuild{
-	module:   "kubernetes",
-	estimate: "about 5 min the first time",
-	packages: []string{
-		"./etcd",
-		"k8s.io/kubernetes/cmd/kube-apiserver",
-		"k8s.io/kubernetes/cmd/kube-controller-manager",
-		"k8s.io/kubernetes/cmd/kube-proxy",
-		"k8s.io/kubernetes/cmd/kube-scheduler",
-		"k8s.io/kubernetes/cmd/kubectl",
-		"k8s.io/kubernetes/cmd/kubelet",
-	},
-	// Without the -X flags the binaries report v0.0.0, which fails the version checks of clients.
-	ldflags: "-s -w" +
-		" -X k8s.io/component-base/version.gitVersion=v" + kubernetesVersion +
-		" -X k8s.io/component-base/version.gitMajor=1" +
-		" -X k8s.io/component-base/version.gitMinor=35",
-}
+// etcdBuild exists because the packages of etcd are older than 3.4.31, below which the API server
+// refuses streaming lists.
+var etcdBuild = goBuild{module: "etcd", estimate: "about 1 min the first time", mainPackage: "."}
 
 // goBuilds lists all builds in the order in which their binaries are needed.
 var goBuilds = []goBuild{
-	kubernetesBuild,
-	{
-		module:   "ko",
-		estimate: "about 1 min the first time",
-		packages: []string{"github.com/google/ko", "github.com/google/go-containerregistry/cmd/crane"},
-		ldflags:  "-s -w",
-	},
-	{
-		module:   "coredns",
-		estimate: "under 1 min the first time",
-		packages: []string{"."},
-		ldflags:  "-s -w",
-	},
-	{
-		module:   "kube-network-policies",
-		estimate: "under 1 min the first time",
-		packages: []string{"."},
-		ldflags:  "-s -w",
-	},
+	etcdBuild,
+	{module: "coredns", estimate: "under 1 min the first time", mainPackage: "."},
+	{module: "kube-network-policies", estimate: "under 1 min the first time", mainPackage: "."},
 	{
 		module:          "traefik",
 		estimate:        "about 4 min the first time",
-		packages:        []string{"github.com/traefik/traefik/v3/cmd/traefik"},
-		ldflags:         "-s -w",
+		mainPackage:     "github.com/traefik/traefik/v3/cmd/traefik",
 		generateModfile: generateTraefikModfile,
 	},
 }
@@ -81,20 +43,27 @@ var goBuilds = []goBuild{
 // goEnv returns the environment for every go and ko invocation. It matches the flags that ko
 // compiles with, so all builds share the build cache and each package is compiled once.
 func goEnv() []string {
-	return []string{"CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w"}
+	return []string{
+		"CGO_ENABLED=0",
+		"GOWORK=off",
+		"GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w",
+		// With fewer garbage collections, the compiler needs less CPU time for the same output.
+		"GOGC=400",
+	}
 }
 
-// run builds the binaries unless they exist and their inputs are unchanged.
+// run builds the binary unless it exists and its inputs are unchanged.
 func (b goBuild) run(ctx context.Context, l layout) error {
-	stamp, err := b.stamp(l)
+	// The module's files pin all dependencies.
+	stamp, err := hashDir(l.moduleDir(b.module), runtime.Version(), b.mainPackage)
 	if err != nil {
 		return err
 	}
-	if stampMatches(l, b.module, stamp) && b.binariesExist(l) {
+	if stampMatches(l, b.module, stamp) && l.hasBinaries(b.module) {
 		return nil
 	}
 
-	return runStep("building "+strings.Join(b.binaryNames(), ", "), b.estimate, func() error {
+	return runStep("building "+b.module, b.estimate, func() error {
 		if err := b.compile(ctx, l); err != nil {
 			return err
 		}
@@ -103,7 +72,7 @@ func (b goBuild) run(ctx context.Context, l layout) error {
 }
 
 func (b goBuild) compile(ctx context.Context, l layout) error {
-	args := []string{"go", "build", "-o", l.binDir() + "/", "-ldflags", b.ldflags}
+	args := []string{"go", "build", "-o", l.binary(b.module), "-ldflags=-s -w"}
 	if b.generateModfile != nil {
 		modfile, err := b.generateModfile(ctx, l)
 		if err != nil {
@@ -113,39 +82,11 @@ func (b goBuild) compile(ctx context.Context, l layout) error {
 	}
 
 	return command{
-		args:    append(args, b.packages...),
+		args:    append(args, b.mainPackage),
 		dir:     l.moduleDir(b.module),
 		env:     goEnv(),
 		logFile: l.logFile("build-" + b.module),
 	}.run(ctx)
-}
-
-// binaryNames returns the file names of the binaries that the build produces.
-func (b goBuild) binaryNames() []string {
-	var names []string
-	for _, pkg := range b.packages {
-		if pkg == "." {
-			pkg = b.module
-		}
-		names = append(names, path.Base(pkg))
-	}
-	return names
-}
-
-func (b goBuild) binariesExist(l layout) bool {
-	for _, name := range b.binaryNames() {
-		if _, err := os.Stat(l.binary(name)); err != nil {
-			return false
-		}
-	}
-	return true
-}
-
-// stamp hashes the inputs of the build: the Go version, the linker flags, the package list and
-// the module's files, which pin all dependencies.
-func (b goBuild) stamp(l layout) (string, error) {
-	inputs := append([]string{runtime.Version(), b.ldflags}, b.packages...)
-	return hashDir(l.moduleDir(b.module), inputs...)
 }
 
 // downloadModule downloads a module at the version that the go.mod in dir pins, and returns its

@@ -42,6 +42,16 @@ func (l layout) binary(name string) string    { return l.path("bin", name) }
 func (l layout) debianDir() string            { return l.path("debian") }
 func (l layout) stampFile(name string) string { return l.path("stamps", name) }
 
+// hasBinaries reports whether all the named binaries exist.
+func (l layout) hasBinaries(names ...string) bool {
+	for _, name := range names {
+		if _, err := os.Stat(l.binary(name)); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
 // DebianPath returns the location of a file that was extracted from a Debian package.
 func (l layout) DebianPath(relPath string) string { return l.path("debian", relPath) }
 

@@ -3,12 +3,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Command cluster builds Kubernetes and Knative from source and runs them as a single-node
+// Command cluster fetches Kubernetes, builds Knative, and runs them as a single-node
 // development cluster on a Linux host without Docker. Where Docker is available, use kind instead.
 // It is a development tool and not part of Sidenote.
 //
-// It requires root, a few Debian packages and access to Go modules. The cluster runs in its own
-// Linux namespaces and keeps its files in the .cluster directory of the checkout.
+// It requires root, micromamba, a few Debian packages and access to Go modules. The cluster runs in
+// its own Linux namespaces and keeps its files in the .cluster directory of the checkout.
 package main
 
 import (
@@ -21,15 +21,15 @@ import (
 	"syscall"
 )
 
-const usage = `Usage: go -C hack/cluster run . COMMAND
+const usage = `Usage: hack/cluster.sh COMMAND
 
   up              start the cluster with Knative, if it is not running
   up --kserve     start the cluster with Knative and KServe
   up --standard   start the cluster with KServe in Standard mode, and without Knative
-  build           only build the Kubernetes binaries (does not require root)
+  build           only fetch Kubernetes and build etcd (does not require root)
   down            stop the cluster and delete its state, but keep binaries and images
   down --purge    stop the cluster and delete the whole .cluster directory
-  env             print the cluster's environment variables: eval "$(go -C hack/cluster run . env)"
+  env             print the cluster's environment variables: eval "$(./hack/cluster.sh env)"
 `
 
 func main() {
@@ -69,7 +69,7 @@ func run(commandLine string) error {
 		cfg.standardMode = true
 		return withClusterLock(cfg.layout, func() error { return runUp(ctx, cfg, kserveAddon) })
 	case "build":
-		return withClusterLock(cfg.layout, func() error { return kubernetesBuild.run(ctx, cfg.layout) })
+		return withClusterLock(cfg.layout, func() error { return runBuild(ctx, cfg.layout) })
 	case "down":
 		return withClusterLock(cfg.layout, func() error { return down(ctx, cfg) })
 	case "down --purge":
@@ -108,10 +108,18 @@ func runUp(ctx context.Context, cfg clusterConfig, addons ...addon) error {
 	}
 
 	fmt.Printf("\nThe cluster is up. To use it from this shell:\n\n%s\n", shellExports(cfg, ""))
-	fmt.Println(`or: eval "$(go -C hack/cluster run . env)"`)
+	fmt.Println(`or: eval "$(./hack/cluster.sh env)"`)
 	fmt.Printf("\nThe ingress is not on port 80. To reach a model's URL, as in the README, use:\n\n"+
 		"curl --noproxy '*' --connect-to :80:%s ...\n", loopbackAddress(cfg.ingressHostPort))
 	return nil
+}
+
+// runBuild provides the binaries of an API server without nodes.
+func runBuild(ctx context.Context, l layout) error {
+	if err := ensureCondaPackages(ctx, l); err != nil {
+		return err
+	}
+	return etcdBuild.run(ctx, l)
 }
 
 // runEnv prints the environment variables of the running cluster.

@@ -48,8 +48,7 @@ func runPreflightChecks(l layout) error {
 	}
 
 	// This is only a warning, because Go's caches take most of the space, and another checkout may have filled them.
-	_, err := os.Stat(l.binary("kube-apiserver"))
-	needsBuild := err != nil
+	needsBuild := !l.hasBinaries("traefik")
 	if needsBuild && freeBytes < coldBuildBytes {
 		log.Printf("warning: %d GiB of disk space is free, and the build needs up to %d GiB if Go's caches are empty",
 			freeBytes/gibibyte, coldBuildBytes/gibibyte)

@@ -25,6 +25,9 @@ func up(ctx context.Context, cfg clusterConfig, addons ...addon) error {
 	if err := checkMode(cfg); err != nil {
 		return err
 	}
+	if err := ensureCondaPackages(ctx, cfg.layout); err != nil {
+		return err
+	}
 	if err := ensureDebianPackages(ctx, cfg.layout); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ platforms=${KO_DEFAULTPLATFORMS:-linux/amd64,linux/arm64}
 work_dir=$(mktemp -d)
 trap 'rm -r "$work_dir"' EXIT
 if ! command -v crane >/dev/null; then
-  go -C third_party/ko build -o "$work_dir/" github.com/google/go-containerregistry/cmd/crane
+  go -C hack/release build -o "$work_dir/" github.com/google/go-containerregistry/cmd/crane
   PATH=$work_dir:$PATH
 fi
 mkdir "$work_dir/sidenote"

@@ -55,12 +55,13 @@ esac
 [[ $CI == true && -z ${KUBECONFIG:-} && " $FAIL " != *" $1 "* && " $FAIL " != *" ${2:-none} "* ]]
 `
 
-// systemStandIns let a test choose the user with USER_ID, and the hour with UTC_HOUR. sudo records its command without
-// its four options.
+// systemStandIns let a test choose the user with USER_ID, the hour with UTC_HOUR, and the host with PLATFORM. sudo
+// records its command without its four options.
 var systemStandIns = map[string]string{
-	"date": "#!/usr/bin/env bash\necho ${UTC_HOUR:-0}\n",
-	"id":   "#!/usr/bin/env bash\necho ${USER_ID:-0}\n",
-	"sudo": "#!/usr/bin/env bash\nshift 4\necho \"sudo $1 $2\" >>\"$CALLS\"\nexec \"$@\"\n",
+	"date":  "#!/usr/bin/env bash\necho ${UTC_HOUR:-0}\n",
+	"id":    "#!/usr/bin/env bash\necho ${USER_ID:-0}\n",
+	"uname": "#!/usr/bin/env bash\necho $PLATFORM\n",
+	"sudo":  "#!/usr/bin/env bash\nshift 4\necho \"sudo $1 $2\" >>\"$CALLS\"\nexec \"$@\"\n",
 }
 
 var (
@@ -124,6 +125,7 @@ func (m *machine) calls(program string) []string {
 
 type result struct {
 	status int
+	output string
 	// summary has the lines at the end of the output, such as "fuzz passed".
 	summary []string
 }
@@ -136,7 +138,8 @@ func (m *machine) run(script string, args ...string) result {
 	readFile(m.t, script)
 
 	cmd := exec.Command(filepath.Join(repoRoot, script), args...)
-	cmd.Env = append(m.env, "PATH="+m.binDir, "CALLS="+m.callsFile(), "TZDIR="+m.binDir, "KUBECONFIG=production")
+	cmd.Env = []string{"PATH=" + m.binDir, "CALLS=" + m.callsFile(), "TZDIR=" + m.binDir, "KUBECONFIG=production"}
+	cmd.Env = append(cmd.Env, m.env...)
 	stdout, err := cmd.StdoutPipe()
 	m.must(err)
 	cmd.Stderr = cmd.Stdout
@@ -145,6 +148,7 @@ func (m *machine) run(script string, args ...string) result {
 	var got result
 	lines := bufio.NewScanner(io.TeeReader(stdout, m.t.Output()))
 	for lines.Scan() {
+		got.output += lines.Text() + "\n"
 		if lines.Text() == "hanging" {
 			m.must(cmd.Process.Signal(syscall.SIGTERM))
 		}
@@ -356,6 +360,36 @@ func TestRunStopsAtAFailure(t *testing.T) {
 			expectEqual(t, "the summary names it", slices.Contains(got.summary, target+" FAILED"), true)
 			expectEqual(t, "the last stage ran", slices.Contains(got.summary, "e2e passed"), false)
 			expectEqual(t, "make down ran", slices.Contains(m.calls("make"), "down"), wantDown)
+		})
+	}
+}
+
+func TestClusterNamesARemedyBeforeItBuilds(t *testing.T) {
+	tests := []struct {
+		name, platform, missing, command string
+		wantWords                        string
+	}{
+		{"supported host", "Linux x86_64", "", "up", ""},
+		{"up without micromamba", "Linux x86_64", "micromamba", "up", "micromamba kind"},
+		{"build without micromamba", "Linux x86_64", "micromamba", "build", "micromamba KUBEBUILDER_ASSETS"},
+		{"down without micromamba", "Linux x86_64", "micromamba", "down", ""},
+		{"Mac", "Darwin arm64", "", "build", "Darwin KUBEBUILDER_ASSETS"},
+		{"Linux on Arm", "Linux aarch64", "", "up", "aarch64 kind"},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			m := newMachine(t, "PLATFORM="+test.platform, "CI=true", "KUBECONFIG=")
+			if test.missing != "" {
+				m.must(os.Remove(filepath.Join(m.binDir, test.missing)))
+			}
+			got := m.run("hack/cluster.sh", test.command)
+
+			isRefused := test.wantWords != ""
+			expectEqual(t, "the script failed", got.status != 0, isRefused)
+			expectEqual(t, "go ran", len(m.calls("go")) > 0, !isRefused)
+			for _, word := range strings.Fields(test.wantWords) {
+				expectEqual(t, "the output names "+word, strings.Contains(got.output, word), true)
+			}
 		})
 	}
 }

@@ -58,7 +58,7 @@ const (
 )
 
 // BinaryPath returns the absolute path of etcd, kube-apiserver or kubectl. It looks in KUBEBUILDER_ASSETS if that is
-// set (see setup-envtest), and otherwise in the output directory of "go -C hack/cluster run . build".
+// set (see setup-envtest), and otherwise in the output directory of "./hack/cluster.sh build".
 func BinaryPath(t testing.TB, name string) string {
 	t.Helper()
 	dir := cmp.Or(os.Getenv("KUBEBUILDER_ASSETS"), "../../../.cluster/bin")
@@ -67,7 +67,7 @@ func BinaryPath(t testing.TB, name string) string {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("%v: build it with \"go -C hack/cluster run . build\"", err)
+		t.Fatalf("%v: get it with \"./hack/cluster.sh build\"", err)
 	}
 	return path
 }
