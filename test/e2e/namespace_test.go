@@ -176,8 +176,9 @@ func (ns *testNamespace) kubectlIn(namespace string, args ...string) string {
 	return ns.runKubectl("", append([]string{"--namespace=" + namespace}, args...)...)
 }
 
-// runKubectl runs kubectl and returns its standard output. It retries a request that an admission webhook did not
-// answer in time: the tests share two cores with the cluster, and such a request has changed nothing.
+// runKubectl runs kubectl and returns its standard output. It retries a request that a webhook of Knative or KServe
+// did not answer in time: the tests share two cores with the cluster, and such a request has changed nothing. A
+// timeout of any other webhook, such as Sidenote's, fails the test.
 func (ns *testNamespace) runKubectl(stdin string, args ...string) string {
 	ns.t.Helper()
 	const maxAttempts = 3
@@ -186,14 +187,42 @@ func (ns *testNamespace) runKubectl(stdin string, args ...string) string {
 		if err == nil {
 			return stdout
 		}
-		if attempt == maxAttempts || !webhookTimeout.MatchString(err.Error()) {
+		if attempt == maxAttempts || !isUpstreamTimeout(err.Error()) {
 			ns.t.Fatal(err)
 		}
 		ns.t.Logf("retrying: %v", err)
 	}
 }
 
-var webhookTimeout = regexp.MustCompile(`failed calling webhook .*(deadline exceeded|Timeout exceeded|handshake timeout)`)
+var upstreamWebhookTimeout = regexp.MustCompile(
+	`failed calling webhook "[^"]*(\.knative\.dev|\.kserve-webhook-server\.[^"]+)".*` +
+		`(deadline exceeded|Timeout exceeded|handshake timeout)`)
+
+// isUpstreamTimeout reports whether each webhook call that failed is a timeout of Knative or KServe. kubectl reports
+// one error for each object of a file.
+func isUpstreamTimeout(message string) bool {
+	timeouts := len(upstreamWebhookTimeout.FindAllString(message, -1))
+	return timeouts > 0 && timeouts == strings.Count(message, "failed calling webhook")
+}
+
+func TestOnlyUpstreamTimeoutsAreRetried(t *testing.T) {
+	for webhooks, want := range map[string]bool{
+		"":                            false,
+		"webhook.serving.knative.dev": true,
+		"inferenceservice.kserve-webhook-server.defaulter": true,
+		"webhook.sidenote.dev":                             false,
+		"validation.webhook.serving.kubeflow.org":          false,
+		"webhook.serving.knative.dev webhook.sidenote.dev": false,
+	} {
+		var message strings.Builder
+		for _, name := range strings.Fields(webhooks) {
+			fmt.Fprintf(&message, "failed calling webhook %q: failed to call webhook: context deadline exceeded\n", name)
+		}
+		if got := isUpstreamTimeout(message.String()); got != want {
+			t.Errorf("timeouts of %q: got a retry %t, want %t", webhooks, got, want)
+		}
+	}
+}
 
 // agentConfigMapValue returns the value of a key in the ConfigMap config-agent.
 func (ns *testNamespace) agentConfigMapValue(key string) string {
