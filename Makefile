@@ -58,6 +58,11 @@ test: test-flags := -short
 test: export GOGC := 400
 endif
 
+# Go's test cache ignores the time zone, so a result from another zone would pass for this one.
+ifdef TZ
+test: test-flags += -count=1
+endif
+
 # Many tests wait on I/O, so four packages run at a time.
 .PHONY: test
 test: ## Run the unit and conformance tests of the main module. Needs only Go. FULL=1 adds slow tests and seeds.

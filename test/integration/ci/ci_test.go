@@ -393,3 +393,16 @@ func TestClusterNamesARemedyBeforeItBuilds(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeZoneBypassesTheTestCache(t *testing.T) {
+	readFile(t, "Makefile")
+	for env, want := range map[string]bool{"FULL=1": false, "TZ=Etc/GMT+12": true, "TZ=Etc/GMT+12 FULL=1": true} {
+		cmd := exec.Command("make", "--dry-run", "--directory", repoRoot, "test")
+		cmd.Env = strings.Fields(env)
+		output, err := cmd.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		expectEqual(t, "-count=1 with "+env, strings.Contains(string(output), "-count=1"), want)
+	}
+}
