@@ -77,8 +77,9 @@ race race-cloud: export CGO_ENABLED := 1
 race race-cloud: export GORACE := atexit_sleep_ms=0
 
 .PHONY: race
-race: ## Run the unit tests of the main module under the race detector. Needs a C compiler.
-	$(call go-test,.) -p=4 -race -short -timeout=20m $(call with-tests,.,./cmd/... ./pkg/...)
+race: PACKAGES := ./cmd/... ./pkg/...
+race: ## Run the unit tests of the main module, or of PACKAGES, under the race detector. Needs a C compiler.
+	$(call go-test,.) -p=4 -race -short -timeout=20m $(call with-tests,.,$(PACKAGES))
 
 .PHONY: race-cloud
 race-cloud: ## Do the same for the module cmd/sidenote-table.
@@ -164,9 +165,10 @@ verify: lint ## Run the linters, and check formatting and generated files.
 # actionlint cannot join it: the two need different versions of one YAML library.
 # The fault tests and hack/cluster compile only for Linux, so a Mac lints for Linux too.
 .PHONY: lint
-lint: ## Run golangci-lint and actionlint.
+lint: MODULES := $(SHIPPED_MODULES) hack/cluster
+lint: ## Run golangci-lint in the Go modules, or only in MODULES, and actionlint.
 	@golangci=$$(go -C hack/tools tool -n golangci-lint) || exit; \
-	for module in $(SHIPPED_MODULES) hack/cluster; do \
+	for module in $(MODULES); do \
 	  echo "golangci-lint in $$module" && (cd $$module && GOOS=linux $$golangci run ./...) || exit; \
 	done
 	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12

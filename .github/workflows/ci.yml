@@ -16,7 +16,8 @@ jobs:
       fail-fast: false
       matrix:
         # test/integration/ci checks that no stage is missing.
-        stage: [static, test, race, cluster]
+        stage: [static, test, race-agent, test-full, race, cloud, chart, faults, table, control-plane,
+          cluster, features, kserve-page]
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -25,9 +26,9 @@ jobs:
       with:
         go-version-file: go.mod
     - name: Free 25 GiB of disk for the test cluster
-      if: matrix.stage == 'cluster'
+      if: contains(fromJSON('["cluster", "features", "kserve-page"]'), matrix.stage)
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/hostedtoolcache/CodeQL
     - name: Allow the user namespaces of Chromium's sandbox
-      if: matrix.stage == 'test'
+      if: matrix.stage == 'table'
       run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
     - run: .ci/run ${{ matrix.stage }}

@@ -32,7 +32,7 @@ const repoRoot = "../../.."
 // notInCI has the make targets that neither script has to call, with the reason. A new target belongs here or in one of
 // the scripts.
 var notInCI = map[string]string{
-	"test":        "make test FULL=1 includes it",
+	"verify":      "runs with MODULES, and make lint checks the other module",
 	"lint":        "make verify runs it",
 	"conformance": "make e2e runs its test",
 	"codegen":     "writes files, which make verify compares",
@@ -182,7 +182,7 @@ func expectEqual[T any](t *testing.T, name string, got, want T) {
 
 func TestEveryCheckingTargetRuns(t *testing.T) {
 	m := newMachine(t)
-	expectEqual(t, "status of .ci/run", m.run(".ci/run").status, 0)
+	expectEqual(t, "status of .ci/run", m.run(".ci/run", "all").status, 0)
 	expectEqual(t, "status of .ci/nightly", m.run(".ci/nightly").status, 0)
 
 	var targets []string
@@ -201,6 +201,10 @@ func TestEveryCheckingTargetRuns(t *testing.T) {
 	expectEqual(t, "the targets of the scripts and of notInCI, against the Makefile", accounted, targets)
 	expectEqual(t, "a script runs the slow tests", slices.Contains(m.calls("make"), "test FULL=1"), true)
 
+	for _, call := range []string{"verify MODULES=. hack/cluster", "lint MODULES=cmd/sidenote-table"} {
+		expectEqual(t, "a script runs make "+call, slices.Contains(m.calls("make"), call), true)
+	}
+
 	scripts, err := filepath.Glob(filepath.Join(repoRoot, "hack/e2e-*.sh"))
 	if err != nil || len(scripts) == 0 {
 		t.Fatalf("got the e2e suites %v and the error %v, want at least one suite", scripts, err)
@@ -215,9 +219,9 @@ func TestWorkflowsRunEverything(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a script for each job of each workflow")
 	}
-	tests := []struct{ workflow, dimension, script string }{
-		{"ci.yml", "stage", ".ci/run"},
-		{"nightly.yml", "suites", ".ci/nightly"},
+	tests := []struct{ workflow, dimension, script, everything string }{
+		{"ci.yml", "stage", ".ci/run", "all"},
+		{"nightly.yml", "suites", ".ci/nightly", ""},
 	}
 	for _, test := range tests {
 		var workflow struct {
@@ -234,7 +238,7 @@ func TestWorkflowsRunEverything(t *testing.T) {
 		for _, arguments := range workflow.Jobs["run"].Strategy.Matrix[test.dimension] {
 			got = append(got, m.run(test.script, strings.Fields(arguments)...).summary...)
 		}
-		want := m.run(test.script).summary
+		want := m.run(test.script, strings.Fields(test.everything)...).summary
 		if len(want) == 0 {
 			t.Fatalf("%s ran nothing", test.script)
 		}
@@ -245,6 +249,27 @@ func TestWorkflowsRunEverything(t *testing.T) {
 	}
 }
 
+func TestShortRun(t *testing.T) {
+	got := newMachine(t).run(".ci/run")
+
+	// The static checks end at any time.
+	slices.Sort(got.summary)
+	expectEqual(t, "status", got.status, 0)
+	expectEqual(t, "steps", strings.ReplaceAll(strings.Join(got.summary, " "), " passed", ""),
+		"alerts client cluster cluster-up quickstart race-agent test tools verify")
+}
+
+func TestContributingNamesEveryStage(t *testing.T) {
+	usage := newMachine(t).run(".ci/run", "unknown").output
+	_, stages, found := strings.Cut(strings.TrimSuffix(usage, " all\n"), "choose from ")
+	expectEqual(t, "the error lists the stages", found, true)
+
+	page := string(readFile(t, "CONTRIBUTING.md"))
+	for _, stage := range strings.Fields(stages) {
+		expectEqual(t, "the table has a row for "+stage, strings.Contains(page, "\n| `"+stage+"` |"), true)
+	}
+}
+
 func TestStages(t *testing.T) {
 	tests := []struct {
 		stages, missing string
@@ -252,13 +277,14 @@ func TestStages(t *testing.T) {
 		wantSummary     string
 		wantSudo        string
 	}{
-		{stages: "static", missing: "chromium", wantSummary: "tools verify chart client alerts"},
+		{stages: "static", missing: "chromium", wantSummary: "tools verify client alerts"},
 		{stages: "race", missing: "gcc", wantSummary: "tools race", wantSudo: "apt-get update, apt-get install"},
-		{stages: "race test", wantSummary: "tools quickstart test test-cloud faults table race", wantSudo: "make faults"},
+		{stages: "faults test", wantSummary: "tools quickstart test faults", wantSudo: "make faults"},
 		{
-			stages: "cluster", wantSummary: "tools control-plane up-kserve e2e-kserve-page e2e",
-			wantSudo: "make up-kserve, make e2e, make e2e, make down",
+			stages: "cluster kserve-page", wantSummary: "tools cluster-up cluster kserve-page-up kserve-page",
+			wantSudo: "make up, make e2e, make down, make up-kserve, make e2e, make down",
 		},
+		{stages: "test cluster", missing: "micromamba", wantStatus: 1, wantSummary: "tools FAILED"},
 		{stages: "test lint", wantStatus: 2},
 	}
 	for _, test := range tests {
@@ -350,15 +376,15 @@ func TestNightly(t *testing.T) {
 }
 
 func TestRunStopsAtAFailure(t *testing.T) {
-	// verify runs in the background, and e2e-kserve-page on the cluster.
-	for target, wantDown := range map[string]bool{"race": false, "verify": true, "e2e-kserve-page": true} {
+	// verify runs in the background, and the stage cluster calls make e2e.
+	for target, wantDown := range map[string]bool{"chart": false, "verify": true, "cluster": true} {
 		t.Run(target, func(t *testing.T) {
-			m := newMachine(t, "FAIL="+strings.Replace(target, "e2e-", "SUITE=", 1))
-			got := m.run(".ci/run")
+			m := newMachine(t, "FAIL="+strings.Replace(target, "cluster", "e2e", 1))
+			got := m.run(".ci/run", "all")
 
 			expectEqual(t, "status", got.status, 1)
 			expectEqual(t, "the summary names it", slices.Contains(got.summary, target+" FAILED"), true)
-			expectEqual(t, "the last stage ran", slices.Contains(got.summary, "e2e passed"), false)
+			expectEqual(t, "the last stage ran", slices.Contains(got.summary, "kserve-page passed"), false)
 			expectEqual(t, "make down ran", slices.Contains(m.calls("make"), "down"), wantDown)
 		})
 	}
