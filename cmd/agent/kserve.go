@@ -19,9 +19,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
-// relayExitTimeout is the time for delivering events after KServe's agent has ended. The model is unreachable until the
+// nextHopExitTimeout is the time for delivering events after KServe's agent has ended. The model is unreachable until the
 // container restarts.
-const relayExitTimeout = 5 * time.Second
+const nextHopExitTimeout = 5 * time.Second
 
 // kserveAgent is the path of KServe's own agent. Only the image for KServe sets the variable.
 var kserveAgent = os.Getenv("KSERVE_AGENT")
@@ -35,39 +35,39 @@ func yieldToKServe(arguments []string) error {
 	return fmt.Errorf("run KSERVE_AGENT=%s: %w", kserveAgent, err)
 }
 
-func parseArguments(arguments []string) (config agentconfig.Config, relayArguments []string, problems []error) {
+func parseArguments(arguments []string) (config agentconfig.Config, nextHopArguments []string, problems []error) {
 	if kserveAgent != "" {
-		return loggerspec.ParseArgumentsWithRelay(arguments)
+		return loggerspec.ParseArgumentsWithNextHop(arguments)
 	}
 	config, problems = loggerspec.ParseArguments(arguments)
 	return config, nil, problems
 }
 
-// runWithRelay runs the sidecar with KServe's agent behind it, until either ends. KServe's agent gets no SIGTERM,
+// runWithNextHop runs the sidecar with KServe's agent behind it, until either ends. KServe's agent gets no SIGTERM,
 // because it must serve until the sidecar has drained.
-func runWithRelay(ctx context.Context, sidecar *agent.Agent, arguments []string) error {
+func runWithNextHop(ctx context.Context, sidecar *agent.Agent, arguments []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	relay := exec.CommandContext(ctx, kserveAgent, arguments...)
-	relay.Stdout = os.Stdout
-	relay.Stderr = os.Stderr
-	relay.SysProcAttr = endWithParent()
-	if err := relay.Start(); err != nil {
+	nextHop := exec.CommandContext(ctx, kserveAgent, arguments...)
+	nextHop.Stdout = os.Stdout
+	nextHop.Stderr = os.Stderr
+	nextHop.SysProcAttr = endWithParent()
+	if err := nextHop.Start(); err != nil {
 		return fmt.Errorf("run KSERVE_AGENT=%s: %w", kserveAgent, err)
 	}
 
-	relayErr := make(chan error, 1)
+	nextHopErr := make(chan error, 1)
 	go func() {
-		defer close(relayErr)
-		_ = relay.Wait() // Status 0 is a failure too.
+		defer close(nextHopErr)
+		_ = nextHop.Wait() // Status 0 is a failure too.
 		if ctx.Err() == nil {
-			relayErr <- fmt.Errorf("KServe's agent has ended: %s", relay.ProcessState)
+			nextHopErr <- fmt.Errorf("KServe's agent has ended: %s", nextHop.ProcessState)
 			sidecar.StopServing()
-			time.AfterFunc(relayExitTimeout, cancel)
+			time.AfterFunc(nextHopExitTimeout, cancel)
 		}
 	}()
 
 	err := sidecar.Run(ctx)
 	cancel()
-	return errors.Join(err, <-relayErr)
+	return errors.Join(err, <-nextHopErr)
 }

@@ -54,22 +54,22 @@ func TestKServeAgentTakesOver(t *testing.T) {
 	}
 }
 
-func TestRelay(t *testing.T) {
-	for _, ending := range []string{"model", "relay"} {
+func TestNextHop(t *testing.T) {
+	for _, ending := range []string{"model", "next hop"} {
 		t.Run("the "+ending+" ends", func(t *testing.T) {
 			// The script runs until the file with its arguments is removed. A server of the test plays its port.
 			kserveAgent = writeScript(t, `echo "$@" >"$0.args"; while [ -e "$0.args" ]; do sleep 0.1; done`)
 			model := agenttest.Serve(t, agenttest.Predictor())
-			relay := agenttest.Serve(t, http.NotFoundHandler())
+			nextHop := agenttest.Serve(t, http.NotFoundHandler())
 			sink := agenttest.NewSink(t)
-			config, relayArguments, problems := loggerspec.ParseArgumentsWithRelay([]string{
+			config, nextHopArguments, problems := loggerspec.ParseArgumentsWithNextHop([]string{
 				"--enable-puller", "--model-dir", "/models", "--enable-batcher", "--max-latency", "50",
 				"--log-url", sink.URL + "#sidenote", "--component-port", model.Port(),
 			})
 			if len(problems) > 0 {
 				t.Fatal(problems)
 			}
-			config.Relay.Host = relay.Address
+			config.NextHop.Host = nextHop.Address
 			config.AdminPort = 0
 			listener, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
@@ -77,11 +77,11 @@ func TestRelay(t *testing.T) {
 			}
 			sidecar := agent.New(config, nil, agent.Environment{Logger: zap.NewNop(), Listener: listener})
 			result := make(chan error, 1)
-			go func() { result <- runWithRelay(t.Context(), sidecar, relayArguments) }()
+			go func() { result <- runWithNextHop(t.Context(), sidecar, nextHopArguments) }()
 
 			want := "--port=9084 --component-port=" + model.Port() +
 				" --enable-batcher=true --max-latency=50 --enable-puller=true --model-dir=/models\n"
-			agenttest.Eventually(t, "the relay runs with "+want, func() bool {
+			agenttest.Eventually(t, "the next hop runs with "+want, func() bool {
 				got, _ := os.ReadFile(kserveAgent + ".args")
 				return string(got) == want && sidecar.CheckReady() == nil
 			})
@@ -91,9 +91,9 @@ func TestRelay(t *testing.T) {
 				}
 			}
 			post()
-			sink.WaitForKind("failure") // Only the relay answers 404.
+			sink.WaitForKind("failure") // Only the next hop answers 404.
 
-			map[string]*agenttest.Server{"model": model, "relay": relay}[ending].Close()
+			map[string]*agenttest.Server{"model": model, "next hop": nextHop}[ending].Close()
 			if sidecar.CheckReady() == nil {
 				t.Error("the sidecar is still ready")
 			}
@@ -106,7 +106,7 @@ func TestRelay(t *testing.T) {
 				post()
 				return len(result) > 0
 			})
-			if err := <-result; (err != nil) != (ending == "relay") {
+			if err := <-result; (err != nil) != (ending == "next hop") {
 				t.Errorf("got the error %v", err)
 			}
 			sink.WaitForKind("report")

@@ -56,7 +56,7 @@ func main() {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
 
-	config, relayArguments, configErrs := parseArguments(os.Args[1:])
+	config, nextHopArguments, configErrs := parseArguments(os.Args[1:])
 	if errors.Is(errors.Join(configErrs...), agentconfig.ErrHelp) {
 		agentconfig.Usage(os.Stdout)
 		return
@@ -86,8 +86,8 @@ func main() {
 		cancel()
 	}()
 
-	if config.Relay != nil {
-		exitOnError(runWithRelay(ctx, sidecar, relayArguments))
+	if config.NextHop != nil {
+		exitOnError(runWithNextHop(ctx, sidecar, nextHopArguments))
 		return
 	}
 	exitOnError(sidecar.Run(ctx))
@@ -105,7 +105,7 @@ func exitOnError(err error) {
 func tuneRuntime(config agentconfig.Config) {
 	// FromCgroup fails if there is no cgroup, in which case there is no limit to apply.
 	if containerLimit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
-		if config.Relay != nil {
+		if config.NextHop != nil {
 			containerLimit /= 2 // KServe's agent shares the container.
 		}
 		debug.SetMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(containerLimit, math.MaxInt64))))
@@ -114,7 +114,7 @@ func tuneRuntime(config agentconfig.Config) {
 		runtime.GOMAXPROCS(1)
 	}
 	// KServe's batcher would inherit the slack, and send its batches late.
-	if config.Relay == nil {
+	if config.NextHop == nil {
 		raiseTimerSlack()
 	}
 }

@@ -226,7 +226,7 @@ func (m *kserveModel) resolve(s *Snapshot) {
 		m.running = podAsTemplate(pod)
 		args = findContainer(&pod.Spec, kserveAgentContainer).Args
 	}
-	m.config, _, m.argErrs = loggerspec.ParseArgumentsWithRelay(args)
+	m.config, _, m.argErrs = loggerspec.ParseArgumentsWithNextHop(args)
 	m.logURL = loggerspec.LogURL(args)
 	m.asksForSidenote = loggerspec.AsksForSidenote(m.logURL) || slices.ContainsFunc(m.pods, asksForSidenote)
 	m.addAgents()

@@ -25,12 +25,12 @@ const (
 
 	useKServeImage = "use the image agent-kserve"
 
-	// kserveRelayPort is the port of KServe's agent behind Sidenote's. KServe's log marshaller takes 9083.
-	kserveRelayPort = "9084"
+	// kserveNextHopPort is the port of KServe's agent behind Sidenote's. KServe's log marshaller takes 9083.
+	kserveNextHopPort = "9084"
 )
 
-// relayFlags are the flags of KServe's batcher and model puller.
-var relayFlags = []string{"enable-batcher", "max-batchsize", "max-latency", "enable-puller", "config-dir", "model-dir"}
+// nextHopFlags are the flags of KServe's batcher and model puller.
+var nextHopFlags = []string{"enable-batcher", "max-batchsize", "max-latency", "enable-puller", "config-dir", "model-dir"}
 
 // unsupportedKServeFlags maps the flags of the KServe agent features that Sidenote lacks to their warnings.
 var unsupportedKServeFlags = map[string]struct{ message, remedy string }{
@@ -88,30 +88,30 @@ func IsForKServeAgent(arguments []string) bool {
 	return isKServe && !AsksForSidenote(LogURL(arguments))
 }
 
-// ParseArgumentsWithRelay is ParseArguments for an image that also holds KServe's agent. If the model batches requests
-// or pulls models, config.Relay is set, and the caller must run KServe's agent with relayArguments.
-func ParseArgumentsWithRelay(
+// ParseArgumentsWithNextHop is ParseArguments for an image that also holds KServe's agent. If the model batches requests
+// or pulls models, config.NextHop is set, and the caller must run KServe's agent with nextHopArguments.
+func ParseArgumentsWithNextHop(
 	arguments []string,
-) (config agentconfig.Config, relayArguments []string, problems []error) {
+) (config agentconfig.Config, nextHopArguments []string, problems []error) {
 	flags := splitFlags(arguments)
 	modelPort, isKServe := flags["component-port"]
 	_, batches := flags["enable-batcher"]
 	_, pulls := flags["enable-puller"]
-	if needsRelay := isKServe && (batches || pulls); !needsRelay {
+	if needsNextHop := isKServe && (batches || pulls); !needsNextHop {
 		config, problems = ParseArguments(arguments)
 		return config, nil, problems
 	}
 
-	relayArguments = []string{"--port=" + kserveRelayPort, "--component-port=" + modelPort}
-	for _, name := range relayFlags {
+	nextHopArguments = []string{"--port=" + kserveNextHopPort, "--component-port=" + modelPort}
+	for _, name := range nextHopFlags {
 		if value, isSet := flags[name]; isSet {
-			relayArguments = append(relayArguments, "--"+name+"="+cmp.Or(value, "true"))
+			nextHopArguments = append(nextHopArguments, "--"+name+"="+cmp.Or(value, "true"))
 			delete(flags, name)
 		}
 	}
 	config, problems = parseKServeFlags(flags)
-	config.Relay = &url.URL{Scheme: "http", Host: "127.0.0.1:" + kserveRelayPort}
-	return config, relayArguments, problems
+	config.NextHop = &url.URL{Scheme: "http", Host: "127.0.0.1:" + kserveNextHopPort}
+	return config, nextHopArguments, problems
 }
 
 func parseKServeFlags(flags map[string]string) (config agentconfig.Config, problems []error) {
