@@ -202,3 +202,13 @@ func checkEndedBy(t *testing.T, sink *agenttest.Sink, isByClient bool) {
 		t.Errorf("got endedby=%s, want %s", got, want)
 	}
 }
+
+// metricValue returns the value of a series, which must exist.
+func metricValue(t *testing.T, h *agenttest.Harness, series string) (value int) {
+	t.Helper()
+	_, rest, _ := strings.Cut(h.AdminBody("/metrics"), "\n"+series+" ")
+	if _, err := fmt.Sscan(rest, &value); err != nil {
+		t.Fatalf("read %s: %v", series, err)
+	}
+	return value
+}

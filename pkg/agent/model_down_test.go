@@ -41,19 +41,17 @@ func TestRequestIsLoggedWhileModelIsDown(t *testing.T) {
 	h := newCrashedHarness(t)
 	body := jsonString(300_000)
 	bodies := map[string]func() io.Reader{"fixed": fixedLength(body), "chunked": chunked(body)}
-	for protocol, newClient := range agenttest.Clients {
-		for framing, newBody := range bodies {
-			t.Run(protocol+" "+framing, func(t *testing.T) {
-				previousCount := len(h.Sink.Events())
-				status := postForStatus(newClient(t), h.URL+predictPath, newBody())
-				if status != http.StatusBadGateway {
-					t.Errorf("got status %d, want 502", status)
-				}
-				if request := waitForNextExchange(h.Sink, previousCount)[0]; string(request.Data()) != body {
-					t.Errorf("got event %q, want the whole request", describeEvent(request))
-				}
-			})
-		}
+	for framing, newBody := range bodies {
+		t.Run(framing, func(t *testing.T) {
+			previousCount := len(h.Sink.Events())
+			status := postForStatus(agenttest.HTTP1Client(t), h.URL+predictPath, newBody())
+			if status != http.StatusBadGateway {
+				t.Errorf("got status %d, want 502", status)
+			}
+			if request := waitForNextExchange(h.Sink, previousCount)[0]; string(request.Data()) != body {
+				t.Errorf("got event %q, want the whole request", describeEvent(request))
+			}
+		})
 	}
 }
 
@@ -82,30 +80,28 @@ func TestRequestIsLoggedIfModelFailsBeforeReadingIt(t *testing.T) {
 		wantStatus: http.StatusOK,
 	}}
 	body := jsonString(300_000)
-	for protocol, newClient := range agenttest.Clients {
-		for _, test := range tests {
-			t.Run(protocol+" "+test.name, func(t *testing.T) {
-				rest, restWriter := io.Pipe()
-				defer rest.Close()
-				h := newHarness(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					defer func() {
-						go func() {
-							_, _ = io.WriteString(restWriter, body[1:])
-							restWriter.Close()
-						}()
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			rest, restWriter := io.Pipe()
+			defer rest.Close()
+			h := newHarness(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				defer func() {
+					go func() {
+						_, _ = io.WriteString(restWriter, body[1:])
+						restWriter.Close()
 					}()
-					test.model(w, r)
-				})))
+				}()
+				test.model(w, r)
+			})))
 
-				upload := io.MultiReader(strings.NewReader(body[:1]), rest)
-				if status := postForStatus(newClient(t), h.URL+predictPath, upload); status != test.wantStatus {
-					t.Errorf("got status %d, want %d", status, test.wantStatus)
-				}
-				if request := h.Sink.WaitForKind("request"); string(request.Data()) != body {
-					t.Errorf("got event %q, want the whole request", describeEvent(request))
-				}
-			})
-		}
+			upload := io.MultiReader(strings.NewReader(body[:1]), rest)
+			if status := postForStatus(agenttest.HTTP1Client(t), h.URL+predictPath, upload); status != test.wantStatus {
+				t.Errorf("got status %d, want %d", status, test.wantStatus)
+			}
+			if request := h.Sink.WaitForKind("request"); string(request.Data()) != body {
+				t.Errorf("got event %q, want the whole request", describeEvent(request))
+			}
+		})
 	}
 }
 
@@ -131,5 +127,16 @@ func TestUnfinishedRequestGetsBadGatewayWhileModelIsDown(t *testing.T) {
 			}
 			checkEvents(t, waitForNextExchange(h.Sink, previousCount)[:1], test.wantEvent)
 		})
+	}
+}
+
+func TestHTTP2ConnectionEndsWhileModelIsDown(t *testing.T) {
+	h := newCrashedHarness(t)
+
+	if status := postForStatus(agenttest.HTTP2Client(t), h.URL, strings.NewReader("{}")); status != 0 {
+		t.Errorf("got status %d, want no response", status)
+	}
+	if metricValue(t, h, `sidenote_http2_connections_dropped_total{reason="dial"}`) == 0 {
+		t.Error("the failed dial is not counted")
 	}
 }

@@ -45,6 +45,8 @@ type outcomeCase struct {
 	// wantRequest and wantResponse are the describeEvent summaries of the two events.
 	wantRequest  string
 	wantResponse string
+	// wantHTTP2Response, if set, replaces wantResponse for HTTP/2.
+	wantHTTP2Response string
 }
 
 func (c *outcomeCase) setDefaults() {
@@ -409,6 +411,9 @@ func chatDisconnectCase(name, stream string, offset int, wantResponse string) ou
 	disconnected := make(chan struct{}, 1)
 	sendRest := func(w http.ResponseWriter, r *http.Request) {
 		<-disconnected
+		if r.ProtoMajor == 2 {
+			<-r.Context().Done()
+		}
 		select {
 		case <-r.Context().Done():
 		case <-time.After(100 * time.Millisecond): // A tenth of the agent's grace period for the token usage.
@@ -425,6 +430,10 @@ func chatDisconnectCase(name, stream string, offset int, wantResponse string) ou
 			disconnected <- struct{}{}
 		},
 		wantResponse: wantResponse,
+		// The client's reset reaches the model server at once, so the token usage is never sent.
+		wantHTTP2Response: "response statuscode=200 genaifinishreasons=stop application/json " +
+			`{"choices":[{"finish_reason":"stop","index":0,"message":{"content":"Hi","role":"assistant"}}],` +
+			`"created":1790000000,"id":"chatcmpl-7","model":"m-1","object":"chat.completion"}`,
 	}
 }
 
@@ -466,6 +475,9 @@ func TestEveryExchangeProducesTwoEvents(t *testing.T) {
 					reachedModel: reachedModel[i],
 				})
 
+				if protocol == "HTTP/2" {
+					test.wantResponse = cmp.Or(test.wantHTTP2Response, test.wantResponse)
+				}
 				events := waitForNextExchange(h.Sink, previousCount)
 				checkEvents(t, events, test.wantRequest, test.wantResponse)
 				sameCorrelationID := events[0].Attribute("correlationid") == events[1].Attribute("correlationid")

@@ -57,26 +57,29 @@ func postReusesConnection(t *testing.T, client *http.Client, url string) bool {
 	return isReused
 }
 
-// After the preStop hook, a busy client is told to reconnect, and none of its requests fails.
+// After the preStop hook, a busy HTTP/1 client is told to reconnect, and none of its requests fails.
 func TestPreStopMakesBusyClientsReconnect(t *testing.T) {
-	for protocol, newClient := range agenttest.Clients {
-		t.Run(protocol, func(t *testing.T) {
-			h := newDirectHarness(t)
-			client := newClient(t)
-			agenttest.Eventually(t, "the client reuses its connection", func() bool {
-				return postReusesConnection(t, client, h.URL)
-			})
+	h := newDirectHarness(t)
+	client := agenttest.HTTP1Client(t)
+	relayedClient := agenttest.HTTP2Client(t)
+	postReusesConnection(t, relayedClient, h.URL)
+	agenttest.Eventually(t, "the client reuses its connection", func() bool {
+		return postReusesConnection(t, client, h.URL)
+	})
 
-			if status, _ := h.AdminGet("/prestop"); status != http.StatusOK {
-				t.Fatalf("/prestop: got status %d, want 200", status)
-			}
-			agenttest.Eventually(t, "the client reconnects", func() bool {
-				return !postReusesConnection(t, client, h.URL)
-			})
-			if status, _ := h.AdminGet("/readyz"); status != http.StatusOK {
-				t.Errorf("/readyz: got status %d, want 200, because any pod can request /prestop", status)
-			}
-		})
+	if status, _ := h.AdminGet("/prestop"); status != http.StatusOK {
+		t.Fatalf("/prestop: got status %d, want 200", status)
+	}
+	agenttest.Eventually(t, "the client reconnects", func() bool {
+		return !postReusesConnection(t, client, h.URL)
+	})
+	if status, _ := h.AdminGet("/readyz"); status != http.StatusOK {
+		t.Errorf("/readyz: got status %d, want 200, because any pod can request /prestop", status)
+	}
+	for range 2 {
+		if !postReusesConnection(t, relayedClient, h.URL) {
+			t.Error("an HTTP/2 connection has ended before the model's")
+		}
 	}
 }
 

@@ -216,19 +216,6 @@ func TestStreamInferEnds(t *testing.T) {
 	}
 }
 
-func TestStreamInferKeepsItsRequestWhileTheModelIsDown(t *testing.T) {
-	s := newInferStream(t, "")
-	s.infer(inferRequest("ordinary", ""))
-	s.cancel()
-	s.WaitIdle()
-	s.stopModel()
-
-	s.call()
-	request := inferRequest("silent", "")
-	s.infer(request)
-	checkEvents(t, waitForNextExchange(s.Sink, 2), requestEvent(request), "failure statuscode=502")
-}
-
 func TestUnpairedResponsesAreMarked(t *testing.T) {
 	s := newInferStream(t, "")
 	request := inferRequest("decoupled", "")

@@ -11,6 +11,7 @@ import (
 	"encoding/pem"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -103,4 +104,26 @@ func TestGRPCOverTLS(t *testing.T) {
 		t.Errorf("got payload %q and error %v, want hello and no error", got, err)
 	}
 	h.Sink.WaitForEvents(2)
+}
+
+func TestHTTP2IsOfferedOnlyIfTheModelChoosesIt(t *testing.T) {
+	for hasHTTP2, want := range map[bool]string{true: "HTTP/2.0", false: "HTTP/1.1"} {
+		model := httptest.NewUnstartedServer(agenttest.Predictor())
+		model.EnableHTTP2 = hasHTTP2
+		model.StartTLS()
+		t.Cleanup(model.Close)
+		tlsDir := t.TempDir()
+		client := newTLSClient(t, writeCertificate(t, tlsDir))
+		h := newHarness(t, agenttest.WithArgs("--target="+model.URL, "--tls-dir="+tlsDir))
+
+		response, err := client.Post("https://"+h.Address()+predictPath, contentTypeJSON, strings.NewReader("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		if response.Proto != want {
+			t.Errorf("got %s, want %s", response.Proto, want)
+		}
+		h.Sink.WaitForEvents(2)
+	}
 }

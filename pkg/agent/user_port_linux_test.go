@@ -46,8 +46,9 @@ func TestUserPortReachesModelAtAddressOfClient(t *testing.T) {
 				return fmt.Sprint(loopback, postForStatus(newClient(t), podURL+predictPath, strings.NewReader("{}")))
 			}
 
-			if got := statuses(); got != "200 502" {
-				t.Errorf("model on loopback only: got statuses %s, want 200 502", got)
+			want := map[string]string{"HTTP/1.1": "200 502", "HTTP/2": "200 0"}[protocol]
+			if got := statuses(); got != want {
+				t.Errorf("model on loopback only: got statuses %s, want %s", got, want)
 			}
 			_, modelPort, _ := net.SplitHostPort(strings.TrimPrefix(h.Model.URL, "http://"))
 			agenttest.ServeAt(t, podIP+":"+modelPort, respondWith(http.StatusAccepted, "", "{}"))

@@ -179,9 +179,8 @@ var grpcInteropCases = []string{
 }
 
 // In grpcDeadlineCase the deadlines of the client and the server expire at the same time. If the server's deadline
-// fires first, the server resets the stream with CANCEL. Neither the agent nor queue-proxy can forward that code,
-// because net/http resets streams only with INTERNAL_ERROR. The test therefore tolerates grpcInternalReset in this
-// case.
+// fires first, the server resets the stream with CANCEL. queue-proxy cannot forward that code, because net/http resets
+// streams only with INTERNAL_ERROR. The test therefore tolerates grpcInternalReset there.
 const (
 	grpcDeadlineCase  = "timeout_on_sleeping_server"
 	grpcInternalReset = "RST_STREAM with error code: INTERNAL_ERROR"
@@ -193,9 +192,10 @@ func TestGRPCInteroperability(t *testing.T) {
 		interop := protocolTool(t, "grpc-interop")
 		h := newHarness(t, withBinary, withArgs("--target=http://"+startInteropServer(t, interop)))
 
+		isQueueProxy := strings.HasSuffix(t.Name(), "/queue-proxy")
 		for _, name := range grpcInteropCases {
 			output, err := exec.Command(interop, h.Address(), name).CombinedOutput()
-			if name == grpcDeadlineCase && strings.Contains(string(output), grpcInternalReset) {
+			if isQueueProxy && name == grpcDeadlineCase && strings.Contains(string(output), grpcInternalReset) {
 				continue
 			}
 			if err != nil || !strings.Contains(string(output), name+" passed") {

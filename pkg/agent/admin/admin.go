@@ -75,10 +75,12 @@ type Status struct {
 	MemoryLimit int64 `json:"memoryLimit"`
 	// OpenRequests is the number of in-flight requests.
 	OpenRequests int64 `json:"openRequests"`
-	// RequestLimit is the number of in-flight requests at which further requests wait.
+	// RequestLimit is the number of in-flight requests at which further HTTP/1 requests wait.
 	RequestLimit int64 `json:"requestLimit"`
 	// DelayedRequests counts the requests that have had to wait because of RequestLimit.
 	DelayedRequests uint64 `json:"delayedRequests"`
+	// DroppedHTTP2Connections counts the HTTP/2 connections of clients that the agent has closed, by reason.
+	DroppedHTTP2Connections map[string]uint64 `json:"droppedHTTP2Connections,omitempty"`
 	// SettingsErrors counts invalid arguments and invalid dynamic settings.
 	SettingsErrors uint64 `json:"settingsErrors"`
 	// DroppedConnections counts the admin port's connections that were closed because too many were open. Serve sets it.

@@ -148,7 +148,7 @@ var Metrics = []Metric{
 	{
 		Name: "sidenote_requests_limit",
 		Type: TypeGauge,
-		Help: "Maximum number of in-flight requests. Further requests wait, except for a few probes and scrapes.",
+		Help: "Maximum number of in-flight HTTP/1 requests. Further ones wait, except for a few probes and scrapes.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.RequestLimit) },
 	},
 	{
@@ -156,6 +156,13 @@ var Metrics = []Metric{
 		Type: TypeCounter,
 		Help: "Total number of requests that had to wait in the sidecar, because the request limit was reached.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.DelayedRequests) },
+	},
+	{
+		Name:  "sidenote_http2_connections_dropped_total",
+		Type:  TypeCounter,
+		Help:  "Total number of HTTP/2 connections that the sidecar closed, by reason: dial, undecodable or limit.",
+		Label: "reason",
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.DroppedHTTP2Connections) },
 	},
 	{
 		Name: "sidenote_settings_errors_total",

@@ -136,13 +136,10 @@ func isForwarded(r *http.Request) bool {
 	return len(r.Header["X-Forwarded-For"]) > 0 || len(r.Header["Forwarded"]) > 0
 }
 
-// IsProbe reports whether a request may be an HTTP or gRPC probe of the kubelet or of Knative. probePath is the path of
+// IsProbe reports whether a request may be an HTTP probe of the kubelet or of Knative. probePath is the path of
 // the readiness probe, or empty if it is unknown, as in a pod that KServe has configured. A client that connects
 // directly can imitate a probe, so the result must not decide whether a request is logged.
 func IsProbe(r *http.Request, probePath string) bool {
-	if r.URL.Path == "/grpc.health.v1.Health/Check" {
-		return r.ProtoMajor == 2 && !isForwarded(r)
-	}
 	if r.Method != http.MethodGet || r.ContentLength != 0 || r.Header.Get("Upgrade") != "" {
 		return false
 	}

@@ -196,25 +196,26 @@ func (r *Recorder) OmittedAttributes() uint64 {
 	return r.omittedAttributes.Load()
 }
 
-// startExchange starts recording a request. It returns nil if the request is filtered or shed, or after a panic.
-func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, receivedAt time.Time) (x *exchange) {
-	defer func() {
-		if recover() != nil {
-			x = nil
-			r.sender.RecordLost(event.LostPanic) // The request event.
-			r.sender.RecordLost(event.LostPanic) // The response event.
-		}
-	}()
+// recoverExchange counts both events of an exchange as lost if the caller is panicking. It must be deferred directly.
+func (r *Recorder) recoverExchange() {
+	if recover() != nil {
+		r.sender.RecordLost(event.LostPanic) // The request event.
+		r.sender.RecordLost(event.LostPanic) // The response event.
+	}
+}
 
-	config = config.forRequest(request)
+// selectExchange applies the filters and sampling. If it returns skipRequest, it has counted the events as filtered.
+func (r *Recorder) selectExchange(
+	request *http.Request, config *configSnapshot, receivedAt time.Time,
+) (*event.Exchange, filterDecision) {
 	decision := filterRequest(request, &config.Settings)
 	switch {
 	case decision == skipRequest:
 		r.recordExchangeFiltered(event.FilteredPath)
-		return nil
+		return nil, skipRequest
 	case config.Off:
 		r.recordExchangeFiltered(event.FilteredOff)
-		return nil
+		return nil, skipRequest
 	}
 
 	info := config.builder.NewExchange(request, uuid.NewString(), receivedAt)
@@ -223,11 +224,23 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 		chain, isLoop := r.loops.observe(request.Header, info.Hops, info.ReceivedAt)
 		if isLoop {
 			r.recordExchangeFiltered(event.FilteredLoop)
-			return nil
+			return nil, skipRequest
 		}
 		info.Chain = chain
 	}
 	info.Sampled, info.SampledRate = sample(config.Sampling.Percent, config.builder.SamplingKey(request))
+	return info, decision
+}
+
+// startExchange starts recording a request. It returns nil if the request is filtered or shed, or after a panic.
+func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, receivedAt time.Time) *exchange {
+	defer r.recoverExchange()
+
+	config = config.forRequest(request)
+	info, decision := r.selectExchange(request, config, receivedAt)
+	if decision == skipRequest {
+		return nil
+	}
 
 	eventsReservation := r.limiter.Reserve(config.eventsBytes(info))
 	// Under overload, drop some exchanges. Exempt possible health checks: if one turned out to be filtered, the
@@ -237,7 +250,7 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 		return nil
 	}
 
-	x = &exchange{
+	x := &exchange{
 		recorder:          r,
 		config:            config,
 		now:               r.now,

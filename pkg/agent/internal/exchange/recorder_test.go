@@ -260,3 +260,36 @@ func TestBodyIsCollectedAfterEvent(t *testing.T) {
 		t.Error("the response body is still reachable, want it garbage collected")
 	}
 }
+
+func TestPanicInRelayedStreamIsCounted(t *testing.T) {
+	for _, path := range []string{predictPath, "/inference.GRPCInferenceService/ModelStreamInfer"} {
+		for panicOnClockCall := 1; panicOnClockCall <= 3; panicOnClockCall++ {
+			synctest.Test(t, func(t *testing.T) {
+				clockCalls := 0
+				sender, limiter := new(fakeSender), memory.NewLimiter(1<<20)
+				recorder := newRecorder(sender, limiter, func() time.Time {
+					clockCalls++
+					if clockCalls == panicOnClockCall {
+						panic("injected panic")
+					}
+					return time.Now()
+				})
+				request := httptest.NewRequest(http.MethodPost, path, strings.NewReader("\x00"))
+				request.Header.Set("Content-Type", "application/grpc")
+
+				observer := recorder.Observe(request)
+				observer.OnRequestData([]byte{0}, io.EOF)
+				observer.OnResponseHeader(&http.Response{StatusCode: http.StatusOK, Header: request.Header})
+				observer.OnResponseData([]byte{0})
+				observer.OnEnd(nil, nil)
+				synctest.Wait()
+				buildQueuedEvents(recorder)
+
+				if sender.lostToPanic == 0 || limiter.Used() != 0 || recorder.InFlight() != 0 {
+					t.Errorf("%s, call %d: got %d lost events, %d bytes and %d exchanges, want a loss and nothing left",
+						path, panicOnClockCall, sender.lostToPanic, limiter.Used(), recorder.InFlight())
+				}
+			})
+		}
+	}
+}
