@@ -37,7 +37,8 @@ func renderMetrics(out *bytes.Buffer) error {
 		"The sidecar serves these at `:9082/metrics`. " +
 		"[Inside queue-proxy](../install/queue-proxy.md#differences-from-the-sidecar), " +
 		"they are exported with Knative's request metrics, except for `sidenote_requests_limit`, " +
-		"`sidenote_requests_delayed_total`, `sidenote_http2_connections_dropped_total` " +
+		"`sidenote_requests_delayed_total`, `sidenote_http2_connections_dropped_total`, " +
+		"`sidenote_model_dials_refused_total` " +
 		"and `sidenote_admin_connections_dropped_total`. " +
 		"The values of `reason` are listed under [lost events](events.md#lost-events), " +
 		"[filtered events](events.md#filtered-events) and the attribute [`omitted`](events.md#attributes).\n\n")

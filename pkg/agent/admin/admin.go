@@ -79,6 +79,8 @@ type Status struct {
 	RequestLimit int64 `json:"requestLimit"`
 	// DelayedRequests counts the requests that have had to wait because of RequestLimit.
 	DelayedRequests uint64 `json:"delayedRequests"`
+	// RefusedDials counts the connections that the model server has refused after it had accepted one.
+	RefusedDials uint64 `json:"refusedDials,omitempty"`
 	// DroppedHTTP2Connections counts the HTTP/2 connections of clients that the agent has closed, by reason.
 	DroppedHTTP2Connections map[string]uint64 `json:"droppedHTTP2Connections,omitempty"`
 	// SettingsErrors counts invalid arguments and invalid dynamic settings.

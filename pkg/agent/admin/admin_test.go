@@ -89,8 +89,9 @@ func exampleStatus() admin.Status {
 			Lost:     map[string]uint64{"memory": 2, "retries": 1},
 			Filtered: map[string]uint64{"path": 4},
 		},
-		Omitted: map[string]uint64{"size": 3},
-		Unsplit: map[string]uint64{"protocol": 1},
+		DroppedHTTP2Connections: map[string]uint64{"dial": 1},
+		Omitted:                 map[string]uint64{"size": 3},
+		Unsplit:                 map[string]uint64{"protocol": 1},
 	}
 }
 

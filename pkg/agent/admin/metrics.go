@@ -165,6 +165,12 @@ var Metrics = []Metric{
 		Read:  func(s Status) map[string]float64 { return labeledSamples(s.DroppedHTTP2Connections) },
 	},
 	{
+		Name: "sidenote_model_dials_refused_total",
+		Type: TypeCounter,
+		Help: "Total number of connections, for requests and probes, that the model server refused after it had listened.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.RefusedDials) },
+	},
+	{
 		Name: "sidenote_settings_errors_total",
 		Type: TypeCounter,
 		Help: "Total number of invalid arguments, and of invalid or untrusted dynamic settings, that the sidecar ignored.",

@@ -21,7 +21,7 @@ import (
 // sidecarMetrics names the metrics that apply only to the sidecar container, and are not exported from queue-proxy.
 var sidecarMetrics = []string{
 	"sidenote_requests_limit", "sidenote_requests_delayed_total", "sidenote_admin_connections_dropped_total",
-	"sidenote_http2_connections_dropped_total",
+	"sidenote_http2_connections_dropped_total", "sidenote_model_dials_refused_total",
 }
 
 // registerMetrics registers the agent's counters and gauges with an OpenTelemetry meter, so that queue-proxy exports

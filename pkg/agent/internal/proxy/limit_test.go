@@ -43,6 +43,8 @@ func startProxy(
 		WrapTransport: func(transport http.RoundTripper) http.RoundTripper { return transport },
 		MaxRequests:   maxRequests,
 		MaxConns:      2 * maxRequests,
+		OnRefused:     func() {},
+		IsPortClosed:  func() bool { return false },
 		IsProbe:       func(*http.Request) bool { return false },
 	}
 	for _, option := range options {
