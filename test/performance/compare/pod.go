@@ -51,6 +51,8 @@ type podScenario struct {
 	script      script
 	clients     int
 	isStreamed  bool
+	// isGRPC selects runGRPC, which has its own traffic and columns.
+	isGRPC bool
 	// seconds is how long each proxy is measured. An outage ends earlier, at the first loss.
 	seconds int
 	// speedup plays streams that many times as fast. 0 means real time.
@@ -99,6 +101,11 @@ var podScenarios = []podScenario{
 		script: smallPrediction, clients: 33, seconds: 10,
 		proxies: []string{bareProxy, kserveProxy, baselineProxy, defaultProxy},
 		columns: []podColumn{promptsColumn, answersColumn, perRequestColumn},
+	},
+	{
+		name: "grpc", title: "1,000 small gRPC calls a second, and then a tensor of 602 KB with a round trip of 20 ms",
+		isGRPC: true, seconds: 10,
+		proxies: []string{kserveProxy, baselineProxy, smallProxy},
 	},
 	{
 		name: "chats-outage", title: "A sink outage under 256 chats, played 16 times as fast",
@@ -182,7 +189,11 @@ func comparePods(ctx context.Context, bins binaries, scenarios []podScenario) er
 	}
 	for _, scenario := range scenarios {
 		log.Printf("measuring %s with %s", scenario.name, strings.Join(scenario.proxies, ", "))
-		if err := scenario.run(ctx, bins); err != nil {
+		run := scenario.run
+		if scenario.isGRPC {
+			run = scenario.runGRPC
+		}
+		if err := run(ctx, bins); err != nil {
 			return fmt.Errorf("measure %s: %w", scenario.name, err)
 		}
 	}
