@@ -107,8 +107,7 @@ func (c *fakeCluster) agentConfig() agentconfig.Config {
 func (c *fakeCluster) effectiveSettings() agentconfig.Settings {
 	c.t.Helper()
 	agentConfig := c.agentConfig()
-	latestRevision := c.services[predictorName].Status.LatestCreatedRevisionName
-	return agentConfig.SettingsFor(latestRevision, c.pollSettings(predictorName))
+	return agentConfig.SettingsFor(c.pollSettings(predictorName))
 }
 
 func TestInferenceServiceSteadyStateHasNoWrites(t *testing.T) {
@@ -257,7 +256,7 @@ func TestMetadataIsScopedToRevision(t *testing.T) {
 	c := newClusterWithReadyISVC(t)
 	firstAgentConfig := c.agentConfig()
 	firstRevisionTeam := func() string {
-		settings := firstAgentConfig.SettingsFor(revisionName(predictorName, 1), c.pollSettings(predictorName))
+		settings := firstAgentConfig.SettingsFor(c.pollSettings(predictorName))
 		return settings.Metadata["team"]
 	}
 

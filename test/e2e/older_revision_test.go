@@ -8,8 +8,12 @@ SPDX-License-Identifier: Apache-2.0
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // TestOlderRevisionKeepsItsAttributes verifies that a new pod of an older Revision has that Revision's last values.
@@ -51,4 +55,116 @@ func TestOlderRevisionKeepsItsAttributes(t *testing.T) {
 
 	ns.kubectl("delete", "pods", "--selector="+model.serviceSelector(), "--wait=false")
 	waitForLastTeam(firstInstance)
+}
+
+// versionedModel is a bound Knative Service whose Revisions a test reaches one by one.
+type versionedModel struct {
+	*testModel
+}
+
+// newVersionedModel deploys v1 with the team lab, and then changes the team to search.
+func newVersionedModel(t *testing.T) versionedModel {
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	ns.applyLoggerBinding("")
+	ns.waitForReady("loggerbinding/payloads")
+
+	m := versionedModel{&testModel{t: t, ns: ns, gvr: knativeServiceGVR, name: "m", serviceName: "m"}}
+	m.deploy("v1", "lab")
+	m.waitUntilServing()
+	ns.kubectl("annotate", m.kubectlName(), "team=search", "--overwrite")
+	return m
+}
+
+func (m versionedModel) deploy(version, team string) {
+	m.t.Helper()
+	m.ns.applyKnativeService(knativeServiceOptions{
+		name: m.name, annotations: "team: " + team, container: "env: [{name: VERSION, value: " + version + "}]",
+	})
+}
+
+// expectTeam routes all traffic to a Revision, and judges the first event of a new pod.
+func (m versionedModel) expectTeam(revision, want string) {
+	m.t.Helper()
+	m.ns.kubectl("patch", m.kubectlName(), "--type=merge", "--patch",
+		"spec: {traffic: [{revisionName: "+revision+", percent: 100}]}")
+	nextEvent := func(formerInstance string) (event agenttest.Event) {
+		m.ns.waitFor("an event of "+revision, func() error {
+			event = m.predictUntilReceived("all")["response"]
+			if event.Attribute("revision") != revision || event.Attribute("agentinstance") == formerInstance {
+				return fmt.Errorf("got event %v", event)
+			}
+			return nil
+		})
+		return event
+	}
+	formerInstance := nextEvent("").Attribute("agentinstance")
+	m.ns.kubectl("delete", "pods", "--selector=serving.knative.dev/revision="+revision, "--wait=false")
+	assertAttributes(m.t, nextEvent(formerInstance), map[string]string{"team": want})
+}
+
+// TestStaleStatusMovesNoAttribute makes Knative fail to update a Configuration, as a conflict does. The status of the
+// Knative Service then has the new generation, and names the old Revision as the latest one.
+func TestStaleStatusMovesNoAttribute(t *testing.T) {
+	t.Parallel()
+	m := newVersionedModel(t)
+	ns := m.ns
+	deletePolicy := func() {
+		ns.kubectl("delete", "--ignore-not-found", "validatingadmissionpolicybinding,validatingadmissionpolicy", ns.name)
+	}
+	t.Cleanup(deletePolicy)
+	ns.apply(fmt.Sprintf(`
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: %[1]s}
+spec:
+  matchConstraints:
+    namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}}
+    resourceRules:
+    - {apiGroups: [serving.knative.dev], apiVersions: [v1], operations: [UPDATE], resources: [configurations]}
+  validations: [{expression: "false"}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: %[1]s}
+spec: {policyName: %[1]s, validationActions: [Deny]}
+`, ns.name))
+	tryUpdate := func() error {
+		_, err := runCommand("", "kubectl", "--namespace="+ns.name, "label", "--dry-run=server", "configuration/m", "a=b")
+		return err
+	}
+	ns.waitFor("the policy", func() error {
+		if err := tryUpdate(); !strings.Contains(fmt.Sprint(err), "ValidatingAdmissionPolicy") {
+			return errors.Join(errors.New("the update was not denied"), err)
+		}
+		return nil
+	})
+
+	m.deploy("v2", "ads")
+	ns.kubectl("wait", m.kubectlName(), "--timeout=4m",
+		`--for=jsonpath={.status.conditions[?(@.type=="Ready")].reason}=NewObservedGenFailure`)
+	m.expectTeam("m-00001", "search")
+
+	// Knative's backoff has grown meanwhile, so the attempt that the next patch causes has to succeed.
+	deletePolicy()
+	ns.waitFor("the end of the policy", tryUpdate)
+	m.expectTeam("m-00002", "ads")
+	m.expectTeam("m-00001", "search")
+	m.assertRevisionCount(2)
+}
+
+// TestRollbackToAnEqualTemplate applies the first manifest again. The two Revisions must not share their values.
+func TestRollbackToAnEqualTemplate(t *testing.T) {
+	t.Parallel()
+	m := newVersionedModel(t)
+	m.deploy("v2", "ads")
+	m.waitUntilServing()
+	m.deploy("v1", "lab")
+	m.waitUntilServing()
+	m.ns.kubectl("annotate", m.kubectlName(), "team=risk", "--overwrite")
+
+	m.expectTeam("m-00003", "risk")
+	m.expectTeam("m-00001", "search")
+	m.assertRevisionCount(3)
 }

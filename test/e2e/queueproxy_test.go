@@ -30,6 +30,7 @@ func TestInQueueProxy(t *testing.T) {
 		"transformer":     TestTransformer,
 		"cold start":      TestColdStart,
 		"metadata update": TestMetadataUpdate,
+		"equal template":  TestRollbackToAnEqualTemplate,
 		"bound services":  TestBoundServices,
 		"bind and unbind": TestBindAndUnbind,
 	}

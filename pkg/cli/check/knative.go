@@ -47,8 +47,7 @@ type KnativeService struct {
 	} `json:"spec"`
 	Status struct {
 		ObjectStatus
-		LatestCreatedRevisionName string          `json:"latestCreatedRevisionName"`
-		Traffic                   []TrafficTarget `json:"traffic"`
+		Traffic []TrafficTarget `json:"traffic"`
 	} `json:"status"`
 }
 
@@ -169,16 +168,16 @@ func queueProxyStatusPort(pod *corev1.Pod) int {
 // nil if the controller reports no address.
 func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *Address) {
 	config := agentconfig.Default()
-	revision := ""
+	isOlder := false
 	if r := findFunc(m.routes, func(r *route) bool { return r.container != "" }); r != nil {
 		config, _ = agentconfig.Parse(r.args) // The agent reports invalid arguments itself.
-		revision = r.RevisionName
+		isOlder = !m.hasCurrentValues(r)
 	}
 	if config.Settings.Sink.URL == agentconfig.Unresolved {
 		config.Settings.Sink.URL = ""
 	}
 	if logger == nil {
-		m.Settings = config.SettingsFor(revision, nil)
+		m.Settings = config.SettingsFor(nil)
 		return
 	}
 
@@ -191,8 +190,8 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 	// lists, and reports such problems in its status.
 	dynamic, _ := loggerspec.Resolve(*logger, m.Metadata, loggerspec.DefaultPolicy())
 	if dynamic != nil {
-		if m.service != nil && revision != "" {
-			dynamic.Revision = m.service.Status.LatestCreatedRevisionName
+		if isOlder {
+			dynamic.Metadata = config.Settings.Metadata
 		}
 		dynamic.Service = m.Workload
 		dynamic.InferenceService = m.Name
@@ -202,7 +201,15 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 			dynamic.Sink.URL = sink.URL
 		}
 	}
-	m.Settings = config.SettingsFor(revision, dynamic)
+	m.Settings = config.SettingsFor(dynamic)
+}
+
+// hasCurrentValues reports whether a Revision has the ID of the service's template, and so follows its annotations.
+func (m *managedModel) hasCurrentValues(r *route) bool {
+	_, templateArgs := findAgent(&m.service.Spec.Template)
+	template, _ := agentconfig.Parse(templateArgs)
+	revision, _ := agentconfig.Parse(r.args)
+	return revision.Settings.TemplateID == template.Settings.TemplateID
 }
 
 // checkObserved returns nil unless the controller is down, or has not processed the object's latest generation.

@@ -232,7 +232,7 @@ func (m *kserveModel) resolve(s *Snapshot) {
 	m.addAgents()
 	m.Agents = slices.DeleteFunc(m.Agents, func(agent *Agent) bool { return isKServeImage(agentImage(agent.Pod)) })
 
-	m.Settings = m.config.SettingsFor("", nil)
+	m.Settings = m.config.SettingsFor(nil)
 	m.Logger = "the InferenceService"
 	m.formatRemedy = "End " + m.urlSource() + " in #sidenote, without profile: kserve."
 	m.rules = []rule{

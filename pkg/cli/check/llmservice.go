@@ -159,7 +159,7 @@ func (m *llmModel) setSettings(s *Snapshot) {
 	m.config, _ = agentconfig.Parse(container.Args)
 	// Expand variables before looking for errors, because an argument such as --sink=$(SINK) is invalid as written.
 	_, m.argErrs = agentconfig.Parse(expandArguments(s.Namespace, new(metav1.ObjectMeta), container).values)
-	store, _ := agentconfig.NewSettingsStore(m.config, "", m.Name) // Only the control plane's URLs can be wrong.
+	store, _ := agentconfig.NewSettingsStore(m.config, m.Name) // Only the control plane's URLs can be wrong.
 
 	if configMap := m.configMap(s).Value; configMap != nil {
 		if value, hasKey := configMap.Data[llmSettingsKey]; !hasKey {

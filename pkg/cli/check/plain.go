@@ -116,7 +116,7 @@ func newPlainModel(
 	m.config, m.argErrs = agentconfig.Parse(m.args.values)
 	m.addAgents()
 
-	model.Settings = m.config.SettingsFor("", nil)
+	model.Settings = m.config.SettingsFor(nil)
 	// Drop the attributes without a value, because the sidecar does not send them.
 	maps.DeleteFunc(model.Settings.Metadata, func(_, value string) bool { return value == "" })
 	model.Logger = "the sidecar's arguments"

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	gocmp "github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -258,7 +259,7 @@ func TestExternalChangesAreReverted(t *testing.T) {
 
 				service = reconcile(t.Context(), isvc, service, problems)
 
-				isReverted := equality.Semantic.DeepEqual(originalTemplate, &service.Spec.Template)
+				isReverted := gocmp.Equal(originalTemplate, &service.Spec.Template, fixture.IgnoreTemplateID)
 				if want := round <= maxReverts; isReverted != want {
 					t.Errorf("round %d: got reverted %t, want %t", round, isReverted, want)
 				}

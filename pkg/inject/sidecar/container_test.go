@@ -153,6 +153,7 @@ func TestLoggerFieldsReachAgent(t *testing.T) {
 	stored := withTemplate(service, cluster.admit(nil, service, &loggedService))
 
 	config := parseAgentArgs(t, stored)
+	config.Settings.TemplateID = ""
 	if diff := cmp.Diff(want, config.Settings); diff != "" {
 		t.Errorf("unexpected settings in the arguments (-want, +got):\n%s", diff)
 	}

@@ -123,6 +123,7 @@ func assertQueueProxyAnnotations(t *testing.T, template *sidecar.Template, wantS
 	if config.SettingsURL == "" {
 		t.Error("got no settings URL, want one")
 	}
+	config.Settings.TemplateID = ""
 	if !equality.Semantic.DeepEqual(wantSettings, config.Settings) {
 		t.Errorf("got settings %+v, want %+v", config.Settings, wantSettings)
 	}

@@ -23,7 +23,10 @@ func LatestRevision(service *servingv1.Service) string {
 	// If Knative Serving could not create the Revision, the status still names the previous one. Only the message tells
 	// that from a Revision that has failed.
 	isUncreated := condition.IsFalse() && strings.HasPrefix(condition.Message, "Revision creation failed")
-	if service.Generation != service.Status.ObservedGeneration || isConfigurationStale || isUncreated {
+	// If Knative Serving fails to update the Configuration, it raises observedGeneration all the same.
+	hasFailedToObserve := service.Status.GetCondition(servingv1.ServiceConditionReady).GetReason() == "NewObservedGenFailure"
+	isObserved := service.Generation == service.Status.ObservedGeneration && !hasFailedToObserve
+	if !isObserved || isConfigurationStale || isUncreated {
 		return ""
 	}
 	return service.Status.LatestCreatedRevisionName

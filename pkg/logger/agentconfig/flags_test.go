@@ -24,7 +24,7 @@ func TestArgsRoundTrip(t *testing.T) {
 	want.SettingsRoot = "cm9vdA=="
 	want.SpoolBytes = 1 << 30
 	want.Settings = agentconfig.Settings{
-		Revision:     "churn-00002",
+		TemplateID:   "2f1c",
 		Metadata:     map[string]string{"team": "a=b, \"c\"", "region": "東京 50%"},
 		Headers:      map[string]string{"tenant": "X-Tenant"},
 		DeniedValues: []string{"^secret"},

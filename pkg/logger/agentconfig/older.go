@@ -15,7 +15,7 @@ import (
 
 // Older holds the metadata of the Revisions that are no longer the latest one. Only the controller sets it.
 type Older struct {
-	// Metadata maps the name of a Revision to the last metadata that it had as the latest one.
+	// Metadata maps the TemplateID of a Revision to the last metadata that it had as the latest one.
 	Metadata map[string]map[string]string `yaml:"metadata,omitempty"`
 	// Attributes are the names that the logger lists. A Revision without an entry in Metadata takes these attributes
 	// from its arguments.
@@ -48,9 +48,18 @@ func (s Settings) MetadataToStore() map[string]string {
 	return stored
 }
 
-// FilterMetadata returns the attributes of an older Revision that are in listed or match a pattern, and whose values
-// are not denied. stored comes from the Revision's arguments or from MetadataToStore.
+// FilterMetadata returns the attributes of an older Revision: those of FilterStored, by name.
 func (s Settings) FilterMetadata(stored map[string]string, listed []string) map[string]string {
+	attributes := make(map[string]string)
+	for key, value := range s.FilterStored(stored, listed) {
+		attributes[metadata.DefaultName(key)] = value
+	}
+	return attributes
+}
+
+// FilterStored returns the entries that are in listed or match a pattern, and whose values are not denied. stored comes
+// from a Revision's arguments or from MetadataToStore.
+func (s Settings) FilterStored(stored map[string]string, listed []string) map[string]string {
 	deniedValues := metadata.DefaultDeniedValues()
 	if len(s.DeniedValues) > 0 {
 		deniedValues, _ = metadata.ParseDeniedValues(s.DeniedValues) // Validate reports the error.
@@ -61,7 +70,7 @@ func (s Settings) FilterMetadata(stored map[string]string, listed []string) map[
 		name := metadata.DefaultName(key)
 		isListed := slices.Contains(listed, name) || s.Listing.MatchesKey != nil && s.Listing.MatchesKey(key)
 		if _, isDenied := deniedValues.Match(value); isListed && !isDenied {
-			attributes[name] = value
+			attributes[key] = value
 		}
 	}
 	return attributes

@@ -24,14 +24,14 @@ import (
 // for each Knative Service, and the --settings flag accepts the same format. All fields are optional, and none
 // contains a secret.
 type Settings struct {
-	// Revision names the latest Revision of the Knative Service. Metadata applies only to that Revision. Pods of other
-	// Revisions follow Older. Empty means all Revisions.
-	Revision string `yaml:"revision,omitempty"`
+	// TemplateID identifies a Revision's template: in the arguments the agent's own, and in dynamic settings the current
+	// one of the Knative Service. Metadata applies only to that template. Only the control plane sets the field.
+	TemplateID string `yaml:"templateID,omitempty"`
 	// Metadata maps the names of user-defined extension attributes to their values.
 	Metadata map[string]string `yaml:"metadata,omitempty"`
 	// Listing says what the logger lists for Metadata. It is set only where a logger is resolved.
 	Listing Listing `json:"-" yaml:"-"`
-	// Older determines the metadata of the other Revisions. If it is nil, they use their arguments.
+	// Older determines the metadata of the other Revisions. If it is nil, Metadata applies to all.
 	Older *Older `yaml:"older,omitempty"`
 	// Annotations is the content of the "annotations" attribute in the kserve profile. It defaults to Metadata. It is
 	// set only when the agent is started with KServe's arguments, because only those carry the original annotation

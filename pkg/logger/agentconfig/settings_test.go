@@ -98,7 +98,7 @@ func TestMistakesAreNamed(t *testing.T) {
 			if !strings.Contains(message, test.want) || strings.Contains(message, "secret") {
 				t.Errorf("got the error %s, want one with %s and without the value", message, test.want)
 			}
-			if got := config.SettingsFor("", nil); got.Service != "chat" || got.Payload != agentconfig.PayloadNone {
+			if got := config.SettingsFor(nil); got.Service != "chat" || got.Payload != agentconfig.PayloadNone {
 				t.Errorf("got the service %q and the payload %q, want chat and None", got.Service, got.Payload)
 			}
 		})
@@ -152,7 +152,7 @@ func TestTextAfterSettingsIsAnError(t *testing.T) {
 		"---\nservice: chat\n---\n# end":    false,
 	} {
 		config, errs := agentconfig.Parse([]string{"--settings=" + settingsYAML})
-		omitsBodies := config.SettingsFor("", nil).Payload == agentconfig.PayloadNone
+		omitsBodies := config.SettingsFor(nil).Payload == agentconfig.PayloadNone
 		if hasErr := len(errs) > 0; hasErr != wantErr || omitsBodies != wantErr {
 			t.Errorf("%q: got the errors %v, and omits bodies: %t; want both: %t", settingsYAML, errs, omitsBodies, wantErr)
 		}

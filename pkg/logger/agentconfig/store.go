@@ -19,7 +19,6 @@ import (
 // SettingsStore tracks the effective settings of an agent: first those from its arguments, then the most recent
 // valid dynamic settings. It does no I/O and is not safe for concurrent use.
 type SettingsStore struct {
-	revision string
 	// config comes from the container's arguments.
 	config Config
 	// lastYAML is the input of the previous call to Update, whether or not it was valid.
@@ -28,13 +27,13 @@ type SettingsStore struct {
 	current    Settings
 }
 
-// NewSettingsStore returns a store for an agent in a pod of the given Revision and Knative Service. service is
+// NewSettingsStore returns a store for an agent in a pod of the given Knative Service. service is
 // "<namespace>/<name>", or "<name>" if the namespace is unknown.
 //
 // If a pod template with an injected agent is copied to another Knative Service, the copy would send its events to
 // the sink of the original. NewSettingsStore detects this from config.SettingsURL. It then returns an error together
 // with a usable store that has logging turned off.
-func NewSettingsStore(config Config, revision, service string) (*SettingsStore, error) {
+func NewSettingsStore(config Config, service string) (*SettingsStore, error) {
 	if config.HasController() && strings.HasSuffix(config.SettingsURL, "/") {
 		// The Knative Service uses generateName, so its name was not known when the agent was injected.
 		name := service[strings.LastIndex(service, "/")+1:]
@@ -43,11 +42,7 @@ func NewSettingsStore(config Config, revision, service string) (*SettingsStore, 
 		config.Settings.InferenceService = cmp.Or(config.Settings.InferenceService, name)
 	}
 
-	store := &SettingsStore{
-		revision: revision,
-		config:   config,
-		current:  config.SettingsFor(revision, nil),
-	}
+	store := &SettingsStore{config: config, current: config.SettingsFor(nil)}
 	if config.HasController() && !isSettingsURLForService(config.SettingsURL, service) {
 		store.current.Off = true
 		store.config.SettingsURL = ""
@@ -89,7 +84,7 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	if err = errors.Join(s.config.reportUnknownFields(dynamic), err); err != nil {
 		err = fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
 	}
-	next := s.config.SettingsFor(s.revision, &dynamic)
+	next := s.config.SettingsFor(&dynamic)
 	if !isValid {
 		s.current.UnknownFields = next.UnknownFields
 		if len(next.UnknownFields) > 0 {

@@ -36,19 +36,19 @@ func TestSettingsStoreUpdate(t *testing.T) {
 		}},
 		// During a canary rollout, events must never carry the version of the other Revision.
 		"metadata is scoped to its Revision": {{
-			yaml: "revision: my-model-00002\nmetadata: {modelversion: 2}",
+			yaml: "templateID: t2\nmetadata: {modelversion: 2}\nolder: {attributes: [modelversion]}",
 			want: result{changed: true, modelVersion: "1", sink: initialSink},
 		}, {
-			yaml: "revision: my-model-00001\nmetadata: {modelversion: 1b}",
+			yaml: "templateID: t1\nmetadata: {modelversion: 1b}\nolder: {}",
 			want: result{changed: true, modelVersion: "1b", sink: initialSink},
 		}, {
-			yaml: "revision: my-model-00002\nolder: {metadata: {my-model-00001: {modelversion: 1c}}}",
+			yaml: "templateID: t2\nolder: {metadata: {t1: {modelversion: 1c}}}",
 			want: result{changed: true, modelVersion: "1c", sink: initialSink},
 		}, {
-			yaml: "revision: my-model-00002\nolder: {attributes: [modelversion]}",
+			yaml: "templateID: t2\nolder: {attributes: [modelversion]}",
 			want: result{changed: true, modelVersion: "1", sink: initialSink},
 		}, {
-			yaml: "revision: my-model-00002\nolder: {}",
+			yaml: "templateID: t2\nolder: {}",
 			want: result{changed: true, sink: initialSink},
 		}},
 		"invalid settings keep the last valid ones": {{
@@ -84,10 +84,10 @@ func TestSettingsStoreUpdate(t *testing.T) {
 			want: result{modelVersion: "1", sink: initialSink},
 		}},
 		"turned off and on again": {{
-			yaml: "revision: my-model-00001\noff: true",
+			yaml: "templateID: t1\noff: true\nolder: {}",
 			want: result{changed: true, off: true, sink: initialSink},
 		}, {
-			yaml: "revision: my-model-00002",
+			yaml: "templateID: t2",
 			want: result{changed: true, modelVersion: "1", sink: initialSink},
 		}},
 	}
@@ -97,9 +97,9 @@ func TestSettingsStoreUpdate(t *testing.T) {
 				"--metadata=modelversion=1",
 				"--sink=" + initialSink,
 				"--settings-url=http://settings/shop/my-model",
-				"--settings=component: predictor",
+				"--settings={component: predictor, templateID: t1}",
 			})
-			store, err := agentconfig.NewSettingsStore(config, "my-model-00001", "shop/my-model")
+			store, err := agentconfig.NewSettingsStore(config, "shop/my-model")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -143,7 +143,7 @@ func TestSettingsStoreChecksService(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			config, _ := agentconfig.Parse([]string{"--sink=http://sink", "--settings-url=" + test.settingsURL})
-			store, err := agentconfig.NewSettingsStore(config, "", test.service)
+			store, err := agentconfig.NewSettingsStore(config, test.service)
 			if (err != nil) != test.wantErr {
 				t.Errorf("NewSettingsStore() error = %v, want error: %t", err, test.wantErr)
 			}

@@ -57,7 +57,7 @@ func TestFragmentSettings(t *testing.T) {
 		t.Run(test.settings, func(t *testing.T) {
 			config, problems := loggerspec.ParseArguments(
 				kserveArgs("--log-url", "http://sink#sidenote"+test.settings, "--metadata-headers", "X-Tenant"))
-			s := config.SettingsFor("", nil)
+			s := config.SettingsFor(nil)
 
 			got := fmt.Sprintf("%s %s %d %v%% %v", s.Profile, s.Payload, s.MaxPayloadBytes, s.Sampling.Percent, s.Headers)
 			if got != test.want || s.Sink.URL != "http://sink" || s.Namespace != "ml" {

@@ -56,7 +56,6 @@ var (
 var (
 	dryRunCreate = metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
 	dryRunPatch  = metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}
-	dryRunUpdate = metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}}
 )
 
 // testCluster is an API server with Sidenote and Knative Serving's webhook installed. It has no nodes: the programs of

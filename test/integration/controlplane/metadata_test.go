@@ -14,9 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
@@ -32,28 +30,10 @@ func testOlderRevisionKeepsItsAttributes(t *testing.T, tn *tenant) {
 	tn.deployWithAgent()
 	older := tn.createLatestRevision(name)
 
-	storedObjects := tn.cluster.kubeClient.AppsV1().ControllerRevisions(tn.namespace)
-	var stored *appsv1.ControllerRevision
-	waitUntilStored := func(value string) {
-		apiserver.Eventually(t, value+" to be stored", func() (err error) {
-			stored, err = storedObjects.Get(t.Context(), "sidenote-"+older.Name, metav1.GetOptions{})
-			if err == nil && !strings.Contains(fmt.Sprint(stored.Annotations), value) {
-				return fmt.Errorf("got annotations %v", stored.Annotations)
-			}
-			return err
-		})
-	}
 	tn.mustKubectl("", "annotate", "--overwrite", "ksvc", name, "team=search")
-	waitUntilStored("search")
 	tn.loggerFields = "metadataAnnotations: [team], metadata: [{attribute: site, value: berlin}]"
 	tn.applyBinding()
-	waitUntilStored("berlin")
-	if !metav1.IsControlledBy(stored, older) {
-		t.Errorf("got owners %+v, want Revision %s", stored.OwnerReferences, older.Name)
-	}
-	if err := tn.kubectl("", "annotate", "controllerrevision", stored.Name, "forged=true"); err == nil {
-		t.Error("the tenant changed the stored attributes, want the request to be denied")
-	}
+	tn.waitForBindingStatus()
 
 	tn.deploy() // Restores team=ai-platform.
 	latest := tn.createLatestRevision(name)
@@ -93,52 +73,12 @@ func testOlderRevisionKeepsItsAttributes(t *testing.T, tn *tenant) {
 			return err
 		})
 	}
-	assertOnlyOwnControllerRevisionsAreWritable(t, tn, stored)
-}
 
-// assertOnlyOwnControllerRevisionsAreWritable verifies that a stolen token cannot touch the history of a StatefulSet.
-func assertOnlyOwnControllerRevisionsAreWritable(t *testing.T, tn *tenant, stored *appsv1.ControllerRevision) {
-	t.Helper()
-	history := &appsv1.ControllerRevision{
-		ObjectMeta: metav1.ObjectMeta{Name: "sidenote-db", Labels: map[string]string{"app": "db"}},
-		Data:       runtime.RawExtension{Raw: []byte("{}")},
-	}
-	history, err := tn.cluster.kubeClient.AppsV1().ControllerRevisions(tn.namespace).
-		Create(t.Context(), history, metav1.CreateOptions{})
-	if err != nil {
-		t.Fatalf("create ControllerRevision: %v", err)
-	}
-	mutations := map[string]func(*appsv1.ControllerRevision){
-		"add a label":      func(object *appsv1.ControllerRevision) { object.Labels["app"] = "db" },
-		"remove the owner": func(object *appsv1.ControllerRevision) { object.OwnerReferences = nil },
-		"add a finalizer":  func(object *appsv1.ControllerRevision) { object.Finalizers = []string{"example.com/a"} },
-		"take over": func(object *appsv1.ControllerRevision) {
-			object.Name = history.Name
-			object.UID = history.UID
-			object.ResourceVersion = history.ResourceVersion
-			object.OwnerReferences[0].Name = "db"
-		},
-	}
-
+	// ControllerRevisions hold the templates of StatefulSets.
 	for _, account := range []string{"controller", "inferenceservice-controller"} {
-		config := tn.cluster.impersonate(serviceAccountUser(systemNamespace, account))
-		client := kubernetes.NewForConfigOrDie(config).AppsV1().ControllerRevisions(tn.namespace)
-		if _, err := client.Update(t.Context(), stored, dryRunUpdate); err != nil {
-			t.Errorf("%s: update the stored attributes: %v", account, err)
-		}
-		for description, mutate := range mutations {
-			object := stored.DeepCopy()
-			mutate(object)
-			if _, err := client.Update(t.Context(), object, dryRunUpdate); !isDenied(err) {
-				t.Errorf("%s: %s: got error %v, want the request to be denied", account, description, err)
-			}
-		}
-		orphan := &appsv1.ControllerRevision{
-			ObjectMeta: metav1.ObjectMeta{Name: "sidenote-orphan", Labels: stored.Labels},
-			Data:       stored.Data,
-		}
-		if _, err := client.Create(t.Context(), orphan, dryRunCreate); !isDenied(err) {
-			t.Errorf("%s: create an object without an owner: got error %v, want the request to be denied", account, err)
+		client := kubernetes.NewForConfigOrDie(tn.cluster.impersonate(serviceAccountUser(systemNamespace, account)))
+		if _, err := client.AppsV1().ControllerRevisions(tn.namespace).List(t.Context(), metav1.ListOptions{}); !isDenied(err) {
+			t.Errorf("%s: list ControllerRevisions: got error %v, want the request to be denied", account, err)
 		}
 	}
 }
@@ -173,7 +113,7 @@ func (tn *tenant) pollAsNewPod(serviceName string, revision *servingv1.Revision)
 
 	containers := revision.Spec.Containers
 	config, _ := agentconfig.Parse(containers[len(containers)-1].Args)
-	store, err := agentconfig.NewSettingsStore(config, revision.Name, tn.namespace+"/"+serviceName)
+	store, err := agentconfig.NewSettingsStore(config, tn.namespace+"/"+serviceName)
 	if err != nil {
 		return nil, err
 	}

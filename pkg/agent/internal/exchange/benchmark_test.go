@@ -43,7 +43,7 @@ func BenchmarkPredictiveExchange(b *testing.B) {
 		{"records", "/predict", `{"rows":[` + records + `]}`, agentconfig.PayloadAll},
 	} {
 		b.Run(test.name, func(b *testing.B) {
-			settings := agentconfig.Default().SettingsFor("", nil)
+			settings := agentconfig.Default().SettingsFor(nil)
 			settings.Off, settings.Payload = false, test.payload
 			recorder := exchange.NewRecorder(&discardingSender{}, memory.NewLimiter(1<<20), time.Now)
 			recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))

@@ -41,7 +41,7 @@ var streamSettings = map[string]func(*agentconfig.Settings){
 
 // configure replaces the settings of a recorder with the defaults, as changed by modify.
 func configure(recorder *exchange.Recorder, modify func(*agentconfig.Settings)) {
-	settings := agentconfig.Default().SettingsFor("", nil)
+	settings := agentconfig.Default().SettingsFor(nil)
 	settings.Off = false
 	modify(&settings)
 	recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))

@@ -81,7 +81,7 @@ func echo(r *http.Request) (*http.Response, error) {
 
 // newRecorder returns a Recorder with the default settings and logging enabled.
 func newRecorder(sender exchange.Sender, limiter *memory.Limiter, now func() time.Time) *exchange.Recorder {
-	settings := agentconfig.Default().SettingsFor("", nil)
+	settings := agentconfig.Default().SettingsFor(nil)
 	settings.Off = false
 	recorder := exchange.NewRecorder(sender, limiter, now)
 	recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))

@@ -63,6 +63,7 @@ func (s *InferenceServiceStatus) hasComponent(component ComponentType) bool {
 // RemoveComponent removes the status and condition of a transformer or explainer that is no longer in the spec.
 func (s *InferenceServiceStatus) RemoveComponent(component ComponentType) {
 	delete(s.Components, component)
+	delete(s.Annotations, string(component))
 	// ClearCondition fails only for conditions that Ready depends on, which in this set is just PredictorReady.
 	_ = baseConditionSet.Manage(s).ClearCondition(component.ReadyCondition())
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // NewContext returns a context with the default configuration of Knative Serving and Sidenote, and the given agent
@@ -65,6 +66,7 @@ func MakeFactory(ctor Ctor) reconcilertesting.Factory {
 		ctx, servingClient := fakeservingclient.With(ctx, servingObjects...)
 		ctx, sidenoteClient := fakeclient.With(ctx, sidenoteObjects...)
 		row.Ctx = ctx
+		row.CmpOpts = append(row.CmpOpts, fixture.IgnoreTemplateID)
 
 		servingClient.PrependReactor("create", "services", admitService(ctx))
 		servingClient.PrependReactor("update", "services", admitService(ctx))
@@ -107,7 +109,7 @@ func sortObjects(t *testing.T, objects []runtime.Object) (listers Listers, servi
 	listers = make(Listers)
 	for _, object := range objects {
 		switch object.(type) {
-		case *servingv1.Service:
+		case *servingv1.Service, *servingv1.Revision:
 			serving = append(serving, object)
 		case duckv1.KRShaped:
 			sidenote = append(sidenote, object)
