@@ -10,6 +10,8 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -167,4 +169,32 @@ func TestRollbackToAnEqualTemplate(t *testing.T) {
 	m.expectTeam("m-00003", "risk")
 	m.expectTeam("m-00001", "search")
 	m.assertRevisionCount(3)
+}
+
+// TestReplaceAnOlderRevision runs the commands of the runbook that the remedies describe.
+func TestReplaceAnOlderRevision(t *testing.T) {
+	t.Parallel()
+	m := newVersionedModel(t)
+	m.deploy("v2", "ads")
+	m.waitUntilServing()
+
+	page, err := os.ReadFile("../../docs/architecture/revisions.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var script strings.Builder
+	for _, step := range regexp.MustCompile("(?s)   ```sh\n(.*?)```").FindAllSubmatch(page, -1) {
+		script.Write(step[1])
+	}
+	if _, err := runCommand("", "bash", "-e", "-c", strings.ReplaceAll(script.String(), "team-a", m.ns.name)); err != nil {
+		t.Fatal(err)
+	}
+
+	m.ns.waitFor("an event of the copy", func() error {
+		event := m.predictUntilReceived("all")["response"]
+		if event.Attribute("revision") != "m-copy" || event.Attribute("team") != "risk" {
+			return fmt.Errorf("got event %v", event)
+		}
+		return nil
+	})
 }

@@ -53,9 +53,10 @@ type KnativeService struct {
 
 // TrafficTarget is a share of a Knative Service's traffic.
 type TrafficTarget struct {
-	RevisionName string `json:"revisionName"`
-	Percent      int    `json:"percent"`
-	Tag          string `json:"tag"`
+	RevisionName   string `json:"revisionName"`
+	LatestRevision bool   `json:"latestRevision"`
+	Percent        int64  `json:"percent"`
+	Tag            string `json:"tag"`
 }
 
 // Revision is a Revision of Knative Serving, whose spec inlines a PodSpec.
@@ -78,7 +79,7 @@ type managedModel struct {
 	*Model
 	// service is the model's Knative Service, or nil if the controller has not created it.
 	service *KnativeService
-	// routes are the Revisions that get traffic, the largest share first.
+	// routes are the Revisions that get traffic or have a tag, the largest share first.
 	routes []route
 	// pods run the Revisions in routes. It omits the pods that have ended or are terminating.
 	pods []*corev1.Pod
@@ -91,9 +92,9 @@ type managedModel struct {
 	readyCondition *Condition
 }
 
-// route is a Revision that gets traffic.
+// route is a Revision that gets traffic or has a tag.
 type route struct {
-	TrafficTarget
+	selection.Route
 	// revision is the Revision that the traffic target names, or nil if it was not found.
 	revision *Revision
 	// container names the Revision's container that runs the agent, or is empty. args are the agent's arguments.
@@ -108,13 +109,12 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 		return m
 	}
 
+	var routes []selection.Route
 	for _, target := range service.Status.Traffic {
-		known := findFunc(m.routes, func(r *route) bool { return r.RevisionName == target.RevisionName })
-		if known != nil {
-			known.Percent += target.Percent
-		} else if target.Percent > 0 {
-			m.routes = append(m.routes, route{TrafficTarget: target})
-		}
+		routes = selection.AddTarget(routes, target.RevisionName, target.Percent, target.Tag, target.LatestRevision)
+	}
+	for _, r := range routes {
+		m.routes = append(m.routes, route{Route: r})
 	}
 	slices.SortStableFunc(m.routes, func(a, b route) int { return cmp.Compare(b.Percent, a.Percent) })
 
@@ -311,32 +311,26 @@ func (m *managedModel) checkServing(s *Snapshot) []Result {
 	}
 }
 
-func (m *managedModel) checkTraffic(s *Snapshot) []Result {
-	var without []string
-	percent := 0
+func (m *managedModel) checkTraffic(s *Snapshot) (results []Result) {
+	templateContainer, _ := findAgent(&m.service.Spec.Template)
 	for _, r := range m.routes {
-		if r.container == "" {
-			without = append(without, r.RevisionName)
-			percent += r.Percent
+		result := failuref("%s goes to a Revision without the sidecar: %s", r.Source(), r.RevisionName)
+		switch {
+		case r.container != "":
+			continue
+		case r.IsPinned || r.Percent == 0:
+			result.Remedy = sentence(r.Remedy())
+		case templateContainer == "":
+			result = failuref("the running Revision has no sidecar")
+			result.Remedy = sentence(cmp.Or(m.agentDelay, selection.KServeRemedy(m.service),
+				"deploy the model again, so that its next Revision gets the sidecar"))
+		default:
+			result = result.withRemedy("The Revision with the sidecar is not ready. Wait for it, or see why:\n"+
+				"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)
 		}
+		results = append(results, result)
 	}
-	if len(without) == 0 {
-		return nil
-	}
-
-	if container, _ := findAgent(&m.service.Spec.Template); container == "" {
-		result := failuref("the running Revision has no sidecar")
-		result.Remedy = sentence(cmp.Or(m.agentDelay, selection.KServeRemedy(m.service),
-			"deploy the model again, so that its next Revision gets the sidecar"))
-		return []Result{result}
-	}
-	result := failuref("%d%% of the traffic goes to a Revision without the sidecar: %s",
-		percent, strings.Join(without, ", "))
-	if m.service.Status.Condition("ConfigurationsReady").IsTrue() {
-		return []Result{result.withRemedy("%s", sentence(bindings.RedeployRemedy))}
-	}
-	return []Result{result.withRemedy("The Revision with the sidecar is not ready. Wait for it, or see why:\n"+
-		"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)}
+	return results
 }
 
 // checkQueueProxy returns a skipped result if the sidecar is meant to run inside queue-proxy, but the controller's

@@ -420,7 +420,7 @@ func (m *kserveModel) checkUnasked(*Snapshot) []Result {
 	}
 	return []Result{
 		failuref("KServe's own agent logs %s, whose URL lacks #sidenote", m.countPods(unasked)).
-			withRemedy("Finish the rollout, or deploy each version of the model with #sidenote."),
+			withRemedy("Deploy each serving version of the model with #sidenote."),
 	}
 }
 
@@ -437,10 +437,14 @@ func (m *kserveModel) checkRoutes(s *Snapshot) []Result {
 	}
 	for _, r := range m.knative.routes {
 		if !hasKServeLogger(r.revision) {
+			remedy := "deploy that version of the model again with the logger"
+			if r.Percent == 0 {
+				remedy = "remove " + r.Source() + ", or else " + remedy
+			}
 			return []Result{
-				failuref("%d%% of the traffic goes to a Revision without the logger: %s", r.Percent, r.RevisionName).
-					withRemedy("Deploy that version of the model again with the logger. To see the Revisions:\n"+
-						"kubectl -n %s describe ksvc %s", s.Namespace, workloadName),
+				failuref("%s goes to a Revision without the logger: %s", r.Source(), r.RevisionName).
+					withRemedy("%s To see the Revisions:\nkubectl -n %s describe ksvc %s",
+						sentence(remedy), s.Namespace, workloadName),
 			}
 		}
 	}

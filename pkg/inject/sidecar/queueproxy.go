@@ -43,6 +43,11 @@ func (a *Agent) FitsQueueProxy() bool {
 	return a.QueueProxyAvailable && !needsContainer
 }
 
+// CanRun reports whether an injected agent, which may be nil, runs in the cluster for which a is desired.
+func (a *Agent) CanRun(injected *ContainerOptions) bool {
+	return injected != nil && (!injected.InQueueProxy || a.QueueProxyAvailable)
+}
+
 // addQueueProxyAnnotations adds the annotations that enable and configure the agent in queue-proxy.
 func (a *Agent) addQueueProxyAnnotations(annotations map[string]string) {
 	flags := a.baseFlags()

@@ -12,11 +12,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
-	"knative.dev/pkg/ptr"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
@@ -109,13 +107,9 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 			continue
 		}
 		result.mismatch = mismatch
-		switch {
-		case ptr.BoolValue(revision.LatestRevision):
-			// Keep result.message. This traffic target follows the latest Revision, so it moves once the new one is ready.
-		case ptr.Int64Value(revision.Percent) == 0:
-			result.message = "only the tag " + revision.Tag + " reaches the old Revision, so removing the tag is enough"
-		default:
-			result.message = "spec.traffic names the old Revision, so " + bindings.RedeployRemedy
+		// Other traffic moves once the latest Revision is ready.
+		if revision.IsPinned {
+			result.message = "spec.traffic names the old Revision, so " + revision.Remedy()
 		}
 		break
 	}
@@ -175,17 +169,11 @@ func (s *subject) evaluateServing() evaluation {
 	}
 
 	for _, revision := range s.olderRevisions {
-		if percent := ptr.Int64Value(revision.Percent); percent > 0 && !s.canRun(revision.Agent) {
-			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which runs no sidecar: %s",
-				percent, revision.RevisionName, bindings.RedeployRemedy))
+		if message := revision.ExplainUnlogged(s.desiredAgent); message != "" {
+			return waiting(message)
 		}
 	}
 	return evaluation{state: v1alpha1.SubjectBound, message: placement}
-}
-
-// canRun reports whether agent, which may be nil, runs in the pods of its Revision.
-func (s *subject) canRun(agent *sidecar.ContainerOptions) bool {
-	return agent != nil && (!agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
 }
 
 // evaluateInjection handles a subject whose template has no agent, or an agent that must be replaced. It
@@ -198,7 +186,7 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	}
 	if revisionName := service.Spec.Template.Name; revisionName != "" {
 		return waiting(fmt.Sprintf("spec.template.metadata.name is %q, and Knative Serving rejects a template change "+
-			"that keeps the same name; to fix: change or remove the name", revisionName))
+			"that keeps the same name; to fix: change or remove the name, and deploy by digest", revisionName))
 	}
 	if err := sidecar.CheckInjectable(ctx, userTemplate, s.desiredAgent); err != nil {
 		return notBound("NoAgent", err.Error())

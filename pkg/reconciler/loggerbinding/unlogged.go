@@ -7,6 +7,7 @@ package loggerbinding
 
 import (
 	"context"
+	"slices"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
@@ -17,10 +18,10 @@ import (
 	"knative.dev/pkg/controller"
 	"knative.dev/pkg/kmeta"
 	"knative.dev/pkg/logging"
-	"knative.dev/pkg/ptr"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
 
 // unloggedReason says why some of the subject's traffic reaches no sidecar. It returns "" if all of it does, or will
@@ -32,21 +33,18 @@ func (s *subject) unloggedReason(state v1alpha1.SubjectState) string {
 		templateAgent = record.Agent
 	}
 
-	templatePercent := int64(100)
-	hasUnloggedOlder := false
-	for _, revision := range s.olderRevisions {
-		percent := ptr.Int64Value(revision.Percent)
-		templatePercent -= percent
-		hasUnloggedOlder = hasUnloggedOlder || (percent > 0 && !s.canRun(revision.Agent))
-	}
-	isLogged := !hasUnloggedOlder && (templatePercent == 0 || s.canRun(templateAgent))
-	isDeployingAgent := s.canRun(templateAgent) && !service.IsReady() && !service.IsFailed()
+	hasUnloggedOlder := slices.ContainsFunc(s.olderRevisions, func(r revisioncache.Revision) bool {
+		return !s.desiredAgent.CanRun(r.Agent)
+	})
+	servesOnlyOlder := len(s.olderRevisions) > 0 && len(s.olderRevisions) == len(revisioncache.Routes(service))
+	isLogged := !hasUnloggedOlder && (servesOnlyOlder || s.desiredAgent.CanRun(templateAgent))
+	isDeployingAgent := s.desiredAgent.CanRun(templateAgent) && !service.IsReady() && !service.IsFailed()
 	hasServed := service.Status.LatestReadyRevisionName != ""
 
 	switch {
 	case isLogged, isDeployingAgent, !hasServed, s.match.IsOwnSink(service):
 		return ""
-	case s.canRun(templateAgent):
+	case s.desiredAgent.CanRun(templateAgent):
 		return "older_revision"
 	case templateAgent != nil:
 		return "queue_proxy"

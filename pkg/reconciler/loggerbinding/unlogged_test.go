@@ -50,6 +50,9 @@ func TestUnloggedServicesGauge(t *testing.T) {
 		canary     = "status: {traffic: [{revisionName: iris-00001, percent: 10}, {revisionName: iris-00002, percent: 90}]}"
 		kserve     = "metadata: {ownerReferences: [{apiVersion: serving.kserve.io/v1beta1, controller: true}]}"
 	)
+	idle := func(tag string) string {
+		return "status: {traffic: [{revisionName: iris-00001, percent: 0" + tag + "}, {revisionName: iris-00002, percent: 100}]}"
+	}
 	inQueueProxy := func(service *servingv1.Service) {
 		record := sidecar.GetInjectionRecord(&service.Spec.Template)
 		record.Agent.InQueueProxy = true
@@ -74,6 +77,8 @@ func TestUnloggedServicesGauge(t *testing.T) {
 			want:    "queue_proxy=1",
 		},
 		"canary of a Revision without a sidecar": {objects: objects{Patched(boundIris, canary)}, want: "older_revision=1"},
+		"tag of a Revision without a sidecar":    {objects: objects{Patched(boundIris, idle(", tag: old"))}, want: "older_revision=1"},
+		"unreachable Revision without a sidecar": {objects: objects{Patched(boundIris, idle(""))}},
 		"sidecar waits for other resources": {
 			binding: "spec: {logger: {resources: {limits: {memory: 1Gi}}}}",
 			objects: objects{boundIris},
