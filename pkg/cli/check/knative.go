@@ -320,6 +320,9 @@ func (m *managedModel) checkTraffic(s *Snapshot) (results []Result) {
 			continue
 		case r.IsPinned || r.Percent == 0:
 			result.Remedy = sentence(r.Remedy())
+			if templateContainer == "" && m.agentDelay != "" {
+				result.Message += "; the template has none either: " + m.agentDelay
+			}
 		case templateContainer == "":
 			result = failuref("the running Revision has no sidecar")
 			result.Remedy = sentence(cmp.Or(m.agentDelay, selection.KServeRemedy(m.service),
@@ -355,7 +358,7 @@ func (m *managedModel) checkPods(s *Snapshot) []Result {
 
 // checkSettings reports the settings that the agent follows, and why they may differ from the logger.
 func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
-	results := []Result{m.checkFollowed(s)}
+	results := append([]Result{m.checkFollowed(s)}, m.checkArgumentBans(s)...)
 	for _, problem := range m.problems {
 		result := problem.result(Warning)
 		switch {
@@ -370,6 +373,39 @@ func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	}
 	if slices.ContainsFunc(m.truncated, func(problemType string) bool { return problemType != "SinkResolved" }) {
 		results = append(results, m.explainTruncated())
+	}
+	return results
+}
+
+// checkArgumentBans warns of each Revision whose arguments allow bodies that are now forbidden. A new pod logs by its
+// arguments until a controller answers.
+func (m *managedModel) checkArgumentBans(s *Snapshot) (results []Result) {
+	// A running sidecar also shows the ban of a binding that the user cannot read.
+	isBanReported := slices.ContainsFunc(m.reportedSettings(), func(reported admin.SettingsStatus) bool {
+		return reported.Source == admin.SourceDynamic && reported.Payload == agentconfig.PayloadNone
+	})
+	for _, r := range m.routes {
+		config, _ := agentconfig.Parse(r.args)
+		initial := config.SettingsFor(nil)
+		if initial.Off || initial.Payload == agentconfig.PayloadNone {
+			continue
+		}
+		ban := m.findIgnoredBan(s, admin.SettingsStatus{Mode: initial.Mode, AllowsOptOut: initial.PayloadOptOutHeader != ""})
+		if ban == "" && !isBanReported {
+			continue
+		}
+
+		change := cmp.Or(selection.KServeRemedy(m.service), "change the template")
+		if selection.IsOwnedBySidenote(m.service) {
+			change = "set the annotation features.knative.dev/rolled to a new value"
+		}
+		remedy := change + ", so that a new Revision has the setting"
+		if r.IsPinned {
+			remedy = r.Remedy()
+		}
+		result := warningf("while no controller answers, a new pod of %s sends bodies despite %s",
+			r.RevisionName, cmp.Or(ban, "payload: None"))
+		results = append(results, result.withRemedy("%s", sentence(remedy)))
 	}
 	return results
 }
