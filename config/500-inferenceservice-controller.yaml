@@ -11,6 +11,8 @@ metadata:
     app.kubernetes.io/component: inferenceservice-controller
     app.kubernetes.io/version: devel
 spec:
+  # Every replica serves settings. While none answers, a new pod of a model logs by its arguments.
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: sidenote

@@ -185,10 +185,10 @@ func TestWebhookIsHighlyAvailable(t *testing.T) {
 	webhook := deployments[i]
 	podLabels := webhook.Spec.Template.Labels
 
-	if webhook.Spec.Replicas == nil {
-		t.Error("got the default of 1 replica, want at least 2")
-	} else if got := *webhook.Spec.Replicas; got < 2 {
-		t.Errorf("got %d replicas, want at least 2", got)
+	for _, deployment := range deployments {
+		if replicas := deployment.Spec.Replicas; replicas == nil || *replicas < 2 {
+			t.Errorf("%s has fewer than 2 replicas", deployment.Name)
+		}
 	}
 
 	var topologyKeys []string

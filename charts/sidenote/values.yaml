@@ -20,9 +20,9 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# The number of replicas, by Deployment name. A single webhook replica blocks node drains.
+# The number of replicas, by Deployment name. Each has two by default. A single webhook replica blocks node drains.
 replicas: {}
-#  controller: 2
+#  controller: 3
 
 # Defaults and policy for all loggers. See the _example block of the config-logger ConfigMap.
 logger: {}

@@ -198,7 +198,7 @@ func checkComponent(s *Snapshot, name string) Result {
 			withRemedy("Install the control plane again.")
 	case desiredReplicas(deployment.Spec.Replicas) == 0:
 		result = failuref("%s/%s is scaled to zero", deployment.Namespace, name).
-			withRemedy("kubectl -n %s scale deploy %s --replicas=%d", deployment.Namespace, name, defaultReplicas(name)).
+			withRemedy("kubectl -n %s scale deploy %s --replicas=2", deployment.Namespace, name).
 			editing(deployment)
 	case deployment.Status.ReadyReplicas == 0:
 		result = failuref("%s/%s has no ready pod", deployment.Namespace, name).
@@ -214,13 +214,6 @@ func checkComponent(s *Snapshot, name string) Result {
 		result.Message += "; these models do not depend on it"
 	}
 	return result.about(name)
-}
-
-func defaultReplicas(component string) int {
-	if component == webhook {
-		return 2
-	}
-	return 1
 }
 
 // checkModels reports what was found in the namespace.

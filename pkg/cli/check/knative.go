@@ -225,7 +225,7 @@ func (m *managedModel) checkObserved(s *Snapshot, object *metav1.ObjectMeta, sta
 	}
 	return []Result{
 		failuref("the controller has not processed the latest change of %s", m.Logger).
-			withRemedy("See whether the controller runs, and read its log:\nkubectl -n %s logs deploy/%s",
+			withRemedy("See whether the controller runs, and read its log:\nkubectl -n %s logs deploy/%s --all-pods",
 				s.systemNamespace(), m.controller),
 	}
 }

@@ -227,14 +227,14 @@ nodeSelector: {pool: infra}
 tolerations: [{key: infra, operator: Exists}]
 priorityClassName: system-cluster-critical
 affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}}
-replicas: {webhook: 3, controller: 2, inferenceservice-controller: 2}
+replicas: {webhook: 3, controller: 4, inferenceservice-controller: 4}
 inferenceService: true
 `))
 	deployment := func(name string) any { return objects["Deployment sidenote-system/"+name] }
 	podSpec := func(name string) any { return nestedField(deployment(name), "spec", "template", "spec") }
 	container := func(name string) any { return nestedField(podSpec(name), "containers").([]any)[0] }
 
-	wantReplicas := map[string]float64{"controller": 2, "webhook": 3, "inferenceservice-controller": 2}
+	wantReplicas := map[string]float64{"controller": 4, "webhook": 3, "inferenceservice-controller": 4}
 	for name, replicas := range wantReplicas {
 		t.Run("scheduling/"+name, func(t *testing.T) {
 			assertField(t, deployment(name), "spec.replicas", replicas)
