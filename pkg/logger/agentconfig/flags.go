@@ -71,7 +71,7 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 		settings.metadata.AddArgument)
 	flags.StringVar(&c.SettingsURL, "settings-url", c.SettingsURL,
 		"The `URL` to poll for dynamic settings, which replace --settings. "+
-			"Can be a file URL, such as file:///etc/sidenote/settings.")
+			"A file URL, such as file:///etc/sidenote/settings, replaces only the fields that the file names.")
 	flags.StringVar(&c.SettingsRoot, "settings-root", c.SettingsRoot,
 		"The controller's public root `key`. Settings from an http or https --settings-url are verified with this key.")
 

@@ -68,7 +68,7 @@ func (s *SettingsStore) Current() Settings { return s.current }
 func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
 
 // Update applies polled dynamic settings, and reports whether they took effect. Empty or invalid settings keep the
-// current ones, and "{}" selects the defaults. Repeating the previous input is a no-op, so each error is returned once.
+// current ones, and "{}" sets no field. Repeating the previous input is a no-op, so each error is returned once.
 //
 // An unknown field gives an error, but does not invalidate the known fields. In hand-written settings, an unknown field
 // also turns off payloads (see Config.SettingsFor), even if the settings are rejected.
@@ -79,7 +79,7 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	s.hasUpdated = true
 	s.lastYAML = settingsYAML
 
-	dynamic, err := parseDynamicSettings(settingsYAML)
+	dynamic, err := s.config.parseDynamicSettings(settingsYAML)
 	isValid := err == nil
 	if err = errors.Join(s.config.reportUnknownFields(dynamic), err); err != nil {
 		err = fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
@@ -98,23 +98,35 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 
 // parseDynamicSettings is like ParseSettings, but rejects a document that would select the defaults by accident: one
 // that is empty, like a file that is being rewritten, or one that has only unknown fields.
-func parseDynamicSettings(settingsYAML []byte) (Settings, error) {
-	settings, err := ParseSettings(settingsYAML)
-	if err != nil {
-		return settings, err
-	}
-
+//
+// A file replaces only the fields of the arguments that it names. It replaces each as a whole, so that a new sink cannot
+// inherit the audience of a token.
+func (c Config) parseDynamicSettings(settingsYAML []byte) (Settings, error) {
 	var fields map[string]any
-	if err := yaml.Unmarshal(settingsYAML, &fields); err != nil || fields == nil {
-		return settings, errors.New("must not be empty: to restore the defaults, use {}")
+	_ = yaml.Unmarshal(settingsYAML, &fields) // Override reports the error.
+	var base Settings
+	if !c.HasController() {
+		base = c.Settings
+		base.UnknownFields = nil
 	}
+	setsKnownField := false
 	for name, value := range fields {
-		if _, isKnown := fieldIndexes(reflect.TypeFor[Settings]())[name]; isKnown && value != nil {
-			return settings, nil
+		if index, isKnown := fieldIndexes(reflect.TypeFor[Settings]())[name]; isKnown {
+			field := reflect.ValueOf(&base).Elem().Field(index)
+			field.SetZero()
+			// "headers:" is a map without its last entry, but "payload:" alone is a file that is half written.
+			setsKnownField = setsKnownField || value != nil || field.Kind() == reflect.Map || field.Kind() == reflect.Slice
 		}
 	}
-	if len(fields) > 0 {
-		return settings, errors.New("must set a known field, such as payload: to restore the defaults, use {}")
+
+	settings, err := base.Override(settingsYAML)
+	switch {
+	case err != nil:
+		return settings, err
+	case fields == nil:
+		return settings, errors.New("must not be empty: to set no field, use {}")
+	case len(fields) > 0 && !setsKnownField:
+		return settings, errors.New("must set a known field, such as payload: to set none, use {}")
 	}
 	return settings, nil
 }

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
@@ -153,5 +154,37 @@ func TestSettingsStoreChecksService(t *testing.T) {
 				t.Errorf("got Off = %t, want %t", got, wantOff)
 			}
 		})
+	}
+}
+
+func TestFileReplacesOnlyTheFieldsThatItNames(t *testing.T) {
+	const (
+		file     = "file:///settings"
+		settings = "{payload: None, paths: [/a], headers: {userid: X-User}, sink: {url: 'http://a', audience: a}}"
+	)
+	tests := []struct{ url, dynamic, want string }{
+		{file, "{}", "None [/a] map[userid:X-User] http://a(a) map[team:risk]"},
+		{file, "headers:", "None [/a] map[] http://a(a) map[team:risk]"},
+		{file, "mode: request", "None [/a] map[userid:X-User] http://a(a) map[team:risk]"},
+		{file, "sampling: {percent: 5, by: userid}", "None [/a] map[userid:X-User] http://a(a) map[team:risk]"},
+		{file, "{payload: All, paths: [], metadata: }", "All [] map[userid:X-User] http://a(a) map[]"},
+		{file, "{sink: {url: 'http://b'}, headers: {tier: X-Tier}}", "None [/a] map[tier:X-Tier] http://b() map[team:risk]"},
+		{"http://controller/shop/m", "mode: request", "All [] map[] http://a(a) map[team:risk]"},
+	}
+	for _, test := range tests {
+		config, _ := agentconfig.Parse([]string{"--settings=" + settings, "--metadata=team=risk", "--settings-url=" + test.url})
+		store, _ := agentconfig.NewSettingsStore(config, "shop/m")
+		// An earlier version of the file must leave no trace.
+		for _, dynamic := range []string{"{payload: All, headers: {site: X-Site}}", test.dynamic} {
+			if _, err := store.Update([]byte(dynamic)); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		s := store.Current()
+		got := fmt.Sprintf("%s %v %v %s(%s) %v", s.Payload, s.Paths, s.Headers, s.Sink.URL, s.Sink.Audience, s.Metadata)
+		if got != test.want {
+			t.Errorf("%s from %s: got %q, want %q", test.dynamic, test.url, got, test.want)
+		}
 	}
 }
