@@ -37,15 +37,21 @@ func LogURL(arguments []string) string {
 	return splitFlags(arguments)["log-url"]
 }
 
-// AsksForSidenote reports whether the URL of KServe's logger has the fragment #sidenote.
+// AsksForSidenote reports whether the URL of KServe's logger has the fragment #sidenote, or any with a map.
 func AsksForSidenote(logURL string) bool {
 	_, fragment, _ := strings.Cut(logURL, "#")
-	return fragmentPrefix.MatchString(fragment)
+	return isForSidenote(fragment)
+}
+
+// isForSidenote includes a misspelled name, as in "#sidenot={payload: None}", which then is an invalid setting.
+func isForSidenote(fragment string) bool {
+	hasMap := strings.Contains(fragment, "{") || strings.Contains(strings.ToUpper(fragment), "%7B")
+	return hasMap || fragmentPrefix.MatchString(fragment)
 }
 
 // fragmentSettings returns the YAML in a URL fragment, which may be percent-encoded, or nil.
 func fragmentSettings(fragment string) []byte {
-	if !fragmentPrefix.MatchString(fragment) {
+	if !isForSidenote(fragment) {
 		return nil
 	}
 	if decoded, err := url.PathUnescape(fragment); err == nil {

@@ -265,7 +265,7 @@ func (p *kserveParser) parseProfile(fragment string) agentconfig.Profile {
 	switch {
 	case fragment == "", fragment == string(agentconfig.ProfileKServe), asked.Profile == agentconfig.ProfileKServe:
 		return agentconfig.ProfileKServe
-	case fragmentPrefix.MatchString(fragment):
+	case isForSidenote(fragment):
 		return agentconfig.ProfileSidenote
 	default:
 		p.report("log-url", "invalid profile in the URL fragment: must be #sidenote or #kserve; using #kserve", "")
