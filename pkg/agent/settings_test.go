@@ -38,7 +38,6 @@ type fakeSettingsServer struct {
 	*agenttest.Server
 	settingsYAML atomic.Pointer[string]
 	polls        atomic.Int64
-	signer       *agentconfig.Signer
 	// impostor, if set, answers instead of the server.
 	impostor atomic.Pointer[http.HandlerFunc]
 	// latency delays each response. Set it before an agent starts.
@@ -46,11 +45,7 @@ type fakeSettingsServer struct {
 }
 
 func newFakeSettingsServer(t *testing.T) *fakeSettingsServer {
-	signer, err := agentconfig.NewSigner(rootKey, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &fakeSettingsServer{signer: signer}
+	s := new(fakeSettingsServer)
 	s.Server = agenttest.Serve(t, http.HandlerFunc(s.handlePoll))
 	return s
 }
@@ -75,7 +70,7 @@ func (s *fakeSettingsServer) handlePoll(w http.ResponseWriter, r *http.Request) 
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	writeSettings(w, s.signer.Sign(pollOf(r), etag, []byte(*settingsYAML)))
+	writeSettings(w, agentconfig.Sign(rootKey, pollOf(r), etag, []byte(*settingsYAML)))
 }
 
 func pollOf(r *http.Request) agentconfig.Poll {
@@ -88,7 +83,6 @@ func pollOf(r *http.Request) agentconfig.Poll {
 
 func writeSettings(w http.ResponseWriter, signed agentconfig.SignedSettings) {
 	w.Header().Set("ETag", signed.ETag)
-	w.Header().Set(agentconfig.CertificateHeader, signed.Certificate)
 	w.Header().Set(agentconfig.SignatureHeader, signed.Signature)
 	_, _ = w.Write(signed.YAML)
 }
@@ -233,13 +227,13 @@ func TestImpostorCannotChangeSettings(t *testing.T) {
 		"settings of another service": func(w http.ResponseWriter, r *http.Request) {
 			poll := pollOf(r)
 			poll.Service = "models/another"
-			writeSettings(w, server.signer.Sign(poll, `"1"`, withBodies))
+			writeSettings(w, agentconfig.Sign(rootKey, poll, `"1"`, withBodies))
 		},
 		"response to an earlier poll": func(w http.ResponseWriter, r *http.Request) {
 			if earlierPoll.CompareAndSwap(nil, new(pollOf(r))) {
 				return
 			}
-			writeSettings(w, server.signer.Sign(*earlierPoll.Load(), `"1"`, withBodies))
+			writeSettings(w, agentconfig.Sign(rootKey, *earlierPoll.Load(), `"1"`, withBodies))
 		},
 	}
 	server.setSettings("payload: None")
@@ -547,7 +541,7 @@ func TestBacklogWaitsOnePollIntervalForLateSink(t *testing.T) {
 	}))
 	var revealAddress http.HandlerFunc = func(w http.ResponseWriter, r *http.Request) {
 		addressRevealedAt()
-		writeSettings(w, server.signer.Sign(pollOf(r), `"late"`, []byte("sink: {url: "+lateSink.URL+"}")))
+		writeSettings(w, agentconfig.Sign(rootKey, pollOf(r), `"late"`, []byte("sink: {url: "+lateSink.URL+"}")))
 	}
 	server.impostor.Store(&revealAddress)
 

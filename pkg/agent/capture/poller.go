@@ -27,7 +27,7 @@ const (
 
 	// maxSettingsBytes is large enough for the CA bundles of the sink and the dead letter sink.
 	maxSettingsBytes = 1 << 20
-	// maxHeaderBytes limits the headers of a settings response, which carry an ETag, a certificate and a signature.
+	// maxHeaderBytes limits the headers of a settings response, which carry an ETag and a signature.
 	maxHeaderBytes = 16 << 10
 )
 
@@ -149,12 +149,11 @@ func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 	}
 
 	signed := agentconfig.SignedSettings{
-		YAML:        settingsYAML,
-		ETag:        response.Header.Get("ETag"),
-		Certificate: response.Header.Get(agentconfig.CertificateHeader),
-		Signature:   response.Header.Get(agentconfig.SignatureHeader),
+		YAML:      settingsYAML,
+		ETag:      response.Header.Get("ETag"),
+		Signature: response.Header.Get(agentconfig.SignatureHeader),
 	}
-	if err := signed.Verify(p.root, poll, time.Now()); err != nil {
+	if err := signed.Verify(p.root, poll); err != nil {
 		return fetchResult{err: fmt.Errorf("%w: %w", errRejected, err)}
 	}
 	p.etag = signed.ETag

@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"testing"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
@@ -17,29 +16,20 @@ import (
 func TestVerify(t *testing.T) {
 	rootKey := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	otherRootKey := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{2}, ed25519.SeedSize))
-	issued := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 	type state struct {
 		root   string
 		poll   agentconfig.Poll
 		signed agentconfig.SignedSettings
-		now    time.Time
 	}
 	sign := func(key ed25519.PrivateKey, poll agentconfig.Poll) agentconfig.SignedSettings {
-		signer, err := agentconfig.NewSigner(key, issued)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return signer.Sign(poll, "2", []byte("payload: None"))
+		return agentconfig.Sign(key, poll, "2", []byte("payload: None"))
 	}
 	tests := map[string]struct {
 		change    func(*state)
 		wantValid bool
 	}{
 		"unchanged":           {change: func(*state) {}, wantValid: true},
-		"rotated signing key": {change: func(s *state) { s.signed = sign(rootKey, s.poll) }, wantValid: true},
-		"slow clock":          {change: func(s *state) { s.now = issued.Add(-time.Hour) }, wantValid: true},
-		"expired signing key": {change: func(s *state) { s.now = issued.Add(25 * time.Hour) }},
 		"other root":          {change: func(s *state) { s.signed = sign(otherRootKey, s.poll) }},
 		"no root":             {change: func(s *state) { s.root = "" }},
 		"other namespace":     {change: func(s *state) { s.poll.Service = "bank/churn" }},
@@ -49,16 +39,14 @@ func TestVerify(t *testing.T) {
 		"altered ETag":        {change: func(s *state) { s.signed.ETag = "3" }},
 		"altered settings":    {change: func(s *state) { s.signed.YAML = []byte("payload: All") }},
 		"no signature":        {change: func(s *state) { s.signed.Signature = "" }},
-		"no certificate":      {change: func(s *state) { s.signed.Certificate = "" }},
-		"uncertified key":     {change: func(s *state) { s.signed.Signature = sign(otherRootKey, s.poll).Signature }},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			poll := agentconfig.Poll{Service: "shop/churn", Nonce: "nonce", ETag: "1"}
-			s := state{root: agentconfig.FormatRoot(rootKey), poll: poll, signed: sign(rootKey, poll), now: issued}
+			s := state{root: agentconfig.FormatRoot(rootKey), poll: poll, signed: sign(rootKey, poll)}
 			test.change(&s)
 
-			if err := s.signed.Verify(s.root, s.poll, s.now); (err == nil) != test.wantValid {
+			if err := s.signed.Verify(s.root, s.poll); (err == nil) != test.wantValid {
 				t.Errorf("got error %v, want valid: %t", err, test.wantValid)
 			}
 		})

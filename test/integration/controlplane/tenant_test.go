@@ -410,12 +410,11 @@ func (tn *tenant) pollSettings(service *servingv1.Service) (string, error) {
 		return "", err
 	}
 	signed := agentconfig.SignedSettings{
-		YAML:        body,
-		ETag:        resp.Header.Get("ETag"),
-		Certificate: resp.Header.Get(agentconfig.CertificateHeader),
-		Signature:   resp.Header.Get(agentconfig.SignatureHeader),
+		YAML:      body,
+		ETag:      resp.Header.Get("ETag"),
+		Signature: resp.Header.Get(agentconfig.SignatureHeader),
 	}
 	containers := service.Spec.Template.Spec.Containers
 	config, _ := agentconfig.Parse(containers[len(containers)-1].Args)
-	return string(body), signed.Verify(config.SettingsRoot, poll, time.Now())
+	return string(body), signed.Verify(config.SettingsRoot, poll)
 }

@@ -6,11 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package settingsserver
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"sync"
-	"time"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
@@ -18,44 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
-
-// rotationInterval is how often the signing key is replaced. It is much shorter than the key's lifetime, to allow for
-// agents whose clocks are ahead.
-const rotationInterval = time.Hour
-
-// signerCache holds the signing key of one replica. The key exists only in memory. The zero value is ready to use.
-type signerCache struct {
-	mu     sync.Mutex
-	signer *agentconfig.Signer
-	// root is the public root key that certified signer, and issued is when it did.
-	root   string
-	issued time.Time
-}
-
-// get returns a signer whose key is certified by the root key. It replaces the signing key after rotationInterval, and
-// when the root key changes.
-func (c *signerCache) get(root settingsroot.Root, now time.Time) (*agentconfig.Signer, error) {
-	if root.PrivateKey == nil {
-		return nil, cmp.Or(root.Err, errors.New("no root key"))
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	// Strip the monotonic clock reading, because certificates expire by the wall clock, which can jump.
-	now = now.Round(0)
-	if c.root != root.PublicKey || now.Sub(c.issued).Abs() >= rotationInterval {
-		signer, err := agentconfig.NewSigner(root.PrivateKey, now)
-		if err != nil {
-			return nil, err
-		}
-		c.signer = signer
-		c.root = root.PublicKey
-		c.issued = now
-	}
-	return c.signer, nil
-}
 
 // registerMetrics exports the sidenote_settings_* metrics of a controller.
 func (s *Server) registerMetrics() error {
