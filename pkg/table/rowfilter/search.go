@@ -17,10 +17,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-// minIDSearchBytes is the length of the shortest word that is searched in a random ID. A shorter one, such as 4990 or
-// ada, occurs in some by chance, so an erasure would delete unrelated exchanges.
-const minIDSearchBytes = 8
-
 var (
 	randomIDColumns = []*table.Column{
 		table.CorrelationIDColumn, table.MustColumn("agent"), table.MustColumn("trace_id"), table.MustColumn("span_id"),
@@ -31,7 +27,7 @@ var (
 
 // isCoincidence reports whether a match is probably accidental: a short term found in a random ID, such as a UUID.
 func isCoincidence(term *search.Term, column *table.Column, value string) bool {
-	isShort := len(term.String()) < minIDSearchBytes
+	isShort := len(term.String()) < search.MinDistinctiveChars
 	return isShort && slices.Contains(randomIDColumns, column) && randomIDPattern.MatchString(value)
 }
 

@@ -62,7 +62,18 @@ func newPhrase(text string) (phrase, error) {
 }
 
 func (p phrase) occursIn(text string) bool {
-	return slices.ContainsFunc(p, func(automaton *phraseAutomaton) bool { return automaton.occursIn(text) })
+	_, isFound := p.findEnd(text)
+	return isFound
+}
+
+// findEnd returns the position after the first occurrence of one of the phrase's forms.
+func (p phrase) findEnd(text string) (end int, isFound bool) {
+	for _, form := range p {
+		if end, isFound := form.findEnd(text); isFound {
+			return end, true
+		}
+	}
+	return 0, false
 }
 
 // stateSet has a bit for each state of a phraseAutomaton.

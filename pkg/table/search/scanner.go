@@ -48,19 +48,19 @@ func newPhraseScanner(p phrase) *phraseScanner {
 	return &phraseScanner{phrase: p, separators: string(separators)}
 }
 
-// occursIn is equivalent to phrase.occursIn. It does not retain the text.
-func (s *phraseScanner) occursIn(text string) bool {
+// findEnd is equivalent to phrase.findEnd. It does not retain the text.
+func (s *phraseScanner) findEnd(text string) (end int, isFound bool) {
 	if len(text) < compareBytes {
-		return s.phrase.occursIn(text)
+		return s.phrase.findEnd(text)
 	}
 	shared := sharedPrefixBytes(s.lastMiss, text)
 	// Without a separator, the whole text is searched.
 	start := max(strings.LastIndexAny(text[:shared], s.separators), 0)
-	if s.phrase.occursIn(text[start:]) {
-		return true
+	if length, isFound := s.phrase.findEnd(text[start:]); isFound {
+		return start + length, true
 	}
 	s.lastMiss = append(s.lastMiss[:shared], text[shared:]...)
-	return false
+	return 0, false
 }
 
 // sharedPrefixBytes returns the length of the common prefix, rounded down to a multiple of compareBytes.

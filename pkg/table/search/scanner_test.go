@@ -40,7 +40,7 @@ func TestScannerFindsAMatchThatBeginsInASharedPrefix(t *testing.T) {
 					{prefix + "x" + history, false},
 					{test.match + hit[len(test.match):len(prefix)] + "x", true},
 				} {
-					if got := scanner.occursIn(step.text); got != step.want {
+					if _, got := scanner.findEnd(step.text); got != step.want {
 						t.Fatalf("split at %d, text %d: got %t", split, i, got)
 					}
 				}

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
@@ -130,6 +131,8 @@ type Term struct {
 	isASCII bool
 	// isLatin is true if singleByteEncoding can express the phrase.
 	isLatin bool
+	// isShort is true if the term can occur by chance in base64, and isNumeric if it can in a number.
+	isShort, isNumeric bool
 }
 
 func newTerm(text string) (*Term, error) {
@@ -139,8 +142,14 @@ func newTerm(text string) (*Term, error) {
 	}
 	_, err = singleByteEncoding.NewEncoder().String(norm.NFC.String(expand(text)))
 	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
-	isASCII = isASCII && wanted[0].charStates['ß'] == nil && wanted[0].charStates['’'] == nil
-	return &Term{text: text, phrase: wanted, isASCII: isASCII, isLatin: err == nil}, nil
+	return &Term{
+		text:      text,
+		phrase:    wanted,
+		isASCII:   isASCII && wanted[0].charStates['ß'] == nil && wanted[0].charStates['’'] == nil,
+		isLatin:   err == nil,
+		isShort:   len(wanted) == 1 && len(text) < MinDistinctiveChars,
+		isNumeric: isASCII && !strings.ContainsFunc(text, unicode.IsLetter),
+	}, nil
 }
 
 // String returns the term as it was written, without quotes.
@@ -148,14 +157,28 @@ func (t *Term) String() string {
 	return t.text
 }
 
-// OccursIn reports whether a text in UTF-8 contains the term.
+// OccursIn reports whether a text in UTF-8 contains the term, other than by chance in a JSON number or in base64.
+// docs/reference/data-removal.md specifies the rule.
 func (t *Term) OccursIn(text string) bool {
-	return t.phrase.occursIn(text)
+	return t.occursBy(t.phrase.findEnd, text)
+}
+
+// occursBy implements OccursIn with a function that finds the end of the first occurrence.
+func (t *Term) occursBy(findEnd func(string) (int, bool), text string) bool {
+	end, isFound := findEnd(text)
+	if isFound && t.canMatchByChance() {
+		_, isFound = t.skipChanceMatches(text, end)
+	}
+	return isFound
+}
+
+func (t *Term) canMatchByChance() bool {
+	return t.isShort || t.isNumeric
 }
 
 // NewScanner returns a function like OccursIn for the values of one column, which can also be in UTF-16 or Latin-1. The
 // function does not retain its argument, and is not safe for concurrent use.
 func (t *Term) NewScanner() func(value string) bool {
 	scanner := newPhraseScanner(t.phrase)
-	return func(value string) bool { return scanner.occursIn(value) || t.occursInDecoded(value) }
+	return func(value string) bool { return t.occursBy(scanner.findEnd, value) || t.occursInDecoded(value) }
 }

@@ -23,6 +23,9 @@ const (
 // 40 characters before the match and 100 after it, and an ellipsis where it omits the rest.
 func (t *Term) Snippet(text string) (line string, isFound bool) {
 	match, isFound := t.phrase.first(text)
+	if isFound && t.canMatchByChance() {
+		match, isFound = t.skipChanceMatches(text, match.End)
+	}
 	if !isFound {
 		return "", false
 	}
