@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
 
 // maxDepth is the number of levels of JSON that are read. Each level scans its value again.
@@ -297,7 +298,7 @@ func (o outline) isTensor() bool {
 
 func (w *walker) walkObject(object gjson.Result, s scope) {
 	o := w.readOutline(object, s)
-	isLabelled := o.label != "" && (w.isSensitive("", o.label) || o.isTensor() && isTokenField(o.label))
+	isLabelled := o.label != "" && (w.isSensitive("", o.label) || o.isTensor() && tokens.IsField(o.label))
 	for key, value := range object.ForEach {
 		name := key.Str
 		w.rewriteString(key, "")

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
 
 // splitTensors returns the JSON and the binary data of a body that uses Triton's extension for binary tensors.
@@ -101,7 +102,7 @@ func columnCount(t tensor.Tensor) int64 {
 func (p *pass) rewriteTensor(
 	t tensor.Tensor, features columns, rewrite func(index int, text string) string,
 ) (contents tensor.Contents, isChanged bool) {
-	isMasked := p.isSensitive("", t.Name) || isTokenField(t.Name)
+	isMasked := p.isSensitive("", t.Name) || tokens.IsField(t.Name)
 	if t.IsMalformed() {
 		p.fail()
 	}
