@@ -28,7 +28,7 @@ func (w *walker) hasTokens(object gjson.Result, o outline, parent, name string, 
 	case value.Type != gjson.JSON, len(value.Raw) == len("[]"):
 	case name == "__verbose", name == "input_messages", name == "output_messages":
 		isTokens = isLLM // llama.cpp and vLLM show in these what the model has read and written.
-	case name == "prompt", isLLM && (name == "input" || name == "context"):
+	case tokens.IsPrompt(name, isLLM):
 		isTokens = tokens.StartsWithInteger(value)
 	case name == "input" && o.hasModel: // This asks for embeddings at an unknown path, or through KServe's logger.
 		isTokens = tokens.StartsWithInteger(value) && !strings.ContainsAny(value.Raw, `.-"`)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -58,4 +59,66 @@ func StartsWithInteger(value gjson.Result) bool {
 	rest := strings.TrimLeft(value.Raw, "["+jsonview.LeadingSpace)
 	afterDigits := strings.TrimLeft(rest, "0123456789")
 	return len(afterDigits) < len(rest) && !strings.HasPrefix(afterDigits, ".")
+}
+
+// IsPrompt reports whether a field with this name holds either a text or its token IDs. isLLM says whether the body
+// belongs to an LLM's API, because the input of another model is a list of features.
+func IsPrompt(name string, isLLM bool) bool {
+	return name == "prompt" || isLLM && (name == "input" || name == "context")
+}
+
+// HasIDs reports whether JSON or an event stream contains a list or a tensor of token IDs. Log probabilities and the
+// strings of tokens do not count. isLLM is as for [IsPrompt], and is assumed for an object that names its model.
+func HasIDs(body string, isLLM bool) bool {
+	if !hasIntegerList(body) {
+		return false
+	}
+	if strings.HasPrefix(body, "[") { // Only objects are frames.
+		return hasIDs(gjson.Parse(body), isLLM, jsonview.MaxDepth)
+	}
+	for frame := range frames.All(body) {
+		if hasIDs(frame, isLLM, jsonview.MaxDepth) {
+			return true
+		}
+	}
+	return false
+}
+
+func hasIDs(parent gjson.Result, isLLM bool, depth int) bool {
+	for key, value := range parent.ForEach {
+		if value.Type != gjson.JSON || depth == 0 || !hasIntegerList(value.Raw) {
+			continue
+		}
+		name := key.Str
+		isTensor := (name == "data" || name == "contents") && strings.Contains(parent.Get("datatype").Str, "INT")
+		hasOnlyIntegers := strings.Trim(value.Raw, "[]-0123456789,"+jsonview.LeadingSpace) == ""
+
+		var isFound bool
+		switch {
+		case isTensor:
+			isFound = IsField(parent.Get("name").Str)
+		case name == "prompt" && StartsWithInteger(value): // llama.cpp also accepts IDs mixed with strings.
+			isFound = true
+		case !hasOnlyIntegers:
+			isFound = hasIDs(value, isLLM, depth-1)
+		case IsPrompt(name, true):
+			isFound = IsPrompt(name, isLLM || parent.Get("model").Exists())
+		default:
+			isFound = (IsField(name) || IsIDList(name, value)) && !IsLogProbability(name)
+		}
+		if isFound {
+			return true
+		}
+	}
+	return false
+}
+
+// hasIntegerList is a fast check for a list that begins with an integer, which spares most bodies from being parsed.
+func hasIntegerList(raw string) bool {
+	for afterBracket := range strings.SplitSeq(raw, "[") {
+		if StartsWithInteger(gjson.Result{Raw: strings.TrimPrefix(afterBracket, "-")}) {
+			return true
+		}
+	}
+	return false
 }

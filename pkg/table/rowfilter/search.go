@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
@@ -78,9 +79,9 @@ var bodyColumns = []*table.Column{
 	table.MustColumn("response"), table.MustColumn("response_binary"),
 }
 
-// CountOpaqueBodies counts the bodies that may hide the filter's text from a search, such as images, compressed data
-// and unknown encodings, also within base64. It checks the rows that meet the filter's other conditions. A row with a
-// truncated search_text counts as one. It returns 0 for a filter without a text.
+// CountOpaqueBodies counts the bodies that may hide the filter's text from a search, such as token IDs, images,
+// compressed data and unknown encodings, also within base64. It checks the rows that meet the filter's other
+// conditions. A row with a truncated search_text counts as one. It returns 0 for a filter without a text.
 func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (int, error) {
 	if m.search == nil {
 		return 0, nil
@@ -102,16 +103,25 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 	}
 	count := len(cutOff)
 	rows = rows.Without(cutOff)
-	for _, column := range bodyColumns {
-		isRequest := strings.HasPrefix(column.Name, "request")
-		isOpaque := func(v table.Value) bool {
-			return !isReadable(v.Text) && !payload.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
+
+	isLLMPath := func(v table.Value) bool { return payload.ForPath(v.Text).Family() == payload.FamilyLLM }
+	llmRows, err := set.Match(ctx, table.MustColumn("path"), rows, isLLMPath)
+	if err != nil {
+		return 0, err
+	}
+	for isLLM, rows := range map[bool]rowset.Selection{true: llmRows, false: rows.Without(llmRows)} {
+		for _, column := range bodyColumns {
+			isRequest := strings.HasPrefix(column.Name, "request")
+			isOpaque := func(v table.Value) bool {
+				isBinary := !isReadable(v.Text) && !payload.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
+				return isBinary || tokens.HasIDs(v.Text, isLLM)
+			}
+			opaque, err := set.Match(ctx, column, rows, isOpaque)
+			if err != nil {
+				return 0, err
+			}
+			count += len(opaque)
 		}
-		opaque, err := set.Match(ctx, column, rows, isOpaque)
-		if err != nil {
-			return 0, err
-		}
-		count += len(opaque)
 	}
 	return count, nil
 }
