@@ -997,11 +997,11 @@ spec:
                       maxPayloadBytes:
                         description: 'MaxPayloadBytes is the maximum size of a body
                           in an event, in bytes. A larger body is sent without its
-                          embedded media and a chat''s older messages, or not at all,
-                          and the attribute "omitted" says which. Must be between
-                          1 and 16777216, and at most one eighth of the sidecar''s
-                          memory limit. Default: max-payload-bytes in the ConfigMap
-                          config-agent (716800).'
+                          embedded media, an LLM''s log probabilities and a chat''s
+                          older messages, or not at all, and the attribute "omitted"
+                          says which. Must be between 1 and 16777216, and at most
+                          one eighth of the sidecar''s memory limit. Default: max-payload-bytes
+                          in the ConfigMap config-agent (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
@@ -3635,11 +3635,11 @@ spec:
                       maxPayloadBytes:
                         description: 'MaxPayloadBytes is the maximum size of a body
                           in an event, in bytes. A larger body is sent without its
-                          embedded media and a chat''s older messages, or not at all,
-                          and the attribute "omitted" says which. Must be between
-                          1 and 16777216, and at most one eighth of the sidecar''s
-                          memory limit. Default: max-payload-bytes in the ConfigMap
-                          config-agent (716800).'
+                          embedded media, an LLM''s log probabilities and a chat''s
+                          older messages, or not at all, and the attribute "omitted"
+                          says which. Must be between 1 and 16777216, and at most
+                          one eighth of the sidecar''s memory limit. Default: max-payload-bytes
+                          in the ConfigMap config-agent (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
@@ -5941,11 +5941,11 @@ spec:
                       maxPayloadBytes:
                         description: 'MaxPayloadBytes is the maximum size of a body
                           in an event, in bytes. A larger body is sent without its
-                          embedded media and a chat''s older messages, or not at all,
-                          and the attribute "omitted" says which. Must be between
-                          1 and 16777216, and at most one eighth of the sidecar''s
-                          memory limit. Default: max-payload-bytes in the ConfigMap
-                          config-agent (716800).'
+                          embedded media, an LLM''s log probabilities and a chat''s
+                          older messages, or not at all, and the attribute "omitted"
+                          says which. Must be between 1 and 16777216, and at most
+                          one eighth of the sidecar''s memory limit. Default: max-payload-bytes
+                          in the ConfigMap config-agent (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1

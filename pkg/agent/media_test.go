@@ -107,6 +107,46 @@ func TestLargeResponseLosesItsMedia(t *testing.T) {
 	}
 }
 
+func TestLargeAnswerLosesItsLogProbabilities(t *testing.T) {
+	const (
+		answer = `{"choices":[{"logprobs":{%s},"message":{"content":"Hi"},"token_ids":[5],"finish_reason":"stop"}]}`
+		frame  = `data: {"choices":[{"index":0,"logprobs":{%s},"delta":{"content":"Hi"},"token_ids":[5]}]}` + "\n\n"
+		end    = `data: {"choices":[{"delta":{},"finish_reason":"stop"}]}` + "\n\ndata: [DONE]\n\n"
+	)
+	scores := func(count int) string {
+		return `"content":[` + strings.Repeat(`{"token":"\"}]","logprob":-0.25,"top_logprobs":[]},`, count) + `{}]`
+	}
+	large := fmt.Sprintf(answer, scores(20_000))
+	numbers := `{"logprobs":[` + strings.Repeat("-0.25,", 200_000) + `0]}`
+	for name, test := range map[string]struct{ path, contentType, body, wantOmitted, wantPart string }{
+		"answer":     {chatPath, contentTypeJSON, large, "media", fmt.Sprintf(answer, "")},
+		"training":   {"/inference/v1/generate", contentTypeJSON, large, "media", fmt.Sprintf(answer, "")},
+		"classifier": {"/classify-text", contentTypeJSON, numbers, "size", ""},
+		"that fits":  {chatPath, contentTypeJSON, fmt.Sprintf(answer, scores(9)), "", scores(9)},
+		"prediction": {predictPath, contentTypeJSON, `{"predictions":[{"logprobs":{` + scores(20_000) + `}}]}`, "size", ""},
+		"stream": {
+			chatPath, contentTypeSSE, strings.Repeat(fmt.Sprintf(frame, scores(20)), 1000) + end,
+			"media", `"index":0,"message":{"content":"` + strings.Repeat("Hi", 1000) + `"`,
+		},
+		"stream that fits once merged": {
+			chatPath, contentTypeSSE, strings.Repeat(fmt.Sprintf(frame, scores(1)), 8000) + end, "", `"logprob":-0.25`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t, agenttest.WithModel(respondWith(http.StatusOK, test.contentType, test.body)))
+
+			h.Post(test.path, numbers)
+
+			checkAttributes(t, h.Sink.WaitForKind("request"), map[string]string{"omitted": "size"})
+			e := h.Sink.WaitForKind("response")
+			checkAttributes(t, e, map[string]string{"omitted": test.wantOmitted})
+			if !strings.Contains(string(e.Data()), test.wantPart) {
+				t.Errorf("got %.200q, want it to contain %.200q", e.Data(), test.wantPart)
+			}
+		})
+	}
+}
+
 // The Responses API sends previews of a picture, which are no part of the merged form.
 func TestMergedFormIsPreferredToFramesWithoutMedia(t *testing.T) {
 	const frames = `data: {"type":"response.image_generation_call.partial_image","item_id":"1",` +

@@ -202,7 +202,13 @@ func (d Decoder) HasMetadata() bool {
 
 // MayDecode reports whether a body that begins with head may contain Metadata. It is much faster than decoding.
 func (d Decoder) MayDecode(head []byte) bool {
-	return d.HasMetadata() || d.isTentative && mayBeLLM(head)
+	return d.HasMetadata() || d.MayBeLLMResponse(head)
+}
+
+// MayBeLLMResponse reports whether the request or the beginning of its response suggests an LLM. A request of token
+// IDs, as training clients send it, does not.
+func (d Decoder) MayBeLLMResponse(head []byte) bool {
+	return d.Family() == FamilyLLM || d.isTentative && mayBeLLM(head)
 }
 
 // BriefAnswers is how many of a history's latest answers [Decoder.Brief] decodes. Earlier answers may be empty.

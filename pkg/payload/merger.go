@@ -16,6 +16,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
 
 const (
@@ -100,6 +101,9 @@ type merger struct {
 	contentBytes, overheadBytes int64
 	isFinished                  bool
 	template                    frameTemplate
+	// dropsLogProbabilities is true once the merged form has outgrown its limit. isInLogProbabilities is true while a
+	// field of log probabilities is being merged.
+	dropsLogProbabilities, isInLogProbabilities bool
 	// err is the first error that stopped the merge.
 	err error
 }
@@ -151,10 +155,21 @@ func (m *merger) memoryBytes() int64 {
 	return 2*m.contentBytes + m.overheadBytes + int64(cap(m.template.frame))
 }
 
-// checkLimits fails the merge with ErrTooLarge if a size limit is exceeded, and reports whether merging can go on.
+// checkLimits reports whether merging can go on. If a size limit is exceeded, it drops the log probabilities. If that
+// is not enough, it fails the merge with ErrTooLarge.
 func (m *merger) checkLimits() bool {
 	maxOverhead := min(4*m.maxBytes+256<<10, maxOverheadBytes)
-	if m.contentBytes > m.maxBytes || m.overheadBytes > maxOverhead {
+	fits := m.contentBytes <= m.maxBytes && m.overheadBytes <= maxOverhead
+	switch {
+	case fits || m.err != nil:
+	case m.isInLogProbabilities:
+		// The callers still use these nodes, so mergeLogProbabilities removes them later.
+		m.dropsLogProbabilities = true
+		return false
+	case !m.dropsLogProbabilities:
+		m.dropLogProbabilities(m.root)
+		return m.checkLimits()
+	default:
 		m.fail(ErrTooLarge)
 	}
 	return m.err == nil
@@ -239,6 +254,10 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 	if m.err != nil {
 		return
 	}
+	if value.Type == gjson.JSON && !m.isInLogProbabilities && tokens.IsLogProbability(name) {
+		m.mergeLogProbabilities(target, name, value, isDelta, depth)
+		return
+	}
 	previous := target.fields[name]
 	isZero := value.Raw == `""` || value.Raw == "0"
 	if previous != nil && value.Type == gjson.Null || isZero && !previous.isNull() {
@@ -269,6 +288,34 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 		m.mergeObject(previous, value, isDelta, depth-1)
 	default:
 		m.mergeArray(target, name, value, isDelta, depth-1)
+	}
+}
+
+// mergeLogProbabilities is mergeField for a field that the merged form keeps only as long as it fits.
+func (m *merger) mergeLogProbabilities(target *node, name string, value gjson.Result, isDelta bool, depth int) {
+	if m.dropsLogProbabilities {
+		return
+	}
+	m.isInLogProbabilities = true
+	m.mergeField(target, name, value, isDelta, depth)
+	m.isInLogProbabilities = false
+	if m.dropsLogProbabilities && m.err == nil {
+		m.dropLogProbabilities(m.root)
+	}
+}
+
+// dropLogProbabilities removes the log probabilities below n, and those of all later frames.
+func (m *merger) dropLogProbabilities(n *node) {
+	m.dropsLogProbabilities = true
+	for name, field := range n.fields {
+		if tokens.IsLogProbability(name) && (field.is(nodeObject) || field.is(nodeArray)) {
+			m.remove(n, name)
+		} else {
+			m.dropLogProbabilities(field)
+		}
+	}
+	for _, item := range n.items {
+		m.dropLogProbabilities(item)
 	}
 }
 
@@ -523,6 +570,10 @@ func (m *merger) encode() ([]byte, error) {
 		return nil, m.err
 	}
 	encoded := appendNode(make([]byte, 0, m.contentBytes+m.contentBytes/16+m.overheadBytes/32), m.root)
+	if int64(len(encoded)) > m.maxBytes && !m.dropsLogProbabilities {
+		m.dropLogProbabilities(m.root)
+		return m.encode()
+	}
 	if int64(len(encoded)) > m.maxBytes {
 		m.fail(ErrTooLarge)
 		return nil, m.err

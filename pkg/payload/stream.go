@@ -156,6 +156,11 @@ func (s *Stream) Merged() ([]byte, error) {
 	return s.merger.encode()
 }
 
+// LacksLogProbabilities reports whether the result of Merged has lost its log probabilities to fit MaxMergedBytes.
+func (s *Stream) LacksLogProbabilities() bool {
+	return s.merger.dropsLogProbabilities
+}
+
 // Metadata returns the metadata of the frames so far.
 func (s *Stream) Metadata() Metadata {
 	metadata := Metadata{

@@ -65,7 +65,7 @@ const MaxSearchTextBytes = MaxEventBytes
 const (
 	// OmittedSize means that a body was too large. Only with this reason may a redelivery of the event include the body.
 	OmittedSize = "size"
-	// OmittedMedia means that the body is stored, but with placeholders for its long runs of base64.
+	// OmittedMedia means that the body is stored, but without its long runs of base64 or its log probabilities.
 	OmittedMedia = "media"
 	// OmittedHistory means that a chat request is stored without its media, and without one run of messages between its
 	// opening and its newest messages. Nothing in the body marks that gap.

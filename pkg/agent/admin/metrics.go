@@ -74,7 +74,7 @@ var Metrics = []Metric{
 	{
 		Name:  "sidenote_events_without_body_total",
 		Type:  TypeCounter,
-		Help:  "Total number of events whose body, or only its media or older messages, was omitted, by reason.",
+		Help:  "Total number of events whose body, or only a part, such as its media, was omitted, by reason.",
 		Label: "reason",
 		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Omitted) },
 	},

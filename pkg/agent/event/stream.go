@@ -158,6 +158,9 @@ func (b *Builder) applyStreamFormat(response *Response, c *content) {
 			c.data = merged
 			c.contentType = contentTypeJSON
 			c.omittedReason = ""
+			if c.stream.LacksLogProbabilities() {
+				c.omittedReason = OmittedMedia
+			}
 			return
 		}
 	}

@@ -26,7 +26,7 @@ const (
 	reasonNoChat         = "not a chat"
 	reasonChatFailed     = "failed"
 	reasonChatNotStored  = "body not stored"
-	reasonChatNoMedia    = "media not stored"
+	reasonChatNoMedia    = "media or log probabilities not stored"
 	reasonChatShortened  = "older messages not stored"
 	reasonChatRedacted   = "redacted message, tool name or body"
 	reasonChatPrefill    = "prefilled answer"

@@ -4,7 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package media removes pictures, documents and sound from JSON and server-sent events, and keeps the text. It knows no
-// field and no API: media is any long run of base64 within a string. docs/reference/events.md specifies the rule.
+// API: media is any long run of base64 within a string. On request, it removes log probabilities too.
+// docs/reference/events.md specifies the rule.
 package media
 
 import (
@@ -12,6 +13,9 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
 
 const (
@@ -29,6 +33,12 @@ const (
 //
 // The zero value is ready to use. A Cutter is not safe for concurrent use.
 type Cutter struct {
+	// CutsLogProbabilities also empties each list and object whose name says that it holds log probabilities, as in
+	// "logprobs":{}. The caller must then pass the whole body to Append.
+	CutsLogProbabilities bool
+
+	// skipped finds the end of the log probabilities that are being removed. Its Depth is 0 elsewhere.
+	skipped  jsonview.ValueScanner
 	inString bool
 	run      run
 	// escape is the unfinished escape sequence with which the output ends.
@@ -50,6 +60,40 @@ type run struct {
 // by at most len(chunk), so Append(data[:0], data) works in place. A caller may stop after any chunk and append the
 // remaining input unchanged: a valid body stays valid.
 func (c *Cutter) Append(out, chunk []byte) []byte {
+	for c.CutsLogProbabilities && len(chunk) > 0 {
+		if c.skipped.Depth > 0 {
+			length, hasEnded := c.skipped.Scan(jsonview.View(chunk))
+			if hasEnded {
+				length-- // Keep the closing bracket.
+			}
+			c.savedBytes += int64(length)
+			chunk = chunk[length:]
+		}
+
+		bracket := bytes.IndexAny(chunk, "[{")
+		if bracket < 0 {
+			break
+		}
+		out = c.appendWithoutBase64(out, chunk[:bracket+1])
+		chunk = chunk[bracket+1:]
+		if !c.inString && tokens.IsLogProbability(trailingName(out[:len(out)-1])) {
+			c.skipped = jsonview.ValueScanner{Depth: 1}
+		}
+	}
+	return c.appendWithoutBase64(out, chunk)
+}
+
+// trailingName returns the name of the field whose value follows data, or "" if data does not end in a name and a colon.
+func trailingName(data []byte) string {
+	text, hasColon := strings.CutSuffix(strings.TrimRight(jsonview.View(data), jsonview.LeadingSpace), ":")
+	text, hasQuote := strings.CutSuffix(strings.TrimRight(text, jsonview.LeadingSpace), `"`)
+	if !hasColon || !hasQuote {
+		return ""
+	}
+	return text[strings.LastIndexByte(text, '"')+1:]
+}
+
+func (c *Cutter) appendWithoutBase64(out, chunk []byte) []byte {
 	for len(chunk) > 0 {
 		var consumed int
 		switch {
@@ -65,7 +109,7 @@ func (c *Cutter) Append(out, chunk []byte) []byte {
 	return out
 }
 
-// SavedBytes returns how many bytes the placeholders have saved so far. An unfinished base64 run does not count.
+// SavedBytes returns how many bytes the Cutter has saved so far. An unfinished base64 run does not count.
 func (c *Cutter) SavedBytes() int64 {
 	return c.savedBytes
 }

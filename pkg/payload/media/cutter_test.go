@@ -88,6 +88,25 @@ func TestCutter(t *testing.T) {
 	}
 }
 
+func TestCutterEmptiesLogProbabilities(t *testing.T) {
+	const (
+		kept = `{"text":"\"logprobs\":[1] \\","name":"logprobs","data":[1],"top_logprobs":5,"token_ids":[7],`
+		body = kept + `"logprobs" : {"content":[{"token":"\"}"}]},"prompt_logprobs":[null,{}],"end":[1]}`
+		want = kept + `"logprobs" : {},"prompt_logprobs":[],"end":[1]}`
+	)
+	for chunkBytes := 1; chunkBytes <= len(body); chunkBytes++ {
+		cutter := media.Cutter{CutsLogProbabilities: true}
+		data := []byte(body)
+		out := data[:0]
+		for chunk := range slices.Chunk(data, chunkBytes) {
+			out = cutter.Append(out, chunk)
+		}
+		if string(out) != want || cutter.SavedBytes() != int64(len(body)-len(want)) {
+			t.Fatalf("in chunks of %d: got %s and %d saved bytes, want %s", chunkBytes, out, cutter.SavedBytes(), want)
+		}
+	}
+}
+
 func FuzzCutter(f *testing.F) {
 	// Mutation alone would not produce long runs.
 	expander := strings.NewReplacer("@", strings.Repeat("1", 4094), "#", strings.Repeat(randomBase64(57)+`\r\n`, 53))

@@ -51,7 +51,8 @@ func isTokenSetting(name string) bool {
 
 // IsLogProbability reports whether a field with this name holds log probabilities.
 func IsLogProbability(name string) bool {
-	return strings.Contains(name, "logprob") || strings.Contains(name, "Logprob") || strings.Contains(name, "log_prob")
+	return strings.Contains(name, "logprob") || strings.Contains(name, "Logprob") || strings.Contains(name, "log_prob") ||
+		name == "completion_probabilities" // llama.cpp
 }
 
 // StartsWithInteger reports whether a value is a list of token IDs, or a batch of such lists.

@@ -264,8 +264,8 @@ func TestOmittedMediaIsExplained(t *testing.T) {
 	x.Response, x.ResponseOmitted = `{}`, table.OmittedMedia
 	p := getExchange(t, x, "")
 	p.assertContains("marigold")
-	p.assertContains("Files were left out of the request")
-	p.assertContains("Files were left out of the response")
+	p.assertContains("Files or log probabilities were left out of the request")
+	p.assertContains("Files or log probabilities were left out of the response")
 	assertEqual(t, "calls the body missing", strings.Contains(p.body, "body not stored"), false)
 }
 
