@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: logger
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "959c347b"
+    knative.dev/example-checksum: "3b7f1fa4"
 data:
   _example: |
     ################################
@@ -57,10 +57,6 @@ data:
       *token*
       *credential*
       *private*
-      *apikey*
-      *api-key*
-      *api_key*
-      *api.key*
       *accesskey*
       *access-key*
       *access_key*
@@ -69,6 +65,14 @@ data:
       *bearer*
       *cookie*
       *jwt*
+      *apikey*
+      *api-key*
+      *api_key*
+      *api.key*
+      *connectionstring*
+      *connection-string*
+      *connection_string*
+      *connection.string*
 
     # denied-values is a list of RE2 regular expressions, one per line, for values
     # that must not be logged, whether they come from an annotation, a label, a

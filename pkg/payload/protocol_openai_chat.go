@@ -32,9 +32,8 @@ func (openAIChat) describe() traits {
 			// Azure OpenAI
 			"data_sources.*.parameters.authentication.key",
 			"data_sources.*.parameters.embedding_dependency.authentication.key",
-			// LiteLLM
-			"api_key", "aws_secret_access_key", "aws_session_token", "vertex_credentials",
-			"credential_values", "credentials.*.credential_values",
+			// LiteLLM also accepts these secrets as objects.
+			"vertex_credentials", "credential_values", "credentials.*.credential_values",
 		},
 		structure: expandPatterns([]string{"messages.*", "choices.*.message", "choices.*.delta"},
 			[]string{"role", "tool_call_id", "tool_calls.*.id", "tool_calls.*.type", "tool_calls.*.function.name"},

@@ -101,3 +101,17 @@ func TestOtherObjectsAreNoMCPServer(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretNamesInAnySpelling(t *testing.T) {
+	const kept = `"accessKey":"a","eos_token":"b","prompt_cache_key":"c","api_key":1,"api_key_id":"d",` +
+		`"tools":[{"parameters":{"default":{"apiKey":"e"}}}]`
+	for _, name := range []string{
+		"apiKey", "x-api-key", "OPENAI_API_KEY", "accessToken", "db.connection.string", "SecretAccessKey",
+		"aws_session_token", "vertexCredentials",
+	} {
+		prefix := `{` + kept + `,"a":[{"` + name + `":`
+		if got, want := redactCredentials(prefix+`"made-up"}]}`), prefix+`"***"}]}`; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ package metadata
 import (
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
 	"github.com/sidenote-dev/sidenote/pkg/logger/wildcard"
 )
 
@@ -17,14 +18,22 @@ type Denylist []string
 
 // DefaultDenylist returns the default patterns, which match kubectl's annotations and keys that suggest credentials.
 func DefaultDenylist() Denylist {
-	return Denylist{
+	denylist := Denylist{
 		"kubectl.kubernetes.io/*",
 		"*password*", "*passwd*", "*passphrase*", "*pwd*",
 		"*secret*", "*token*", "*credential*", "*private*",
-		"*apikey*", "*api-key*", "*api_key*", "*api.key*",
 		"*accesskey*", "*access-key*", "*access_key*", "*access.key*",
 		"*authorization*", "*bearer*", "*cookie*", "*jwt*",
 	}
+	for _, suffix := range secretname.Suffixes() {
+		for _, separator := range []string{"", "-", "_", "."} {
+			name := strings.ReplaceAll(suffix, "_", separator)
+			if _, isDenied := denylist.Match(name); !isDenied {
+				denylist = append(denylist, "*"+name+"*")
+			}
+		}
+	}
+	return denylist
 }
 
 // Match reports whether key is denied, and returns the first pattern that matches it.
