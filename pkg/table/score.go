@@ -115,6 +115,18 @@ func isScoreText(text string) bool {
 	return len(text) <= MaxScoreTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
+// ParseScoreValue reads a number, or true as 1 and false as 0, in any case.
+func ParseScoreValue(text string) (value float64, isValue bool) {
+	switch strings.ToLower(text) {
+	case "true":
+		return 1, true
+	case "false":
+		return 0, true
+	}
+	value, err := strconv.ParseFloat(text, 64)
+	return value, err == nil
+}
+
 // FormatScoreValue writes a value as score.NAME shows it: with up to six decimals, and without an exponent.
 func FormatScoreValue(value float64) string {
 	millionths := int64(math.Round(value * ScoreScale))

@@ -11,7 +11,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -99,11 +98,11 @@ func IsScoreNumber(entry Value, field string) bool {
 	return entry.Text == "" && entry.Key == field[len(ScorePrefix):]
 }
 
-// ScoreNumber parses c.Value as a number, multiplies it by [ScoreScale] and rounds it, as for a stored score. For
+// ScoreNumber parses c.Value, multiplies it by [ScoreScale] and rounds it, all as for a stored score. For
 // example, score.helpful>0.5 gives 500000. It returns false if the value is not a number.
 func (c Comparison) ScoreNumber() (float64, bool) {
-	number, err := strconv.ParseFloat(c.Value, 64)
-	return math.Round(number * ScoreScale), err == nil && !math.IsNaN(number)
+	number, isValue := ParseScoreValue(c.Value)
+	return math.Round(number * ScoreScale), isValue && !math.IsNaN(number)
 }
 
 // ScoreConditions returns the conditions on scores from both f.Where and f.Comparisons.

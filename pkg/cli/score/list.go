@@ -57,7 +57,7 @@ func (l *scoreList) addArguments(exchange string, assignments []string) error {
 			return fmt.Errorf("invalid score %q: must be NAME=VALUE, such as helpful=1 or topic=billing", assignment)
 		}
 		score := table.Score{Exchange: exchange, Name: name}
-		if value, isValue := scoring.ParseValue(text); isValue {
+		if value, isValue := table.ParseScoreValue(text); isValue {
 			score.Value = &value
 		} else {
 			score.Label = text
@@ -161,7 +161,7 @@ func parseRecord(header, record []string) (table.Score, error) {
 	}
 
 	if value != "" {
-		number, isValue := scoring.ParseValue(value)
+		number, isValue := table.ParseScoreValue(value)
 		if !isValue {
 			return score, fmt.Errorf("invalid value %.100q: must be a number or a boolean; give a text as label", value)
 		}

@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -47,7 +46,7 @@ func Parse(data []byte) (table.Score, error) {
 	}
 	score := fields.Score
 	if text := string(fields.Value); text != "" && text != "null" {
-		value, isValue := ParseValue(text)
+		value, isValue := table.ParseScoreValue(text)
 		if !isValue {
 			return table.Score{}, table.Invalidf(
 				"invalid value: must be a number, such as 1 or 0.5, or a boolean; give a text as label")
@@ -55,18 +54,6 @@ func Parse(data []byte) (table.Score, error) {
 		score.Value = &value
 	}
 	return score, nil
-}
-
-// ParseValue reads a number, or true as 1 and false as 0, in any case.
-func ParseValue(text string) (value float64, isValue bool) {
-	switch strings.ToLower(text) {
-	case "true":
-		return 1, true
-	case "false":
-		return 0, true
-	}
-	value, err := strconv.ParseFloat(text, 64)
-	return value, err == nil
 }
 
 func explainDecodeError(err error) error {

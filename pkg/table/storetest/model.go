@@ -166,6 +166,8 @@ func compareOperand(field string, value any, operand string) int {
 		return cmp.Compare(int64(number), instant.UnixMicro())
 	case field == "status" && strings.HasSuffix(operand, "xx"):
 		return cmp.Compare(format(value)[0], operand[0])
+	case table.IsScore(field) && operand == "true":
+		return cmp.Compare(number, 1)
 	default:
 		wanted, _ := strconv.ParseFloat(operand, 64)
 		return cmp.Compare(number, wanted)

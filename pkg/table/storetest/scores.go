@@ -95,6 +95,9 @@ func (s *suite) addScoreCondition(filter *table.Filter, anchor *row) {
 	c := table.Comparison{Field: pick(s.random, scoreFields...)}
 	c.Operator = pick(s.random, table.Equal, table.Equal, table.NotEqual, table.Less, table.GreaterOrEqual)
 	c.Value = s.operand(c.Field, anchor)
+	if c.Value == "1" {
+		c.Value = "true"
+	}
 	if c.Operator == table.Equal || c.Operator == table.NotEqual {
 		c.Value = pick(s.random, c.Value, cmp.Or(anchor.labels[c.Field], table.AnyValue))
 	}

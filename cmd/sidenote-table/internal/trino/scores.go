@@ -6,9 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package trino
 
 import (
-	"math"
 	"slices"
-	"strconv"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
@@ -111,8 +109,7 @@ func compareScore(c table.Comparison) fragment {
 	if c.Operator == table.Equal || c.Operator == table.NotEqual {
 		alternatives = append(alternatives, build("? = ?", scoreLabel(c.Field), c.Value))
 	}
-	if number, err := strconv.ParseFloat(c.Value, 64); err == nil {
-		operand := math.Round(number * table.ScoreScale)
+	if operand, isNumber := c.ScoreNumber(); isNumber {
 		alternatives = append(alternatives, build(operators[c.Operator], scoreNumber(c.Field), operand))
 	}
 	return build("(?)", join(" OR ", alternatives))
