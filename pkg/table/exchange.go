@@ -220,7 +220,7 @@ type Exchange struct {
 	ScoreLabel string `json:"score_label,omitempty" column:"73,label" files:"scores"`
 	// ScoreExplanation is the reason for the score. NULL if there is none, and after the body retention.
 	ScoreExplanation string `json:"score_explanation,omitempty" column:"74,text" files:"scores"`
-	// ScoreID is the ID that the sender chose. Never NULL.
+	// ScoreID is the ID that the sender chose, or else # and the ID of the score's event. Never NULL.
 	ScoreID string `json:"score_id,omitempty" column:"75,scalar" files:"scores"`
 	// ScoreSource is who gave the score: human, code or llm. NULL if the sender did not say.
 	ScoreSource string `json:"score_source,omitempty" column:"76,label" files:"scores"`

@@ -39,6 +39,14 @@ const (
 	MaxScoreExchangeBytes = 1 << 10
 )
 
+// The IDs of scores whose senders name no voter.
+const (
+	ScoreIDFromUI  = "ui"
+	ScoreIDFromCLI = "cli"
+	// ScoreIDEventPrefix precedes the ID of the score's event, so that the event 42 is not taken for the user 42.
+	ScoreIDEventPrefix = "#"
+)
+
 var scoreNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 
 // Score says how good one exchange was. It follows the event gen_ai.evaluation.result of OpenTelemetry's semantic

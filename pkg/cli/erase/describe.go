@@ -37,8 +37,12 @@ func (t *eraseTarget) summary() string {
 	case len(t.servers) == 1:
 		subject += " at " + t.servers[0].Name
 	}
-	if t.preview.ScoresWithText > 0 {
-		matches += ". The text is in " + strutil.Count(t.preview.ScoresWithText, "score")
+	switch {
+	case t.preview.NamedScores == 0:
+	case t.preview.IsByText:
+		matches += ". The text is in " + strutil.Count(t.preview.NamedScores, "score")
+	default:
+		matches += ". The user gave " + strutil.Count(t.preview.NamedScores, "score")
 	}
 	summary := fmt.Sprintf("%s %s %s.", subject, verb, matches)
 	if t.preview.Linked > 0 {

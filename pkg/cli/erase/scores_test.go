@@ -88,6 +88,38 @@ func TestEraseLeavesNoBytesOfScores(t *testing.T) {
 	}
 }
 
+func TestEraseByUserTakesTheUsersVotes(t *testing.T) {
+	const all = "parcel Aardvark Bluebird Chipmunk Dormouse Elephant Flamingo"
+	for _, test := range []struct{ filter, kept, want string }{
+		{"user_id=voter-4", "parcel Dormouse Elephant Flamingo", "The user gave 3 scores."},
+		{"userid=voter-4", "parcel Dormouse Elephant Flamingo", "Erased 3 scores"},
+		{"user_id=voter-4 bluebird", "parcel Aardvark Chipmunk Dormouse Elephant Flamingo", "Erased 1 score"},
+		{"user_id=voter-4 service=other", "parcel Aardvark Bluebird Dormouse Elephant Flamingo", "gave 1 score."},
+		{"user_id=voter-4 status>=400", "parcel Aardvark Bluebird Dormouse Elephant Flamingo", "gave 1 score."},
+		{"user_id=Voter-4", all, ""},
+		{"session_id=voter-4", all, ""},
+		{"user_id=ui", all, ""},
+		{"user_id=cli", all, ""},
+	} {
+		t.Run(test.filter, func(t *testing.T) {
+			source := clitest.NewTable(t)
+			source.AddChat(1, "What arrived?", "A parcel.")
+			source.AddChat(2, "What arrived?", "Nothing.")
+			addScore(t, source, 1, "voter-4", "Aardvark", table.ScoreAttached)
+			source.MustFlush()
+			addScore(t, source, 2, "voter-4", "Bluebird", table.ScoreAttached)
+			addScore(t, source, 9, "voter-4", "Chipmunk", table.ScoreWaiting)
+			addScore(t, source, 1, "voter-44", "Dormouse, says voter-4", table.ScoreAttached)
+			addScore(t, source, 1, "ui", "Elephant", table.ScoreAttached)
+			addScore(t, source, 2, "cli", "Flamingo", table.ScoreAttached)
+
+			result := cli.Run(t, "erase --yes --allow-anonymous=all --from "+source.URL+" "+test.filter)
+			clitest.CheckResult(t, result, 0, test.want)
+			checkBytes(t, []string{source.Dir}, all, test.kept)
+		})
+	}
+}
+
 // newServers returns two servers that share their files, and all their directories.
 func newServers(t *testing.T) (a, b *clitest.Table, dirs []string) {
 	shared := t.TempDir()

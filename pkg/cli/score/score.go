@@ -82,7 +82,7 @@ the servers' flush interval, which is one hour by default.`,
 	flags.StringArrayVar(&options.where, "where", nil,
 		"score only a request with this `NAME=VALUE`, such as component=predictor, if several have the ID. "+
 			"Can be repeated")
-	flags.StringVar(&options.defaults.ID, "id", "cli",
+	flags.StringVar(&options.defaults.ID, "id", table.ScoreIDFromCLI,
 		"`name` of the reviewer, such as reviewer-1. A request keeps one score for each score name and reviewer")
 	flags.StringVar((*string)(&options.defaults.Source), "source", "",
 		"`kind` of reviewer: human, code or llm")

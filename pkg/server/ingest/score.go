@@ -31,7 +31,7 @@ func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudeven
 	if err != nil {
 		return err
 	}
-	score.ID = cmp.Or(score.ID, event.ID())
+	score.ID = cmp.Or(score.ID, table.ScoreIDEventPrefix+event.ID())
 	if score.Time.IsZero() {
 		score.Time, _ = plausibleTimes(event.Time(), h.options.Now(), h.options.LatestTime())
 	}

@@ -50,7 +50,7 @@ func scoreEvent(path, data string, attributes ...string) *http.Request {
 }
 
 func TestScoreEvents(t *testing.T) {
-	plain := table.Score{Exchange: "r-1", Name: "helpful", Value: new(0.0), ID: "event-1", Time: noon}
+	plain := table.Score{Exchange: "r-1", Name: "helpful", Value: new(0.0), ID: "#event-1", Time: noon}
 	earlier := plain
 	earlier.Time = noon.Add(-time.Hour)
 	passed := plain

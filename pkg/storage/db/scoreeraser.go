@@ -46,7 +46,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 		teams := newTeamScope(filter, db.options.TeamBy)
 		teams.refresh(ctx, db.options.Bucket)
 		teams.refresh(ctx, store.table.files.bucket)
-		if filter.Text == "" {
+		if len(matcher.SearchTexts()) == 0 {
 			return
 		}
 
@@ -58,15 +58,19 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 				return
 			}
 		}
-		for row, err := range db.searchScores(ctx, store, filter) {
-			if err == nil {
-				if score, _ := scoring.ParseRow(row); !matcher.HasText(score) {
-					continue
+		for _, text := range matcher.SearchTexts() {
+			byText := filter
+			byText.Text = text
+			for row, err := range db.searchScores(ctx, store, byText) {
+				if err == nil {
+					if score, _ := scoring.ParseRow(row); !matcher.IsNamed(score) {
+						continue
+					}
+					row.ScoreExplanation = ""
 				}
-				row.ScoreExplanation = ""
-			}
-			if !yield(row, err) {
-				return
+				if !yield(row, err) {
+					return
+				}
 			}
 		}
 	}

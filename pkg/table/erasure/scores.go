@@ -11,14 +11,15 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-func (w *walker) eraseScoresWithText(ctx context.Context) error {
-	found := w.findScoresByText(ctx, w.request.Filter)
+func (w *walker) eraseNamedScores(ctx context.Context) error {
+	found := w.findNamedScores(ctx, w.request.Filter)
 	for batch, err := range batches(table.SkipUnreadable(found, &w.unreadable)) {
 		if errors.Is(err, errNoScores) {
 			w.hasScores = false
@@ -66,10 +67,10 @@ func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) err
 // errNoScores means that no server of a table has ever had a score.
 var errNoScores = errors.New("the table has no scores")
 
-// countScores counts the current scores of the matching exchanges, and the scores that contain the filter's text.
-func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, withText int, err error) {
+// countScores counts the current scores of the matching exchanges, and the scores that the filter names.
+func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, named int, err error) {
 	found := make(map[table.Digest]bool)
-	for row, err := range table.SkipUnreadable(t.findScoresByText(ctx, filter), nil) {
+	for row, err := range table.SkipUnreadable(t.findNamedScores(ctx, filter), nil) {
 		if errors.Is(err, errNoScores) {
 			return 0, 0, nil
 		}
@@ -89,23 +90,29 @@ func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, 
 	return attached, len(found), nil
 }
 
-// findScoresByText returns the scores that contain the filter's text, unless their exchanges fail its other conditions.
-// It yields [errNoScores] if the table has never stored a score.
-func (t Table) findScoresByText(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
+// findNamedScores returns the scores that contain the filter's text or else were given by its user, unless their
+// exchanges fail its other conditions. It yields [errNoScores] if the table has never stored a score.
+func (t Table) findNamedScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		conditions := filter
 		conditions.Text = ""
-		matcher, err := rowfilter.Compile(conditions)
+		allConditions, err := rowfilter.Compile(conditions)
 		if err != nil {
 			yield(nil, err)
 			return
 		}
+		voters, conditions := scoring.CutVoters(conditions)
+		otherConditions, _ := rowfilter.Compile(conditions) // They are a part of allConditions.
 		withoutScores := 0
 		for _, server := range t.Servers {
 			for row, err := range server.FindScores(ctx, filter) {
 				if errors.Is(err, table.ErrNotFound) {
 					withoutScores++
 					break
+				}
+				matcher := allConditions
+				if err == nil && slices.Contains(voters, row.ScoreID) {
+					matcher = otherConditions // A user can vote on the answer to another user.
 				}
 				isMatch := err == nil && (scoring.IsWaitingRow(row) || matcher.Matches(row))
 				if err == nil && !isMatch {

@@ -37,8 +37,11 @@ type Table struct {
 type Preview struct {
 	// Linked counts the exchanges that do not match the filter, but would be erased because they are linked to a match.
 	Linked int
-	// Scores counts the current scores of the matching exchanges, and ScoresWithText those that have the filter's text.
-	Scores, ScoresWithText int
+	// Scores counts the current scores of the matching exchanges, and NamedScores those that have the filter's text,
+	// or else its user as their ID.
+	Scores, NamedScores int
+	// IsByText is true if the filter has a text.
+	IsByText bool
 	// Kept lists the linked exchanges that the erasure would leave in place.
 	Kept       []KeptExchange
 	OtherTurns OtherTurns
@@ -51,8 +54,8 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 	if err != nil {
 		return Preview{}, err
 	}
-	var preview Preview
-	preview.Scores, preview.ScoresWithText, err = t.countScores(ctx, filter)
+	preview := Preview{IsByText: filter.Text != ""}
+	preview.Scores, preview.NamedScores, err = t.countScores(ctx, filter)
 	if err != nil {
 		return Preview{}, err
 	}
@@ -66,15 +69,15 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 	return preview, err
 }
 
-// Erase deletes the scores and linked rows of the matching exchanges, and the scores that contain the request's text.
-// The caller then erases the matches themselves, and must keep [Server.HoldScores] in effect on all servers until then.
-// The result counts what was deleted, even after an error.
+// Erase deletes the scores and linked rows of the matching exchanges, and the scores that contain the request's text
+// or were given by its user. The caller then erases the matches themselves, and must keep [Server.HoldScores] in effect
+// on all servers until then. The result counts what was deleted, even after an error.
 func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 	w, err := newWalker(t, request)
 	if err != nil {
 		return Result{}, err
 	}
-	err = w.eraseScoresWithText(ctx)
+	err = w.eraseNamedScores(ctx)
 	if err == nil {
 		err = w.walk(ctx)
 	}
@@ -148,9 +151,9 @@ type Server interface {
 	// erased: until then, a server may cache rows that another server flushes and then erases.
 	PurgeCaches(ctx context.Context) error
 
-	// FindScores searches all versions of the scores, using the filter's period and text. It yields each match as a
-	// scoring.Row without its explanation. The time is 0 if the score is not yet attached to an exchange. If the server
-	// has never stored a score, it yields only [table.ErrNotFound].
+	// FindScores searches all versions of the scores, by the filter's period, and its text or user. It yields each
+	// match as a scoring.Row without its explanation. The time is 0 if the score is not yet attached to an exchange. If
+	// the server has never stored a score, it yields only [table.ErrNotFound].
 	FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error]
 	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
 	EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (Result, error)

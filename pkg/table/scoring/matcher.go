@@ -16,11 +16,12 @@ import (
 )
 
 // Matcher selects the scores that an erasure deletes. Given target exchanges, it selects all their scores, and given a
-// score's [Row], all versions of that score. Without targets, it selects the scores that match the filter and contain
-// its text. It is safe for concurrent use.
+// score's [Row], all versions of that score. Without targets, it selects the scores that the filter names: see
+// [Matcher.IsNamed]. It is safe for concurrent use.
 type Matcher struct {
 	filter, text, files *rowfilter.Matcher
 	targets             map[string][]*table.Exchange
+	voters              []string
 }
 
 // NewMatcher returns a Matcher for an erasure's filter and targets. The targets must be in the filter's namespace and
@@ -32,6 +33,7 @@ func NewMatcher(filter table.Filter, targets []*table.Exchange, teamBy string) (
 		return nil, err
 	}
 	m.text, _ = rowfilter.Compile(table.Filter{Text: filter.Text}) // It is a part of the filter.
+	m.voters, _ = CutVoters(filter)
 	m.files = m.filter
 	if len(targets) > 0 {
 		byTime := func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) }
@@ -52,10 +54,30 @@ func (m *Matcher) Files() *rowfilter.Matcher {
 	return m.files
 }
 
-// HasText reports whether the filter has a text that occurs in the explanation, the label or the ID of a score.
-func (m *Matcher) HasText(score table.Score) bool {
+// CutVoters returns the users that a filter selects and that a score's ID can name, and the filter's other conditions.
+func CutVoters(filter table.Filter) (voters []string, rest table.Filter) {
+	user := table.MustColumn("user_id")
+	for _, field := range []string{user.Name, user.Attribute, table.MetadataPrefix + user.Attribute} {
+		voters = append(voters, filter.Where[field]...)
+		filter = filter.With(field, "")
+	}
+	namesNobody := func(id string) bool { return id == table.ScoreIDFromUI || id == table.ScoreIDFromCLI }
+	return slices.DeleteFunc(voters, namesNobody), filter
+}
+
+// SearchTexts returns texts of which each score that the filter names contains at least one.
+func (m *Matcher) SearchTexts() []string {
+	if text := m.text.Filter().Text; text != "" {
+		return []string{text}
+	}
+	return m.voters
+}
+
+// IsNamed reports whether the filter's text occurs in the explanation, the label or the ID of a score. For a filter
+// without a text, it reports whether the score's ID is exactly one of the filter's users.
+func (m *Matcher) IsNamed(score table.Score) bool {
 	if !m.text.Filter().HasWords() {
-		return false
+		return slices.Contains(m.voters, score.ID)
 	}
 	return m.text.Matches(&table.Exchange{
 		Output: score.Explanation, Input: score.Label, Reasoning: score.ID, SearchText: searchText(score),
@@ -83,12 +105,12 @@ func (m *Matcher) Select(
 	return rowset.MatchByRead(ctx, set, rows, projection, func(row *table.Exchange) bool {
 		score, _ := ParseRow(row)
 		isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && HasSameTenant(row, x) }
-		return m.isTargeted(score, isOwner) || m.HasText(score) && len(m.targets) == 0
+		return m.isTargeted(score, isOwner) || m.IsNamed(score) && len(m.targets) == 0
 	})
 }
 
 // MatchesWaiting reports whether to erase a score that is not attached yet. That is so if it may belong to a target or,
-// without targets, if it contains the filter's text and may meet its other conditions. namespaces and where come from
+// without targets, if the filter names it and it may meet the other conditions. namespaces and where come from
 // the score's [table.ScoreRequest].
 func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where map[string]string) bool {
 	mayBelong := func(values func(field string) []string) bool {
@@ -98,11 +120,12 @@ func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where m
 			}
 		}
 		known := values(table.NamespaceColumn.Name)
-		return namespaces == nil || len(known) == 0 || slices.Contains(namespaces, known[0])
+		isGranted := func(namespace string) bool { return slices.Contains(namespaces, namespace) }
+		return namespaces == nil || len(known) == 0 || slices.ContainsFunc(known, isGranted)
 	}
 	mayMatchFilter := mayBelong(func(field string) []string { return m.filter.Filter().Where[field] })
 	if len(m.targets) == 0 {
-		return mayMatchFilter && m.HasText(score)
+		return mayMatchFilter && m.IsNamed(score)
 	}
 	return m.isTargeted(score, func(x *table.Exchange) bool {
 		if IsWaitingRow(x) {

@@ -17,7 +17,7 @@ import (
 )
 
 // A thumbs-up or thumbs-down is stored as this score. The UI has no logins, so all users share one per exchange.
-const thumbName, thumbID = "helpful", "ui"
+const thumbName, thumbID = "helpful", table.ScoreIDFromUI
 
 // thumbLabels explain 0 and 1 in the filter menu of the score thumbName.
 var thumbLabels = map[string]string{"0": "0 (thumbs down)", "1": "1 (thumbs up)"}
