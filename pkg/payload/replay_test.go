@@ -28,6 +28,15 @@ func TestRoutes(t *testing.T) {
 		"POST /api/blobs/../chat":                     payload.RouteInference,
 		"POST /v1/chat/completions":                   payload.RouteInference,
 		"POST /api%2Fcopy":                            payload.RouteInference,
+		"POST /v2/login":                              payload.RouteManagement,
+		"POST /key/abc/regenerate":                    payload.RouteManagement,
+		"GET /v1/loads":                               payload.RouteDiscovery,
+		"GET /v1/":                                    payload.RouteDiscovery,
+		"GET /v1/recommend":                           payload.RouteInference,
+		"POST /v1/messages/count_tokens":              payload.RouteTokenizer,
+		"POST /v1beta/models/m:countTokens":           payload.RouteTokenizer,
+		"POST /predictions/tokenize":                  payload.RouteInference,
+		"POST /v1/completions/derender":               payload.RouteInference,
 		"POST /user/new":                              payload.RouteInference,
 	} {
 		method, path, _ := strings.Cut(request, " ")

@@ -23,6 +23,8 @@ const (
 	RouteManagement RouteKind = "management"
 	RouteStatic     RouteKind = "static"
 	RouteDiscovery  RouteKind = "discovery"
+	// RouteTokenizer calls repeat a prompt, often without its user, so an erasure by user would leave them.
+	RouteTokenizer RouteKind = "tokenizer"
 )
 
 // Route describes endpoints of a known server that do not run inference, such as vLLM's POST /sleep.
@@ -45,9 +47,25 @@ var serverRoutes = []Route{
 	}},
 	{"vLLM", RouteDiscovery, http.MethodGet, []string{"/load", "/is_sleeping", "/server_info", "/tokenizer_info"}},
 	{"LiteLLM", RouteManagement, http.MethodPost, []string{
-		"/key/generate", "/key/update", "/key/delete", "/model/new", "/model/update", "/model/delete",
+		"/key/**", "/v2/key/**", "/team/key/**", "/jwt/key/**", "/keys/**", "/config/**", "/config_overrides/**",
+		"/login", "/v2/login", "/v3/login", "/v3/login/exchange", "/model/new", "/model/update", "/model/delete",
 	}},
+	{"LiteLLM", RouteManagement, http.MethodGet, []string{
+		"/key/**", "/jwt/key/**", "/sso/key/**", "/keys", "/keys/**", "/config/**", "/config_overrides/**",
+		"/get/config/callbacks", "/login", "/login/resume",
+	}},
+	{"LiteLLM", RouteManagement, http.MethodPut, []string{"/keys/*"}},
+	{"LiteLLM", RouteManagement, http.MethodPatch, []string{"/config/**"}},
+	{"LiteLLM", RouteManagement, http.MethodDelete, []string{"/keys/*", "/config/**", "/config_overrides/**"}},
 	{"LiteLLM", RouteDiscovery, http.MethodGet, []string{"/model/info", "/v1/model/info", "/model_group/info"}},
+	{"smg, LiveKit", RouteDiscovery, http.MethodGet, []string{"/loads", "/v1/loads", "/model_info", "/v1/"}},
+	{"LLM servers", RouteTokenizer, http.MethodPost, []string{
+		"/tokenize", "/v1/tokenize", "/detokenize", "/v1/detokenize", "/chat_tokenize", "/apply-template",
+		"/v1/chat/completions/render", "/v1/completions/render", "/v1/responses/render", "/v1/messages/render",
+		"/v1/messages/count_tokens", "/v1/responses/input_tokens", "/responses/input_tokens",
+		"/utils/token_counter", "/v1beta/models/*:countTokens", "/v1/models/*:countTokens", "/models/*:countTokens",
+		"/v1beta/models/*:computeTokens",
+	}},
 	{"FastAPI, BentoML, LitServe", RouteDiscovery, http.MethodGet, []string{
 		"/docs", "/redoc", "/openapi.json", "/docs.json", "/schema.json", "/info",
 	}},
@@ -56,8 +74,8 @@ var serverRoutes = []Route{
 	}},
 }
 
-// Routes returns the fixed list of management, static and discovery routes. Health checks are not in it. The caller
-// must not modify the paths.
+// Routes returns the fixed list of routes that run no inference. Health checks are not in it. The caller must
+// not modify the paths.
 func Routes() []Route {
 	return slices.Clone(routes)
 }
@@ -122,7 +140,7 @@ func isGenericInferencePath(requestPath string) bool {
 }
 
 // IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Such a call is
-// not inference, but is still logged, because it contains a user's text.
+// not inference, and is logged only if its path is selected or is not among [Routes].
 func IsAuxiliary(requestPath string) bool {
 	// An inference path can end with a model's name, and a model may be called "tokenize".
 	hasSuffix := hasAnySuffix(requestPath, auxiliarySuffixes...) && !isGenericInferencePath(requestPath)

@@ -67,8 +67,8 @@ type Settings struct {
 	SinkRefused bool `yaml:"sinkRefused,omitempty"`
 	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
 	Mode Mode `yaml:"mode,omitempty"`
-	// Paths selects the requests to log. By default, all are logged except health checks, probes, and the management,
-	// static and discovery routes that payload.Routes lists.
+	// Paths selects the requests to log. By default, all are logged except health checks, probes, and the routes
+	// that payload.Routes lists.
 	Paths PathFilter `yaml:"paths,omitempty"`
 	// ProbePath is the path of the readiness probe, copied from Config. Dynamic settings cannot change it.
 	ProbePath string `yaml:"-"`

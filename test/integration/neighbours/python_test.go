@@ -211,7 +211,7 @@ func recordTwoHops(t *testing.T, r *pythonReader, sidenote string) {
 				newChat("", "Hello"),
 				newChat(`"user":"42",`, "Forget me"),
 				newChat("", "Please fail"),
-				{path: "/tokenize", body: `{"prompt":"Hello"}`},
+				{path: "/llm/tokenize", body: `{"prompt":"Hello"}`},
 			} {
 				sent++
 				sendRequest(t, gatewayURL, fmt.Sprint(team, "-", sent), request)
