@@ -58,6 +58,21 @@ func (d Decoder) MayCutField(path string) bool {
 	return isInHistory && !hasAnyPrefix(rest, "0.", "1.") // Every opening has these two.
 }
 
+// InputAfterOpening is [Payload.Input] for a request that a HistoryCutter has shortened. It ignores the opening, because
+// a newer question may have been removed. It returns "" if the user wrote nothing after the opening.
+func (d Decoder) InputAfterOpening(body Body) string {
+	cutter := d.NewHistoryCutter(0)
+	if cutter == nil {
+		return ""
+	}
+	start, end := cutter.findOpening(jsonview.View(body.Data))
+	if end == 0 {
+		return ""
+	}
+	body.Data = slices.Concat(body.Data[:start], body.Data[end:])
+	return Payload{Messages: d.DecodeRequest(body).Messages}.Input()
+}
+
 // SlackBytes returns by how much the request should be allowed to exceed the limit before Cut is called again.
 func (c *HistoryCutter) SlackBytes() int64 {
 	if c == nil || c.hasFailed {
@@ -88,7 +103,7 @@ func (c *HistoryCutter) Cut(data []byte, pendingBytes int) []byte {
 		return data
 	}
 	if c.gap == 0 {
-		c.gap = c.findGap(text)
+		_, c.gap = c.findOpening(text)
 		c.hasFailed = c.gap == 0 || c.gap > c.maxBytes
 	}
 
@@ -102,18 +117,19 @@ func (c *HistoryCutter) Cut(data []byte, pendingBytes int) []byte {
 	return slices.Delete(data, c.gap, end)
 }
 
-// findGap returns the offset after the opening and its comma, or 0 if text ends earlier or no message follows.
-func (c *HistoryCutter) findGap(text string) int {
+// findOpening returns the offsets of the opening with its comma, or zeros if text ends earlier or no message follows.
+func (c *HistoryCutter) findOpening(text string) (start, end int) {
 	list := gjson.Get(text, c.chat.name().traits().historyField)
 	if !list.IsArray() {
-		return 0
+		return 0, 0
 	}
-	rest := text[list.Index+len("["):]
+	start = list.Index + len("[")
+	rest := text[start:]
 	var hasQuestion, hasAnswer, hasEnded bool
 	for count := 0; count < maxOpeningMessages && !hasEnded; count++ {
 		after := c.skipMessage(rest)
 		if c.hasFailed || c.isInMessage {
-			return 0
+			return 0, 0
 		}
 		for _, message := range c.decodeElement(rest[:len(rest)-len(after)]) {
 			isAnswer := message.Role == llm.RoleAssistant
@@ -123,7 +139,7 @@ func (c *HistoryCutter) findGap(text string) int {
 		}
 		rest = after
 	}
-	return len(text) - len(rest)
+	return start, len(text) - len(rest)
 }
 
 // decodeElement returns the messages of the element of the history with which text begins.

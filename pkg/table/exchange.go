@@ -109,9 +109,9 @@ type Exchange struct {
 	InferenceStatus string `json:"inference_status,omitempty" column:"67,label"`
 
 	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
-	// a known client inserted. If request_omitted is history, it is the last one that was kept. If there are only system
-	// messages, it is the last one. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL
-	// if the body is not stored or has nothing readable.
+	// a known client inserted. If request_omitted is history, only the messages after the chat's opening count. If there
+	// are only system messages, it is the last one. For other models it is the first 64 KiB of the body, with binary
+	// tensors decoded. NULL if the body is not stored or has nothing readable.
 	Input string `json:"input,omitempty" column:"28,text"`
 	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
 	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. Base64 audio and
@@ -153,7 +153,7 @@ type Exchange struct {
 	// truncated body, it is the size as sent. NULL without a response event, and if the size is unknown.
 	ResponseBytes *int64 `json:"response_bytes,omitempty" column:"41,scalar"`
 	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket),
-	// redaction or expired. The value media means that only embedded media, such as images, were removed. NULL if nothing
+	// redaction or expired. The value media means that only media or log probabilities were removed. NULL if nothing
 	// was omitted.
 	ResponseOmitted string `json:"response_omitted,omitempty" column:"42,label"`
 	// ResponseJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference

@@ -141,7 +141,8 @@ func TestShortenedTurnsWithTheSameExamplesStayApart(t *testing.T) {
 }
 
 func TestShortenedRequestIsRedacted(t *testing.T) {
-	events := turn{request: `{"password":"hunter2","messages":` + list(question, reply, user("Why?")) + `}`}.events(1)
+	messages := list(question, reply, user("How?"), user("Why?"))
+	events := turn{request: `{"password":"hunter2","messages":` + messages + `}`}.events(1)
 	events[0].SetExtension("omitted", table.OmittedHistory)
 
 	x := newFixture(t, redacting("password")).row(events[0])

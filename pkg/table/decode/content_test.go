@@ -88,3 +88,24 @@ func checkSearches(t *testing.T, x *table.Exchange, searches map[string]bool) {
 		}
 	}
 }
+
+func TestShortenedChatShowsNoOldQuestion(t *testing.T) {
+	const (
+		opening = `{"system":"Be brief.","messages":[{"role":"user","content":"Hello"},` +
+			`{"role":"assistant","content":"Hi"},{"role":"user","content":"Old?"},`
+		result = `{"role":"tool","content":"passed"}]}`
+		chat   = "/v1/chat/completions"
+	)
+	for _, test := range []struct{ path, rest, omitted, want string }{
+		{chat, result, table.OmittedHistory, ""},
+		{chat, result, table.OmittedMedia, "Old?"},
+		{chat, `{"role":"user","content":"New?"},` + result, table.OmittedHistory, "New?"},
+		{"/v1/messages", `{"role":"user","content":[{"type":"tool_result","content":"ok"}]}]}`, table.OmittedHistory, ""},
+	} {
+		x := &table.Exchange{Path: test.path, Request: opening + test.rest, RequestOmitted: test.omitted}
+		decode.Request(x)
+		if x.Input != test.want {
+			t.Errorf("%s without %s: got the input %q, want %q", test.rest, test.omitted, x.Input, test.want)
+		}
+	}
+}

@@ -29,6 +29,9 @@ func Request(x *table.Exchange) payload.Payload {
 	request := decoder.DecodeRequest(body)
 
 	x.Input = request.Input()
+	if x.RequestOmitted == table.OmittedHistory {
+		x.Input = decoder.InputAfterOpening(body)
+	}
 	x.CalledTools = joinCalledTools(nil, cmp.Or(x.Metadata[cloudevent.GenAITool], request.ToolName))
 	fillIdentity(x, request.Identity)
 	addSearchText(x, body, request.SearchText, x.Input)

@@ -173,6 +173,17 @@ func TestPagesSayThatSidenoteLeftMessagesOut(t *testing.T) {
 	c.get("/exchange/" + url.PathEscape(rows[5].Key().String())).assertLacks(note)
 }
 
+// Without an input of its own, a turn is listed with the conversation's first, unless it may have lost a newer one.
+func TestListPairsNoOldQuestionWithAShortenedTurn(t *testing.T) {
+	for omitted, want := range map[string]int{"": 0, table.OmittedHistory: 1} {
+		rows := newRun("One")
+		rows[1].Input, rows[1].RequestOmitted = "", omitted
+
+		list := newClient(t, newStore(rows...)).get("/")
+		assertEqual(t, "openings with omitted="+omitted, strings.Count(list.body, `class="row-opening"`), want)
+	}
+}
+
 func TestRunShowsWhatChangedInTheSystemPrompt(t *testing.T) {
 	rows := newRun("One", "Two")
 	for i, hour := range []string{"1", "1", "2"} {

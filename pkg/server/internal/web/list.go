@@ -367,7 +367,10 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 
 	row.URL = conversationURL(filter, latest.ConversationID, latest.Time.Time())
 	// Fall back to the first input, because a request with server-side history may contain only tool results.
-	latest.Input = cmp.Or(latest.Input, conversation.FirstInput)
+	// A shortened request may have lost a newer question, though.
+	if latest.RequestOmitted != table.OmittedHistory {
+		latest.Input = cmp.Or(latest.Input, conversation.FirstInput)
+	}
 	if conversation.FirstInput != latest.Input {
 		row.Opening = conversation.FirstInput
 	}
