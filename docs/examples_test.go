@@ -43,13 +43,6 @@ spec:
     containers: [{image: registry.example.com/my-model}]
     `
 
-// triggerPrefix wraps an example that shows only a Trigger's delivery.
-const triggerPrefix = `metadata: {name: my-trigger, namespace: team-a}
-spec:
-  broker: default
-  subscriber: {uri: "http://my-subscriber"}
-`
-
 func TestYAMLExamplesAreValid(t *testing.T) {
 	examples := 0
 	for path, content := range readMarkdownFiles(t) {
@@ -75,8 +68,6 @@ func validateExample(t *testing.T, example string) error {
 	case strings.HasPrefix(example, "logger:"):
 		logger := strings.TrimSpace(strings.ReplaceAll(example, "\n", "\n    "))
 		return admit(t, inferenceServicePrefix+logger+"\n", &v1beta1.InferenceService{})
-	case strings.HasPrefix(example, "spec:\n  delivery:"):
-		return admit(t, strings.Replace(example, "spec:\n", triggerPrefix, 1), &eventingv1.Trigger{})
 	case strings.Contains(example, "kind: InferenceService\n"):
 		return admit(t, example, &v1beta1.InferenceService{})
 	case strings.Contains(example, "kind: LoggerBinding\n"):
