@@ -7,9 +7,91 @@ SPDX-License-Identifier: Apache-2.0
 
 package e2e
 
-import "testing"
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+)
+
+const (
+	deploymentPage       = "docs/install/deployment.md"
+	directProductionPage = "docs/install/production-without-knative.md"
+)
+
+// TestStandardDeploymentPage follows the installation, the page for production that continues it, and the removal of
+// the sidecar.
 func TestStandardDeploymentPage(t *testing.T) {
-	t.Parallel()
-	runPage(t, "docs/install/deployment.md")
+	shell := newCheckoutShell(t)
+	ns := shell.follow(deploymentPage)
+
+	// The cluster has neither a bucket nor the Prometheus operator. "make stores" and "make alerts" cover those.
+	shell.mustRun("export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test")
+	page := strings.NewReplacer(
+		"team-a", ns.name,
+		"- --bucket=s3://my-bucket?region=eu-central-1", "",
+		"kubectl apply -f monitoring.yaml", "test -s monitoring.yaml",
+	).Replace(readPage(t, directProductionPage))
+
+	const rehearsedRequests = 10
+	for _, step := range parsePage(page) {
+		if strings.Contains(step.commands, "--replicas=1") {
+			ns.waitForSpooledEvents(2 * rehearsedRequests)
+		}
+		if step.output == "" {
+			shell.mustRun(step.commands)
+		} else {
+			ns.waitFor("the output that the page shows", func() error { return shell.run(step) })
+		}
+	}
+	// The comparison with the page ignores numbers.
+	ns.waitFor("each request of the rehearsal once", func() error {
+		rows, err := shell.execute("sidenote find rehearsal -o json -n " + ns.name)
+		if count := strings.Count(rows, "\n"); err == nil && count != rehearsedRequests {
+			return fmt.Errorf("got %d rows, want %d", count, rehearsedRequests)
+		}
+		return err
+	})
+
+	predict := func(requestID string) error {
+		return ns.predictThroughProxy("services", "client:80", requestID, strings.NewReader(predictRequest))
+	}
+	ns.createKeepAliveClient("my-model")
+	ns.kubectl("patch", "service/my-model", "--patch", "spec: {ports: [{port: 80, targetPort: 9081}]}")
+	ns.waitFor("a response through the NetworkPolicy", func() error { return predict("admitted") })
+
+	stopLoad := startSequentialLoad(t, predict)
+	for _, step := range parseSection(t, deploymentPage, "Remove the sidecar") {
+		shell.mustRun(strings.ReplaceAll(step.commands, "team-a", ns.name))
+	}
+	ns.waitFor("the last sidecar to exit", func() error {
+		names := ns.kubectl("get", "pods", "--output=jsonpath={.items[*].spec.initContainers[*].name}")
+		if names != "" {
+			return fmt.Errorf("got the containers %s", names)
+		}
+		return nil
+	})
+	stopLoad()
+}
+
+// waitForSpooledEvents waits until the sidecar of samples/deployment has at least that many events on disk.
+func (ns *testNamespace) waitForSpooledEvents(want uint64) {
+	ns.t.Helper()
+	ns.waitFor("the events to reach the spool", func() error {
+		pod := ns.kubectl("get", "pods", "--selector=app=my-model", "--output=jsonpath={.items[0].metadata.name}")
+		body, err := ns.getFromPod(pod, 9082, "/status")
+		if err != nil {
+			return err
+		}
+		var status admin.Status
+		if err := json.Unmarshal(body, &status); err != nil {
+			return err
+		}
+		if status.Events.Spooled < want {
+			return fmt.Errorf("got %d spooled events, want %d", status.Events.Spooled, want)
+		}
+		return nil
+	})
 }

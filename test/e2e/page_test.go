@@ -125,6 +125,18 @@ func parsePage(page string) []pageStep {
 	return steps
 }
 
+// parseSection returns the steps below a heading of a page. Their blocks name no language, so that follow skips them.
+func parseSection(t *testing.T, path, heading string) []pageStep {
+	t.Helper()
+	_, section, _ := strings.Cut(readPage(t, path), "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	steps := parsePage(strings.ReplaceAll(section, "\n\n   ```\n", "\n\n   ```sh\n"))
+	if len(steps) == 0 {
+		t.Fatalf("%s has no steps below the heading %q", path, heading)
+	}
+	return steps
+}
+
 func (s pageStep) isCheck() bool {
 	return strings.Contains(s.commands, "sidenote check")
 }
