@@ -90,7 +90,9 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 		return strings.EqualFold(c.Type, component+"Ready")
 	})
 	m.setSettings(s, logger, status.Sink)
-	if len(m.routes) > 0 && m.hasCurrentValues(&m.routes[0]) {
+	servesTemplate := len(m.routes) > 0 && m.routes[0].revision != nil &&
+		templateID(m.routes[0].revision) == templateID(&service.Spec.Template)
+	if servesTemplate {
 		// Keep only the attributes in the controller's status, which reflects the cluster's deny lists.
 		maps.DeleteFunc(m.Settings.Metadata, func(name, _ string) bool {
 			return !slices.Contains(status.Attributes, name)

@@ -168,10 +168,8 @@ func queueProxyStatusPort(pod *corev1.Pod) int {
 // nil if the controller reports no address.
 func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *Address) {
 	config := agentconfig.Default()
-	isOlder := false
 	if r := findFunc(m.routes, func(r *route) bool { return r.container != "" }); r != nil {
 		config, _ = agentconfig.Parse(r.args) // The agent reports invalid arguments itself.
-		isOlder = !m.hasCurrentValues(r)
 	}
 	if config.Settings.Sink.URL == agentconfig.Unresolved {
 		config.Settings.Sink.URL = ""
@@ -190,8 +188,9 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 	// lists, and reports such problems in its status.
 	dynamic, _ := loggerspec.Resolve(*logger, m.Metadata, loggerspec.DefaultPolicy())
 	if dynamic != nil {
-		if isOlder {
-			dynamic.Metadata = config.Settings.Metadata
+		if config.HasController() {
+			record := m.service.Spec.Template.Annotations[bindings.LastValuesAnnotationKey]
+			dynamic.ScopeMetadata(templateID(&m.service.Spec.Template), agentconfig.ParseLastValues(record))
 		}
 		dynamic.Service = m.Workload
 		dynamic.InferenceService = m.Name
@@ -204,12 +203,12 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 	m.Settings = config.SettingsFor(dynamic)
 }
 
-// hasCurrentValues reports whether a Revision has the ID of the service's template, and so follows its annotations.
-func (m *managedModel) hasCurrentValues(r *route) bool {
-	_, templateArgs := findAgent(&m.service.Spec.Template)
-	template, _ := agentconfig.Parse(templateArgs)
-	revision, _ := agentconfig.Parse(r.args)
-	return revision.Settings.TemplateID == template.Settings.TemplateID
+// templateID returns the ID in the arguments of a template's or Revision's agent. A Revision with the ID of its
+// service's template has the service's current annotations.
+func templateID(template *corev1.PodTemplateSpec) string {
+	_, args := findAgent(template)
+	config, _ := agentconfig.Parse(args)
+	return config.Settings.TemplateID
 }
 
 // checkObserved returns nil unless the controller is down, or has not processed the object's latest generation.

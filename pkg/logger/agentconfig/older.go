@@ -7,6 +7,7 @@ package agentconfig
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -20,6 +21,29 @@ type Older struct {
 	// Attributes are the names that the logger lists. A Revision without an entry in Metadata takes these attributes
 	// from its arguments.
 	Attributes []string `yaml:"attributes,omitempty"`
+}
+
+// LastValues is the last metadata of a template, in the form of Settings.MetadataToStore. An entry exists only if that
+// differs from the arguments of the template's agent.
+type LastValues struct {
+	TemplateID string            `json:"id"`
+	Metadata   map[string]string `json:"metadata"`
+}
+
+// ParseLastValues returns the entries of a JSON list, or none if it is invalid.
+func ParseLastValues(record string) (entries []LastValues) {
+	_ = json.Unmarshal([]byte(record), &entries)
+	return entries
+}
+
+// ScopeMetadata restricts Metadata to the agents with templateID. The others get their entries in record.
+func (s *Settings) ScopeMetadata(templateID string, record []LastValues) {
+	listed := s.ListedAttributes()
+	s.TemplateID = templateID
+	s.Older = &Older{Attributes: listed, Metadata: map[string]map[string]string{}}
+	for _, last := range record {
+		s.Older.Metadata[last.TemplateID] = s.FilterMetadata(last.Metadata, listed)
+	}
 }
 
 // Listing describes what a logger lists beyond the service's current values. An older Revision may have a value for an
