@@ -6,7 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package agent_test
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -80,8 +82,16 @@ func TestBufferReuseDoesNotCorruptBodies(t *testing.T) {
 func TestEventReservesOnlyItsActualSize(t *testing.T) {
 	const frame = `data: {"object":"chat.completion.chunk","choices":[{"index":0,"delta":{"content":"Hi"},` +
 		`"finish_reason":"stop"}]}` + "\n\n"
+	// The windows of two decompressors do not fit at once, so the model answers only after the request's event.
+	awaitRequestEvent := make(chan func(), 1)
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		(<-awaitRequestEvent)()
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		agenttest.Echo("Content-Type", "Content-Encoding").ServeHTTP(w, r)
+	})
 	h := newHarness(t,
-		agenttest.WithModel(agenttest.Echo("Content-Type", "Content-Encoding")),
+		agenttest.WithModel(model),
 		agenttest.WithSettings("maxPayloadBytes: 16777216"),
 		agenttest.WithArgs("--buffer-bytes=16777216"),
 	)
@@ -105,6 +115,7 @@ func TestEventReservesOnlyItsActualSize(t *testing.T) {
 			encodedBody = compress(t, test.encoding, test.body)
 		}
 		previousCount := len(h.Sink.Events())
+		awaitRequestEvent <- func() { h.Sink.WaitForEvents(previousCount + 1) }
 		header := http.Header{"Content-Encoding": {test.encoding}}
 		h.Do(http.MethodPost, chatPath, header, strings.NewReader(encodedBody))
 		h.WaitIdle()
