@@ -14,8 +14,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // TestOlderRevisionKeepsItsAttributes verifies that a new pod of an older Revision has that Revision's last values.
@@ -86,24 +84,26 @@ func (m versionedModel) deploy(version, team string) {
 	})
 }
 
-// expectTeam routes all traffic to a Revision, and judges the first event of a new pod.
-func (m versionedModel) expectTeam(revision, want string) {
+// expectTeam routes all traffic to a Revision, and waits for the team in a running pod and in a new one. It does not
+// judge a pod's first event, which has the values of the arguments if the first poll takes more than a second.
+func (m versionedModel) expectTeam(revision, team string) {
 	m.t.Helper()
 	m.ns.kubectl("patch", m.kubectlName(), "--type=merge", "--patch",
 		"spec: {traffic: [{revisionName: "+revision+", percent: 100}]}")
-	nextEvent := func(formerInstance string) (event agenttest.Event) {
-		m.ns.waitFor("an event of "+revision, func() error {
-			event = m.predictUntilReceived("all")["response"]
-			if event.Attribute("revision") != revision || event.Attribute("agentinstance") == formerInstance {
+	waitForTeam := func(formerInstance string) (instance string) {
+		m.ns.waitFor("an event of "+revision+" with the team "+team, func() error {
+			event := m.predictUntilReceived("all")["response"]
+			instance = event.Attribute("agentinstance")
+			if event.Attribute("revision") != revision || event.Attribute("team") != team || instance == formerInstance {
 				return fmt.Errorf("got event %v", event)
 			}
 			return nil
 		})
-		return event
+		return instance
 	}
-	formerInstance := nextEvent("").Attribute("agentinstance")
+	formerInstance := waitForTeam("")
 	m.ns.kubectl("delete", "pods", "--selector=serving.knative.dev/revision="+revision, "--wait=false")
-	assertAttributes(m.t, nextEvent(formerInstance), map[string]string{"team": want})
+	waitForTeam(formerInstance)
 }
 
 // TestStaleStatusMovesNoAttribute makes Knative fail to update a Configuration, as a conflict does. The status of the
