@@ -114,6 +114,8 @@ func (c *connection) isIdleFor(duration time.Duration) bool {
 func (c *connection) onHeader(sender peer, id uint32, list *headerList) {
 	var trailer http.Header
 	switch s := c.find(id); {
+	case id == 0:
+		// This ID names the connection, and abortAbove would never end a stream with it. The receiver judges the frame.
 	case sender == clientPeer && s == nil && list.isRequest():
 		c.open(id, list)
 	case sender == clientPeer || s == nil:
