@@ -82,7 +82,7 @@ func BenchmarkScanner(b *testing.B) {
 		bodies["chats"] = append(bodies["chats"], fmt.Sprintf(`{"id":%d,"content":"%s Omar, No. 482137"}`, i, prose))
 	}
 	for _, kind := range []string{"chats", "vectors"} {
-		for _, term := range []string{"Omar", "482137", "Marisol Quarry"} {
+		for _, term := range []string{"Omar", "42", "482137", "48213765", "Marisol Quarry"} {
 			b.Run(kind+"/"+term, func(b *testing.B) {
 				terms, _ := search.Parse("", term)
 				scan := terms[0].NewScanner()
