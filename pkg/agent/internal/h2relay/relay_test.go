@@ -104,6 +104,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add(post+padded, ok+padded)
 	f.Add(post+reset, ok)
 	f.Add(post, goAway)
+	f.Add(strings.Replace(post, "\x01\x83", "\x00\x83", 1), "") // The connection's ID, 0, opens no stream.
 	f.Fuzz(func(t *testing.T, requests, responses string) {
 		requests = http2.ClientPreface + requests
 		inChunks := play(t, requests, responses, iotest.HalfReader)
