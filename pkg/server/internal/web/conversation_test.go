@@ -175,12 +175,14 @@ func TestPagesSayThatSidenoteLeftMessagesOut(t *testing.T) {
 
 // Without an input of its own, a turn is listed with the conversation's first, unless it may have lost a newer one.
 func TestListPairsNoOldQuestionWithAShortenedTurn(t *testing.T) {
-	for omitted, want := range map[string]int{"": 0, table.OmittedHistory: 1} {
+	for omitted, wantPaired := range map[string]bool{"": true, table.OmittedHistory: false} {
 		rows := newRun("One")
 		rows[1].Input, rows[1].RequestOmitted = "", omitted
 
 		list := newClient(t, newStore(rows...)).get("/")
-		assertEqual(t, "openings with omitted="+omitted, strings.Count(list.body, `class="row-opening"`), want)
+		inputs := list.findAll(`class="row-input"[^>]*>([^<]*)`)
+		assertEqual(t, "paired with omitted="+omitted, slices.Contains(inputs, "Refund it"), wantPaired)
+		list.assertContains("Refund it") // The opening still names the conversation.
 	}
 }
 
