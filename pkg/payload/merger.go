@@ -304,7 +304,7 @@ func (m *merger) mergeLogProbabilities(target *node, name string, value gjson.Re
 	}
 }
 
-// dropLogProbabilities removes the log probabilities below n, and those of all later frames.
+// dropLogProbabilities removes the log probabilities below n, and from all later frames.
 func (m *merger) dropLogProbabilities(n *node) {
 	m.dropsLogProbabilities = true
 	for name, field := range n.fields {

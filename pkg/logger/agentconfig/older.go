@@ -72,7 +72,7 @@ func (s Settings) MetadataToStore() map[string]string {
 	return stored
 }
 
-// FilterMetadata returns the attributes of an older Revision: those of FilterStored, by name.
+// FilterMetadata returns the attributes of an older Revision: the result of FilterStored, keyed by attribute name.
 func (s Settings) FilterMetadata(stored map[string]string, listed []string) map[string]string {
 	attributes := make(map[string]string)
 	for key, value := range s.FilterStored(stored, listed) {

@@ -71,7 +71,7 @@ func (s SignedSettings) Verify(root string, poll Poll) error {
 		return errors.New("the response is not signed: check that only Sidenote's controller answers at this URL")
 	}
 	if !ed25519.Verify(rootKey, s.message(poll), signature) {
-		return errors.New("the signature is not that of --settings-root for this request: " +
+		return errors.New("the signature does not match --settings-root and this request: " +
 			"if the Secret settings-root was replaced, restore it or create a new Revision")
 	}
 	return nil
