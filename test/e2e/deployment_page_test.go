@@ -58,7 +58,11 @@ func TestStandardDeploymentPage(t *testing.T) {
 	predict := func(requestID string) error {
 		return ns.predictThroughProxy("services", "client:80", requestID, strings.NewReader(predictRequest))
 	}
+	ns.kubectl("patch", "service/my-model", "--patch", "spec: {ports: [{port: 80, targetPort: 8000}]}")
 	ns.createKeepAliveClient("my-model")
+	if err := predict("bypassing"); err == nil {
+		t.Error("the NetworkPolicy admits a client to the model's own port")
+	}
 	ns.kubectl("patch", "service/my-model", "--patch", "spec: {ports: [{port: 80, targetPort: 9081}]}")
 	ns.waitFor("a response through the NetworkPolicy", func() error { return predict("admitted") })
 
