@@ -55,6 +55,14 @@ install_venv() {
   fi
 }
 
+# Runs an empty job, so that Spark caches the Iceberg libraries of the sample. The tests then need no network.
+download_spark_packages() {
+  local venv=${install_dir}/spark
+  touch "${venv}/empty.py" || return
+  PATH=${venv}/bin:${PATH} spark-submit --properties-file "${script_dir}/../../../samples/analysts/spark.conf" \
+    "${venv}/empty.py"
+}
+
 # Downloads a model from Hugging Face and converts it for llama_server.py, if llama.cpp is installed.
 # Usage: install_llama_model REPO_ID TASK QUANTIZATION...
 install_llama_model() {
@@ -167,6 +175,7 @@ install_python_packages chdb-core==26.11.1 || record_failure ClickHouse
 install_python_packages polars==2.1.0 polars-runtime-32==2.1.0 || record_failure Polars
 npm install --silent --prefix "${install_dir}" hyparquet@1.33.0 hyparquet-compressors@1.1.2 || record_failure hyparquet
 install_venv spark pyspark==4.1.4
+download_spark_packages || discard spark
 install_venv pandas pandas==3.1.1 pyarrow==27.0.0
 install_venv fastparquet pandas==3.1.1 fastparquet==2026.11.0
 install_venv daft daft==0.7.26 pyiceberg==0.12.0
