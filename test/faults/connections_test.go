@@ -91,10 +91,14 @@ func TestRequestIsNeverSentTwice(t *testing.T) {
 
 			// On a busy machine, the connection may expire between the two requests.
 			agenttest.Eventually(t, "the agent has reused a connection after a success", func() bool {
-				h.Post("/valid", "{}")
-				// On a new connection, this client does not repeat the request either.
-				if status, err := call(agenttest.HTTP1Client(t), test.method, h.URL+"/drop", test.body); err == nil {
-					t.Fatalf("got status %d, want the broken connection that the model has caused", status)
+				// An http.Client would repeat the request itself.
+				conn := h.Dial()
+				defer conn.Close()
+				const format = "%s %s HTTP/1.1\r\nHost: m\r\nIdempotency-Key: 1\r\nContent-Length: %d\r\n\r\n%s"
+				fmt.Fprintf(conn, format, http.MethodPost, "/valid", 0, "")
+				fmt.Fprintf(conn, format, test.method, "/drop", len(test.body), test.body)
+				if got, _ := io.ReadAll(conn); strings.Count(string(got), "HTTP/1.1 ") != 1 {
+					t.Fatalf("got %q, want one response, and then the broken connection that the model has caused", got)
 				}
 				if got := drops.Swap(0); got != 1 {
 					t.Fatalf("the model got the request %d times, want once", got)
@@ -105,14 +109,11 @@ func TestRequestIsNeverSentTwice(t *testing.T) {
 	}
 }
 
-// call sends a request, reads the whole response, and returns its status. Without a body, it adds an idempotency key.
+// call sends a request, reads the whole response, and returns its status.
 func call(client *http.Client, method, url, body string) (status int, err error) {
 	request, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		return 0, err
-	}
-	if body == "" {
-		request.Header.Set("Idempotency-Key", "1")
 	}
 	response, err := client.Do(request)
 	if err != nil {

@@ -194,3 +194,30 @@ func TestShutdownAbortsRequestsAtLimit(t *testing.T) {
 	cancel()
 	p.Shutdown(ctx)
 }
+
+// Clients that stay connected must not keep more connections to the model server than requests may be in flight.
+func TestIdleModelConnectionsAreBounded(t *testing.T) {
+	const maxRequests, clientCount = 2, 6
+	model := func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.RemoteAddr) }
+	_, proxyURL := startProxy(t, http.HandlerFunc(model), maxRequests, zap.NewNop(),
+		func(config *proxy.Config) { config.MaxConns = 100 })
+
+	var clients [clientCount]*http.Client
+	for i := range clients {
+		clients[i] = agenttest.HTTP1Client(t)
+	}
+	peers := map[string]bool{}
+	for range 2 {
+		for _, client := range clients {
+			response, err := client.Get(proxyURL)
+			if err != nil {
+				t.Fatal(err)
+			}
+			peers[agenttest.ReadAll(t, response)] = true
+			response.Body.Close()
+		}
+	}
+	if reused := 2*clientCount - len(peers); reused > maxRequests {
+		t.Errorf("got %d connections that stayed open, want at most %d", reused, maxRequests)
+	}
+}
