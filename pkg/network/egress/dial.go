@@ -57,13 +57,28 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := net.Dialer{
-		Timeout: dialTimeout,
-		Control: func(_, resolvedAddress string, _ syscall.RawConn) error {
-			return checkAddress(resolvedAddress, IsLoopback(host))
-		},
+	check := func(resolvedAddress string) error { return checkAddress(resolvedAddress, IsLoopback(host)) }
+	return dial(ctx, net.Dialer{Timeout: dialTimeout}, network, address, check)
+}
+
+// DialTrusted is like Dial, but connects to any address, and has no timeout of its own.
+func DialTrusted(ctx context.Context, network, address string) (net.Conn, error) {
+	return dial(ctx, net.Dialer{}, network, address, func(string) error { return nil })
+}
+
+// dial connects from a port on which a server of the same pod can still listen. See yieldLocalPort.
+func dial(ctx context.Context, dialer net.Dialer, network, address string, check func(string) error) (net.Conn, error) {
+	dialer.Control = func(_, resolvedAddress string, socket syscall.RawConn) error {
+		if err := check(resolvedAddress); err != nil {
+			return err
+		}
+		return socket.Control(yieldLocalPort)
 	}
-	return dialer.DialContext(ctx, network, address)
+	conn, err := dialer.DialContext(ctx, network, address)
+	if tcpConn, isTCP := conn.(*net.TCPConn); isTCP {
+		_ = tcpConn.SetLinger(-1) // An established connection ends normally.
+	}
+	return conn, err
 }
 
 // checkAddress returns ErrForbiddenAddress if the resolved "ip:port" must not be dialed.
