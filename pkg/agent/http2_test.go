@@ -141,6 +141,10 @@ func TestRelayedFramesAndTheirEvents(t *testing.T) {
 	const request, response = "request a/b in", "response statuscode=200 a/b out"
 	call := postFrame(1, "/p") + dataFrame(endStream, 1, "in")
 	answer := headersFrame(0, 1, ":status", "200", "content-type", "a/b") + dataFrame(endStream, 1, "out")
+	declare := func(flags http2.Flags, status, length string) string {
+		return headersFrame(flags, 1, ":status", status, "content-type", "a/b", "content-length", length)
+	}
+	const truncated = "failure statuscode=200 partial=true application/octet-stream out"
 	goAway := rawFrame(http2.FrameGoAway, 0, 0, strings.Repeat("\x00", 8))
 	block := headerBlock(":method", "POST", ":path", "/p", "content-type", "a/b")
 
@@ -178,6 +182,23 @@ func TestRelayedFramesAndTheirEvents(t *testing.T) {
 		"failure during the upload": {
 			[]string{postFrame(1, "/p") + dataFrame(0, 1, "i"), headersFrame(endStream, 1, ":status", "503")},
 			"request omitted=incomplete", "failure statuscode=503", "server",
+		},
+		"response below its declared length": {
+			[]string{call, declare(0, "200", "4") + dataFrame(endStream, 1, "out")}, request, truncated, "server",
+		},
+		"declared length without a body": {
+			[]string{call, declare(endStream, "200", "4")}, request, "failure statuscode=200", "server",
+		},
+		"declared length of a 204": {
+			[]string{call, declare(endStream, "204", "4")}, request, "response statuscode=204", "",
+		},
+		"reset after the declared length": {
+			[]string{call, declare(0, "200", "3") + dataFrame(0, 1, "out") + resetFrame(1, http2.ErrCodeInternal)},
+			request, truncated, "server",
+		},
+		"cancellation after the declared length": {
+			[]string{call, declare(0, "200", "3") + dataFrame(0, 1, "out"), resetFrame(1, http2.ErrCodeCancel)},
+			request, response, "",
 		},
 		"refusal":                {[]string{call, resetFrame(1, http2.ErrCodeRefusedStream)}, request, "failure", "server"},
 		"cancellation":           {[]string{call + resetFrame(1, http2.ErrCodeCancel)}, request, "failure", "client"},

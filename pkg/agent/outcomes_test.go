@@ -308,6 +308,10 @@ func abortCases() []outcomeCase {
 		w.Header().Set("Connection", "close")
 		http.Error(w, "too large", http.StatusRequestEntityTooLarge)
 	}
+	endBelowLength := func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Length", "100")
+		respondWith(http.StatusOK, contentTypeJSON, defaultResponseBody)(w, r)
+	}
 
 	return []outcomeCase{{
 		name:         "model aborts before the response",
@@ -319,6 +323,21 @@ func abortCases() []outcomeCase {
 		model:        respondPartially(contentTypeJSON, responsePrefix, abortConnection),
 		client:       expectAbort,
 		wantResponse: "failure statuscode=200 partial=true application/octet-stream " + responsePrefix,
+	}, {
+		name:         "model aborts after a complete JSON value",
+		model:        respondPartially(contentTypeJSON, defaultResponseBody, abortConnection),
+		client:       expectAbort,
+		wantResponse: "failure statuscode=200 partial=true application/octet-stream " + defaultResponseBody,
+	}, {
+		name:         "model ends below the declared length",
+		model:        endBelowLength,
+		client:       expectAbort,
+		wantResponse: "failure statuscode=200 partial=true application/octet-stream " + defaultResponseBody,
+	}, {
+		name:         "client disconnects after the first of some JSON lines",
+		model:        respondPartially("application/x-ndjson", "{}\n", waitForCancellation),
+		client:       disconnectAfter(len("{}\n")),
+		wantResponse: "failure statuscode=200 partial=true application/octet-stream {}\n",
 	}, {
 		name:         "client disconnects before the response",
 		model:        waitForCancellation,
@@ -374,6 +393,14 @@ func streamCases(t *testing.T) []outcomeCase {
 			model:        respondPartially(contentTypeSSE, dataFrame, abortConnection),
 			client:       expectAbort,
 			wantResponse: "failure statuscode=200 partial=true application/octet-stream " + dataFrame,
+		},
+		{
+			name:   "model aborts after the LLM output",
+			path:   chatPath,
+			model:  respondPartially(contentTypeSSE, chatStream[:finishFrameEnd], abortConnection),
+			client: expectAbort,
+			wantResponse: fmt.Sprintf("failure statuscode=200 partial=true genaifinishreasons=stop "+
+				"application/octet-stream %d bytes", finishFrameEnd),
 		},
 		{
 			name:         "client disconnects after the DONE frame",

@@ -22,7 +22,7 @@ func buildResponseEvent(builder *event.Builder, method, path, overflow string, b
 	exchange := builder.NewExchange(httptest.NewRequest(method, path, nil), "x", time.Now())
 	exchange.Sampled = true
 	body.Size = int64(len(body.Data) + len(overflow))
-	response := &event.Response{Status: http.StatusOK, Body: body}
+	response := &event.Response{Status: http.StatusOK, Body: body, HasClientLeft: !body.Complete}
 	if overflow != "" {
 		response.Stream = builder.NewStream(exchange, body.ContentType)
 		response.Stream.Write(body.Data)
@@ -84,13 +84,13 @@ func TestStreamedLLMResponse(t *testing.T) {
 		wantExtensions:  usage,
 		wantContentType: eventStreamType,
 	}, {
-		name:            "interrupted after finish reason",
+		name:            "client leaves after finish reason",
 		body:            contentFrame + finishFrame,
 		interrupted:     true,
 		wantKind:        "response",
 		wantContentType: jsonType,
 	}, {
-		name:            "interrupted before finish reason",
+		name:            "client leaves before finish reason",
 		body:            contentFrame,
 		interrupted:     true,
 		wantKind:        "failure",

@@ -54,6 +54,7 @@ type connection struct {
 
 type stream struct {
 	Observer
+	method      string
 	cancel      context.CancelFunc
 	memoryBytes int64
 	// hasResponse belongs to the goroutine that reads the model server.
@@ -124,7 +125,7 @@ func (c *connection) onHeader(sender peer, id uint32, list *headerList) {
 		trailer = list.fields
 	case list.status >= http.StatusOK:
 		s.hasResponse = true
-		s.OnResponseHeader(&http.Response{StatusCode: list.status, Header: list.fields, ContentLength: list.responseLength()})
+		s.OnResponseHeader(list.response(s.method))
 	}
 	if list.endsStream {
 		c.onEndStream(sender, id, trailer)
@@ -147,7 +148,7 @@ func (c *connection) open(id uint32, list *headerList) {
 	observer := c.relay.recorder.Observe(list.request(ctx))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.streams[id] = &stream{Observer: observer, cancel: cancel, memoryBytes: memoryBytes}
+	c.streams[id] = &stream{Observer: observer, method: list.method, cancel: cancel, memoryBytes: memoryBytes}
 }
 
 func (c *connection) onData(sender peer, id uint32, chunk []byte) {

@@ -73,11 +73,14 @@ func (l *headerList) request(ctx context.Context) *http.Request {
 	return request.WithContext(ctx)
 }
 
-func (l *headerList) responseLength() int64 {
-	if l.endsStream {
-		return 0
+// response returns the response to a request with the given method.
+func (l *headerList) response(method string) *http.Response {
+	response := &http.Response{StatusCode: l.status, Header: l.fields, ContentLength: DeclaredLength(l.fields)}
+	// These responses may declare the length of a body that they do not carry (RFC 9113, section 8.1.1).
+	if method == http.MethodHead || l.status == http.StatusNoContent || l.status == http.StatusNotModified {
+		response.ContentLength = 0
 	}
-	return DeclaredLength(l.fields)
+	return response
 }
 
 // DeclaredLength returns the Content-Length of a header in bytes, or -1 if it is missing or invalid.
