@@ -323,3 +323,82 @@ func TestShutdownWaitsForRelayedCall(t *testing.T) {
 	h.Wait()
 	h.Sink.WaitForKind("response")
 }
+
+// socketMessage returns a short text message of a WebSocket. A client's message is masked.
+func socketMessage(text string, isMasked bool) string {
+	if !isMasked {
+		return string([]byte{0x81, byte(len(text))}) + text
+	}
+	const mask = "mask"
+	frame := append([]byte{0x81, 0x80 | byte(len(text))}, mask...)
+	for i := range len(text) {
+		frame = append(frame, text[i]^mask[i%len(mask)])
+	}
+	return string(frame)
+}
+
+func TestWebSocketOverHTTP2(t *testing.T) {
+	const completed = `{"type":"response.completed","response":{"id":"resp_1","status":"completed"}}`
+	connect := func(path string) string {
+		return headersFrame(0, 1, ":method", "CONNECT", ":protocol", "websocket", ":path", path)
+	}
+	accept := headersFrame(0, 1, ":status", "200")
+	question := dataFrame(0, 1, socketMessage(createRequest("a"), true))
+	answer := dataFrame(0, 1, socketMessage(completed, false))
+	created := dataFrame(0, 1, socketMessage(createdEvent, false))
+	request := "request application/json " + createRequest("a")
+	response := "response statuscode=200 genaifinishreasons=completed text/event-stream data: " + completed + "\n\n"
+	unfinished := "failure statuscode=200 partial=true application/octet-stream data: " + createdEvent + "\n\n"
+
+	tests := map[string]struct {
+		// turns alternates between the client's frames and the model's.
+		turns       []string
+		want        []string
+		wantEndedBy string
+	}{
+		"two turns": {
+			[]string{connect(responsesPath), accept, question, answer, question, answer},
+			[]string{request, response, request, response}, "",
+		},
+		"message before the acceptance": {
+			[]string{connect(responsesPath) + question, accept + answer}, []string{request, response}, "",
+		},
+		"the client leaves": {
+			[]string{connect(responsesPath), accept, question, created, resetFrame(1, http2.ErrCodeCancel)},
+			[]string{request, unfinished}, "client",
+		},
+		"the model ends": {
+			[]string{connect(responsesPath), accept, question, created + dataFrame(endStream, 1, "")},
+			[]string{request, unfinished}, "server",
+		},
+		"refusal": {
+			[]string{connect(responsesPath) + question, headersFrame(0, 1, ":status", "401") + dataFrame(endStream, 1, "no")},
+			[]string{"request", "failure statuscode=401 application/octet-stream no"}, "server",
+		},
+		"no answer": {
+			[]string{connect(responsesPath) + question, resetFrame(1, http2.ErrCodeRefusedStream)},
+			[]string{"request", "failure"}, "server",
+		},
+		"another protocol": {
+			[]string{connect("/chat"), accept, dataFrame(0, 1, socketMessage("hello", true))},
+			[]string{"request unsplit=protocol", "response statuscode=101 omitted=upgrade unsplit=protocol"}, "",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			h := newRelayHarness(t, "streams: frames")
+			w := h.connect()
+			for i, frames := range test.turns {
+				[]func(...string){w.request, w.respond}[i%2](frames)
+			}
+
+			events := h.Sink.WaitForEvents(len(test.want))
+			checkEvents(t, events, test.want...)
+			if got := events[1].Attribute("endedby"); got != test.wantEndedBy {
+				t.Errorf("got endedby=%q, want %q", got, test.wantEndedBy)
+			}
+			w.client.Close()
+			h.WaitIdle()
+		})
+	}
+}

@@ -44,7 +44,7 @@ func (l *headerList) add(field hpack.HeaderField) {
 		l.authority = field.Value
 	case field.Name == ":status":
 		l.status, _ = strconv.Atoi(field.Value)
-	case !field.IsPseudo():
+	case !field.IsPseudo(), field.Name == ":protocol": // net/http also keeps this pseudo-header among the fields.
 		l.fields.Add(field.Name, field.Value)
 	}
 }
