@@ -402,3 +402,43 @@ func TestWebSocketOverHTTP2(t *testing.T) {
 		})
 	}
 }
+
+func TestHPACKTableSizes(t *testing.T) {
+	tests := map[string]struct {
+		// sizes are announced before the second call. fillerBytes of other fields follow them.
+		sizes       []uint32
+		fillerBytes int
+	}{
+		"lowered and raised again": {sizes: []uint32{1024, 4096}},
+		"2 MiB, nearly full":       {sizes: []uint32{2 << 20}, fillerBytes: 1800 << 10},
+		"1 GiB":                    {sizes: []uint32{1 << 30}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			h := newRelayHarness(t)
+			w := h.connect()
+			var block bytes.Buffer
+			encoder := hpack.NewEncoder(&block)
+			encoder.SetMaxDynamicTableSizeLimit(1 << 30)
+			call := func(id int, filler string) {
+				block.Reset()
+				_ = encoder.WriteField(hpack.HeaderField{Name: ":path", Value: "/p"})
+				_ = encoder.WriteField(hpack.HeaderField{Name: "filler", Value: fmt.Sprint(id, filler)})
+				w.request(rawFrame(http2.FrameHeaders, endHeaders|endStream, id, block.String()))
+			}
+
+			call(1, "")
+			for _, size := range test.sizes {
+				encoder.SetMaxDynamicTableSize(size)
+			}
+			call(3, strings.Repeat("a", test.fillerBytes/2))
+			call(5, strings.Repeat("a", test.fillerBytes/2))
+			call(7, "")
+
+			// The calls with a large filler are shed. The last call refers to the path of the first.
+			if got := h.Sink.WaitForEvents(2)[1].Subject(); got != "/p" {
+				t.Errorf("got the subject %q, want /p", got)
+			}
+		})
+	}
+}

@@ -6,20 +6,17 @@ SPDX-License-Identifier: Apache-2.0
 package h2relay
 
 import (
-	"cmp"
 	"encoding/binary"
 	"net/http"
 
 	"golang.org/x/net/http2"
-	"golang.org/x/net/http2/hpack"
 )
 
 // These values are from RFC 9113, section 6.
 const (
-	initialTableBytes = 4096
-	priorityBytes     = 5
-	streamIDBytes     = 4
-	maxStreamID       = 1<<31 - 1
+	priorityBytes = 5
+	streamIDBytes = 4
+	maxStreamID   = 1<<31 - 1
 )
 
 // frameReader reports the frames of one direction to their connection. It does not use http2.Framer, which buffers
@@ -28,7 +25,7 @@ type frameReader struct {
 	forwarder
 	connection *connection
 	sender     peer
-	decoder    *hpack.Decoder
+	decoder    headerDecoder
 }
 
 // run forwards frames until it gets an error of the forwarder, or ErrUndecodable.
@@ -39,9 +36,7 @@ func (r *frameReader) run() error {
 		}
 	}
 
-	r.decoder = hpack.NewDecoder(initialTableBytes, nil)
-	r.decoder.SetAllowedMaxDynamicTableSize(maxHeaderListBytes) // The receiver enforces its own limit.
-	r.decoder.SetMaxStringLength(maxHeaderListBytes)
+	r.decoder = newHeaderDecoder()
 	for {
 		frame, err := http2.ReadFrameHeader(r)
 		if err != nil {
@@ -131,22 +126,17 @@ func (r *frameReader) readContent(frame http2.FrameHeader, observe func([]byte))
 // the next read, so the receiver never gets the whole of a block that is undecodable.
 func (r *frameReader) readHeaderList(frame http2.FrameHeader) (*headerList, error) {
 	list := &headerList{fields: http.Header{}, endsStream: frame.Flags.Has(http2.FlagHeadersEndStream)}
-	r.decoder.SetEmitFunc(list.add)
-	defer r.decoder.SetEmitFunc(nil) // An idle connection must not keep the list alive.
-
-	var decodeErr error
-	decode := func(fragment []byte) {
-		if _, err := r.decoder.Write(fragment); err != nil || list.size > maxHeaderListBytes {
-			decodeErr = ErrUndecodable
-		}
-	}
+	var block []byte
 	for {
-		err := r.readContent(frame, decode)
-		if decodeErr != nil || err != nil {
-			return nil, cmp.Or(decodeErr, err)
+		if len(block)+int(frame.Length) > maxHeaderListBytes {
+			return nil, ErrUndecodable
+		}
+		err := r.readContent(frame, func(fragment []byte) { block = append(block, fragment...) })
+		if err != nil {
+			return nil, err
 		}
 		if frame.Flags.Has(http2.FlagHeadersEndHeaders) {
-			break
+			return list, r.decoder.decode(block, list)
 		}
 		if frame, err = http2.ReadFrameHeader(r); err != nil {
 			return nil, err
@@ -155,8 +145,4 @@ func (r *frameReader) readHeaderList(frame http2.FrameHeader) (*headerList, erro
 			return nil, ErrUndecodable
 		}
 	}
-	if r.decoder.Close() != nil {
-		return nil, ErrUndecodable
-	}
-	return list, nil
 }

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// maxHeaderListBytes bounds a header list, as RFC 9113 measures it in section 6.5.2, and HPACK's dynamic table.
+// maxHeaderListBytes bounds a header list, as RFC 9113 measures it in section 6.5.2, and its encoded block.
 const maxHeaderListBytes = 1 << 20
 
 // headerList is the decoded header or trailer of a request or a response.
