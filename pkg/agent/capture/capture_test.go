@@ -285,3 +285,23 @@ func TestInitialPollFailureIsLoggedOnce(t *testing.T) {
 		t.Errorf("got %d log entries about the failed polls, want 1", got)
 	}
 }
+
+// A controller that cannot reach the API server answers 503 at once. This URL fails as quickly, without a socket.
+func TestFailedPollsDoNotEndTheWaitForSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := agentconfig.Default()
+		config.SettingsURL = "http://127.0.0.1:99999/models/m"
+		c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop(), Service: "models/m"})
+		start := time.Now()
+		go c.Run(t.Context())
+		defer c.Drain()
+
+		<-c.SettingsSynced()
+		if waited := time.Since(start); waited != time.Second {
+			t.Errorf("requests waited for %v on the fake clock, want one second", waited)
+		}
+		if !c.Status().Settings.Polls.IsFailing() {
+			t.Error("got no failed poll, want one")
+		}
+	})
+}
