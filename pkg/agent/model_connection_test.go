@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -86,6 +87,36 @@ func TestOnlyFinishedConnectionIsReset(t *testing.T) {
 
 			if err := <-ending; errors.Is(err, syscall.ECONNRESET) != test.wantReset {
 				t.Errorf("the model's connection ended with the error %v, want a reset: %t", err, test.wantReset)
+			}
+		})
+	}
+}
+
+func TestInvalidResponseIsLoggedWithoutItsContent(t *testing.T) {
+	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+	tests := map[string]struct{ response, wantCause string }{
+		"no status line": {"secret\r\n\r\n", "malformed HTTP response"},
+		"header":         {"HTTP/1.1 200 OK\r\nsecret\r\n\r\n", "malformed MIME header"},
+		"length":         {"HTTP/1.1 200 OK\r\nContent-Length: secret\r\n\r\n", "bad Content-Length"},
+		"encoding":       {"HTTP/1.1 200 OK\r\nTransfer-Encoding: secret\r\n\r\n", "unsupported transfer encoding"},
+		"chunk":          {chunked + "secret\r\n", "invalid byte in chunk length"},
+		"only cut off":   {chunked + "6\r\nsecret\r\n", ""},
+		"no response":    {"", ""},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t, agenttest.WithModel(respondRaw(t, test.response)))
+			for range 2 {
+				sendRaw(t, h, "GET /predict HTTP/1.1\r\nHost: m\r\nConnection: close\r\n\r\n")
+			}
+
+			want := 1
+			if test.wantCause == "" {
+				want = 0
+			}
+			logs := h.Logs.String()
+			if strings.Count(logs, `"cause":"`+test.wantCause) != want || strings.Contains(logs, "secret") {
+				t.Errorf("got the log\n%s\nwant %d lines with the cause %q, and no content", logs, want, test.wantCause)
 			}
 		})
 	}
