@@ -16,10 +16,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/progress"
 )
 
-// lingerPeriod is how long one direction outlasts the other. Closing a socket with unread data would reset it, and the
-// peer could lose the last frames.
+// lingerPeriod is how long one direction outlasts the other, at least. Closing a socket with unread data would reset
+// it, and the peer could lose the last frames.
 const lingerPeriod = time.Second
 
 // peer is one end of a connection.
@@ -35,6 +37,7 @@ type connection struct {
 	relay         *Relay
 	ctx           context.Context
 	client, model net.Conn
+	meter         *progress.Meter
 	// firstEnd runs when the first of the two directions ends.
 	firstEnd sync.Once
 	// isEnding is true once the Relay has decided to end the connection.
@@ -66,8 +69,13 @@ func (c *connection) run(fromClient io.Reader) error {
 	defer unregister()
 
 	modelErr := make(chan error, 1)
-	go func() { modelErr <- c.copyFrames(modelPeer, c.model, c.client) }()
+	clientEnded := make(chan struct{})
+	go func() {
+		modelErr <- c.copyFrames(modelPeer, c.model, c.client)
+		c.waitForClient(clientEnded)
+	}()
 	clientErr := c.copyFrames(clientPeer, fromClient, c.model)
+	close(clientEnded)
 	err := errors.Join(clientErr, <-modelErr)
 
 	c.abortAbove(modelPeer, 0) // These requests have crossed the model server's close.
@@ -75,6 +83,22 @@ func (c *connection) run(fromClient io.Reader) error {
 		return ErrUndecodable
 	}
 	return nil
+}
+
+// waitForClient ends the connection once the client is stalled. Until then, the client may be downloading the model
+// server's last frames. Its WINDOW_UPDATE would make a closed socket discard them.
+func (c *connection) waitForClient(clientEnded <-chan struct{}) {
+	for delay := lingerPeriod; ; delay = progress.CheckInterval {
+		select {
+		case <-clientEnded:
+			return
+		case <-time.After(delay):
+		}
+		if isStalled, _ := c.meter.Check(); isStalled {
+			c.setDeadline(time.Now())
+			return
+		}
+	}
 }
 
 // copyFrames relays one direction until it ends, and passes that end on.
@@ -91,7 +115,8 @@ func (c *connection) copyFrames(sender peer, from io.Reader, to net.Conn) error 
 	}
 	c.firstEnd.Do(func() {
 		c.abortAbove(endedBy, 0)
-		if c.ctx.Err() == nil {
+		waitsForClient := sender == modelPeer && !clientWriteFailed && !errors.Is(err, ErrUndecodable)
+		if c.ctx.Err() == nil && !waitsForClient {
 			c.setDeadline(time.Now().Add(lingerPeriod))
 		}
 	})
@@ -215,6 +240,7 @@ func (c *connection) finish(endedBy peer, id uint32, trailer http.Header, err er
 	if endedBy == clientPeer && !c.isRefused(id) {
 		s.cancel()
 	}
+	c.meter.Reset()
 	s.OnEnd(trailer, err)
 	s.cancel()
 	c.relay.streamMemory.Release(s.memoryBytes)

@@ -78,6 +78,8 @@ func (r *frameReader) readFrame(frame http2.FrameHeader) error {
 		// A promise is no exchange, but its fields change the decoder's table.
 		_, err := r.readHeaderList(frame)
 		return err
+	case frame.Type == http2.FrameWindowUpdate && r.sender == clientPeer:
+		r.connection.meter.Reset()
 	case frame.Type == http2.FrameRSTStream:
 		r.connection.abort(r.sender, frame.StreamID)
 	case frame.Type == http2.FrameGoAway && r.sender == modelPeer && unreadBytes >= streamIDBytes:

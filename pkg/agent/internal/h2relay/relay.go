@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/progress"
 )
 
 // minStreamBytes is what a stream counts toward the memory of a Relay, unless its header list is larger.
@@ -69,13 +71,15 @@ func New(recorder Recorder, streamBytes int64) *Relay {
 }
 
 // Serve relays until either peer closes its connection or ctx is done. fromClient reads client from its preface on.
+// After the model server's end, Serve waits until the client closes too, or is stalled according to meter.
 // The caller closes both connections. The only error is ErrUndecodable.
-func (r *Relay) Serve(ctx context.Context, client, model net.Conn, fromClient io.Reader) error {
+func (r *Relay) Serve(ctx context.Context, client, model net.Conn, fromClient io.Reader, meter *progress.Meter) error {
 	c := &connection{
 		relay:          r,
 		ctx:            ctx,
 		client:         client,
 		model:          model,
+		meter:          meter,
 		streams:        map[uint32]*stream{},
 		lastAcceptedID: maxStreamID,
 		idleSince:      time.Now(),

@@ -23,12 +23,12 @@ import (
 const prefaceRequest = "PRI * HTTP/2.0\r\n\r\n"
 
 // relayCleartext takes over a connection that has begun with HTTP/2's preface.
-func (p *Proxy) relayCleartext(w http.ResponseWriter) {
-	client, buffered, err := http.NewResponseController(w).Hijack()
+func (p *Proxy) relayCleartext(w http.ResponseWriter, client *clientConn) {
+	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return
 	}
-	defer client.Close()
+	defer conn.Close()
 
 	// Hijacking has released the connection's slot.
 	if !p.acquireOrEvict(p.connSlots, p.evictIdleConns) {
@@ -36,32 +36,38 @@ func (p *Proxy) relayCleartext(w http.ResponseWriter) {
 	}
 	defer func() { <-p.connSlots }()
 	rest, _ := buffered.Peek(buffered.Reader.Buffered())
-	p.relayConn(client, io.MultiReader(strings.NewReader(prefaceRequest+string(rest)), client))
+	p.relayConn(client, conn, io.MultiReader(strings.NewReader(prefaceRequest+string(rest)), conn))
 }
 
 // relayTLS takes over a connection whose handshake has chosen HTTP/2.
-func (p *Proxy) relayTLS(_ *http.Server, client *tls.Conn, _ http.Handler) {
-	p.idleSince.Delete(client) // The server calls trackConn again only once the connection is closed.
-	p.relayConn(client, client)
+func (p *Proxy) relayTLS(_ *http.Server, conn *tls.Conn, _ http.Handler) {
+	p.idleSince.Delete(conn) // The server calls trackConn again only once the connection is closed.
+	if client, found := p.findClient(conn); found {
+		p.relayConn(client, conn, conn)
+	}
 }
 
 // relayConn joins an HTTP/2 client to a connection of its own to the model server. If the dial fails, the client gets
 // no SETTINGS, which gRPC treats like a refused connection.
-func (p *Proxy) relayConn(client net.Conn, fromClient io.Reader) {
+func (p *Proxy) relayConn(client *clientConn, conn net.Conn, fromClient io.Reader) {
 	if !p.acquireOrEvict(p.relaySlots, p.evictIdleRelays) {
 		return
 	}
 	defer func() { <-p.relaySlots }()
 
-	model, err := p.dialHTTP2(p.relayCtx, client)
+	model, err := p.dialHTTP2(p.relayCtx, conn)
 	if err != nil {
 		p.droppedRelays.dial.Add(1)
 		p.logger.Warn("failed to connect to the model server", zap.Error(err))
 		return
 	}
 	defer model.Close()
+	onEnd := client.addModelConn()
+	defer onEnd()
+	unregister := context.AfterFunc(p.relayCtx, client.abort)
+	defer unregister()
 
-	if err := p.relay.Serve(p.relayCtx, client, model, fromClient); err != nil {
+	if err := p.relay.Serve(client.ctx, conn, model, fromClient, client.meter); err != nil {
 		p.droppedRelays.undecodable.Add(1)
 		p.logger.Warn("closed an HTTP/2 connection", zap.Error(err))
 	}

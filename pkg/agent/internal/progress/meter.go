@@ -1,0 +1,57 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package progress tells a slow client from one that has stopped reading.
+package progress
+
+import (
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	// StallTimeout is how long a client must make no progress to be stalled. It leaves two thirds of a pod's default
+	// grace period for delivering events.
+	StallTimeout = 10 * time.Second
+	// CheckInterval is how often a caller should check a Meter.
+	CheckInterval = 250 * time.Millisecond
+)
+
+// Meter follows a client's connection. The client makes progress while it takes our data: its TCP acknowledges bytes
+// of the socket's send queue, or it returns HTTP/2's flow control window. A ping is no progress.
+//
+// A blocked write proves nothing, because the kernel resumes it only after a third of the send queue has gone. That can
+// be more than a megabyte. A Meter is safe for concurrent use.
+type Meter struct {
+	socket net.Conn
+
+	// mu guards the fields below.
+	mu          sync.Mutex
+	queuedBytes int
+	progressAt  time.Time
+}
+
+// NewMeter returns the Meter of a TCP connection. Only Linux reveals its send queue. Elsewhere, only Reset counts.
+func NewMeter(socket net.Conn) *Meter {
+	return &Meter{socket: socket, progressAt: time.Now()}
+}
+
+// Reset gives the client another StallTimeout, because it has returned a window, or has got something new to do.
+func (m *Meter) Reset() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.progressAt = time.Now()
+}
+
+// Check reports whether the client has made no progress for StallTimeout, and whether it has data to acknowledge.
+func (m *Meter) Check() (isStalled, hasQueuedData bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if queuedBytes := sendQueueBytes(m.socket); queuedBytes != m.queuedBytes {
+		m.queuedBytes, m.progressAt = queuedBytes, time.Now()
+	}
+	return time.Since(m.progressAt) >= StallTimeout, m.queuedBytes > 0
+}
