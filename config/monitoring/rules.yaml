@@ -97,6 +97,19 @@ spec:
           sidecar with 401 or 403. Events are buffered, and exchanges are shed once the sidecar's memory or
           spool is nearly full.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfailing
+    - alert: SidenoteEventsDelayed
+      # An outage has the alert above. A sink that is only slow can seem to fail for moments.
+      expr: |
+        max by (namespace, service) (
+          sidenote_oldest_pending_event_age_seconds > 60 unless sidenote_sink_failing_seconds > 20
+        )
+      labels: {severity: warning}
+      annotations:
+        summary: Events from {{ $labels.namespace }}/{{ $labels.service }} are waiting for the sink.
+        description: >-
+          The sink accepts events too slowly, and the oldest has waited for {{ $value | humanizeDuration }}. They are
+          lost if the pod is killed, and exchanges are shed once the sidecar's memory or spool is nearly full.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsdelayed
     - alert: SidenoteControlPlaneDown
       # Only components that were seen in the last day count, because not every cluster runs all of
       # them.

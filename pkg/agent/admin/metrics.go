@@ -98,6 +98,12 @@ var Metrics = []Metric{
 		Read: func(s Status) map[string]float64 { return singleSample(s.Events.Pending) },
 	},
 	{
+		Name: "sidenote_oldest_pending_event_age_seconds",
+		Type: TypeGauge,
+		Help: "Age of the oldest event that is queued or being delivered, including the spool. It is 0 if there is none.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.OldestPendingSeconds) },
+	},
+	{
 		Name: "sidenote_retries_total",
 		Type: TypeCounter,
 		Help: "Total number of delivery retries. The first attempt to deliver an event is not counted.",

@@ -491,3 +491,28 @@ tests:
   - expr: count by (service) (ALERTS{alertname="SidenoteBodiesOmitted", alertstate="firing"})
     eval_time: 45m
     exp_samples: []
+
+- name: a backlog alerts unless the sink is down
+  interval: 1m
+  input_series:
+  - series: sidenote_oldest_pending_event_age_seconds{service="batches", pod="a"}
+    values: 10+60x10
+  - series: sidenote_sink_failing_seconds{service="batches", pod="a"}
+    values: 0 5 0x8
+  - series: sidenote_oldest_pending_event_age_seconds{service="outage", pod="b"}
+    values: 10+60x10
+  - series: sidenote_sink_failing_seconds{service="outage", pod="b"}
+    values: 5+60x10
+  - series: sidenote_oldest_pending_event_age_seconds{service="slow", pod="c"}
+    values: 3x10
+  - series: sidenote_sink_failing_seconds{service="slow", pod="c"}
+    values: 0x10
+  promql_expr_test:
+  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+    eval_time: 1m
+    exp_samples: [{labels: '{alertname="SidenoteEventsDelayed", service="batches"}', value: 1}]
+  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+    eval_time: 6m
+    exp_samples:
+    - {labels: '{alertname="SidenoteEventsDelayed", service="batches"}', value: 1}
+    - {labels: '{alertname="SidenoteSinkFailing", service="outage"}', value: 1}

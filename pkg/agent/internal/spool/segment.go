@@ -38,6 +38,8 @@ type Segment struct {
 	size      int64
 	isRefused bool
 	refusedAt time.Time
+	// oldestCreatedAt is the earliest Record.CreatedAt. If an earlier process wrote the file, it is the file's time.
+	oldestCreatedAt time.Time
 
 	wasRead      bool
 	unackedCount uint64
@@ -85,6 +87,9 @@ func writeSegment(path string, id uint64, records []Record) (*Segment, error) {
 	for _, record := range records {
 		if err := encoder.Encode(record.toStored()); err != nil {
 			return nil, err
+		}
+		if segment.oldestCreatedAt.IsZero() || record.CreatedAt.Before(segment.oldestCreatedAt) {
+			segment.oldestCreatedAt = record.CreatedAt
 		}
 		if event.IsReport(record.Event) {
 			segment.reportCount++
