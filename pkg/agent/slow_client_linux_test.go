@@ -114,9 +114,12 @@ func TestClientsAtTheEnd(t *testing.T) {
 			}
 		},
 		"slow HTTP/1 client finishes": func(t *testing.T, h *relayHarness) {
-			const size = 12 << 20 // More than the sockets hold.
+			const size = 6 << 20 // More than the sidecar's socket holds, but not more than the model's too.
 			w := h.openHTTP1("")
-			go fmt.Fprintf(w.model, videoHeader+"%s", size, strings.Repeat("x", size))
+			go func() {
+				defer w.model.Close()
+				fmt.Fprintf(w.model, videoHeader+"%s", size, strings.Repeat("x", size))
+			}()
 			exit(h)
 			if got := readSlowly(w.client, size, func() {}); got != size {
 				t.Errorf("got %d bytes, want %d", got, size)
@@ -132,11 +135,11 @@ func TestClientsAtTheEnd(t *testing.T) {
 				t.Errorf("got %q and the error %v, want the status 200", line, err)
 			}
 		},
-		"client pauses while the model runs": func(t *testing.T, h *relayHarness) {
+		"client pauses while the model finishes its requests": func(t *testing.T, h *relayHarness) {
 			const size = 12 << 20
 			w := h.openHTTP1("")
 			go fmt.Fprintf(w.model, videoHeader+"%s", size, strings.Repeat("x", size))
-			h.Terminate()
+			exit(h)
 			<-time.After(slowRead)
 			if got, err := io.CopyN(io.Discard, w.client, size); err != nil {
 				t.Errorf("got %d bytes and the error %v, want %d bytes", got, err, size)

@@ -94,7 +94,10 @@ func (c *connection) waitForClient(clientEnded <-chan struct{}) {
 			return
 		case <-time.After(delay):
 		}
-		if isStalled, _ := c.meter.Check(); isStalled {
+		silence, hasQueuedData := c.meter.Check()
+		// Many idle clients notice a close only at their next call. They must not delay a shutdown or a new connection.
+		isInTheWay := c.isEnding.Load() && !hasQueuedData && silence >= lingerPeriod
+		if isInTheWay || silence >= progress.StallTimeout {
 			c.setDeadline(time.Now())
 			return
 		}

@@ -39,19 +39,19 @@ func NewMeter(socket net.Conn) *Meter {
 	return &Meter{socket: socket, progressAt: time.Now()}
 }
 
-// Reset gives the client another StallTimeout, because it has returned a window, or has got something new to do.
+// Reset records progress: the client has returned a window, or has got the end of a response to read.
 func (m *Meter) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.progressAt = time.Now()
 }
 
-// Check reports whether the client has made no progress for StallTimeout, and whether it has data to acknowledge.
-func (m *Meter) Check() (isStalled, hasQueuedData bool) {
+// Check returns for how long the client has made no progress, and whether it has data to acknowledge.
+func (m *Meter) Check() (silence time.Duration, hasQueuedData bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if queuedBytes := sendQueueBytes(m.socket); queuedBytes != m.queuedBytes {
 		m.queuedBytes, m.progressAt = queuedBytes, time.Now()
 	}
-	return time.Since(m.progressAt) >= StallTimeout, m.queuedBytes > 0
+	return time.Since(m.progressAt), m.queuedBytes > 0
 }

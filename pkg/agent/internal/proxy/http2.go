@@ -62,8 +62,7 @@ func (p *Proxy) relayConn(client *clientConn, conn net.Conn, fromClient io.Reade
 		return
 	}
 	defer model.Close()
-	onEnd := client.addModelConn()
-	defer onEnd()
+	client.modelEnd.Store(otherEnd(model))
 	unregister := context.AfterFunc(p.relayCtx, client.abort)
 	defer unregister()
 
