@@ -98,7 +98,7 @@ spec:
           spool is nearly full.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfailing
     - alert: SidenoteEventsDelayed
-      # An outage has the alert above. A sink that is only slow can seem to fail for moments.
+      # An outage is left to the alert above, which lets a restart of the sink pass. A slow sink fails only for moments.
       expr: |
         max by (namespace, service) (
           sidenote_oldest_pending_event_age_seconds > 60 unless sidenote_sink_failing_seconds > 20
@@ -107,8 +107,8 @@ spec:
       annotations:
         summary: Events from {{ $labels.namespace }}/{{ $labels.service }} are waiting for the sink.
         description: >-
-          The sink accepts events too slowly, and the oldest has waited for {{ $value | humanizeDuration }}. They are
-          lost if the pod is killed, and exchanges are shed once the sidecar's memory or spool is nearly full.
+          The sink answers too slowly or keeps failing some events, and the oldest has waited for
+          {{ $value | humanizeDuration }}. Exchanges are shed once the sidecar's memory or spool is nearly full.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsdelayed
     - alert: SidenoteControlPlaneDown
       # Only components that were seen in the last day count, because not every cluster runs all of

@@ -76,7 +76,7 @@ func dial(ctx context.Context, dialer net.Dialer, network, address string, check
 	}
 	conn, err := dialer.DialContext(ctx, network, address)
 	if tcpConn, isTCP := conn.(*net.TCPConn); isTCP {
-		_ = tcpConn.SetLinger(-1) // An established connection ends normally.
+		_ = tcpConn.SetLinger(-1) // Undo yieldLocalPort's SO_LINGER, so that the connection ends without a reset.
 	}
 	return conn, err
 }
