@@ -69,9 +69,6 @@ type RoundTrip struct {
 	// TrimsSpaces is true for a Broker that forwards events as HTTP headers before it filters them. Its Triggers
 	// see values without leading and trailing spaces.
 	TrimsSpaces bool
-	// Chunked sends the bodies without a Content-Length. With one, a busy Traefik or Knative activator can abort a
-	// large response that begins as soon as the request has ended.
-	Chunked bool
 }
 
 // annotationProfile generates the annotation values of a round, keyed by attribute.
@@ -230,9 +227,6 @@ func (r RoundTrip) send(t *testing.T, env Environment, e randomExchange, headers
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, env.URL(), strings.NewReader(e.body))
 	if err != nil {
 		t.Fatal("failed to create request:", err)
-	}
-	if r.Chunked {
-		req.ContentLength = -1
 	}
 	// An opaque path is sent as it is.
 	req.URL.Opaque = e.attributes["subject"]

@@ -87,7 +87,21 @@ func (c clusterEnvironment) URL() string {
 }
 
 func (c clusterEnvironment) Client() *http.Client {
-	return ingressClient
+	return &http.Client{Transport: chunkingTransport{}}
+}
+
+// chunkingTransport sends requests to the ingress without a Content-Length.
+//
+// After a body of declared length, Go's transport reads once more, to check for excess bytes. If the response has begun
+// by then, a server without full duplex has closed that body, and the transport aborts the response. fullDuplexKey does
+// not reach an ingress that is written in Go, such as Traefik 3.6. The last chunk of a chunked body is sent only after
+// the last read, so no response can overtake it.
+type chunkingTransport struct{}
+
+func (chunkingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.ContentLength = -1
+	return ingressClient.Transport.RoundTrip(r)
 }
 
 func (c clusterEnvironment) Received() []agenttest.Event {

@@ -33,7 +33,7 @@ const (
 func TestEventContractRoundTrip(t *testing.T) {
 	t.Parallel()
 	// This Broker passes events to its channel in binary mode, and filters them afterwards.
-	conformance.RoundTrip{Rounds: 4, Deploy: deployWithTriggers, TrimsSpaces: true, Chunked: true}.Run(t)
+	conformance.RoundTrip{Rounds: 4, Deploy: deployWithTriggers, TrimsSpaces: true}.Run(t)
 }
 
 // deployWithTriggers creates a namespace with a model, a Broker and Triggers.
