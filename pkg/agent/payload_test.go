@@ -114,7 +114,7 @@ func TestLongStreams(t *testing.T) {
 		},
 		{
 			name: "no memory for the decompressor", stream: chat, encoding: "zstd", isFlushed: true,
-			settings: lowLimit, args: []string{"--buffer-bytes=4000000"}, wantOmitted: "size",
+			settings: lowLimit, args: []string{"--buffer-bytes=4000000"}, wantOmitted: "memory",
 		},
 	}
 	for _, test := range tests {
