@@ -37,12 +37,20 @@ const (
 	// it to 1, and then does the same work in 20% less CPU time (see "make bench SUITE=agent").
 	smallContainerProcs = 2
 
+	// gcPercent lets the heap grow by half between collections, instead of doubling (see "make bench SUITE=pod").
+	gcPercent = 50
+	// ballastBytes keeps a small heap from being collected more often than with the default of 100.
+	ballastBytes = 4 << 20
+
 	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.
 	fallbackMaxOpenFiles = 1024
 )
 
 // version is set with -ldflags in release builds.
 var version = "devel"
+
+// ballast is never accessed, so it uses no physical memory.
+var ballast []byte //nolint:unused // Only the garbage collector sees it.
 
 func main() {
 	if slices.Equal(os.Args[1:], []string{"--version"}) {
@@ -100,8 +108,8 @@ func exitOnError(err error) {
 	}
 }
 
-// tuneRuntime sets GOMEMLIMIT, GOMAXPROCS and the timer slack for a small sidecar container. For the first two, the
-// environment variables take precedence.
+// tuneRuntime sets GOMEMLIMIT, GOGC, GOMAXPROCS and the timer slack for a small sidecar container. For the first three,
+// the environment variables take precedence.
 func tuneRuntime(config agentconfig.Config) {
 	// FromCgroup fails if there is no cgroup, in which case there is no limit to apply.
 	if containerLimit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
@@ -109,6 +117,10 @@ func tuneRuntime(config agentconfig.Config) {
 			containerLimit /= 2 // KServe's agent shares the container.
 		}
 		debug.SetMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(containerLimit, math.MaxInt64))))
+	}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(gcPercent)
+		ballast = make([]byte, ballastBytes)
 	}
 	if _, isSet := os.LookupEnv("GOMAXPROCS"); !isSet && runtime.GOMAXPROCS(0) == smallContainerProcs {
 		runtime.GOMAXPROCS(1)
