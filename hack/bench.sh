@@ -18,8 +18,8 @@ With BASELINE, the suites agent, pod, table and bucket also build that Git commi
 The sidecar:
   agent    Throughput, long connections, overload, CPU, latency and memory.
   pod      What is logged of a busy GPU pod's traffic, with CPU and memory, against a bare proxy and KServe's agent.
-           Takes about 15 minutes. FLAGS=-help lists its options. To measure only the table server, in 2 minutes:
-           FLAGS=-workloads=chats-table,coding-table,embeddings-table
+           Takes about 15 minutes. FLAGS=-help lists its options. To measure only the table server, in 3 minutes:
+           FLAGS=-workloads=chats-table,chats-table-busy,coding-table,embeddings-table
   outage   Lost events and memory during a sink outage, against KServe's agent.
   delay    An event's delay, against an API call for each event and KServe's agent (KSERVE_AGENT=PATH).
   vllm     The latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.

@@ -49,7 +49,9 @@ type workload struct {
 	bodyBytes         int
 }
 
+// At 1000 requests a second, two cores are nearly full, so the latency mostly shows the machine's scheduler.
 var workloads = []workload{
+	{requestsPerSecond: 500, bodyBytes: 1 << 10},
 	{requestsPerSecond: 1000, bodyBytes: 1 << 10},
 	{requestsPerSecond: 500, bodyBytes: 64 << 10},
 }

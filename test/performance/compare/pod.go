@@ -12,7 +12,6 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -63,6 +62,8 @@ type podScenario struct {
 	// isIngested measures table servers on the events of the only proxy, which logs bodies of up to maxPayloadBytes.
 	isIngested      bool
 	maxPayloadBytes int
+	// ingestedPods, if set, sends that many copies of the events at once, each at the pod's own rate.
+	ingestedPods int
 }
 
 var podScenarios = []podScenario{
@@ -121,6 +122,11 @@ var podScenarios = []podScenario{
 		name: "chats-table", title: "A table server for 256 chats, played 4 times as fast",
 		script: chatTrace.stream, clients: 256, isStreamed: true, seconds: 10, speedup: 4,
 		proxies: []string{defaultProxy}, isIngested: true,
+	},
+	{
+		name: "chats-table-busy", title: "A table server for twelve pods of 256 chats",
+		script: chatTrace.stream, clients: 256, isStreamed: true, seconds: 10, speedup: 4,
+		proxies: []string{defaultProxy}, isIngested: true, ingestedPods: 12,
 	},
 	{
 		name: "coding-table", title: "A table server for 256 coding agents",
@@ -183,10 +189,6 @@ func parseNames(list string, known []string) ([]string, error) {
 
 // comparePods prints a Markdown table for each scenario.
 func comparePods(ctx context.Context, bins binaries, scenarios []podScenario) error {
-	// An injected sidecar has this setting. All proxies inherit it.
-	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
-		return fmt.Errorf("set GOMAXPROCS: %w", err)
-	}
 	for _, scenario := range scenarios {
 		log.Printf("measuring %s with %s", scenario.name, strings.Join(scenario.proxies, ", "))
 		run := scenario.run
@@ -246,7 +248,7 @@ func (s podScenario) run(ctx context.Context, bins binaries) error {
 		// Count tokens and not time, so that neither a speedup nor a slow machine changes the pod's traffic.
 		seconds = float64(pods[0].traffic.tokens.Load()) / float64(s.clients*stepsPerSecond)
 	}
-	return compareIngestion(ctx, bins.tableServers, completeExchanges(events), float64(measuredBytes)/seconds)
+	return s.compareIngestion(ctx, bins.tableServers, completeExchanges(events), float64(measuredBytes)/seconds)
 }
 
 // pod is a proxy with its own clients, model and sink, and with its measurements.

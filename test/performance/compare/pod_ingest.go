@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +19,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
@@ -42,9 +45,10 @@ func completeExchanges(events []recordedEvent) []recordedEvent {
 	})
 }
 
-// compareIngestion sends the same events to a table server of each build, and prints their costs. The servers take
-// turns for each event, so that a machine whose speed varies slows them equally.
-func compareIngestion(ctx context.Context, builds []build, events []recordedEvent, podBytesPerSecond float64) error {
+// compareIngestion sends the same events to a table server of each build, and prints their costs.
+func (s podScenario) compareIngestion(
+	ctx context.Context, builds []build, events []recordedEvent, podBytesPerSecond float64,
+) error {
 	var servers []*tableServer
 	for _, b := range builds {
 		dir, err := os.MkdirTemp("", "sidenote-table-")
@@ -52,27 +56,88 @@ func compareIngestion(ctx context.Context, builds []build, events []recordedEven
 			return fmt.Errorf("create directory for a table: %w", err)
 		}
 		defer os.RemoveAll(dir)
-		s, err := startTableServer(ctx, b, dir)
+		server, err := startTableServer(ctx, b, dir)
 		if err != nil {
 			return err
 		}
-		defer s.kill()
-		servers = append(servers, s)
+		defer server.kill()
+		servers = append(servers, server)
 	}
 
-	client := &http.Client{Timeout: time.Minute}
-	var megabytes float64
+	var podBytes float64
 	for _, event := range events {
-		megabytes += float64(len(event.data)) / 1e6
+		podBytes += float64(len(event.data))
+	}
+	var err error
+	if s.ingestedPods == 0 {
+		err = sendInTurns(ctx, servers, events)
+	} else {
+		duration := time.Duration(podBytes / podBytesPerSecond * float64(time.Second))
+		err = sendAsPods(ctx, servers, events, s.ingestedPods, duration)
+	}
+	if err != nil {
+		return err
+	}
+	pods := float64(max(s.ingestedPods, 1))
+	return printIngestion(servers, pods*podBytes/1e6, pods*podBytesPerSecond)
+}
+
+// sendInTurns sends one event at a time. The servers take turns for each event, so that a machine whose speed varies
+// slows them equally.
+func sendInTurns(ctx context.Context, servers []*tableServer, events []recordedEvent) error {
+	client := &http.Client{Timeout: time.Minute}
+	for _, event := range events {
 		for _, s := range servers {
-			data := bytes.NewReader(event.data)
-			body, err := send(ctx, client, http.MethodPost, s.url("/"), event.header, data, http.StatusOK)
-			if err != nil {
-				return fmt.Errorf("send event to %s: %w", s.name, err)
+			if err := s.send(ctx, client, event); err != nil {
+				return err
 			}
-			body.Close()
 		}
 	}
+	return nil
+}
+
+// sendAsPods loads one server after the other. Each pod spreads its copy of the events over duration, and falls behind
+// if the server does. On a busy server, events share wake-ups and fsyncs, so the cost is not linear.
+func sendAsPods(ctx context.Context, servers []*tableServer, events []recordedEvent, pods int, duration time.Duration) error {
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: pods}, Timeout: time.Minute}
+	interval := duration / time.Duration(len(events))
+	for _, s := range servers {
+		start := time.Now()
+		group, ctx := errgroup.WithContext(ctx)
+		for pod := range pods {
+			group.Go(func() error {
+				for i, event := range events {
+					// The pods must not send in step, or their events would share more than real ones.
+					due := start.Add(time.Duration(i)*interval + rand.N(interval))
+					if err := sleep(ctx, time.Until(due)); err != nil {
+						return err
+					}
+					if err := s.send(ctx, client, event.copyForPod(pod)); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
+		fmt.Printf("The server %s took %.1f s for %.1f s of traffic.\n\n", s.name, time.Since(start).Seconds(), duration.Seconds())
+	}
+	return nil
+}
+
+// copyForPod returns the event with IDs that no other pod uses.
+func (e recordedEvent) copyForPod(pod int) recordedEvent {
+	e.header = e.header.Clone()
+	for _, name := range []string{"Ce-Id", "Ce-Correlationid", "Ce-Requestid", "Ce-Agentinstance"} {
+		e.header.Set(name, fmt.Sprintf("%d-%s", pod, e.header.Get(name)))
+	}
+	return e
+}
+
+// printIngestion stops the servers, and prints what the megabytes of bodies have cost each.
+func printIngestion(servers []*tableServer, megabytes, podBytesPerSecond float64) error {
 	for _, s := range servers {
 		_ = s.cmd.Process.Signal(syscall.SIGTERM) // Wait reports a server that has failed.
 	}
@@ -112,7 +177,7 @@ func startTableServer(ctx context.Context, b build, dir string) (*tableServer, e
 	}
 	cmd := exec.Command(b.binary,
 		"table", "--dir", dir, "--listen", address, "--ui-address", anyLoopbackPort, "--drift-interval=0")
-	cmd.Env = append(os.Environ(), "GOMEMLIMIT="+b.runtimeLimit)
+	cmd.Env = append(os.Environ(), oneThread, "GOMEMLIMIT="+b.runtimeLimit)
 	p, err := startProcess(cmd, address)
 	if err != nil {
 		return nil, err
@@ -122,6 +187,14 @@ func startTableServer(ctx context.Context, b build, dir string) (*tableServer, e
 		return nil, err
 	}
 	return &tableServer{process: p, name: b.name, dir: dir, startupCPU: p.cpuTime()}, nil
+}
+
+func (s *tableServer) send(ctx context.Context, client *http.Client, event recordedEvent) error {
+	body, err := send(ctx, client, http.MethodPost, s.url("/"), event.header, bytes.NewReader(event.data), http.StatusOK)
+	if err != nil {
+		return fmt.Errorf("send event to %s: %w", s.name, err)
+	}
+	return body.Close()
 }
 
 func (s *tableServer) parquetBytes() (total int64, err error) {

@@ -27,6 +27,9 @@ const (
 	defaultRuntimeLimit = "384MiB"
 	// smallRuntimeLimit is the GOMEMLIMIT for 128Mi, which was the default up to commit ff41953f.
 	smallRuntimeLimit = "96MiB"
+
+	// oneThread is the setting of an injected sidecar. Every proxy gets it, because threads trade CPU time for latency.
+	oneThread = "GOMAXPROCS=1"
 )
 
 // process is a running HTTP server in a child process.
@@ -66,7 +69,7 @@ func sidenoteStarter(agent build, extraArgs ...string) agentStarter {
 			args = append(args, "--sink", "http://"+sinkAddress)
 		}
 		cmd := exec.Command(agent.binary, append(args, extraArgs...)...)
-		cmd.Env = append(os.Environ(), "GOMEMLIMIT="+agent.runtimeLimit)
+		cmd.Env = append(os.Environ(), oneThread, "GOMEMLIMIT="+agent.runtimeLimit)
 		return startProcess(cmd, address)
 	}
 }
@@ -84,6 +87,7 @@ func startBareProxy(modelPort int, _ string) (*process, error) {
 		return nil, err
 	}
 	cmd := exec.Command(os.Args[0], "-proxy="+address, fmt.Sprintf("http://127.0.0.1:%d", modelPort))
+	cmd.Env = append(os.Environ(), oneThread)
 	return startProcess(cmd, address)
 }
 
@@ -96,7 +100,7 @@ func startAgent(binary string, modelPort int, sinkAddress string) (*process, err
 	readinessProbe := fmt.Sprintf(`{"tcpSocket":{"host":"127.0.0.1","port":%d}}`, modelPort)
 
 	cmd := exec.Command(binary, agentArgs(parsePort(address), modelPort, sinkAddress)...)
-	cmd.Env = append(os.Environ(), "SERVING_READINESS_PROBE="+readinessProbe)
+	cmd.Env = append(os.Environ(), oneThread, "SERVING_READINESS_PROBE="+readinessProbe)
 	return startProcess(cmd, address)
 }
 
