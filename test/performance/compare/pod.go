@@ -24,15 +24,16 @@ import (
 
 // These are the names of the proxies. A size is the container's memory limit.
 const (
-	bareProxy     = "bare"
-	kserveProxy   = "kserve"
-	baselineProxy = "baseline-128Mi"
-	smallProxy    = "sidenote-128Mi"
-	defaultProxy  = "sidenote-512Mi"
+	bareProxy            = "bare"
+	kserveProxy          = "kserve"
+	baselineProxy        = "baseline-128Mi"
+	defaultBaselineProxy = "baseline-512Mi"
+	smallProxy           = "sidenote-128Mi"
+	defaultProxy         = "sidenote-512Mi"
 )
 
 var (
-	allProxies   = []string{bareProxy, kserveProxy, baselineProxy, smallProxy, defaultProxy}
+	allProxies   = []string{bareProxy, kserveProxy, baselineProxy, smallProxy, defaultBaselineProxy, defaultProxy}
 	smallProxies = []string{bareProxy, kserveProxy, baselineProxy, smallProxy}
 )
 
@@ -100,7 +101,7 @@ var podScenarios = []podScenario{
 	{
 		name: "small", title: "Requests of 1 KiB, about 1,000 a second",
 		script: smallPrediction, clients: 33, seconds: 10,
-		proxies: []string{bareProxy, kserveProxy, baselineProxy, defaultProxy},
+		proxies: []string{bareProxy, kserveProxy, defaultBaselineProxy, defaultProxy},
 		columns: []podColumn{promptsColumn, answersColumn, perRequestColumn},
 	},
 	{
@@ -151,7 +152,8 @@ func selectPodScenarios(opts options) ([]podScenario, error) {
 		return nil, fmt.Errorf("-proxies: %w", err)
 	}
 	isSkipped := func(proxy string) bool {
-		return !slices.Contains(proxies, proxy) || proxy == baselineProxy && opts.baselineAgent == ""
+		isBaseline := proxy == baselineProxy || proxy == defaultBaselineProxy
+		return !slices.Contains(proxies, proxy) || (isBaseline && opts.baselineAgent == "")
 	}
 
 	var selected []podScenario
@@ -312,6 +314,8 @@ func (p *pod) proxyStarter(bins binaries) (_ agentStarter, err error) {
 		return kserveStarter(bins.kserveAgent), nil
 	case baselineProxy:
 		agent = build{binary: bins.baselineAgent, runtimeLimit: smallRuntimeLimit}
+	case defaultBaselineProxy:
+		agent = build{binary: bins.baselineAgent, runtimeLimit: defaultRuntimeLimit}
 	case smallProxy:
 		agent = build{binary: bins.sidenoteAgent, runtimeLimit: smallRuntimeLimit}
 	case defaultProxy:
