@@ -65,7 +65,7 @@ func TestTeamUIUnderAPath(t *testing.T) {
 	b := newBrowser(t)
 
 	// An empty page names the groups, until a live update brings a row.
-	const showsGroups = `document.getElementById("groups").checkVisibility()`
+	const showsGroups = `document.getElementById("membership").checkVisibility()`
 	b.navigate(home)
 	b.waitUntil(showsGroups + ` && document.body.innerText.includes("developers")`)
 	tableServer.addQuestions(1001, 1002)
