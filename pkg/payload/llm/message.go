@@ -9,7 +9,11 @@ SPDX-License-Identifier: Apache-2.0
 // It knows no API. The decoders of package payload, one file per protocol, turn bodies into its types.
 package llm
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+	"unicode"
+)
 
 // The common roles. A request may name any other. The texts of a request outside its messages have the roles "tools",
 // "documents", "prediction" and "suffix".
@@ -100,6 +104,24 @@ func (p Part) String() string {
 		return p.ToolName + "(" + p.Text + ")"
 	}
 	return p.Text
+}
+
+// paddedCounter matches a word such as 00000001 or call00002.
+var paddedCounter = regexp.MustCompile(`^[a-zA-Z]*0{3,}[0-9a-f]{0,4}$`)
+
+// HasRandomID reports whether the ID of a tool call or result looks random, like "call_x7Kq2mPa". Only such an ID names
+// one call of a model. A counter, like "call_0" or "call_00000001", recurs in other chats, and may not be the model's at
+// all: Agno 3.3 numbers the calls of each request again.
+func (p Part) HasRandomID() bool {
+	const minRandomLength = 8
+	id := strings.Replace(p.ToolCallID, "."+p.ToolName+":", " ", 1)
+	isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+	for word := range strings.FieldsFuncSeq(id, isSeparator) {
+		if len(word) >= minRandomLength && strings.ContainsAny(word, "0123456789") && !paddedCounter.MatchString(word) {
+			return true
+		}
+	}
+	return false
 }
 
 // Fit scores how well a result matches a call, from 0 for not at all to 3. The IDs decide if both have one, and

@@ -34,7 +34,11 @@ type history struct {
 	// prefixes holds cumulative digests, longest first. Each covers the first turn and the user's messages up to some
 	// point. A request's longest prefix recurs in all later requests of the same chat, which links them.
 	prefixes []table.Digest
-	// endsWithQuestion is true if no assistant message follows the user's last one, so false in a tool call loop.
+	// mayBeRenumbered is true if the first answer has tool calls, but no random ID. A client may have replaced the
+	// model's IDs, so that all runs with this question and these calls resend the same opening. The prefixes then begin
+	// with the calls' results, and two such requests are never taken for one turn.
+	mayBeRenumbered bool
+	// endsWithQuestion is true if the longest prefix ends with the request. It is false in a tool call loop.
 	endsWithQuestion bool
 	// answers identifies the resent answers, each by the hash of a random tool call ID or of a long text. These can link
 	// turns even if the client has dropped the earlier questions from the history.
@@ -43,11 +47,17 @@ type history struct {
 
 func newHistory(request payload.Payload, first opening, openingDigest table.Digest) history {
 	result := history{opening: []table.Digest{openingDigest}}
-	for _, call := range findCalls(first.answer) {
+	calls := findCalls(first.answer)
+	for _, call := range calls {
 		result.opening = append(result.opening, call.evidence(first.question))
 	}
 
 	prefix := table.NewDigest("prefix", string(openingDigest[:]))
+	hasRandomID := slices.ContainsFunc(calls, func(c call) bool { return c.hasRandomID })
+	if len(calls) > 0 && !hasRandomID && request.Protocol.AssignsCallIDs() {
+		result.mayBeRenumbered, result.endsWithQuestion = true, true
+		prefix = withResults(prefix, first.later)
+	}
 	prefixes := []table.Digest{prefix}
 	// Only group the assistant's messages here. Digests are computed later, for the last maxLinkedTurns answers.
 	var answers [][]llm.Message
@@ -80,6 +90,18 @@ func newHistory(request payload.Payload, first opening, openingDigest table.Dige
 		result.addAnswer(first.answer)
 	}
 	return result
+}
+
+// withResults extends a prefix by the tool results with which messages begin.
+func withResults(prefix table.Digest, messages []llm.Message) table.Digest {
+	for _, message := range messages {
+		if message.Role != llm.RoleTool {
+			break
+		}
+		text := llm.NormalForm(llm.RoleTool, llm.Part{Text: media.CutText(message.Text())})
+		prefix = table.NewDigest(string(prefix[:]), text)
+	}
+	return prefix
 }
 
 // bridgeGap adapts h to a request that lacks older messages: see [table.OmittedHistory]. The cumulative digests of such

@@ -253,7 +253,7 @@ func (l *Linker) identify(t *chatTurn) table.Digest {
 
 	switch state := l.index.get(defaultID).state; {
 	case t.kind == linkComplete,
-		t.kind == linkHistory && state == evidenceUnknown,
+		t.kind == linkHistory && state == evidenceUnknown && !t.history.mayBeRenumbered,
 		t.kind == linkPrevious && state != evidenceAmbiguous:
 		return defaultID
 	}
@@ -281,7 +281,7 @@ func (l *Linker) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 		// If the same answer was in another request's history before this turn began, it is a stock answer. It does not
 		// show that the other request continues this turn.
 		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
-		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer)
+		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer) && !t.history.mayBeRenumbered
 		if isRepeated || entry.state == evidenceAwaited && !isCanned {
 			return entry.conversation, true
 		}

@@ -169,7 +169,7 @@ func findCalls(answer []llm.Part) []call {
 	for _, part := range answer {
 		switch {
 		case !isToolCall(part) || len(calls) == maxLinkedCalls:
-		case hasRandomID(part):
+		case part.HasRandomID():
 			calls = append(calls, call{digest: table.NewDigest("call", part.ToolCallID), hasRandomID: true})
 		default:
 			calls = append(calls, call{digest: digestAnswer([]llm.Part{part})})
@@ -186,15 +186,6 @@ func (c call) evidence(question table.Digest) table.Digest {
 		return c.digest
 	}
 	return table.NewDigest("call", string(question[:]), string(c.digest[:]))
-}
-
-// hasRandomID reports whether a tool call's ID looks random, like "call_x7Kq2mPa", and not sequential, like "call_0".
-func hasRandomID(call llm.Part) bool {
-	const minRandomLength = 8
-	id := strings.Replace(call.ToolCallID, "."+call.ToolName+":", " ", 1)
-	return slices.ContainsFunc(firstWords(maxQuoteWords, id), func(word string) bool {
-		return len(word) >= minRandomLength && strings.ContainsAny(word, "0123456789")
-	})
 }
 
 // opening is the first turn in the messages of a request.
@@ -267,8 +258,7 @@ func answerParts(protocol payload.Protocol, messages ...llm.Message) []llm.Part 
 }
 
 // digestAnswer hashes an answer, including its tool call IDs, which alone tell apart two runs that begin with the same
-// call. If a client rewrites the IDs, its first turn becomes a separate conversation. That is less harmful than merging
-// two unrelated runs.
+// call. If a client rewrites the IDs, its first turn becomes a separate conversation: see also history.mayBeRenumbered.
 func digestAnswer(parts []llm.Part) table.Digest {
 	digest := llm.Message{Role: llm.RoleAssistant, Parts: parts}.Digest()
 	return table.Digest(digest[:])

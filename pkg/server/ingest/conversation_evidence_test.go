@@ -280,3 +280,37 @@ func TestOnlyRecentQuotesCount(t *testing.T) {
 		}
 	}
 }
+
+// The model's call IDs are random, but the client resends them as a counter, as Agno does.
+func TestRenumberedCallsJoinNoStrangers(t *testing.T) {
+	for _, counter := range []string{"call_0", "call_" + strings.Repeat("0", 35), "call00001", ""} {
+		run := func(n int, result, answer string) []turn {
+			history := []string{question, toolCalls(lookUp(counter, 1)), message("tool", result), assistant(answer)}
+			return []turn{
+				chat(question, toolCalls(lookUp(randomID("tool", n), 1))),
+				chat(history...),
+				chat(append(history, user("Thanks."), assistant("Bye."))...),
+			}
+		}
+		ada := run(1, "Ada", "Shelf 1.")
+		for name, test := range map[string]struct {
+			want  string
+			turns []turn
+		}{
+			"other results":            {"abbcdd", slices.Concat(ada, run(2, "Bo", "Shelf 2."))},
+			"other answers":            {"abbcde", slices.Concat(ada, run(2, "Ada", "Shelf 2."))},
+			"only other IDs":           {"abbcde", slices.Concat(ada, run(2, "Ada", "Shelf 1."))},
+			"first turns not sampled":  {"aabb", slices.Concat(ada[1:], run(2, "Bo", "Shelf 2.")[1:])},
+			"second turns not sampled": {"ab", []turn{ada[2], run(2, "Bo", "Shelf 2.")[2]}},
+		} {
+			if got := letterPattern(t, idsInOrder(t, PipelineOptions{}, test.turns)); got != test.want {
+				t.Errorf("ID %q, %s: conversations = %s, want %s", counter, name, got, test.want)
+			}
+		}
+
+		before := finalize(newFixture(t, PipelineOptions{}).pipeline, ada[1], 1, 0)
+		if finalize(newFixture(t, PipelineOptions{}).pipeline, run(2, "Bo", "Shelf 2.")[1], 2, 0) == before {
+			t.Errorf("ID %q: two runs share a conversation across a restart", counter)
+		}
+	}
+}

@@ -71,7 +71,7 @@ func fill(format string) func(string) string {
 func (api chatAPI) history(name, steps string) []string {
 	elements := []string{api.user("Question of " + name)}
 	for i, step := range steps {
-		if id := fmt.Sprintf("call_%s0000000%d", name, i); step == 'c' {
+		if id := fmt.Sprintf("call_%sx7Kq2mP%d", name, i); step == 'c' {
 			elements = append(elements, api.call(id), api.result(id))
 		} else {
 			elements = append(elements, api.text(fmt.Sprint("Answer ", name, i)), api.user(fmt.Sprint("More ", name, i)))

@@ -230,10 +230,10 @@ func TestChatThatOpensWithOnlyAPictureIsOneConversation(t *testing.T) {
 
 func TestResentOpeningIsRecognised(t *testing.T) {
 	const (
-		toolResult   = `{"role":"tool","tool_call_id":"1","content":"Snow"}`
-		functionCall = `{"type":"function_call","call_id":"1","name":"f","arguments":"{\"a\":1}"}`
-		callOutput   = `{"type":"function_call_output","call_id":"1","output":"Snow"}`
-		useResult    = `{"role":"user","content":[{"type":"tool_result","tool_use_id":"1","content":"Snow"}]}`
+		toolResult   = `{"role":"tool","tool_call_id":"x7Kq2mP1","content":"Snow"}`
+		functionCall = `{"type":"function_call","call_id":"x7Kq2mP1","name":"f","arguments":"{\"a\":1}"}`
+		callOutput   = `{"type":"function_call_output","call_id":"x7Kq2mP1","output":"Snow"}`
+		useResult    = `{"role":"user","content":[{"type":"tool_result","tool_use_id":"x7Kq2mP1","content":"Snow"}]}`
 	)
 	geminiQuestion := geminiContent("user", textPart("What is a fish?"))
 
@@ -282,8 +282,8 @@ func TestResentOpeningIsRecognised(t *testing.T) {
 			second,
 		},
 		"tool calls": {
-			chat(question, toolCalls(toolCall("1", "f", `{"b": 1.0, "a": "\u00e9<"}`), toolCall("2", "g", ``))),
-			followUp(question, toolCalls(toolCall("2", "g", `{}`), toolCall("1", "f", `{"a":"é\u003c","b":1}`)),
+			chat(question, toolCalls(toolCall("x7Kq2mP1", "f", `{"b": 1.0, "a": "\u00e9<"}`), toolCall("x7Kq2mP2", "g", ``))),
+			followUp(question, toolCalls(toolCall("x7Kq2mP2", "g", `{}`), toolCall("x7Kq2mP1", "f", `{"a":"é\u003c","b":1}`)),
 				toolResult),
 		},
 		"prefill": {
@@ -312,14 +312,14 @@ func TestResentOpeningIsRecognised(t *testing.T) {
 				`{"type":"content_block_start","index":0,"content_block":{"type":"thinking","thinking":""}}`,
 				`{"type":"content_block_delta","index":0,"delta":{"type":"thinking_delta","thinking":"Easy."}}`,
 				`{"type":"content_block_start","index":1,`+
-					`"content_block":{"type":"tool_use","id":"1","name":"f","input":{}}}`,
+					`"content_block":{"type":"tool_use","id":"x7Kq2mP1","name":"f","input":{}}}`,
 				`{"type":"content_block_delta","index":1,`+
 					`"delta":{"type":"input_json_delta","partial_json":"{\"b\": 2, "}}`,
 				`{"type":"content_block_delta","index":1,`+
 					`"delta":{"type":"input_json_delta","partial_json":"\"a\": 1}"}}`,
 				`{"type":"message_stop"}`)},
 			anthropicTurn(messages(question,
-				`{"role":"assistant","content":[{"type":"tool_use","id":"1","name":"f","input":{"a":1,"b":2},`+
+				`{"role":"assistant","content":[{"type":"tool_use","id":"x7Kq2mP1","name":"f","input":{"a":1,"b":2},`+
 					`"cache_control":{"type":"ephemeral","ttl":"1h"}}]}`,
 				useResult), textPart("No.")),
 		},
@@ -460,8 +460,8 @@ func TestToolCallIDsKeepRunsApart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			checkStateless(t, PipelineOptions{}, "ababcc", []turn{
-				withID(run.opening, "1"), withID(run.opening, "2"), withID(run.later, "1"), withID(run.later, "2"),
-				withID(run.later, "rewritten"), withID(run.later, "rewritten"),
+				withID(run.opening, "x7Kq2mP1"), withID(run.opening, "x7Kq2mP2"), withID(run.later, "x7Kq2mP1"), withID(run.later, "x7Kq2mP2"),
+				withID(run.later, "y8Lr3nQb"), withID(run.later, "y8Lr3nQb"),
 			})
 		})
 	}
@@ -480,7 +480,7 @@ func TestToolCallIDsKeepRunsApart(t *testing.T) {
 	} {
 		t.Run(name+" has optional IDs", func(t *testing.T) {
 			checkStateless(t, PipelineOptions{}, "aaaa", []turn{
-				withID(run.opening, ""), withID(run.later, "invented"), withID(run.opening, "1"), withID(run.later, ""),
+				withID(run.opening, ""), withID(run.later, "invented"), withID(run.opening, "x7Kq2mP1"), withID(run.later, ""),
 			})
 		})
 	}
@@ -491,8 +491,8 @@ func TestConversationsUnderRedaction(t *testing.T) {
 		short      = "My password: SECRET."
 		long       = "I am sorry to bother you with this, but I need your help: my password: SECRET."
 		toolResult = `{"role":"tool","content":"Done"}`
-		resetCall  = `{"type":"function_call","call_id":"1","name":"reset_password","arguments":"{}"}`
-		callOutput = `{"type":"function_call_output","call_id":"1","output":"password=SECRET"}`
+		resetCall  = `{"type":"function_call","call_id":"x7Kq2mP1","name":"reset_password","arguments":"{}"}`
+		callOutput = `{"type":"function_call_output","call_id":"x7Kq2mP1","output":"password=SECRET"}`
 	)
 	pair := func(opening ...string) []turn { return []turn{chat(opening...), followUp(opening...)} }
 	geminiPair := func(question string, answer ...string) []turn {
@@ -512,18 +512,18 @@ func TestConversationsUnderRedaction(t *testing.T) {
 		"short answer":   pair(question, assistant(short)),
 		"long answer":    pair(question, assistant(long)),
 		"everything":     pair(message("system", short), user(short), assistant(short)),
-		"arguments":      pair(question, toolCalls(toolCall("1", "f", `{"password":"SECRET"}`))),
+		"arguments":      pair(question, toolCalls(toolCall("x7Kq2mP1", "f", `{"password":"SECRET"}`))),
 		"name of a tool": {
-			chat(question, toolCalls(toolCall("1", "reset_password", `{}`))),
-			followUp(question, toolCalls(toolCall("1", "reset_password", `{}`)), toolResult),
+			chat(question, toolCalls(toolCall("x7Kq2mP1", "reset_password", `{}`))),
+			followUp(question, toolCalls(toolCall("x7Kq2mP1", "reset_password", `{}`)), toolResult),
 		},
 		"stream with a tool call": {
 			{request: first.request, response: sse(
-				`{"choices":[{"delta":{"tool_calls":[{"index":0,"id":"1","function":{"name":"f"}}]}}]}`,
+				`{"choices":[{"delta":{"tool_calls":[{"index":0,"id":"x7Kq2mP1","function":{"name":"f"}}]}}]}`,
 				`{"choices":[{"delta":{"tool_calls":[{"index":0,"function":{"arguments":"{\"pass"}}]}}]}`,
 				`{"choices":[{"delta":{"tool_calls":[{"index":0,"function":{"arguments":"word\":\"SECRET\"}"}}]}}]}`,
 				`{"choices":[{"delta":{},"finish_reason":"tool_calls"}]}`, `[DONE]`)},
-			followUp(question, toolCalls(toolCall("1", "f", `{"password":"SECRET"}`)), toolResult),
+			followUp(question, toolCalls(toolCall("x7Kq2mP1", "f", `{"password":"SECRET"}`)), toolResult),
 		},
 		"stream and parts": {
 			{request: first.request, response: sse(
@@ -673,11 +673,11 @@ func TestAgentSessions(t *testing.T) {
 			if step == 0 {
 				histories[s] = []string{user(fmt.Sprintf("Task %d: find out why the build fails.", s))}
 			}
-			call := fmt.Sprintf(`{"type":"tool_use","id":"c","name":"read","input":{"path":"file_%d.go"}}`, step)
+			call := fmt.Sprintf(`{"type":"tool_use","id":"x7Kq2mPc","name":"read","input":{"path":"file_%d.go"}}`, step)
 			turns = append(turns, anthropicTurn(messages(histories[s]...), textPart("I read the next file."), call))
 			histories[s] = append(histories[s],
 				`{"role":"assistant","content":`+list(textPart("I read the next file."), call)+`}`,
-				`{"role":"user","content":[{"type":"tool_result","tool_use_id":"c","content":"package main"}]}`)
+				`{"role":"user","content":[{"type":"tool_result","tool_use_id":"x7Kq2mPc","content":"package main"}]}`)
 		}
 	}
 	checkStateless(t, PipelineOptions{}, strings.Repeat("abcde", steps), turns)

@@ -612,3 +612,37 @@ func TestOmittedHistoryIsNoEdit(t *testing.T) {
 		})
 	}
 }
+
+// The client resends a window of two questions, and numbers the calls in it from 0, as Agno does.
+func TestRenumberedCallIsShownOnce(t *testing.T) {
+	call := func(id, name string) string {
+		return fmt.Sprintf(`{"role":"assistant","tool_calls":[{"id":%q,"function":{"name":%q,"arguments":"{}"}}]}`, id, name)
+	}
+	run := func(number int, name string) []string {
+		id := fmt.Sprintf("call_%035x", number)
+		return []string{user(name + "!"), call(id, name), result(id, "done"), assistant("Done.")}
+	}
+	var builder transcript.Builder
+	var turns []*transcript.Turn
+	for i, bodies := range []exchange{
+		{chat(user("track!")), reply(call("tool_x7Kq2mPa", "track"))},
+		{chat(run(0, "track")[:3]...), reply(assistant("Done."))},
+		{chat(append(run(0, "track"), user("refund!"))...), reply(call("tool_y8Lr3nQb", "refund"))},
+		{chat(append(run(0, "track"), run(1, "refund")[:3]...)...), reply(assistant("Done."))},
+		{chat(append(run(0, "refund"), user("Thanks."))...), reply(assistant("Bye."))},
+	} {
+		turns = append(turns, builder.Add(newExchange(i, chatPath, bodies))...)
+	}
+
+	var got []string
+	for _, turn := range append(turns, builder.Flush()...) {
+		for _, part := range turn.Parts() {
+			if part.Kind == transcript.ToolCall || part.Kind == transcript.ToolResult {
+				got = append(got, part.ToolName)
+			}
+		}
+	}
+	if want := "track refund"; strings.Join(got, " ") != want {
+		t.Errorf("got the calls and unpaired results %q, want %s", got, want)
+	}
+}

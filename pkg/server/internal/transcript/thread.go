@@ -59,11 +59,16 @@ type itemKey struct {
 }
 
 func (i item) equal(other item) bool {
-	return i.itemKey == other.itemKey || i.keyWithoutMedia() == other.keyWithoutMedia()
+	return i.itemKey == other.itemKey || i.stableKey() == other.stableKey()
 }
 
-func (i item) keyWithoutMedia() itemKey {
-	return itemKey{i.role, withoutMedia(i.part)}
+// stableKey omits what can change between two requests: media, and call IDs that a client counts.
+func (i item) stableKey() itemKey {
+	part := withoutMedia(i.part)
+	if !part.HasRandomID() {
+		part.ToolCallID = ""
+	}
+	return itemKey{i.role, part}
 }
 
 // withoutMedia cuts base64 media, so that a part equals its copy in a later request that exceeded the size limit.
@@ -267,8 +272,8 @@ func (d *difference) skipGap(old, next *thread) bool {
 // findInOrder reports whether wanted is a subsequence of items, and returns the index just after its last item.
 func findInOrder(wanted, items []item) (end int, isFound bool) {
 	for _, current := range wanted {
-		key := current.keyWithoutMedia()
-		index := slices.IndexFunc(items[end:], func(other item) bool { return other.keyWithoutMedia() == key })
+		key := current.stableKey()
+		index := slices.IndexFunc(items[end:], func(other item) bool { return other.stableKey() == key })
 		if index < 0 {
 			return 0, false
 		}
@@ -282,12 +287,12 @@ func findInOrder(wanted, items []item) (end int, isFound bool) {
 func (d *difference) findKept(old, items []item) {
 	positions := make(map[itemKey][]int)
 	for i := d.prefix; i < len(old); i++ {
-		key := old[i].keyWithoutMedia()
+		key := old[i].stableKey()
 		positions[key] = append(positions[key], i)
 	}
 	next := d.prefix
 	for i := d.prefix; i < d.lastInput; i++ {
-		candidates := positions[items[i].keyWithoutMedia()]
+		candidates := positions[items[i].stableKey()]
 		if index, _ := slices.BinarySearch(candidates, next); index < len(candidates) {
 			next = candidates[index] + 1
 			d.repeated[i] = nil
