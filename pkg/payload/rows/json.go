@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package rows
 
 import (
+	"bytes"
 	"iter"
 	"strings"
 
@@ -19,9 +20,13 @@ import (
 // maxObjectDepth limits how many levels of nested objects are flattened into columns.
 const maxObjectDepth = 8
 
-// parseJSON parses KServe V1, MLflow, the Open Inference Protocol with or without binary tensors, and plain JSON.
+// parseJSON parses KServe V1, MLflow, the Open Inference Protocol with or without binary tensors, plain JSON, and
+// JSON Lines.
 func (p *parser) parseJSON(decoder payload.Decoder, body payload.Body, role bodyRole, batchRows int) layouts {
-	document, binary, ok := validDocument(body)
+	document, binary, ok := validDocument(body, role)
+	if !ok && decoder.Family() != payload.FamilyLLM {
+		document, ok = joinLines(body.Data)
+	}
 	switch {
 	case !ok:
 		return noLayout(ProblemMalformed)
@@ -296,15 +301,37 @@ func (p *parser) jsonCell(value *gjson.Result) Cell {
 }
 
 // validDocument returns the JSON of a body if it is valid, and the binary data after it. gjson skips what it does not
-// understand, which would move values into other columns.
-func validDocument(body payload.Body) (document gjson.Result, binary []byte, ok bool) {
+// understand, which would move values into other columns. Bytes that no tensor claims make the body invalid.
+func validDocument(body payload.Body, role bodyRole) (document gjson.Result, binary []byte, ok bool) {
 	text := strings.TrimLeft(jsonview.View(body.Data), jsonview.LeadingSpace)
 	if jsonview.IsValid(text) {
 		return gjson.Parse(text), nil, true
 	}
 	header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
 	text = jsonview.ReplaceNonFinite(strings.TrimLeft(jsonview.View(header), jsonview.LeadingSpace))
-	return gjson.Parse(text), binary, jsonview.IsValid(text)
+	if !jsonview.IsValid(text) {
+		return gjson.Result{}, nil, false
+	}
+	document = gjson.Parse(text)
+	unclaimed := tensor.Unclaimed(document.Get(tensor.ListField(role == roleRequest)), binary)
+	return document, binary, len(bytes.TrimSpace(unclaimed)) == 0
+}
+
+// joinLines returns JSON Lines as a list with one element for each line that is not blank.
+func joinLines(data []byte) (list gjson.Result, ok bool) {
+	var joined strings.Builder
+	separator := "["
+	for line := range strings.Lines(strings.TrimLeft(jsonview.View(data), jsonview.LeadingSpace)) {
+		if line = jsonview.ReplaceNonFinite(strings.TrimSpace(line)); line == "" {
+			continue
+		}
+		if !jsonview.IsValid(line) {
+			return gjson.Result{}, false
+		}
+		joined.WriteString(separator + line)
+		separator = ","
+	}
+	return gjson.Parse(joined.String() + "]"), true
 }
 
 // startsWith reports whether JSON begins with the given brackets, with any white space between them. "[{" is a list

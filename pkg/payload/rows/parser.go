@@ -7,6 +7,7 @@ package rows
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
@@ -45,6 +46,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 
 	var result layouts
 	text := jsonview.View(body.Data)
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	switch {
 	case decoder.Family() == payload.FamilyLLM && !decoder.Predicts(), decoder.Family() == payload.FamilyAgent:
 		p.fail(ProblemLLM)
@@ -56,7 +58,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 		result = p.parseProtobuf(body.Data, role)
 	case body.IsCSV():
 		result = p.parseCSV(body.Data)
-	case jsonview.StartsWithContainer(text), role == roleResponse && jsonview.IsValid(text):
+	case jsonview.StartsWithContainer(text), role == roleResponse && jsonview.IsValid(firstLine):
 		result = p.parseJSON(decoder, body, role, batchRows)
 	case body.IsForm(), !jsonview.IsText(body.Data):
 		p.fail(ProblemBinary)

@@ -4,8 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package rows reads the exchanges of predictive models as tables: one row per instance, with its features and outputs.
-// It reads KServe V1, the Open Inference Protocol, MLflow, CSV and plain JSON. Bodies are untrusted, and the package
-// does no I/O.
+// It reads KServe V1, the Open Inference Protocol, MLflow, CSV, plain JSON and JSON Lines. Bodies are untrusted, and
+// the package does no I/O.
 package rows
 
 import "strconv"
@@ -61,7 +61,8 @@ const (
 	ProblemNoBody Problem = "no body stored"
 	// ProblemFormat is a body that is not JSON, CSV or a message of the Open Inference Protocol.
 	ProblemFormat Problem = "unknown format"
-	// ProblemMalformed is a body that is truncated, is syntactically invalid, or does not match its declared shape.
+	// ProblemMalformed is a body that is truncated, is syntactically invalid, does not match its declared shape, or has
+	// bytes after its end.
 	ProblemMalformed Problem = "malformed body"
 	// ProblemHighRank is a tensor with more than one dimension per row.
 	ProblemHighRank Problem = "image or other tensor of high rank"
