@@ -77,6 +77,9 @@ func (r *Reader) Read(source Source) *Batch {
 		return r.outputsAlone(features.problem, response, request.declaredRows)
 	}
 	outputs := chooseOutputs(response, features.rowCount())
+	if isReordered(features, outputs) {
+		outputs = table{problem: ProblemRowOrder}
+	}
 
 	names := r.namer.name(features, outputs, featureNames)
 	featureFrame := features.frame(names.features)

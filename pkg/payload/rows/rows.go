@@ -84,6 +84,8 @@ const (
 	ProblemFailed Problem = "failed request"
 	// ProblemRowCount is a response with another number of rows than its request.
 	ProblemRowCount Problem = "response with another number of rows"
+	// ProblemRowOrder is a response that names the rows of its request in another order.
+	ProblemRowOrder Problem = "response with its rows in another order"
 
 	// ProblemNameCount means that the number of configured feature names differs from the number of features.
 	ProblemNameCount Problem = "wrong number of feature names"
