@@ -173,7 +173,10 @@ func (c *collector) readField(at cursor, object *typedObject, name string, value
 	case name == "tool_calls":
 		collectToolCalls(c, at, value)
 	case name == "function_call":
-		c.readValue(at.inCall(), value)
+		// llama-cpp-python 0.3 repeats a call of tool_calls in this older field.
+		if jsonview.IsEmpty(object.value.Get("tool_calls")) {
+			c.readValue(at.inCall(), value)
+		}
 	case object.isReadable(at, name):
 		c.readTextField(at, object, name, value)
 	case name == "data", name == "type" && value.Type == gjson.String:
