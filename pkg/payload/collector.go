@@ -39,6 +39,9 @@ type collector struct {
 	// results counts the results of tools so far, and hasMedia is set once audio or an image has been read.
 	results  int
 	hasMedia bool
+	// hasOwnMedia is set if the current message has media outside of tool results. followsResult is set if a brief history
+	// has skipped the tool result before that message.
+	hasOwnMedia, followsResult bool
 	// tokenIDs becomes Payload.TokenIDs.
 	tokenIDs int64
 }
@@ -261,7 +264,10 @@ func (c *collector) readContent(at cursor, value gjson.Result) {
 // markInexact returns a copy of the cursor that records why the text read there differs from what the model received.
 // If the cursor already has a reason, that reason is kept: an image within an annotation remains an annotation.
 func (c *collector) markInexact(at cursor, inexact llm.Inexactness) cursor {
-	c.hasMedia = c.hasMedia || inexact == llm.Media
+	if inexact == llm.Media {
+		c.hasMedia = true
+		c.hasOwnMedia = c.hasOwnMedia || at.section != sectionResult
+	}
 	if at.inexact != llm.Exact || inexact == llm.Exact {
 		return at
 	}

@@ -21,8 +21,27 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 	}
 	// A brief decoder reads the first turns in another way than the later ones.
 	steps := strings.Repeat(`,{"role":"assistant","content":"Step"},`+user("<tool_response>1</tool_response>"), 9)
+	const (
+		image   = `{"type":"image_url","image_url":{"url":"data:image/png;base64,AAAA"}}`
+		picture = `,{"role":"user","content":[{"type":"text","text":"Look"},` + image + `]}`
+		answer  = `,{"role":"assistant","content":"Step"}`
+		result  = answer + `,{"role":"tool","content":"1"}`
+	)
 
 	for name, test := range map[string]struct{ path, body, want string }{
+		"tool's picture": {chatPath, `{"messages":[` + user("Why?") + result + picture + `]}`, "Why?"},
+		"many pictures":  {chatPath, `{"messages":[` + user("Why?") + strings.Repeat(result+picture, 40) + `]}`, "Why?"},
+		"picture after an answer": {
+			chatPath, `{"messages":[` + user("Why?") + strings.Repeat(result, 9) + answer + picture + `]}`, "Look",
+		},
+		"picture without a question": {chatPath, `{"messages":[` + result[1:] + picture + `]}`, "Look"},
+		"question after a result":    {chatPath, `{"messages":[` + user("Why?") + result + `,` + user("How?") + `]}`, "How?"},
+		"question beside a result with a picture": {
+			"/v1/messages",
+			`{"messages":[` + user("Why?") + answer + `,{"role":"user","content":[{"type":"tool_result","content":` +
+				`[{"type":"image","source":{"type":"base64","data":"AAAA"}}]},{"type":"text","text":"How?"}]}]}`,
+			"How?",
+		},
 		"reminders": {"/v1/messages", `{"messages":[` + user(reminder, "Why?", reminder) + `]}`, "Why?"},
 		"context after the question": {
 			"/v1/responses",

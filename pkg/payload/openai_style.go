@@ -243,8 +243,8 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 
 	var lastAnswer gjson.Result
 	// latest buffers the most recent messages, because only the last BriefAnswers answers are decoded in full.
-	var latest []gjson.Result
-	turns, wasAssistant := 0, false
+	var latest []briefMessage
+	turns, wasAssistant, wasResult := 0, false, false
 	for _, message := range jsonview.Elements(messages) {
 		role := messageRole(message)
 		switch {
@@ -258,23 +258,35 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 			lastAnswer = message
 		case role == llm.RoleUser && !hasOnlyToolResults(message):
 			if lastAnswer.Exists() {
-				latest = append(latest, lastAnswer)
+				latest = append(latest, briefMessage{Result: lastAnswer})
 				lastAnswer = gjson.Result{}
 			}
-			latest = append(latest, message)
+			latest = append(latest, briefMessage{Result: message, followsResult: wasResult})
 		}
+		wasResult = role == llm.RoleTool || (role == llm.RoleUser && hasOnlyToolResults(message))
 		for len(latest) > 2*BriefAnswers {
-			if messageRole(latest[0]) == llm.RoleAssistant {
+			if messageRole(latest[0].Result) == llm.RoleAssistant {
 				p.addMessage(llm.RoleAssistant, llm.Part{}) // It still separates two questions.
 			} else {
-				collectMessage(c, latest[0], p)
+				latest[0].collect(c, p)
 			}
 			latest = slices.Delete(latest, 0, 1)
 		}
 	}
 	for _, message := range latest {
-		collectMessage(c, message, p)
+		message.collect(c, p)
 	}
+}
+
+// briefMessage is a message of a brief history, which may lack the message before it.
+type briefMessage struct {
+	gjson.Result
+	followsResult bool
+}
+
+func (m briefMessage) collect(c *collector, p *Payload) {
+	c.followsResult = m.followsResult
+	collectMessage(c, m.Result, p)
 }
 
 // hasOnlyToolResults recognises the user messages in which Anthropic's API carries the results of tools.

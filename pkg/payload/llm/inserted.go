@@ -146,8 +146,11 @@ func CutResult(text string) (result Part, rest string, isFound bool) {
 	return result, rest, true
 }
 
-// OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted].
+// OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted] and [Message.IsToolMedia].
 func (m Message) OwnWords() string {
+	if m.IsToolMedia {
+		return ""
+	}
 	own, _, _ := SplitInserted(m.Text())
 	return own
 }

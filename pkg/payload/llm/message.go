@@ -33,6 +33,9 @@ type Message struct {
 	Parts []Part
 	// IsOutsideHistory marks a message that comes from outside the request's message list, such as the field "system".
 	IsOutsideHistory bool
+	// IsToolMedia marks a user message with media that directly follows tool results. Clients send a tool's picture that
+	// way, with a caption of their own, because many APIs allow only text in a result.
+	IsToolMedia bool
 }
 
 // Answer is a choice of a response.
