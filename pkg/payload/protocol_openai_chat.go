@@ -83,6 +83,8 @@ func (openAIChat) observe(frame gjson.Result, s *summary) {
 		switch name {
 		case "choices":
 			isRunning = observeChoices(value, s)
+		case "finish_reason":
+			s.observeTopLevelReason(frame)
 		case "usage":
 			usage = value
 		case "timings":

@@ -200,6 +200,15 @@ func (s *summary) observeUnknownAPI(frame gjson.Result) {
 	}
 	if reason != "" {
 		s.observeChoice(0, reason)
+	} else {
+		s.observeTopLevelReason(frame)
+	}
+}
+
+// observeTopLevelReason reads the finish reason of a frame without choices, as sie-server 0.10 sends it.
+func (s *summary) observeTopLevelReason(frame gjson.Result) {
+	if reason := frame.Get("finish_reason").Str; reason != "" && jsonview.IsEmpty(frame.Get("choices")) {
+		s.observeChoice(0, reason)
 	}
 }
 

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -25,6 +26,22 @@ func TestCallInBothFormsCountsOnce(t *testing.T) {
 	} {
 		if got, want := payload.ForPath(chatPath).DecodeResponse(textBody(response)).Output(), `f({"a":1})`; got != want {
 			t.Errorf("%s: got the output %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestFinishReasonWithoutChoices(t *testing.T) {
+	const usage = `"usage":{"prompt_tokens":5,"completion_tokens":4}}`
+	for response, want := range map[string]string{
+		`{"text":"A","finish_reason":"length",` + usage:                                      "length",
+		`{"choices":[{"text":"A","finish_reason":"stop"}],"finish_reason":"length",` + usage: "stop",
+	} {
+		for _, path := range []string{"/v1/generate/m", "/v1/completions"} {
+			request := payload.Request{Path: path, Body: textBody(`{"prompt":"Why?","max_new_tokens":4}`)}
+			metadata := payload.Detect(request).ForResponse(textBody(response)).ResponseMetadata(textBody(response))
+			if got := strings.Join(metadata.FinishReasons, ","); got != want {
+				t.Errorf("%s, %s: got the finish reasons %q, want %q", path, response, got, want)
+			}
 		}
 	}
 }
