@@ -58,6 +58,7 @@ var serverRoutes = []Route{
 	{"LiteLLM", RouteManagement, http.MethodPatch, []string{"/config/**"}},
 	{"LiteLLM", RouteManagement, http.MethodDelete, []string{"/keys/*", "/config/**", "/config_overrides/**"}},
 	{"LiteLLM", RouteDiscovery, http.MethodGet, []string{"/model/info", "/v1/model/info", "/model_group/info"}},
+	{"KServe", RouteDiscovery, http.MethodGet, []string{"/v1/timeseries/models"}},
 	{"smg, LiveKit", RouteDiscovery, http.MethodGet, []string{"/loads", "/v1/loads", "/model_info", "/v1/"}},
 	{"LLM servers", RouteTokenizer, http.MethodPost, []string{
 		"/tokenize", "/v1/tokenize", "/detokenize", "/v1/detokenize", "/chat_tokenize", "/apply-template",
