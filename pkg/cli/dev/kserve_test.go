@@ -39,3 +39,30 @@ spec:
 		t.Errorf("got the team %q, want risk", team)
 	}
 }
+
+func TestBrokerIsKnownByItsURL(t *testing.T) {
+	for host, isBroker := range map[string]bool{"broker-ingress": true, "kafka-broker-ingress": true, "archive": false} {
+		path := filepath.Join(t.TempDir(), "iris.yaml")
+		manifest := `
+apiVersion: serving.kserve.io/v1beta1
+kind: InferenceService
+metadata: {name: iris, namespace: shop}
+spec:
+  predictor: {logger: {url: "http://` + host + `.knative-eventing.svc.cluster.local/shop/payloads#sidenote"}}
+---
+apiVersion: eventing.knative.dev/v1
+kind: Trigger
+metadata: {name: audit, namespace: shop}
+spec: {broker: payloads, subscriber: {ref: {apiVersion: v1, kind: Service, name: audit}}}
+`
+		if err := os.WriteFile(path, []byte(manifest), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		var output agenttest.SyncBuffer
+		err := dev.Run(t.Context(), dev.Options{Files: []string{path}, Once: true, Stdout: &output, Stderr: &output})
+		if got := strings.Contains(output.String(), "Trigger audit received 2 events"); got != isBroker {
+			t.Errorf("%s: the Trigger received the events: %t, want %t (error: %v)\n%s", host, got, isBroker, err, &output)
+		}
+	}
+}

@@ -182,8 +182,7 @@ func (m *model) resolveSink() (brokerPath string, nonBrokerSink *loggerspec.Dest
 		return broker.Path(cmp.Or(sink.Ref.Namespace, m.Namespace), sink.Ref.Name), nil
 	}
 
-	// A Broker can also be addressed by URL: http://broker-ingress.knative-eventing.svc/NAMESPACE/NAME.
-	if sinkURL, err := url.Parse(sink.URI); err == nil && strings.HasPrefix(sinkURL.Host, "broker-ingress.") {
+	if sinkURL, err := url.Parse(sink.URI); err == nil && broker.IsURL(sinkURL) {
 		return strings.TrimSuffix(sinkURL.Path, "/"), nil
 	}
 	return broker.Path(m.Namespace, "sink-of-"+m.Service), sink

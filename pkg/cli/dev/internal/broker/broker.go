@@ -10,6 +10,7 @@ package broker
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -58,6 +59,13 @@ type Trigger struct {
 // Path returns the URL path to which the events for a Broker are posted.
 func Path(namespace, name string) string {
 	return "/" + namespace + "/" + name
+}
+
+// IsURL reports whether a URL names a Broker by its Path at a shared ingress, as the URLs of Knative's Brokers do:
+// http://broker-ingress.knative-eventing.svc/NAMESPACE/NAME, and the same with the host kafka-broker-ingress.
+func IsURL(address *url.URL) bool {
+	service, _, _ := strings.Cut(address.Hostname(), ".")
+	return service == "broker-ingress" || service == "kafka-broker-ingress"
 }
 
 // Broker serves all the Brokers that its Triggers refer to. Each Trigger has its own queue. A slow subscriber slows

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
@@ -72,7 +73,7 @@ func localSink(rawURL string) *loggerspec.Destination {
 	switch sinkURL, err := agentconfig.ParseURL(rawURL); {
 	case err != nil:
 		return nil
-	case egress.IsLoopback(sinkURL.Hostname()), strings.HasPrefix(sinkURL.Host, "broker-ingress."):
+	case egress.IsLoopback(sinkURL.Hostname()), broker.IsURL(sinkURL):
 		return &loggerspec.Destination{URI: rawURL}
 	default:
 		return &loggerspec.Destination{Ref: &loggerspec.ObjectReference{Kind: "Service", Name: sinkURL.Hostname()}}
