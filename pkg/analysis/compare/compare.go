@@ -260,7 +260,7 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 	}
 	pair.Verdict, pair.Measures = evaluate(baseline, candidate, pairs)
 	if pair.Verdict != Worse {
-		if pair.silence, err = findSilence(ctx, querier, m); err != nil {
+		if pair.silence, err = c.findSilence(ctx, querier, m); err != nil {
 			return Pair{}, err
 		}
 		if pair.silence != nil {

@@ -325,13 +325,13 @@ func TestGateNeedsBothSides(t *testing.T) {
 		"both go on": {[]rowset.Rows{old, steady("shop-2", 900, 0, 900)}, pass},
 		"the canary has died": {
 			[]rowset.Rows{old, steady("shop-2", 300, 0, 300)},
-			`"shop-2" has logged no request since 2026-11-02T12:04:59Z, while "shop-1" has logged 600`,
+			`"shop-2" has logged no request since 2026-11-02 12:04:59 UTC, while "shop-1" has logged 600`,
 		},
 		"the baseline has died": {
 			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
 		},
 		"the canary has died before the period": {
-			[]rowset.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02T11:58:59Z`,
+			[]rowset.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02 11:58:59 UTC`,
 		},
 		"the canary has died a day before":  {[]rowset.Rows{old, steady("shop-2", 1, -86400, -86399)}, "no request since"},
 		"the canary has died even earlier":  {[]rowset.Rows{old, steady("shop-2", 1, -86401, -86400)}, "no request yet"},

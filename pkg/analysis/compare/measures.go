@@ -57,8 +57,8 @@ const (
 	Score        Unit = "score"
 )
 
-// Format writes a value for a user, such as "1.2 %", "135 ms", or "unknown" for nil.
-func (u Unit) Format(value *float64) string {
+// Format writes a value for a user, such as "1.2 %", "135 ms", "0.25 EUR", or "unknown" for nil. currency may be empty.
+func (u Unit) Format(value *float64, currency string) string {
 	switch {
 	case value == nil:
 		return "unknown"
@@ -67,7 +67,7 @@ func (u Unit) Format(value *float64) string {
 	case u == Milliseconds:
 		return format.Milliseconds(*value)
 	case u == Currency:
-		return format.Money(*value, "")
+		return format.Money(*value, currency)
 	case u == Score:
 		return format.Mean(*value)
 	case *value >= 100:

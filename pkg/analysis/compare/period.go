@@ -10,9 +10,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -31,17 +33,27 @@ type Period struct {
 
 // String describes the period in whole sentences.
 func (p Period) String() string {
-	if p.isEmpty() {
-		return "No request is old enough to be evaluated."
+	if p.IsEmpty() {
+		return p.Caveat()
 	}
-	text := fmt.Sprintf("The period is %s to %s.", p.Since.Format(time.RFC3339), p.Until.Format(time.RFC3339))
-	if p.IsSequential {
-		text += " The two sides did not run at the same time, so a difference may have another cause."
-	}
-	return text
+	text := fmt.Sprintf("The period is from %s to %s. %s", format.Time(p.Since), format.Time(p.Until), p.Caveat())
+	return strings.TrimSpace(text)
 }
 
-func (p Period) isEmpty() bool {
+// Caveat returns a sentence about what limits a comparison in this period, or "".
+func (p Period) Caveat() string {
+	switch {
+	case p.IsEmpty():
+		return "No request is old enough to be evaluated."
+	case p.IsSequential:
+		return "The two sides did not run at the same time, so a difference may have another cause."
+	default:
+		return ""
+	}
+}
+
+// IsEmpty reports whether the period has no duration.
+func (p Period) IsEmpty() bool {
 	return p.Since.Equal(p.Until)
 }
 
@@ -101,7 +113,7 @@ func (c *Comparison) readSamples(
 	ctx context.Context, querier table.Querier, pair Pair,
 ) (baseline, candidate *sample, err error) {
 	baseline, candidate = &sample{}, &sample{}
-	if pair.Period.isEmpty() {
+	if pair.Period.IsEmpty() {
 		return baseline, candidate, nil
 	}
 	field := usage.GroupField(c.Field)

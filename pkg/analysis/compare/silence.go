@@ -37,14 +37,14 @@ type silence struct {
 
 func (s *silence) String() string {
 	return fmt.Sprintf("%q has logged no request since %s, while %q has logged %s",
-		s.quiet, s.lastRequest.UTC().Format(time.RFC3339), s.busy, format.Count(s.laterRequests))
+		s.quiet, format.Time(s.lastRequest), s.busy, format.Count(s.laterRequests))
 }
 
 // findSilence detects that one side has stopped logging, or returns nil. The side must have missed [minMissedRequests],
 // based on its earlier share of the traffic: at 10 %, the other side must have logged 200 requests since.
 //
 // It reads the whole period of the query, and ignores sampling weights, so that sampling gaps do not look like silence.
-func findSilence(ctx context.Context, querier table.Querier, m match) (*silence, error) {
+func (c *Comparison) findSilence(ctx context.Context, querier table.Querier, m match) (*silence, error) {
 	quiet, busy := m.candidate, m.baseline
 	if quiet.lastRequest.After(busy.lastRequest) {
 		quiet, busy = busy, quiet
@@ -64,7 +64,7 @@ func findSilence(ctx context.Context, querier table.Querier, m match) (*silence,
 		if err != nil || lastBefore.IsZero() {
 			return nil, err
 		}
-		return &silence{quiet.Value, busy.Value, lastBefore, busy.whole.Logged}, nil
+		return &silence{quiet.Value, busy.Value, lastBefore.In(c.Report.Zone()), busy.whole.Logged}, nil
 	}
 
 	// Estimate the quiet side's share of the traffic only between its first and last request, because a canary may have
@@ -85,7 +85,7 @@ func findSilence(ctx context.Context, querier table.Querier, m match) (*silence,
 	if quiet.whole.Logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
 		return nil, nil
 	}
-	return &silence{quiet.Value, busy.Value, quietLast, busyAfter.Exchanges}, nil
+	return &silence{quiet.Value, busy.Value, quietLast.In(c.Report.Zone()), busyAfter.Exchanges}, nil
 }
 
 // findLastRequest returns the time of the latest readable exchange, or else the zero time.

@@ -8,6 +8,7 @@ package drift
 import (
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -47,7 +48,7 @@ func (p Period) Restrict(filter table.Filter) table.Filter {
 func (p Period) validate() error {
 	if p.Since.IsZero() || !p.Since.Before(p.Until) {
 		return table.Invalidf("invalid period from %s to %s: must have a start that is before its end",
-			p.Since.Format(time.RFC3339), p.Until.Format(time.RFC3339))
+			format.Time(p.Since), format.Time(p.Until))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
@@ -84,7 +85,7 @@ func (r *Report) completenessWarnings() []string {
 		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
 	}
 	if r.doubts.unsettled != completeness.LimitNone && r.doubts.uncounted == "" {
-		warn("Missing events are counted only up to %s: %s.", r.CountedUntil().Format(time.RFC3339), r.doubts.unsettled)
+		warn("Missing events are counted only up to %s: %s.", format.Time(r.CountedUntil()), r.doubts.unsettled)
 	}
 	switch {
 	case r.doubts.uncounted != "" && hasFindings:

@@ -74,7 +74,7 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 		"last day uncounted":   {summaries: all[1:], lost: "unknown", warnings: "no count"},
 		"other server is behind": {
 			summaries: append(summaries{limited(11, completeness.LimitOtherServers)}, all[1:]...),
-			lost:      "0", warnings: "counted only up to 2026-12-14T11:00:00Z: another table server",
+			lost:      "0", warnings: "counted only up to 2026-12-14 11:00:00 UTC: another table server",
 		},
 		"other server has never published": {
 			summaries: summaries{withoutWatermark(14), withoutWatermark(12), withoutWatermark(10)},
@@ -82,7 +82,7 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 		},
 		"in flight": {
 			summaries: append(summaries{inFlight(11)}, all[1:]...),
-			lost:      "0", warnings: "counted only up to 2026-12-14T11:00:00Z: some events have not arrived yet",
+			lost:      "0", warnings: "counted only up to 2026-12-14 11:00:00 UTC: some events have not arrived yet",
 		},
 		"in flight after the period": {summaries: append(summaries{inFlight(12)}, all[1:]...), lost: "0"},
 		"loss and volume": {

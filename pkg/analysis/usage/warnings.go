@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -27,7 +26,7 @@ func (r *Report) Warnings() []string {
 	}
 	if r.MayLackUnflushed() {
 		warn("Requests since %s may be missing, because Trino has answered, which sees only flushed rows.",
-			r.CompleteUntil.In(r.zone).Format(time.RFC3339))
+			format.Time(r.CompleteUntil.In(r.zone)))
 	}
 	// Always add this caveat to an estimate, because the rows do not show whether sampling.by was used.
 	const keyCaveat = " With sampling.by, the figure of one user or session is no estimate: it is multiplied or missing."
@@ -84,7 +83,7 @@ func (r *Report) EngineNote() string {
 	if r.Filter.Engine != table.EngineTrino || r.MayLackUnflushed() {
 		return ""
 	}
-	return fmt.Sprintf("Trino has answered. Its rows are complete until %s.", r.CompleteUntil.In(r.zone).Format(time.RFC3339))
+	return fmt.Sprintf("Trino has answered. Its rows are complete until %s.", format.Time(r.CompleteUntil.In(r.zone)))
 }
 
 func listNames(set map[string]bool) string {

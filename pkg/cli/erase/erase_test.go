@@ -103,8 +103,8 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 			wantOutput: "1 matching request.\nErase it, including from previous file versions? [y/N] " +
 				"Erased 1 request from 1 file."},
 		{name: "default answer", args: []string{"--where=team=risk"}, stdin: "\n", wantOutput: "nothing was erased"},
-		{name: "start", args: []string{"--since=2020-01-02T03:04:05"}, wantOutput: "Since 2020-01-02T03:04:05"},
-		{name: "end", args: []string{"--until=2020-01-02"}, wantOutput: "Until 2020-01-02T00:00:00"},
+		{name: "start", args: []string{"--since=2020-01-02T03:04:05"}, wantOutput: "Since 2020-01-02 03:04:05"},
+		{name: "end", args: []string{"--until=2020-01-02"}, wantOutput: "Until 2020-01-02 00:00:00"},
 		{name: "no terminal", args: []string{"--where=team=risk"}, wantOutput: "or add --yes"},
 		{name: "no filter", args: []string{"--yes"}, wantOutput: "a filter is required"},
 		{name: "blank text", args: []string{"--yes", "--where=team=risk", ""}, wantOutput: "must not be blank"},

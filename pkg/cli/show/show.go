@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -142,7 +143,7 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 	addValue := func(name, value string) {
 		fmt.Fprintf(&text, "  %-20s  %s\n", strutil.Preview(name), strings.ReplaceAll(value, "\n", `\n`))
 	}
-	addValue(table.TimeColumn.Name, x.Time.Time().Local().Format(time.RFC3339Nano))
+	addValue(table.TimeColumn.Name, format.ExactTime(x.Time.Time().Local()))
 	for _, column := range table.Columns {
 		if column.IsShort() && column != table.MetadataColumn && column != table.TimeColumn {
 			column.Values(x, func(value table.Value) { addValue(column.Name, column.Format(value)) })

@@ -115,6 +115,7 @@ var comparisonWriters = map[string]func(io.Writer, *compare.Comparison) error{
 
 func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	currency := comparison.Report.Currency()
 	for _, pair := range comparison.Pairs {
 		fmt.Fprintln(w, pair.Summary)
 		fmt.Fprintln(w, pair.Period)
@@ -124,7 +125,8 @@ func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 		fmt.Fprintf(w, "\n\t\t%.40q\t%.40q\t\n", pair.Baseline.Value, pair.Candidate.Value)
 		for _, m := range pair.Measures {
 			if m.Baseline != nil || m.Candidate != nil || m.Verdict != "" {
-				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, m.Unit.Format(m.Baseline), m.Unit.Format(m.Candidate), m.Verdict)
+				baseline, candidate := m.Unit.Format(m.Baseline, currency), m.Unit.Format(m.Candidate, currency)
+				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, baseline, candidate, m.Verdict)
 			}
 		}
 		fmt.Fprintln(w)

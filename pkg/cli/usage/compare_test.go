@@ -40,7 +40,7 @@ func TestCompare(t *testing.T) {
 	)...)
 
 	got := cli.Run(t, gate+" --from "+tt.URL)
-	timestamp := regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:Z+-]+`)
+	timestamp := regexp.MustCompile(`\d{4}-\d\d-\d\d [\d:]{8} [\w+-]+`)
 	words := func(text string) []string { return strings.Fields(timestamp.ReplaceAllString(text, "TIME")) }
 	if !slices.Equal(words(got.Stdout), words(output)) {
 		t.Errorf("want stdout:\n%sgot %s", output, got)

@@ -11,11 +11,11 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const unknown = "-"
@@ -47,7 +47,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 	for _, row := range report.Rows {
 		var labels []string
 		if report.Step != "" {
-			labels = append(labels, report.FormatStart(row))
+			labels = append(labels, formatStart(report, row))
 		}
 		for _, value := range row.Values {
 			labels = append(labels, usage.ValueLabel(strutil.Preview(value)))
@@ -67,11 +67,18 @@ func writeText(out io.Writer, report *usage.Report) error {
 	if count, isKnown := report.LostEvents(); isKnown {
 		lost = format.Count(count)
 		if until := report.CountedUntil(); !until.IsZero() {
-			lost += ", counted up to " + until.Format(time.RFC3339)
+			lost += ", counted up to " + format.Time(until)
 		}
 	}
 	_, err := fmt.Fprintf(out, "\nEvents known to be lost: %s\n", lost)
 	return err
+}
+
+func formatStart(report *usage.Report, row usage.Row) string {
+	if report.Step == table.Month || report.Step == table.Day {
+		return report.FormatStart(row)
+	}
+	return format.Time(row.Start)
 }
 
 func formatTotals(t usage.Totals, cost usage.Measure, costWidth int, scores []string) []string {

@@ -87,7 +87,7 @@ func TestGuide(t *testing.T) {
 		stream+"team=support agentinstance=a agentsequence=4")
 
 	got := cli.Run(t, commands[0]+" --from "+server.URL)
-	countedUntil := regexp.MustCompile(`counted up to \S+`)
+	countedUntil := regexp.MustCompile(`counted up to [\d-]{10} [\d:]{8} \S+`)
 	want := strings.ReplaceAll(blocks["text"], "2026-12-21", at.Local().Format(time.DateOnly))
 	if countedUntil.ReplaceAllString(got.Stdout, "T") != countedUntil.ReplaceAllString(want, "T") {
 		t.Errorf("want stdout:\n%sgot %s", want, got)

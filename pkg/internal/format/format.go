@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package format writes numbers for people, so that a value reads the same in the web UI, the CLI and the reports.
+// Package format writes numbers and times for people, so that a value reads the same in the web UI, the CLI and the reports.
 // Output for programs, such as JSON and CSV, does not use it.
 package format
 
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/shopspring/decimal"
 
@@ -34,6 +35,16 @@ func Count[N Number](count N) string {
 // Part writes two counts: 5 of 1,000.
 func Part[N Number](part, whole N) string {
 	return Count(part) + " of " + Count(whole)
+}
+
+// Time writes a time in its own zone, to the second: 2027-01-03 14:05:31 CET.
+func Time(t time.Time) string {
+	return t.Format(time.DateTime + " MST")
+}
+
+// ExactTime is like [Time], with the fraction of a second if there is one.
+func ExactTime(t time.Time) string {
+	return t.Format(time.DateTime + ".999999999 MST")
 }
 
 // Milliseconds writes a duration in the unit that suits it: 135 ms, 3.7 s, 2.5 min, 12.0 h.

@@ -64,7 +64,7 @@ func TestPagesSayWhenTrinoAnswers(t *testing.T) {
 	c := client{t: t, handler: web.New(web.Options{Store: store, Replays: store.replays, Prices: prices, Now: fixedClock})}
 
 	p := c.get("/usage?_by=revision&since=30d")
-	p.assertContains("Requests since 2026-12-21T11:10:30Z may be missing, because Trino")
+	p.assertContains("Requests since 2026-12-21 11:10:30 UTC may be missing, because Trino")
 	assertEqual(t, "marks", p.findAll(markPattern), []string{"shop-2"})
 	c.get("/usage?since=2026-12-01&until=2026-12-10").assertContains("Trino has answered. Its rows are complete until")
 	assertEqual(t, "download", c.get("/usage/download.csv?since=30d").header.Get("Content-Disposition"),

@@ -147,6 +147,7 @@ type usageRow struct {
 // comparisonSummary shows a comparison of groups, such as Revisions. It keeps the baseline-candidate pairs with the
 // worst results.
 type comparisonSummary struct {
+	Currency     string
 	Pairs        []compare.Pair
 	OmittedPairs int
 	Notes        []string
@@ -306,6 +307,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	}
 	pairs := comparison.Pairs[:min(len(comparison.Pairs), maxUsagePairs)]
 	view.Comparison = &comparisonSummary{Pairs: pairs, OmittedPairs: len(comparison.Pairs) - len(pairs)}
+	view.Comparison.Currency = comparison.Report.Currency()
 	view.Comparison.Notes, view.Comparison.Values = comparison.Notes(), values
 	return nil
 }

@@ -75,7 +75,8 @@ func TestUsageRowsLeadToTheirRequests(t *testing.T) {
 	assertEqual(t, "requests of the rows", counts, []int{3, 2, 1})
 	named := c.get("/usage?_compare=risk,a%26b").findAll(`<th scope="col"><a [^>]*>([^<]*)`)
 	assertEqual(t, "baseline and candidate", named, []string{"risk", "a&b"})
-	c.get("/usage?_compare=true").assertContains("The period is " + now.Add(-time.Hour).UTC().Format(time.RFC3339))
+	c.get("/usage?_compare=true").assertContains("The period is from ", now.Add(-time.Hour).UTC().Format("2 Jan 15:04:05 UTC"))
+	c.get("/usage?_compare=true").assertContains("<td>Cost per successful request</td>\n          <td>0.25 EUR</td>")
 	c.get(p.find(`href="([^"]*)">Download CSV`)).assertContains("team,requests,", "\na&b,3,0,0,30,", ",0.75,")
 
 	// A menu leads back to the same view.
