@@ -10,14 +10,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
-	// excerptLeadBytes is the maximum context that an excerpt shows before the difference.
+	// excerptLeadBytes is the context that an excerpt shows before the difference, extended to the start of a word.
 	excerptLeadBytes = 60
 	// maxWholeOutputBytes is the size up to which an output is shown whole instead of as an excerpt.
 	maxWholeOutputBytes = 100
@@ -43,15 +42,9 @@ func ExcerptDifference(before, now string) (beforeExcerpt, nowExcerpt string) {
 
 // excerptAt returns an excerpt that begins shortly before an offset, with a whole word if possible.
 func excerptAt(text string, offset int) string {
-	start := offset - excerptLeadBytes
-	if start <= 0 {
+	start := strutil.WordStart(text, max(offset-excerptLeadBytes, 0))
+	if start == 0 {
 		return table.Excerpt(text)
-	}
-	if space := strings.IndexByte(text[start-1:offset], ' '); space >= 0 {
-		start += space
-	}
-	for start < offset && !utf8.RuneStart(text[start]) {
-		start++
 	}
 	return "…" + table.Excerpt(text[start:])
 }

@@ -114,9 +114,9 @@ func TestExcerptDifference(t *testing.T) {
 		{
 			"within a character",
 			strings.Repeat("語", 400) + "一", strings.Repeat("語", 400) + "丁",
-			"…" + strings.Repeat("語", 19) + "一", "…" + strings.Repeat("語", 19) + "丁",
+			"…" + strings.Repeat("語", 20) + "一", "…" + strings.Repeat("語", 20) + "丁",
 		},
-		{"cut short", long + "end more", long + "end", "…" + lead[5:] + "end more", "…" + lead[5:] + "end"},
+		{"cut short", long + "end more", long + "end", "…" + lead + "end more", "…" + lead + "end"},
 		{"empty", "", "a", "", "a"},
 	} {
 		if before, now := ExcerptDifference(c.before, c.now); before != c.wantBefore || now != c.wantNow {

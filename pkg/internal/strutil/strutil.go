@@ -50,6 +50,20 @@ func PreviewEnds(s string) string {
 	return Abridge(strings.Join(strings.Fields(s), " "), maxPreviewRunes)
 }
 
+// WordStart returns where to begin an excerpt of s at about offset: at the start of the word there, if that is within 20
+// bytes before it, and otherwise at the start of a character. An identifier such as issue_refund is one word.
+func WordStart(s string, offset int) int {
+	const maxDistance = 20
+	for offset > 0 && offset < len(s) && !utf8.RuneStart(s[offset]) {
+		offset--
+	}
+	isInWord := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '_' }
+	if start := len(strings.TrimRightFunc(s[:offset], isInWord)); offset-start <= maxDistance {
+		return start
+	}
+	return offset
+}
+
 // Abridge returns s if it has at most maxRunes characters. Otherwise it replaces the middle of s with " … ", so that
 // maxRunes characters remain. maxRunes must be at least 5.
 func Abridge(s string, maxRunes int) string {

@@ -60,3 +60,20 @@ func TestCommonPrefixLen(t *testing.T) {
 		}
 	}
 }
+
+func TestWordStart(t *testing.T) {
+	// The bar marks the offset.
+	for text, want := range map[string]string{
+		`{"name":"i|ssue_refund"}`:      `issue_refund"}`,
+		"a |word":                       "word",
+		"wo|rd":                         "word",
+		strings.Repeat("A", 21) + "|BC": "BC",
+		strings.Repeat("語", 9) + "\xe6|\x9d\xb1京": "東京",
+	} {
+		before, after, _ := strings.Cut(text, "|")
+		whole := before + after
+		if got := whole[strutil.WordStart(whole, len(before)):]; got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}

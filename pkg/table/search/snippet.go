@@ -6,21 +6,22 @@ SPDX-License-Identifier: Apache-2.0
 package search
 
 import (
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
-	// A snippet has up to this many characters before and after its first match.
+	// A snippet has about this many characters before and after its first match.
 	runesBefore, runesAfter = 40, 100
 	// windowBytes is how much of a text is decoded on each side of a match, and how much of the match itself.
 	windowBytes = 2 << 10
 )
 
-// Snippet returns one line around the first occurrence of the term in a text, with JSON escapes decoded. It has up to
-// 40 characters before the match and 100 after it, and an ellipsis where it omits the rest.
+// Snippet returns one line around the first occurrence of the term in a text, with JSON escapes decoded. It has about
+// 40 characters before the match, from the start of a word, up to 100 after it, and an ellipsis where it omits the rest.
 func (t *Term) Snippet(text string) (line string, isFound bool) {
 	match, isFound := t.phrase.first(text)
 	if isFound && t.canMatchByChance() {
@@ -39,18 +40,16 @@ func (t *Term) Snippet(text string) (line string, isFound bool) {
 		before, matched, after = unescapeJSON(before), unescapeJSON(matched), unescapeJSON(after)
 	}
 
-	head, tail := []rune(singleLine(before)), []rune(singleLine(after))
-	if len(head) > runesBefore || start > 0 {
-		head = head[max(len(head)-runesBefore, 0):]
-		if space := slices.Index(head, ' '); space >= 0 && space < runesBefore/2 {
-			head = head[space+1:]
-		}
-		head = append([]rune("…"), head...)
+	head, tail := singleLine(before), []rune(singleLine(after))
+	runes := []rune(head)
+	omittedBytes := strutil.WordStart(head, len(string(runes[:max(len(runes)-runesBefore, 0)])))
+	if omittedBytes > 0 || start > 0 {
+		head = "…" + strings.TrimLeft(head[omittedBytes:], " ")
 	}
 	if len(tail) > runesAfter || end < len(text) {
 		tail = append(tail[:min(len(tail), runesAfter)], '…')
 	}
-	return strings.TrimSpace(string(head) + singleLine(matched) + string(tail)), true
+	return strings.TrimSpace(head + singleLine(matched) + string(tail)), true
 }
 
 // unescapeJSON decodes one level of JSON escapes, and keeps invalid escapes unchanged.

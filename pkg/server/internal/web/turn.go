@@ -203,7 +203,7 @@ func (f *turnFormatter) clip(text string) string {
 	f.isTruncated = true
 	if f.marker != nil {
 		if matches := f.marker.Find(text); len(matches) > 0 && matches[0].End > f.textBytes {
-			rest := text[max(matches[0].Start-f.textBytes/4, 0):]
+			rest := text[strutil.WordStart(text, max(matches[0].Start-f.textBytes/4, 0)):]
 			return "…" + strings.ToValidUTF8(strutil.Truncate(rest, f.textBytes), "")
 		}
 	}
