@@ -54,7 +54,7 @@ func newBrowser(t testing.TB) *browser {
 		opts = append(opts, chromedp.NoSandbox)
 	}
 
-	allocatorCtx, cancelAllocator := chromedp.NewExecAllocator(t.Context(), opts...)
+	allocatorCtx, cancelAllocator := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), opts...)
 	t.Cleanup(cancelAllocator)
 	ctx, cancel := chromedp.NewContext(allocatorCtx)
 	t.Cleanup(cancel)
@@ -62,7 +62,9 @@ func newBrowser(t testing.TB) *browser {
 	if err := chromedp.Do(ctx); err != nil {
 		t.Fatalf("start Chromium: %v", err)
 	}
-	return &browser{t: t, ctx: ctx}
+	b := &browser{t: t, ctx: ctx}
+	t.Cleanup(b.checkLayout)
+	return b
 }
 
 func (b *browser) run(actions ...chromedp.Action[chromedp.Void]) {
@@ -83,6 +85,7 @@ func (b *browser) loadPage(action chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
 	const isLoaded = `window.isPreviousPage === undefined && document.readyState === "complete"`
 
+	b.checkLayout()
 	evaluate[bool](b, `window.isPreviousPage = true`)
 	b.run(action)
 	b.waitUntil(isLoaded)
