@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -38,7 +39,7 @@ func (s *relayedWebSocket) OnRequestData(chunk []byte, err error) {
 	defer s.connection.recoverObserver()
 	s.connection.onData(multiplex.FromClient, chunk)
 	s.connection.queue.flush() // See webSocketTap.Write.
-	if err == io.EOF {
+	if errors.Is(err, io.EOF) {
 		s.connection.hasClientLeft.Store(true)
 	}
 }

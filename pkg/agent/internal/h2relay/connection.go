@@ -153,7 +153,7 @@ func (c *connection) onHeader(sender peer, id uint32, list *headerList) {
 		trailer = list.fields
 	case list.status >= http.StatusOK:
 		s.hasResponse = true
-		s.OnResponseHeader(list.response(s.method))
+		s.OnResponseHeader(list.response(s.method)) //nolint:bodyclose // The response has no body.
 	}
 	if list.endsStream {
 		c.onEndStream(sender, id, trailer)
