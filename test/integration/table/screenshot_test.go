@@ -56,12 +56,12 @@ func TestScreenshots(t *testing.T) {
 
 	demoURL := "http://" + dev.uiURL.Host
 	b.navigate(demoURL + "/models")
-	b.saveScreenshot("models.png", 1200, 480)
+	b.saveScreenshot("models.png", 1200, 510)
 	b.navigate(demoURL + "/usage")
-	b.saveScreenshot("usage.png", 1200, 762)
+	b.saveScreenshot("usage.png", 1200, 1010)
 	b.navigate(demoURL + "/usage?service=finder")
 	clickAndWaitForLoad(b, `//a[normalize-space(.)="Compare Revisions"]`)
-	b.saveScreenshot("canary.png", 1200, 780)
+	b.saveScreenshot("canary.png", 1200, 805)
 
 	b.navigate(startTeamUI(t, dev.binary, "support") + "/usage?since=30d")
 	b.saveScreenshot("team-ui.png", 1200, 700)
