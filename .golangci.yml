@@ -110,32 +110,32 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: the logger imports neither the table nor the CLI}
         table:
           list-mode: lax
-          files: ["**/pkg/table/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/inferencetable/table/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow: [*cloudevent, *internal, *logger, *network, *payload,
-            github.com/sidenote-dev/sidenote/pkg/table]
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         storage:
           list-mode: lax
-          files: ["**/pkg/storage/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/inferencetable/storage/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow: [*cloudevent, *internal, *logger, *network, *payload,
-            github.com/sidenote-dev/sidenote/pkg/storage,
-            github.com/sidenote-dev/sidenote/pkg/table]
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         analysis:
           list-mode: lax
-          files: ["**/pkg/analysis/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/inferencetable/analysis/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow: [*cloudevent, *internal, *logger, *network, *payload,
-            github.com/sidenote-dev/sidenote/pkg/analysis,
-            github.com/sidenote-dev/sidenote/pkg/table]
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         server:
           list-mode: lax
-          files: ["**/pkg/server/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/inferencetable/server/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow: [*cloudevent, *internal, *logger, *network, *payload,
-            github.com/sidenote-dev/sidenote/pkg/analysis,
-            github.com/sidenote-dev/sidenote/pkg/server,
-            github.com/sidenote-dev/sidenote/pkg/storage,
-            github.com/sidenote-dev/sidenote/pkg/table]
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/server,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         no-kubernetes:
           list-mode: lax
@@ -178,12 +178,12 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: *no-control-plane}
         no-erasure:
           list-mode: lax
-          files: ["**/pkg/analysis/**", "**/pkg/storage/query/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/inferencetable/{analysis,storage/query}/**", "!$test", "!**/pkg/**/*test/*.go"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/erasure, desc: this package only reads the table}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure, desc: this package only reads the table}
         no-io:
           list-mode: lax
-          files: ["**/pkg/table/**", "**/pkg/storage/query/**", "**/pkg/server/conversation/**", "**/transcript/**",
+          files: ["**/pkg/inferencetable/{table,storage/query,server/conversation}/**", "**/transcript/**",
             "!$test", "!**/pkg/**/*test/*.go"]
           deny:
             - {pkg: database/, desc: &no-io this package does no I/O}
@@ -198,23 +198,24 @@ linters:
         # One package owns each dependency.
         owner-parquet:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/block/**", "!**/flatparquet/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/storage/block/**", "!**/flatparquet/**", "!$test"]
           deny:
             - {pkg: github.com/parquet-go/, desc: "only packages block and flatparquet know Parquet"}
         owner-bbolt:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/internal/head/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/storage/internal/head/**", "!$test"]
           deny:
             - {pkg: go.etcd.io/bbolt, desc: only package head knows bbolt}
         owner-html:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/server/internal/web/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/server/internal/web/**", "!$test"]
           deny:
             - {pkg: html/template, desc: only package web writes HTML}
             - {pkg: github.com/yuin/goldmark, desc: only package web writes HTML}
         owner-wire-formats:
           list-mode: lax
-          files: ["**/pkg/{server,storage,table}/**", "!**/pkg/server/{exchangeevent,ingest,otlp}/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/inferencetable/{server,storage,table}/**", "!**/server/{exchangeevent,ingest,otlp}/**",
+            "!$test", "!**/pkg/**/*test/*.go"]
           deny:
             - {pkg: github.com/cloudevents/, desc: only packages ingest and exchangeevent know CloudEvents}
             - {pkg: go.opentelemetry.io/, desc: only package otlp knows OpenTelemetry}
@@ -229,10 +230,10 @@ linters:
             - {pkg: go.uber.org/goleak, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest, desc: *only-tests}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest, desc: *only-tests}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest, desc: *only-tests}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/query/querytest, desc: *only-tests}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/storetest, desc: *only-tests}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync/fsynctest, desc: *only-tests}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest, desc: *only-tests}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query/querytest, desc: *only-tests}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/table/storetest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/test/, desc: *only-tests}
   exclusions:
     presets:

@@ -109,7 +109,7 @@ drift)
   ./test/performance/driftrule/run.sh bin/driftrule
   ;;
 gate)
-  go test -run='^$' -bench=ErrorRates -benchtime=1x ./pkg/analysis/compare ./pkg/analysis/replay
+  go test -run='^$' -bench=ErrorRates -benchtime=1x ./pkg/inferencetable/analysis/compare ./pkg/inferencetable/analysis/replay
   ;;
 tail)
   go test -run='^$' -bench=TailLatency -benchtime=1000x ./pkg/cli

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

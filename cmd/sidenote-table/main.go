@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/trino"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 )
 
 // version is set with -ldflags in release builds.

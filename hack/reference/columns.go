@@ -15,7 +15,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // sqlTypes are the names under which query engines such as DuckDB show the types of columns.
@@ -80,13 +80,13 @@ func renderTableColumns(out *bytes.Buffer) error {
 
 // exchangeFieldComments returns the doc comments of table.Exchange by field name.
 func exchangeFieldComments() (map[string]string, error) {
-	specs, err := parseSpecs[*ast.TypeSpec]("pkg/table")
+	specs, err := parseSpecs[*ast.TypeSpec]("pkg/inferencetable/table")
 	if err != nil {
 		return nil, err
 	}
 	index := slices.IndexFunc(specs, func(spec *ast.TypeSpec) bool { return spec.Name.Name == "Exchange" })
 	if index < 0 {
-		return nil, errors.New("pkg/table has no type Exchange")
+		return nil, errors.New("pkg/inferencetable/table has no type Exchange")
 	}
 
 	comments := make(map[string]string)

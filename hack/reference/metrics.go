@@ -19,13 +19,13 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
-	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
-	"github.com/sidenote-dev/sidenote/pkg/server"
-	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
-	"github.com/sidenote-dev/sidenote/pkg/server/modelmetrics"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/modelmetrics"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 func renderMetrics(out *bytes.Buffer) error {

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

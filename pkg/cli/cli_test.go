@@ -18,8 +18,8 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/search"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 )
 
 // hostileString contains ESC, CSI, DEL, a bidi override and BEL.

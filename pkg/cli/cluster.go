@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // kubeTables implements [tableclient.Cluster] with the kubeconfig.

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 )
 
 // openWebUIGuide matches the manifest, the connection's headers and the filter of the export.

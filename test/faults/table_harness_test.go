@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

@@ -20,12 +20,12 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/server"
-	"github.com/sidenote-dev/sidenote/pkg/server/access"
-	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
 
 const (

@@ -21,9 +21,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
-	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
 
 const oneYear = 365 * 24 * time.Hour
@@ -233,7 +233,7 @@ func runClockSkewScenario(h *tableHarness, skew time.Duration, restart bool) {
 }
 
 // runCorruptFileScenario adds a file that is not valid Parquet. Queries and erasure must skip it and report its name.
-// The unit tests in pkg/table cover more kinds of unreadable files.
+// The unit tests in pkg/inferencetable/table cover more kinds of unreadable files.
 func runCorruptFileScenario(h *tableHarness) {
 	h.t.Helper()
 	const userID = "corruption-test-user"

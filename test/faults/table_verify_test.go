@@ -23,9 +23,9 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // exchangeLinkPattern matches a link from the web UI's list to the page of one exchange.

@@ -20,10 +20,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
 )
 
 const (

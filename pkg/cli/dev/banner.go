@@ -23,8 +23,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
-	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
 const (

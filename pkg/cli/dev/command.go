@@ -17,8 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/completion"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
-	"github.com/sidenote-dev/sidenote/pkg/server/access"
-	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/otlp"
 )
 
 // defaultAgentPort is the port that "sidenote dev" tries first for its agents.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 const demoInstructions = `

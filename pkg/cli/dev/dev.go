@@ -12,8 +12,8 @@ import (
 	"errors"
 	"io"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
-	"github.com/sidenote-dev/sidenote/pkg/server/redact"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 )
 
 // Options configures Run. Most fields correspond to a flag of "sidenote dev".

@@ -20,8 +20,8 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
-	"github.com/sidenote-dev/sidenote/pkg/server/redact"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

@@ -19,7 +19,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

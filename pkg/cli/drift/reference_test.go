@@ -16,8 +16,8 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 )
 
 // readTestdata returns a file of testdata/generate.py. The four rows of CSV and JSON are repeated to 400.

@@ -22,7 +22,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 var modelSeeds = flag.Int("model-seeds", 4, "number of random histories that TestModel tries for each kind of loss")

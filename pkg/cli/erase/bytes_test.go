@@ -19,7 +19,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 )
 
 // TestEraseLeavesNoBytes erases people from random workloads, in which events arrive in any order and more than once.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
 )
 
 func TestEraseCountsRowsWithARedactedValue(t *testing.T) {

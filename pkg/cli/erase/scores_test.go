@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // addScore scores exchange-N. The name of the score is helpful.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 func TestFiltersTakeShortIDs(t *testing.T) {

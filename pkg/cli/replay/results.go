@@ -13,10 +13,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 const (

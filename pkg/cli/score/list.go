@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
 
 // scoreList collects valid scores, and rejects a score that would overwrite an earlier one in the list.

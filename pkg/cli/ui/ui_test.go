@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 )
 
 func TestUIProxyAdmitsOnlyItsUser(t *testing.T) {

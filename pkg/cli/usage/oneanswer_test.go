@@ -18,15 +18,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
-	"github.com/sidenote-dev/sidenote/pkg/server"
-	"github.com/sidenote-dev/sidenote/pkg/server/access"
-	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // answer has measures as people read them. One that a place does not show is empty.

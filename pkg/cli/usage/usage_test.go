@@ -17,10 +17,10 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 )
 
 var cli = clitest.CLI{NewCommand}

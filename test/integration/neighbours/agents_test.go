@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

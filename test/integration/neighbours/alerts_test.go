@@ -22,8 +22,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

@@ -27,8 +27,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"golang.org/x/net/html"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

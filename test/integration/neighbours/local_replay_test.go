@@ -15,7 +15,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 )
 
 // TestReplayToTheSameLocalServer records requests to Ollama and llama.cpp one at a time, with greedy sampling. It needs

@@ -23,7 +23,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )

@@ -22,9 +22,9 @@ import (
 	"github.com/chromedp/chromedp"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // TestAccessibility runs axe-core on every kind of page in the web UI, in the light and the dark color scheme.

@@ -20,9 +20,9 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	_ "github.com/duckdb/duckdb-go/v2"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
 const inferenceTableGuide = "../../../docs/guides/sql.md"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/export"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
 )
 
 // TestExportedRows reads an export with DuckDB, and runs the query of the guide on it.

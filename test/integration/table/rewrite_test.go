@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // TestRowsSurviveRewrite replaces the files of a day by one that DuckDB has made of them.

@@ -19,7 +19,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server"
 )
 
 const teamPath = "/ml/sidenote/"

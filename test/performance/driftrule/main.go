@@ -22,7 +22,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 )
 
 var verbose = flag.Bool("v", false, "Print each alarm, and each fault in a calm feature that is missed.")

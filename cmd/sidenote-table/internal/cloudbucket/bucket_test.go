@@ -21,10 +21,10 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
 
 const name = "month=2026-12/a.parquet"

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/api/googleapi"
 	"google.golang.org/api/iterator"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
 
 // copyKind is the plural that messages use for a kind of [oldCopy].

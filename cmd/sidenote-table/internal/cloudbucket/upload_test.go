@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
 
 func TestAddUploadsInParallel(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/icebergbucket"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // openREST returns a function that lists the tables of a REST catalog again in each call.

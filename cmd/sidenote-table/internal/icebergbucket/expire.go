@@ -15,7 +15,7 @@ import (
 	icebergtable "github.com/apache/iceberg-go/table"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
 
 const errDeletionDisabled = objstore.UnsupportedPurgeError(

@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 package icebergbucket
 
-import "github.com/sidenote-dev/sidenote/pkg/table"
+import "github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 
 // SetColumns makes the bucket act like a version of Sidenote that has other columns.
 func (b *Bucket) SetColumns(columns []*table.Column) {

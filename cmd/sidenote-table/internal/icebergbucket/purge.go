@@ -17,8 +17,8 @@ import (
 	icebergtable "github.com/apache/iceberg-go/table"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
 
 // PurgeVersions implements objstore.Bucket. It expires all old snapshots of the object's Iceberg table, so a query that

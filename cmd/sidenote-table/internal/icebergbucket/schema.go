@@ -21,7 +21,7 @@ import (
 	icebergtable "github.com/apache/iceberg-go/table"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // managedProperty marks the tables that Sidenote manages. The namespace may have others.

@@ -17,7 +17,7 @@ import (
 	"github.com/apache/iceberg-go/catalog"
 	icebergtable "github.com/apache/iceberg-go/table"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // nextID is the ID of the next column that Sidenote will add.

@@ -19,7 +19,7 @@ import (
 	icebergtable "github.com/apache/iceberg-go/table"
 	"github.com/google/uuid"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
 
 // New files are merged into manifests of their month that have fewer than fullManifestFiles files. This keeps commits

@@ -15,9 +15,9 @@ import (
 
 	icebergtable "github.com/apache/iceberg-go/table"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // Commit implements objstore.Catalog. Objects of c.Removed that are in the fallback bucket are deleted only after the

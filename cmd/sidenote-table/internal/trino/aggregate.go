@@ -14,9 +14,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
-	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
 
 // Aggregate runs [table.Querier.Aggregate] on the given tables of exchanges and scores, which must exist. No other

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/trino"
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
 
 // secret must be in no error.

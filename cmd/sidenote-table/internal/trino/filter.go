@@ -8,8 +8,8 @@ package trino
 import (
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 )
 
 // filterCondition returns the condition that selects the same rows as a [rowfilter.Matcher].

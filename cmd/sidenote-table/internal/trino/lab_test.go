@@ -34,8 +34,8 @@ import (
 	_ "github.com/apache/iceberg-go/io/gocloud"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/icebergbucket"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 

@@ -8,8 +8,8 @@ package trino
 import (
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
 
 // scoreNamesField is the field by which [table.ScoreNames] groups.

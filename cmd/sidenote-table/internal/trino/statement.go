@@ -9,8 +9,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 )
 
 var maxBigint = fragment{text: fmt.Sprint(int64(math.MaxInt64))}

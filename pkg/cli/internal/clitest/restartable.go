@@ -12,10 +12,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/access"
-	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 )
 
 // RestartableTable is a table server for tests that keeps its port across restarts, so that no other test can take it.

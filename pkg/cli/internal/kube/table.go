@@ -20,7 +20,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 )
 
 // tableSelector selects the pods of config/table and of charts/sidenote-table. It excludes pods with the labels that

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 )
 
 // ServerHelp is the help text for a command that runs a table server.

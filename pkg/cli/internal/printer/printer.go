@@ -17,12 +17,12 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/hop"
-	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // NewJSON returns a function that prints each hit as a line of JSON.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // Cluster finds tables in Kubernetes. It is an interface so that sidenote-table does not link a Kubernetes client.

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // AddScores implements [table.Scorer]. It offers each score to one server after another until one finds its exchange,

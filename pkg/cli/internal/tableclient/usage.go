@@ -12,9 +12,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 )
 
 // Prices returns the price list of the table's first server, or nil if there is no list or no server.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 )
 
 func TestSummariesOfServersAreNotAddedUp(t *testing.T) {

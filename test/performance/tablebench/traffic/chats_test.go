@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
 // The reference says what the body retention leaves of a file with these chats.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 // Sessions are interleaved sessions of one team's coding agents, which read source code and resend their history in

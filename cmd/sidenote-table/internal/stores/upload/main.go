@@ -23,7 +23,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/icebergbucket"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
 
 func main() {

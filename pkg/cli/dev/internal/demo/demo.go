@@ -14,7 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 const (

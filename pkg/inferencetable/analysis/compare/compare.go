@@ -1,0 +1,491 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package compare evaluates on live traffic whether one Revision, or one value of any field, is worse than another.
+package compare
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+const (
+	revisionField      = "revision"
+	responseModelField = "response_model"
+	derivedFromField   = "derived_from"
+	requestBytesField  = "request_bytes"
+	maxListedServices  = 5
+)
+
+const emptyBodiesAdvice = "Requests with an empty body, such as health checks, are left out. " +
+	"If they are inferences, name their method or path in the filter, as in method=GET or path=/predict"
+
+// serviceFields identify a service. A baseline and a candidate are paired only within one service.
+var serviceFields = []string{"namespace", "service", "component"}
+
+// Comparison is the result of [New].
+type Comparison struct {
+	// Field is the column or attribute whose values are compared.
+	Field string
+	// Pairs lists the worse candidates first, and then the pairs that cannot be evaluated.
+	Pairs []Pair
+	// Report is the usage in the whole period of the query. Its warnings apply to the comparison.
+	Report *usage.Report
+
+	now time.Time
+	// isNamed is true if the caller has named the baseline and the candidate.
+	isNamed bool
+	// unpaired counts the groups of requests, such as services, that lack two values to compare.
+	unpaired int
+	// lacksBodies is true if a side has no requests left, and requests with an empty body were left out.
+	lacksBodies bool
+	// hasUnknownAPI is true if a candidate serves an API without a decoder.
+	hasUnknownAPI bool
+}
+
+// Pair compares a candidate with its baseline, such as two Revisions of one service.
+type Pair struct {
+	// Scope names what both sides share, such as the service "default/shop". It is empty if those fields are all NULL.
+	Scope     string `json:"scope"`
+	Baseline  Side   `json:"baseline"`
+	Candidate Side   `json:"candidate"`
+	// Verdict is the first of worse, silent, too few requests, better and no difference that applies.
+	Verdict Verdict `json:"verdict"`
+	// Summary is the verdict as a sentence.
+	Summary string `json:"summary"`
+	// RuledOut is a sentence that lists the regressions that the data excludes. It is set only if the candidate passes.
+	RuledOut string `json:"ruled_out,omitempty"`
+	// Period is the time range that Measures covers.
+	Period   Period    `json:"period"`
+	Measures []Measure `json:"measures"`
+
+	// service holds the conditions that select the pair's service, such as "namespace=prod service=shop".
+	service string
+	// silence describes the side that has stopped logging requests. It is nil if neither has.
+	silence *silence
+}
+
+// Side is the baseline or the candidate of a [Pair].
+type Side struct {
+	Value string
+	// Filter selects the requests that were evaluated.
+	Filter table.Filter
+
+	// whole holds this side's totals over the query's full time range, which can be longer than the pair's Period.
+	whole usage.Totals
+	// firstRequest and lastRequest are the times of the side's oldest and newest request, once findSpans has set them.
+	firstRequest, lastRequest time.Time
+}
+
+// MarshalText encodes a Side as just its Value, such as the name of a Revision.
+func (s Side) MarshalText() ([]byte, error) {
+	return []byte(s.Value), nil
+}
+
+// scope groups the sides that differ only in the compared field. sides is sorted by that field, and excludes NULL.
+type scope struct {
+	values []string
+	sides  []*Side
+}
+
+// match is a pair that has yet to be evaluated.
+type match struct {
+	scope               []string
+	baseline, candidate *Side
+}
+
+// New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
+// namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
+// Revision with the oldest one, and each value of another field with the one that has the most requests.
+// Each pair is evaluated in its own [Period], without the requests that a replay or a judge has sent.
+// Requests with an empty body count only if the filter selects a method or a path.
+// The error matches [table.ErrInvalid] for a bad query.
+func New(
+	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string, now time.Time,
+) (*Comparison, error) {
+	if len(query.By) == 0 {
+		return nil, table.Invalidf("nothing to compare: group by a field, such as revision")
+	}
+	isNamed := baseline != "" || candidate != ""
+	if isNamed && (baseline == "" || candidate == "" || baseline == candidate) {
+		return nil, table.Invalidf("cannot compare %.100q with %.100q: name two different values", candidate, baseline)
+	}
+	c := &Comparison{Field: query.By[len(query.By)-1], now: now, isNamed: isNamed}
+	query.Step = ""
+	query.By = withServiceFields(query.By)
+	query.Filter = query.Filter.Without(derivedFromField, table.AnyValue)
+	emptyRequests := query.Filter.With(requestBytesField, "0")
+	// A condition such as path!=/metrics does not say that the other requests are inferences.
+	namesRoute := len(query.Filter.Where["method"]) > 0 || len(query.Filter.Where["path"]) > 0
+	if !namesRoute {
+		query.Filter = query.Filter.Without(requestBytesField, "0")
+	}
+	var err error
+	if c.Report, err = usage.NewReport(ctx, querier, query); err != nil {
+		return nil, err
+	}
+
+	var matches []match
+	for _, s := range c.scopes() {
+		reference, candidates := c.findNamed(s, baseline, candidate)
+		if !isNamed {
+			if reference, err = c.chooseBaseline(ctx, querier, s); err != nil {
+				return nil, err
+			}
+			candidates = slices.DeleteFunc(s.sides, func(other *Side) bool { return other == reference })
+		}
+		if len(candidates) == 0 {
+			c.unpaired++
+		}
+		for _, other := range candidates {
+			matches = append(matches, match{s.values, reference, other})
+		}
+	}
+	for _, m := range matches {
+		pair, err := c.newPair(ctx, querier, m, len(matches))
+		if err != nil {
+			return nil, err
+		}
+		c.Pairs = append(c.Pairs, pair)
+	}
+	slices.SortStableFunc(c.Pairs, func(a, b Pair) int { return comparePrecedence(a.Verdict, b.Verdict) })
+
+	lacksSide := len(c.Pairs) == 0 || min(c.Pairs[0].Baseline.whole.Logged, c.Pairs[0].Candidate.whole.Logged) == 0
+	if lacksSide && !namesRoute {
+		emptyRequests.Engine = c.Report.Filter.Engine
+		count, err := table.Count(ctx, querier, emptyRequests)
+		if err != nil {
+			return nil, fmt.Errorf("count the requests with an empty body: %w", err)
+		}
+		c.lacksBodies = count.Exchanges > 0
+	}
+	return c, nil
+}
+
+// withServiceFields puts [serviceFields] first, and keeps the compared field last, even if it is one of them.
+func withServiceFields(by []string) []string {
+	compared := by[len(by)-1]
+	var fields []string
+	for _, field := range slices.Concat(serviceFields, by) {
+		if field != compared && !slices.Contains(fields, field) {
+			fields = append(fields, field)
+		}
+	}
+	return append(fields, compared)
+}
+
+// scopes groups the report's rows by all fields except the compared field.
+func (c *Comparison) scopes() []*scope {
+	var scopes []*scope
+	var current *scope
+	last := len(c.Report.By) - 1
+	for _, row := range c.Report.Rows {
+		values, value := row.Values[:last], row.Values[last]
+		if value == "" {
+			continue
+		}
+		if current == nil || !slices.Equal(current.values, values) {
+			current = &scope{values: values}
+			scopes = append(scopes, current)
+		}
+		current.sides = append(current.sides, c.newSide(row))
+	}
+	return scopes
+}
+
+func (c *Comparison) newSide(row usage.Row) *Side {
+	return &Side{Value: row.Values[len(row.Values)-1], Filter: c.Report.RowFilter(row), whole: row.Totals}
+}
+
+// chooseBaseline returns the oldest Revision: by Knative's numbers, or else by the first request in the period. The
+// values of other fields have no age, so it returns the busiest.
+func (c *Comparison) chooseBaseline(ctx context.Context, querier table.Querier, s *scope) (*Side, error) {
+	if c.Field != revisionField || len(s.sides) == 1 {
+		return slices.MaxFunc(s.sides, func(a, b *Side) int { return cmp.Compare(a.whole.Requests, b.whole.Requests) }), nil
+	}
+	byNumber := func(a, b *Side) int { return cmp.Compare(revisionNumber(a.Value), revisionNumber(b.Value)) }
+	if oldest := slices.MinFunc(s.sides, byNumber); revisionNumber(oldest.Value) > 0 {
+		return oldest, nil
+	}
+	if err := c.findSpans(ctx, querier, s.sides...); err != nil {
+		return nil, err
+	}
+	return slices.MinFunc(s.sides, func(a, b *Side) int { return a.firstRequest.Compare(b.firstRequest) }), nil
+}
+
+// findNamed returns the baseline and the candidate. If only one of them has requests, the other is an empty side, so
+// that a canary that logs nothing is not overlooked.
+func (c *Comparison) findNamed(s *scope, baseline, candidate string) (*Side, []*Side) {
+	find := func(value string) *Side {
+		if i := slices.IndexFunc(s.sides, func(side *Side) bool { return side.Value == value }); i >= 0 {
+			return s.sides[i]
+		}
+		return c.newSide(usage.Row{Values: slices.Concat(s.values, []string{value})})
+	}
+	before, after := find(baseline), find(candidate)
+	if before.whole.Logged+after.whole.Logged == 0 {
+		return nil, nil
+	}
+	return before, []*Side{after}
+}
+
+// newPair compares the baseline and the candidate of m. pairs is the total number of pairs in the comparison.
+func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match, pairs int) (Pair, error) {
+	if err := c.findSpans(ctx, querier, m.baseline, m.candidate); err != nil {
+		return Pair{}, err
+	}
+	period := c.choosePeriod(m)
+	isNull := func(value string) bool { return value == "" }
+	pair := Pair{
+		Scope:     strings.Join(slices.DeleteFunc(slices.Clone(m.scope), isNull), "/"),
+		Baseline:  m.baseline.during(period),
+		Candidate: m.candidate.during(period),
+		Period:    period,
+		service:   c.serviceConditions(m.scope),
+	}
+	baseline, candidate, err := c.readSamples(ctx, querier, pair)
+	if err != nil {
+		return Pair{}, err
+	}
+	pair.Verdict, pair.Measures = evaluate(baseline, candidate, pairs)
+	if pair.Verdict != Worse {
+		if pair.silence, err = c.findSilence(ctx, querier, m); err != nil {
+			return Pair{}, err
+		}
+		if pair.silence != nil {
+			pair.Verdict = Silent
+		} else if pair.Period.IsSequential {
+			pair.Verdict = TooFewRequests
+		}
+	}
+	if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
+		if c.hasUnknownAPI, err = servesUnknownAPI(ctx, querier, pair.Candidate); err != nil {
+			return Pair{}, err
+		}
+	}
+	pair.Summary = c.summarize(pair)
+	if pair.Verdict == Better || pair.Verdict == NoDifference {
+		pair.RuledOut = pair.describeTolerances()
+	}
+	return pair, nil
+}
+
+// servesUnknownAPI reports whether the latest success at one of the busiest paths belongs to an API without a decoder.
+func servesUnknownAPI(ctx context.Context, querier table.Querier, side Side) (bool, error) {
+	const maxPaths = 10
+
+	filter := side.Filter.With("failed", "false")
+	// Only the table server selects rows, so read no more than the side's last day.
+	if lastDay := side.lastRequest.Add(-24 * time.Hour); lastDay.After(filter.Since) && lastDay.Before(filter.Until) {
+		filter.Since = lastDay
+	}
+	paths, err := querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: []string{"path"}, Limit: maxPaths})
+	if err != nil {
+		return false, fmt.Errorf("list the paths: %w", err)
+	}
+	filter.Engine = table.EngineEmbedded
+	for _, path := range paths.Groups {
+		query := table.Query{Filter: filter.With("path", path.Values[0]), Projection: table.AllColumns, Limit: 1}
+		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+			if err != nil {
+				return false, fmt.Errorf("read a request to detect its API: %w", err)
+			}
+			if !x.Decoder().IsKnownAPI() {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// evaluate compares two samples on each measure. It returns the most serious verdict, and all measures.
+func evaluate(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
+	// Bonferroni's correction keeps the false alarm rate from growing with the number of pairs.
+	strictness := float64(pairs)
+	if min(baseline.totals.Logged, candidate.totals.Logged) < plannedRequests {
+		strictness *= earlyStrictness
+	}
+	verdict := NoDifference
+	var results []Measure
+	for _, m := range measures {
+		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit, noun: m.noun, tolerance: m.tolerance}
+		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
+		if m.evaluate != nil {
+			measure.Verdict = m.evaluate(baseline, candidate, strictness)
+		}
+		if measure.Verdict != "" {
+			verdict = slices.MinFunc([]Verdict{verdict, measure.Verdict}, comparePrecedence)
+		}
+		results = append(results, measure)
+	}
+	return verdict, append(results, scoreMeasures(baseline.totals, candidate.totals)...)
+}
+
+// serviceConditions returns the conditions that select a scope's service, such as "namespace=prod service=shop".
+func (c *Comparison) serviceConditions(scope []string) string {
+	var conditions []string
+	for i, value := range scope {
+		if field := c.Report.By[i]; value != "" && slices.Contains(serviceFields, field) {
+			conditions = append(conditions, strutil.ShellWord(field+"="+value))
+		}
+	}
+	return strings.Join(conditions, " ")
+}
+
+func (c *Comparison) summarize(pair Pair) string {
+	subject := fmt.Sprintf("%s %q", c.Field, pair.Candidate.Value)
+	if pair.Scope != "" {
+		subject += fmt.Sprintf(" of %q", pair.Scope)
+	}
+	switch pair.Verdict {
+	case Silent:
+		return fmt.Sprintf("The %s cannot be evaluated: %s.", subject, pair.silence)
+	case TooFewRequests:
+		return fmt.Sprintf("There are too few requests with a response to compare the %s with %q.",
+			subject, pair.Baseline.Value)
+	case NoDifference:
+		return fmt.Sprintf("The %s shows no difference from %q.", subject, pair.Baseline.Value)
+	}
+	var nouns []string
+	for _, m := range pair.Measures {
+		if m.Verdict == pair.Verdict {
+			nouns = append(nouns, m.noun)
+		}
+	}
+	return fmt.Sprintf("The %s is %s than %q in: %s.",
+		subject, pair.Verdict, pair.Baseline.Value, strings.Join(nouns, ", "))
+}
+
+func (p Pair) describeTolerances() string {
+	var tolerances []string
+	for _, m := range p.Measures {
+		if m.Verdict != "" && m.tolerance > 0 {
+			tolerances = append(tolerances, m.describeTolerance())
+		}
+	}
+	return "Ruled out with 95 % confidence: " + strings.Join(tolerances, ", ") + "."
+}
+
+// Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].
+func (c *Comparison) Notes() []string {
+	var notes []string
+	if c.lacksBodies {
+		notes = append(notes, emptyBodiesAdvice+".")
+	}
+	if len(c.Pairs) == 0 {
+		return append(notes, fmt.Sprintf("There is nothing to compare: no service has two such values of %s.", c.Field))
+	}
+	notes = append(notes, "The verdicts treat requests as independent, "+
+		"so sticky routing or a batch that fails together can cause a false one.")
+	if c.hasUnknownAPI {
+		notes = append(notes, "Sidenote has no decoder for this API, so errors inside a 200 response may be uncounted.")
+	}
+	if len(c.Report.Total.Scores) > 0 {
+		notes = append(notes, "The verdicts ignore scores: compare their means yourself.")
+	}
+	if c.unpaired > 0 && !c.isNamed {
+		notes = append(notes, fmt.Sprintf("Each %s that has only one %s is left out: %d in all.",
+			strings.Join(c.Report.By[:len(c.Report.By)-1], "/"), c.Field, c.unpaired))
+	}
+	return notes
+}
+
+// Gate decides whether the candidates may be rolled out: they may if it returns false and nil. An error says why it
+// cannot tell.
+func (c *Comparison) Gate() (isWorse bool, err error) {
+	isWorse, err = c.decide()
+	if err != nil && c.lacksBodies {
+		return false, fmt.Errorf("%w. %s", err, emptyBodiesAdvice)
+	}
+	return isWorse, err
+}
+
+func (c *Comparison) decide() (isWorse bool, err error) {
+	services := c.services()
+	isOnResponseModel := func(condition table.Comparison) bool { return condition.Field == responseModelField }
+	switch {
+	case slices.Contains(c.Report.By, responseModelField),
+		slices.ContainsFunc(c.Report.Filter.Conditions(), isOnResponseModel):
+		return false, fmt.Errorf("failures have no %s, so they would be left out: use model instead", responseModelField)
+	case len(c.Report.Unreadable) > 0:
+		return false, fmt.Errorf("some files are unreadable (%d)", len(c.Report.Unreadable))
+	case len(c.Pairs) == 0:
+		return false, fmt.Errorf("no service has two such values of %s: check the names, the filter and the period", c.Field)
+	case c.isNamed && len(services) > 1:
+		return false, fmt.Errorf("the values match several services, so add one of these filters: %s",
+			strutil.JoinFirst(services, maxListedServices))
+	case c.Pairs[0].Verdict == Worse:
+		return true, nil
+	case c.Pairs[0].Verdict == Silent && !c.isNamed:
+		return false, fmt.Errorf("%w. If it was rolled back, name the old and the new value", c.Pairs[0].missingEvidence())
+	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
+		return false, c.Pairs[0].missingEvidence()
+	}
+	// Unless the user named the sides or Revision numbers show which is newer, the baseline may really be the canary. The
+	// verdict "better" would then mean that the canary is worse.
+	for _, pair := range c.Pairs {
+		if pair.Verdict == Better && !c.isNamed && !c.hasLatestRevision(pair) {
+			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",
+				pair.Candidate.Value, pair.Baseline.Value)
+		}
+	}
+	return false, nil
+}
+
+// services returns the compared services as sorted filter expressions, such as "namespace=prod service=shop".
+func (c *Comparison) services() []string {
+	var services []string
+	for _, pair := range c.Pairs {
+		services = append(services, pair.service)
+	}
+	slices.Sort(services)
+	return slices.Compact(services)
+}
+
+// missingEvidence says why a pair cannot be evaluated, and what to do about it.
+func (p Pair) missingEvidence() error {
+	switch {
+	case p.silence != nil:
+		return fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", p.silence)
+	case p.Baseline.whole.Logged == 0:
+		return fmt.Errorf("the baseline %q has never logged a request, or none for over a day: check its name. "+
+			"If it runs without the sidecar, skip the gate for this rollout", p.Baseline.Value)
+	case p.Candidate.whole.Logged == 0:
+		return fmt.Errorf("%q has logged no request yet, or none for over a day: "+
+			"check its name, and that it is ready and gets traffic", p.Candidate.Value)
+	case p.Period.IsSequential:
+		return fmt.Errorf("%q and %q did not run at the same time: split the traffic between them",
+			p.Baseline.Value, p.Candidate.Value)
+	default:
+		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
+			p.Candidate.Value, p.Baseline.Value)
+	}
+}
+
+// hasLatestRevision reports whether Knative's numbers, as in shop-00002, show that the candidate is the latest Revision
+// in its scope. Names such as shop-blue show nothing.
+func (c *Comparison) hasLatestRevision(pair Pair) bool {
+	precedes := func(side Side) bool {
+		earlier, later := revisionNumber(side.Value), revisionNumber(pair.Candidate.Value)
+		return 0 < earlier && earlier <= later
+	}
+	mayBeLater := func(other Pair) bool { return other.Scope == pair.Scope && !precedes(other.Candidate) }
+	return c.Field == revisionField && precedes(pair.Baseline) && !slices.ContainsFunc(c.Pairs, mayBeLater)
+}
+
+// revisionNumber returns the number at the end of a Revision's name, such as 2 for shop-00002, or else 0.
+func revisionNumber(name string) int {
+	number, _ := strconv.Atoi(name[strings.LastIndexByte(name, '-')+1:])
+	return number
+}

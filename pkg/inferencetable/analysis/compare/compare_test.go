@@ -1,0 +1,500 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"context"
+	"iter"
+	"math"
+	"math/bits"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query/querytest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
+)
+
+// latency draws a duration in milliseconds.
+type latency func(*rand.Rand) float64
+
+func logNormal(r *rand.Rand) float64   { return 400 * math.Exp(r.NormFloat64()) }
+func narrow(r *rand.Rand) float64      { return 400 * math.Exp(r.NormFloat64()/4) }
+func exponential(r *rand.Rand) float64 { return 400 * r.ExpFloat64() }
+func pareto(r *rand.Rand) float64      { return 50 / (1 - r.Float64()) }
+func twoPeaks(r *rand.Rand) float64    { return narrow(r) * []float64{1, 1, 20}[r.IntN(3)] }
+func tied(r *rand.Rand) float64        { return float64(3 + r.IntN(2)) }
+
+func (l latency) times(factor float64) latency {
+	return func(r *rand.Rand) float64 { return factor * l(r) }
+}
+
+// traffic describes the requests of one Revision. As in the agent, sampling spares the failures.
+type traffic struct {
+	requests    int
+	failureRate float64
+	latency     latency
+	sampledRate int
+}
+
+// simulate adds the traffic to the samples without a table, which would be too slow for thousands of comparisons.
+func simulate(r *rand.Rand, periods ...traffic) *sample {
+	s := &sample{}
+	for _, t := range periods {
+		failures := usage.Row{Values: []string{"", "true", ""}}
+		successes := usage.Row{Values: []string{"", "false", ""}}
+		weight := int64(max(t.sampledRate, 1))
+		// The buckets of a histogram, in ascending order, up to 2^30 ms.
+		var buckets [26 * 32]table.Bucket
+		for range t.requests {
+			if r.Float64() < t.failureRate {
+				failures.Logged++
+				failures.Requests++
+			} else if r.IntN(max(t.sampledRate, 1)) == 0 {
+				successes.Logged++
+				successes.Requests += weight
+				ms := int64(min(t.latency(r), 1e9))
+				shift := max(bits.Len64(uint64(ms))-6, 0)
+				bucket := &buckets[int64(32*shift)+ms>>shift]
+				bucket.Min = ms >> shift << shift
+				bucket.Count += weight
+			}
+		}
+		isEmpty := func(bucket table.Bucket) bool { return bucket.Count == 0 }
+		successes.Duration = slices.DeleteFunc(buckets[:], isEmpty)
+		s.add(failures)
+		s.add(successes)
+	}
+	return s
+}
+
+func TestSimulatedComparisons(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
+	type scenario struct {
+		baseline, candidate []traffic
+		verdict             Verdict
+		// least and most bound how many of 1000 comparisons have the verdict.
+		least, most int
+	}
+	falseAlarms := func(baseline traffic, candidate ...traffic) scenario {
+		return scenario{[]traffic{baseline}, candidate, Worse, 0, 50}
+	}
+	found := func(baseline, candidate traffic) scenario {
+		return scenario{[]traffic{baseline}, []traffic{candidate}, Worse, 950, 1000}
+	}
+	rarelyPasses := func(baseline, candidate traffic) scenario {
+		return scenario{[]traffic{baseline}, []traffic{candidate}, NoDifference, 0, 50}
+	}
+	usual := traffic{500, 0.01, logNormal, 0}
+	rarelySlow := func(r *rand.Rand) float64 { return narrow(r) * []float64{10, 1}[min(r.IntN(7), 1)] }
+	tests := map[string]scenario{
+		"equal 90/10":             falseAlarms(traffic{900, 0.01, logNormal, 0}, traffic{100, 0.01, logNormal, 0}),
+		"equal 10/90":             falseAlarms(traffic{100, 0.03, logNormal, 0}, traffic{900, 0.03, logNormal, 0}),
+		"equal, tiny canary":      falseAlarms(traffic{1000, 0.02, pareto, 0}, traffic{25, 0.02, pareto, 0}),
+		"equal, failing often":    falseAlarms(traffic{500, 0.3, logNormal, 0}, traffic{500, 0.3, logNormal, 0}),
+		"equal, sampled":          falseAlarms(traffic{5000, 0.05, logNormal, 50}, traffic{5000, 0.05, logNormal, 50}),
+		"equal, canary sampled":   falseAlarms(usual, traffic{5000, 0.01, logNormal, 20}),
+		"equal, baseline sampled": falseAlarms(traffic{5000, 0.01, logNormal, 20}, usual),
+		"equal, sampling changed": falseAlarms(usual, usual, traffic{2000, 0.01, logNormal, 50}),
+		"equal passes":            {[]traffic{usual}, []traffic{usual}, NoDifference, 850, 1000},
+		"errors":                  found(usual, traffic{500, 0.05, logNormal, 0}),
+		"errors, sampled":         found(traffic{2000, 0.01, narrow, 10}, traffic{2000, 0.05, narrow, 10}),
+		"slow tail":               found(traffic{500, 0.01, narrow, 0}, traffic{500, 0.01, rarelySlow, 0}),
+		"errors in a few":         rarelyPasses(usual, traffic{40, 0.05, logNormal, 0}),
+		"slower in a few":         rarelyPasses(usual, traffic{100, 0.01, latency(logNormal).times(1.35), 0}),
+	}
+	shapes := map[string]latency{
+		"log-normal": logNormal, "exponential": exponential, "heavy tail": pareto, "two peaks": twoPeaks, "tied": tied,
+	}
+	for name, shape := range shapes {
+		tests["equal, "+name] = falseAlarms(traffic{500, 0.01, shape, 0}, traffic{500, 0.01, shape, 0})
+		tests["slower, "+name] = found(traffic{500, 0.01, shape, 0}, traffic{500, 0.01, shape.times(1.35), 0})
+	}
+
+	for name, test := range tests {
+		r := rand.New(rand.NewPCG(1, 2))
+		verdicts := map[Verdict]int{}
+		for range 1000 {
+			verdict, _ := evaluate(simulate(r, test.baseline...), simulate(r, test.candidate...), 1)
+			verdicts[verdict]++
+		}
+		t.Logf("%s: %v", name, verdicts)
+		if got := verdicts[test.verdict]; got < test.least || got > test.most {
+			t.Errorf("%s: got %q %d times, want %d to %d", name, test.verdict, got, test.least, test.most)
+		}
+	}
+}
+
+func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
+	r := rand.New(rand.NewPCG(1, 2))
+	baseline := simulate(r, traffic{1e6, 0.01, narrow, 0})
+	for want, candidates := range map[Verdict][]traffic{
+		NoDifference: {{1e6, 0.011, latency(narrow).times(1.04), 0}},
+		Worse:        {{1e6, 0.015, narrow, 0}, {1e6, 0.01, latency(narrow).times(1.15), 0}},
+	} {
+		for i, candidate := range candidates {
+			if got, _ := evaluate(baseline, simulate(r, candidate), 1); got != want {
+				t.Errorf("candidate %d: got %q, want %q", i, got, want)
+			}
+		}
+	}
+}
+
+// rowQuerier aggregates rows in memory.
+type rowQuerier struct {
+	table.Querier
+	rows       rowset.Rows
+	unreadable []*table.UnreadableError
+}
+
+func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	aggregator, err := groupby.NewAggregator(query)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	matcher, err := rowfilter.Compile(query.Filter)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	matches := slices.DeleteFunc(slices.Clone(q.rows), func(x *table.Exchange) bool { return !matcher.Matches(x) })
+	partial, err := aggregator.Aggregate(ctx, matches, rowset.AllRows(matches))
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	result := partial.Result()
+	result.Unreadable = q.unreadable
+	return result, nil
+}
+
+func (q rowQuerier) Select(ctx context.Context, selection table.Query) iter.Seq2[*table.Exchange, error] {
+	return query.NewExecutor(querytest.RowsSource(q.rows)).Select(ctx, selection)
+}
+
+// revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response.
+func revision(name string, succeeded, failed, unanswered int, changes ...func(*table.Exchange)) rowset.Rows {
+	base := table.Exchange{Namespace: "ns", Service: name[:strings.Index(name, "-")], Revision: name}
+	base.Time = table.NewTimestamp(start)
+	success, failure := base, base
+	success.Failed, success.DurationMS = new(false), new(int64(0))
+	failure.Failed = new(true)
+	for _, change := range changes {
+		change(&success)
+	}
+	return slices.Concat(slices.Repeat(rowset.Rows{&success}, succeeded), slices.Repeat(rowset.Rows{&failure}, failed),
+		slices.Repeat(rowset.Rows{&base}, unanswered))
+}
+
+func TestGate(t *testing.T) {
+	const pass, worse, unknown = "pass", "worse", "unknown"
+	stable := slices.Concat(steady("shop-1", 1, -1, 0), revision("shop-1", 990, 10, 0))
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	transformer := func(x *table.Exchange) { x.Component = "transformer" }
+	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
+	status := func(value string) func(*table.Exchange) { return func(x *table.Exchange) { x.InferenceStatus = value } }
+	finished, auxiliary := status(table.InferenceFinished), status(table.InferenceAuxiliary)
+	chats := func(change func(*table.Exchange)) rowset.Rows {
+		streamed := func(x *table.Exchange) { x.FirstTokenMS = new(int64(100)) }
+		return slices.Concat(revision("chat-1", 200, 0, 0, finished, streamed),
+			revision("chat-2", 200, 0, 0, finished, streamed, change))
+	}
+	var others rowset.Rows
+	for i := range 30 {
+		name := "other" + strconv.Itoa(i)
+		others = slices.Concat(others, revision(name+"-1", 200, 0, 0), revision(name+"-2", 200, 0, 0))
+	}
+	tests := map[string]struct {
+		rows                rowset.Rows
+		baseline, candidate string
+		isUnreadable        bool
+		want                string
+	}{
+		"equal":                    {rows: revision("shop-2", 198, 2, 0), want: pass},
+		"better":                   {rows: revision("shop-2", 900, 0, 0), want: pass},
+		"a few in flight":          {rows: revision("shop-2", 495, 5, 2), want: pass},
+		"slower":                   {rows: revision("shop-2", 200, 0, 0, slow), want: worse},
+		"only fails":               {rows: revision("shop-2", 0, 5, 0), want: worse},
+		"only hangs":               {rows: revision("shop-2", 0, 0, 200), want: unknown},
+		"often hangs":              {rows: revision("shop-2", 400, 4, 40), want: unknown},
+		"may fail thrice as often": {rows: revision("shop-2", 294, 6, 0), want: unknown},
+		"suspicious, but early":    {rows: revision("shop-2", 484, 15, 0), want: unknown},
+		"few requests":             {rows: revision("shop-2", 30, 0, 0), want: unknown},
+		"few logged requests":      {rows: revision("shop-2", 5, 0, 0, sampled), want: unknown},
+		"failures are not sampled": {rows: revision("shop-2", 50, 50, 0, sampled), want: pass},
+		"one Revision":             {want: unknown},
+		"another service":          {rows: revision("cart-2", 200, 0, 0), want: unknown},
+		"another component":        {rows: revision("shop-2", 200, 0, 0, slow, transformer), want: unknown},
+		"unreadable":               {rows: revision("shop-2", 198, 2, 0), isUnreadable: true, want: unknown},
+		"suspicious alone":         {rows: revision("shop-2", 485, 15, 0), want: worse},
+		"suspicious among many":    {rows: slices.Concat(others, revision("shop-2", 485, 15, 0)), want: unknown},
+		"bad among many":           {rows: slices.Concat(others, revision("shop-2", 450, 50, 0)), want: worse},
+		"worse and busier":         {rows: revision("shop-2", 1800, 200, 0), want: worse},
+		"worse and busier, with a name that sorts first": {rows: revision("shop--new", 1800, 200, 0), want: worse},
+		"better, and perhaps older":                      {rows: revision("shop-blue", 1800, 0, 0), want: unknown},
+		"equal answers":                                  {rows: chats(finished), want: pass},
+		"cut-off answers":                                {rows: chats(status(table.InferenceCutOff)), want: worse},
+		"empty answers":                                  {rows: chats(status(table.InferenceEmpty)), want: worse},
+		"later first token":                              {rows: chats(func(x *table.Exchange) { x.FirstTokenMS = new(int64(800)) }), want: worse},
+		"slow auxiliary calls": {
+			rows: slices.Concat(revision("shop-2", 198, 2, 0), revision("shop-2", 200, 0, 0, slow, auxiliary)), want: pass,
+		},
+		"worse than a better predecessor": {
+			rows: slices.Concat(revision("shop-2", 900, 0, 0), revision("shop-3", 495, 5, 0)), want: unknown,
+		},
+		"worse, busier and named": {
+			rows: revision("shop-2", 1800, 200, 0), baseline: "shop-1", candidate: "shop-2", want: worse,
+		},
+		"named, but not logged": {
+			rows: revision("shop-2", 198, 2, 0), baseline: "shop-1", candidate: "shop-3", want: unknown,
+		},
+		"named among many": {
+			rows: slices.Concat(others, revision("shop-2", 198, 2, 0)), baseline: "shop-1", candidate: "shop-2", want: pass,
+		},
+	}
+	for name, test := range tests {
+		querier := rowQuerier{rows: slices.Concat(stable, test.rows)}
+		if test.isUnreadable {
+			querier.unreadable = []*table.UnreadableError{{}}
+		}
+		c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}}, test.baseline, test.candidate, now)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		got := pass
+		if isWorse, err := c.Gate(); err != nil {
+			got = unknown
+		} else if isWorse {
+			got = worse
+		}
+		if got != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+// start is the time at which the tests' rollouts begin.
+var start = time.Date(2026, 11, 2, 12, 0, 0, 0, time.UTC)
+
+// now is the time at which the gate runs.
+var now = start.Add(15 * time.Minute)
+
+// steady returns successful requests at equal intervals. The first is at the second from, and the last before the
+// second until.
+func steady(name string, requests, from, until int, changes ...func(*table.Exchange)) rowset.Rows {
+	interval := time.Duration(until-from) * time.Second / time.Duration(requests)
+	var rows rowset.Rows
+	for i := range requests {
+		row := revision(name, 1, 0, 0, changes...)[0]
+		row.Time = table.NewTimestamp(start.Add(time.Duration(from)*time.Second + time.Duration(i)*interval))
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+func TestGateNeedsBothSides(t *testing.T) {
+	const pass, worse = "pass", "worse"
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
+	staging := func(x *table.Exchange) { x.Namespace = "staging" }
+	failed := func(x *table.Exchange) { x.Failed = new(true) }
+	long := func(x *table.Exchange) { x.DurationMS = new(int64(20_000)) }
+	open := func(x *table.Exchange) { x.Failed, x.DurationMS = nil, nil }
+	replayed := func(x *table.Exchange) { x.DerivedFrom = "original" }
+	longAnswers := slices.Concat(steady("shop-1", 880, 0, 880, long), steady("shop-1", 20, 880, 900, open))
+	// The old Revision logs one request each second, for 15 minutes.
+	old := steady("shop-1", 900, 0, 900)
+	tests := map[string]struct {
+		rows []rowset.Rows
+		want string
+	}{
+		"both go on": {[]rowset.Rows{old, steady("shop-2", 900, 0, 900)}, pass},
+		"the canary has died": {
+			[]rowset.Rows{old, steady("shop-2", 300, 0, 300)},
+			`"shop-2" has logged no request since 2026-11-02 12:04:59 UTC, while "shop-1" has logged 600`,
+		},
+		"the baseline has died": {
+			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
+		},
+		"the canary has died before the period": {
+			[]rowset.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02 11:58:59 UTC`,
+		},
+		"the canary has died a day before":  {[]rowset.Rows{old, steady("shop-2", 1, -86400, -86399)}, "no request since"},
+		"the canary has died even earlier":  {[]rowset.Rows{old, steady("shop-2", 1, -86401, -86400)}, "no request yet"},
+		"half of 39 requests is too little": {[]rowset.Rows{old, steady("shop-2", 861, 0, 861)}, pass},
+		"half of 40 requests is enough":     {[]rowset.Rows{old, steady("shop-2", 860, 0, 860)}, "no request since"},
+		"a small canary pauses":             {[]rowset.Rows{old, steady("shop-2", 200, 0, 820)}, pass},
+		"a late canary has died":            {[]rowset.Rows{old, steady("shop-2", 200, 750, 850)}, "no request since"},
+		"a sampled canary pauses":           {[]rowset.Rows{old, steady("shop-2", 200, 0, 820, sampled)}, pass},
+		"the canary's events are late": {
+			[]rowset.Rows{steady("shop-1", 1000, 0, 10), steady("shop-2", 700, 0, 7)}, pass,
+		},
+		"worse, and then silent":      {[]rowset.Rows{old, steady("shop-2", 300, 0, 300, slow)}, worse},
+		"one request":                 {[]rowset.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for more"},
+		"the canary has never logged": {[]rowset.Rows{old}, "no request yet"},
+		"the baseline has no sidecar": {[]rowset.Rows{steady("shop-2", 900, 0, 900)}, "skip the gate"},
+		"an earlier outage excuses nothing": {
+			[]rowset.Rows{
+				old, steady("shop-1", 90, 0, 30, failed), steady("shop-2", 300, 600, 900), steady("shop-2", 20, 600, 900, failed),
+			},
+			worse,
+		},
+		"both are slower than before": {
+			[]rowset.Rows{
+				steady("shop-1", 600, 0, 600), steady("shop-1", 300, 600, 900, slow), steady("shop-2", 300, 600, 900, slow),
+			},
+			pass,
+		},
+		"a grown share is in flight": {
+			[]rowset.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 190, 881, 900, open)}, pass,
+		},
+		"overdue requests": {
+			[]rowset.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 20, 600, 870, open)},
+			"wait for more",
+		},
+		"younger than an answer": {
+			[]rowset.Rows{longAnswers, steady("shop-2", 50, 890, 900, open)}, "wait for more",
+		},
+		"only replayed requests": {
+			[]rowset.Rows{old, steady("shop-2", 900, 0, 900, replayed)}, "no request yet",
+		},
+		"a slower successor": {
+			[]rowset.Rows{steady("shop-1", 600, 0, 600), steady("shop-2", 300, 600, 900, slow)}, worse,
+		},
+		"an equal successor, before any silence": {
+			[]rowset.Rows{steady("shop-1", 895, 0, 895), steady("shop-2", 500, 895, 900)}, "split the traffic",
+		},
+		"another namespace is worse": {
+			[]rowset.Rows{
+				old, steady("shop-2", 900, 0, 900),
+				steady("shop-1", 900, 0, 900, staging), steady("shop-2", 900, 0, 900, staging, slow),
+			},
+			"filters: namespace=ns service=shop, namespace=staging service=shop",
+		},
+	}
+	for name, test := range tests {
+		period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
+		c, err := New(t.Context(), rowQuerier{rows: slices.Concat(test.rows...)}, period, "shop-1", "shop-2", now)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		got := pass
+		if isWorse, err := c.Gate(); err != nil {
+			got = err.Error()
+		} else if isWorse {
+			got = worse
+		}
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestGateAdvisesToNameRevisionsAfterRollback(t *testing.T) {
+	rolledBack := steady("shop-2", 300, 0, 300)
+	rows := slices.Concat(steady("shop-1", 900, 0, 900), rolledBack, steady("shop-3", 400, 500, 900))
+	period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
+	c, err := New(t.Context(), rowQuerier{rows: rows}, period, "", "", now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "name the old and the new value"
+	if _, err := c.Gate(); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want the advice %q", err, want)
+	}
+}
+
+// countingQuerier counts the passes over a table, each of which can read a distant bucket.
+type countingQuerier struct {
+	rowQuerier
+	passes int
+}
+
+func (q *countingQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	q.passes++
+	return q.rowQuerier.Aggregate(ctx, query)
+}
+
+func TestPairDescribesItsPeriod(t *testing.T) {
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	rows := slices.Concat(steady("shop-1", 900, 0, 900, slow), steady("shop-2", 300, 600, 900))
+	for _, test := range []struct {
+		until, wantUntil time.Time
+		wantRequests     int
+	}{
+		{time.Time{}, now.Add(-50 * time.Millisecond), 300},
+		{now.Add(-time.Minute), now.Add(-time.Minute), 240},
+	} {
+		querier := &countingQuerier{rowQuerier: rowQuerier{rows: rows}}
+		period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Until: test.until}}
+		c, err := New(t.Context(), querier, period, "shop-1", "shop-2", now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if querier.passes != 4 {
+			t.Errorf("got %d passes, want one each for the names of scores, the report, the pair and its paths", querier.passes)
+		}
+		pair := c.Pairs[0]
+		if want := (Period{Since: start.Add(10 * time.Minute), Until: test.wantUntil}); pair.Period != want {
+			t.Errorf("got %#v, want %#v", pair.Period, want)
+		}
+		linked, err := table.Count(t.Context(), querier, pair.Baseline.Filter)
+		shown := int(*pair.Measures[0].Baseline)
+		if err != nil || shown != test.wantRequests || linked.Exchanges != shown {
+			t.Errorf("got %d requests, a filter for %d and %v, want %d", shown, linked.Exchanges, err, test.wantRequests)
+		}
+	}
+}
+
+func TestGateSaysWhatItCannotSee(t *testing.T) {
+	const v1 = "/v1/models/m:predict"
+	var all table.Filter
+	empty := new(int64(0))
+	for name, test := range map[string]struct {
+		path, response         string
+		size                   *int64
+		filter                 table.Filter
+		wantRemedy, wantCaveat bool
+	}{
+		"health checks":  {path: "/status", size: empty, wantRemedy: true},
+		"excluded path":  {path: "/status", size: empty, filter: all.Without("path", "/a"), wantRemedy: true},
+		"named path":     {path: "/own", size: empty, filter: all.With("path", "/own"), wantCaveat: true},
+		"named method":   {path: v1, size: empty, filter: all.With("method", "GET")},
+		"expired body":   {path: v1, size: new(int64(9))},
+		"unlogged body":  {path: v1},
+		"known by shape": {path: "/own", response: `{"choices":[{"message":{}}]}`},
+	} {
+		change := func(x *table.Exchange) {
+			x.Path, x.RequestBytes, x.Response = test.path, test.size, test.response
+			if test.size == empty {
+				x.Method = "GET"
+			}
+		}
+		querier := rowQuerier{rows: slices.Concat(steady("s-1", 600, 0, 900, change), steady("s-2", 600, 0, 900, change))}
+		c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}, Filter: test.filter}, "s-1", "s-2", now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = c.Gate()
+		if (err != nil) != test.wantRemedy || err != nil && !strings.Contains(err.Error(), "method=GET") {
+			t.Errorf("%s: got the error %v, want the remedy = %t", name, err, test.wantRemedy)
+		}
+		if notes := strings.Join(c.Notes(), " "); strings.Contains(notes, "inside a 200") != test.wantCaveat {
+			t.Errorf("%s: got the notes %q, want the caveat = %t", name, notes, test.wantCaveat)
+		}
+	}
+}

@@ -1,0 +1,307 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+)
+
+// These are the significance levels of the tests. Their sum, 4.5 %, is below the documented false alarm rate of 5 %.
+const (
+	failureAlpha, latencyAlpha, tailAlpha, firstTokenAlpha, cutOffAlpha = 0.02, 0.01, 0.003, 0.004, 0.004
+	cancelledAlpha                                                      = 0.004
+)
+
+// Verdict says how a candidate does against its baseline.
+type Verdict string
+
+// Values of Verdict.
+const (
+	// Worse and Better mean a difference that is significant, and large enough to matter.
+	Worse  Verdict = "worse"
+	Better Verdict = "better"
+	// NoDifference means that no change was found, and that the sample is large enough to rule out a big regression.
+	NoDifference Verdict = "no difference"
+	// TooFewRequests means that a large change for the worse was neither found nor ruled out.
+	TooFewRequests Verdict = "too few requests"
+	// Silent means that one side has stopped logging while the other side went on. It applies only to a [Pair].
+	Silent Verdict = "silent"
+)
+
+// precedence orders verdicts by priority. The first that any measure reaches becomes the pair's verdict.
+var precedence = []Verdict{Worse, Silent, TooFewRequests, Better, NoDifference}
+
+func comparePrecedence(a, b Verdict) int {
+	return slices.Index(precedence, a) - slices.Index(precedence, b)
+}
+
+// Unit is the unit of a [Measure].
+type Unit string
+
+// Values of Unit. A Ratio is from 0 to 1. Currency is an amount in the currency of the price list.
+const (
+	Number       Unit = "number"
+	Ratio        Unit = "ratio"
+	Milliseconds Unit = "ms"
+	Currency     Unit = "currency"
+	Score        Unit = "score"
+)
+
+// Format writes a value for a user, such as "1.2 %", "135 ms", "0.25 EUR", or "unknown" for nil. currency may be empty.
+func (u Unit) Format(value *float64, currency string) string {
+	switch {
+	case value == nil:
+		return "unknown"
+	case u == Ratio:
+		return format.Percent(*value)
+	case u == Milliseconds:
+		return format.Milliseconds(*value)
+	case u == Currency:
+		return format.Money(*value, currency)
+	case u == Score:
+		return format.Mean(*value)
+	case *value >= 100:
+		return format.Count(*value)
+	default: // The mean of a few tokens needs its decimal.
+		return strconv.FormatFloat(math.Round(10**value)/10, 'f', -1, 64)
+	}
+}
+
+// Measure is one figure of both sides of a [Pair], weighted by sampled_rate.
+type Measure struct {
+	// Name is for programs, such as failure_rate, and Label for users.
+	Name  string `json:"name"`
+	Label string `json:"-"`
+	Unit  Unit   `json:"unit"`
+	// Baseline and Candidate are nil if they are unknown.
+	Baseline  *float64 `json:"baseline"`
+	Candidate *float64 `json:"candidate"`
+	// Verdict is empty for a measure that is only shown, or that does not apply to these requests.
+	Verdict Verdict `json:"verdict,omitempty"`
+
+	// noun is the measure's name for use in a sentence, such as "failure rate".
+	noun string
+	// tolerance is the size of regression that must be ruled out for the candidate to pass. It is absolute for ratios,
+	// and otherwise relative to the baseline. It is 0 for the p95 latency, whose test uses slowTolerance instead.
+	tolerance float64
+}
+
+// describeTolerance returns a phrase such as "failure rate +2 points". The baseline must be known.
+func (m Measure) describeTolerance() string {
+	if m.Unit == Ratio {
+		return fmt.Sprintf("%s +%.2g points", m.noun, 100*toleratedIncrease(*m.Baseline, m.tolerance))
+	}
+	return fmt.Sprintf("%s +%s", m.noun, format.Percent(m.tolerance))
+}
+
+// sample holds the statistics of one side of a pair, such as one Revision.
+type sample struct {
+	totals usage.Totals
+	// These count the requests by outcome. An unanswered request is in flight, hangs, or lost its response event.
+	failed, succeeded, cancelled, unanswered count
+	durations, firstTokens                   durations
+	// answers divides the successful generations into those that are cut off or empty, and the others.
+	answers share
+}
+
+// sampleFields group requests by outcome and sampling weight. The tests need the weights, because a logged request with
+// a weight of 100 is still only one observation.
+var sampleFields = []string{"cancelled", "failed", table.InferenceStatusColumn.Name, "sampled_rate"}
+
+// add adds a row of a usage report to the sample. row.Values must begin with the values of [sampleFields].
+func (s *sample) add(row usage.Row) {
+	s.totals.Add(row.Totals)
+	cancelled, failed, status := row.Values[0], row.Values[1], row.Values[2]
+	weight := float64(row.Requests) / float64(max(row.Logged, 1))
+	requests := newCount(row.Requests, weight)
+	switch {
+	case cancelled != "":
+		s.cancelled = s.cancelled.plus(requests)
+	case failed == "true":
+		s.failed = s.failed.plus(requests)
+	case failed == "false":
+		s.succeeded = s.succeeded.plus(requests)
+		s.durations.add(row.Duration, weight)
+		s.firstTokens.add(row.FirstToken, weight)
+	default:
+		s.unanswered = s.unanswered.plus(requests)
+	}
+	switch status {
+	case table.InferenceCutOff, table.InferenceEmpty:
+		s.answers.bad = s.answers.bad.plus(requests)
+	case table.InferenceFinished:
+		s.answers.good = s.answers.good.plus(requests)
+	}
+}
+
+// newCount counts logged requests that have the same weight, and together stand for total requests.
+func newCount(total int64, weight float64) count {
+	return count{float64(total), float64(total) * weight}
+}
+
+// add merges the latencies of requests that share one sampling weight. The histogram's counts are already weighted.
+func (d *durations) add(histogram table.Histogram, weight float64) {
+	for _, bucket := range histogram {
+		d.count = d.plus(newCount(bucket.Count, weight))
+	}
+	d.histogram.Merge(histogram)
+}
+
+func (s *sample) requests() float64 {
+	return s.failed.weight + s.succeeded.weight + s.cancelled.weight + s.unanswered.weight
+}
+
+func (s *sample) cancellations() share {
+	return share{bad: s.cancelled, good: s.failed.plus(s.succeeded)}
+}
+
+// measures lists the statistics that are compared, in display order. Each evaluate function divides its significance
+// level by its strictness argument, to limit false alarms from multiple or repeated tests.
+var measures = []struct {
+	name, label string
+	unit        Unit
+	noun        string
+	tolerance   float64
+	value       func(*sample) *float64
+	evaluate    func(baseline, candidate *sample, strictness float64) Verdict
+}{
+	{
+		name: "requests", label: "Requests", unit: Number,
+		value: func(s *sample) *float64 { return new(s.requests()) },
+	}, {
+		name: "without_response", label: "Without a response", unit: Number,
+		value: func(s *sample) *float64 { return new(s.unanswered.weight) },
+	}, {
+		name: "failure_rate", label: "Failure rate", unit: Ratio,
+		noun: "failure rate", tolerance: failureTolerance,
+		value:    func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
+		evaluate: evaluateFailures,
+	}, {
+		name: "cancelled_share", label: "Cancelled", unit: Ratio,
+		noun: "cancellations", tolerance: failureTolerance,
+		value: func(s *sample) *float64 { return divide(s.cancelled.weight, s.requests()-s.unanswered.weight) },
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+			if baseline.cancelled.weight+candidate.cancelled.weight == 0 {
+				return ""
+			}
+			before, after := baseline.cancellations(), candidate.cancellations()
+			return evaluateShares(before, after, cancelledAlpha/strictness, failureTolerance)
+		},
+	}, {
+		name: "cut_off_rate", label: "Cut-off or empty answers", unit: Ratio,
+		noun: "cut-off answers", tolerance: cutOffTolerance,
+		value: func(s *sample) *float64 {
+			return divide(s.answers.bad.weight, s.answers.bad.weight+s.answers.good.weight)
+		},
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+			if baseline.answers == (share{}) && candidate.answers == (share{}) {
+				return "" // It is no language model.
+			}
+			return evaluateShares(baseline.answers, candidate.answers, cutOffAlpha/strictness, cutOffTolerance)
+		},
+	}, {
+		name: "duration_p50_ms", label: "Latency, median", unit: Milliseconds,
+		noun: "median latency", tolerance: latencyTolerance,
+		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+			return evaluateLatency(baseline.durations, candidate.durations, latencyAlpha/strictness)
+		},
+	}, {
+		name: "duration_p95_ms", label: "Latency, p95", unit: Milliseconds,
+		noun:  "p95 latency",
+		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.95) },
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+			return evaluateTail(baseline.durations, candidate.durations, tailAlpha/strictness)
+		},
+	}, {
+		name: "first_token_p50_ms", label: "Time to first token, median", unit: Milliseconds,
+		noun: "time to first token", tolerance: latencyTolerance,
+		value: func(s *sample) *float64 { return quantile(s.firstTokens.histogram, 0.5) },
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+			if max(baseline.firstTokens.size(), candidate.firstTokens.size()) < minDurations {
+				return "" // Clients hardly stream, so waiting would not help.
+			}
+			return evaluateLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha/strictness)
+		},
+	}, {
+		name: "input_tokens_per_request", label: "Input tokens per request", unit: Number,
+		value: func(s *sample) *float64 { return mean(s.totals.InputTokens) },
+	}, {
+		name: "output_tokens_per_request", label: "Output tokens per request", unit: Number,
+		value: func(s *sample) *float64 { return mean(s.totals.OutputTokens) },
+	}, {
+		name: "cost_per_success", label: "Cost per successful request", unit: Currency,
+		value: meanCost,
+	},
+}
+
+// scoreMeasures returns the mean and the count of each score that one side has. They get no verdict, because only the
+// sender knows whether a higher value is better.
+func scoreMeasures(baseline, candidate usage.Totals) []Measure {
+	var both usage.Totals
+	both.Add(baseline)
+	both.Add(candidate)
+	var result []Measure
+	for _, name := range both.ScoreNames() {
+		before, after := baseline.Scores[name], candidate.Scores[name]
+		result = append(result, Measure{
+			Name: table.ScorePrefix + name + "_mean", Label: "Score " + name + ", mean", Unit: Score,
+			Baseline:  divide(float64(before.Total)/table.ScoreScale, float64(before.Count)),
+			Candidate: divide(float64(after.Total)/table.ScoreScale, float64(after.Count)),
+		}, Measure{
+			Name: table.ScorePrefix + name + "_count", Label: "Score " + name + ", requests", Unit: Number,
+			Baseline: new(float64(before.Count)), Candidate: new(float64(after.Count)),
+		})
+	}
+	return result
+}
+
+// evaluateFailures passes a candidate only if it passes both with and without counting unanswered requests as failures,
+// because their outcome is unknown.
+func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
+	answered := func(s *sample) share { return share{bad: s.failed, good: s.succeeded} }
+	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }
+
+	verdict := evaluateShares(answered(baseline), answered(candidate), failureAlpha/strictness, failureTolerance)
+	ifAllFail := evaluateShares(all(baseline), all(candidate), failureAlpha/strictness, failureTolerance)
+	if verdict != Worse && (ifAllFail == Worse || ifAllFail == TooFewRequests) {
+		return TooFewRequests
+	}
+	return verdict
+}
+
+// meanCost returns the cost per successful request, or nil if the cost of any request is unknown.
+func meanCost(s *sample) *float64 {
+	if !s.totals.Cost.Valid || s.totals.WithoutPrice > 0 || s.totals.WithoutTokens > 0 {
+		return nil
+	}
+	return divide(s.totals.Cost.Decimal.InexactFloat64(), s.succeeded.weight)
+}
+
+func mean(sum table.Sum) *float64 {
+	return divide(float64(sum.Total), float64(sum.Count))
+}
+
+func divide(total, count float64) *float64 {
+	if count == 0 {
+		return nil
+	}
+	return new(total / count)
+}
+
+func quantile(histogram table.Histogram, q float64) *float64 {
+	if len(histogram) == 0 {
+		return nil
+	}
+	return new(float64(histogram.Quantile(q)))
+}

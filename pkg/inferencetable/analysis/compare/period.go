@@ -1,0 +1,142 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+)
+
+// Period is the time range over which a [Pair] is compared. A request counts if it began within the range.
+type Period struct {
+	// Since is when the newer side got its first request, so that an outage or a busy hour affects both sides or
+	// neither. If IsSequential is true, it is when the older side got its first request.
+	Since time.Time `json:"since"`
+	// Until is the exclusive end. Unless IsSequential is true, it precedes now by at least the baseline's p99 latency, so
+	// that each request has had time to get its response. It equals Since if no request is that old.
+	Until time.Time `json:"until"`
+	// IsSequential is true if one side has replaced the other, as in a rollout without a canary. The period then has
+	// all requests of both, and the candidate cannot pass.
+	IsSequential bool `json:"sequential,omitempty"`
+}
+
+// String describes the period in whole sentences.
+func (p Period) String() string {
+	if p.IsEmpty() {
+		return p.Caveat()
+	}
+	text := fmt.Sprintf("The period is from %s to %s. %s", format.Time(p.Since), format.Time(p.Until), p.Caveat())
+	return strings.TrimSpace(text)
+}
+
+// Caveat returns a sentence about what limits a comparison in this period, or "".
+func (p Period) Caveat() string {
+	switch {
+	case p.IsEmpty():
+		return "No request is old enough to be evaluated."
+	case p.IsSequential:
+		return "The two sides did not run at the same time, so a difference may have another cause."
+	default:
+		return ""
+	}
+}
+
+// IsEmpty reports whether the period has no duration.
+func (p Period) IsEmpty() bool {
+	return p.Since.Equal(p.Until)
+}
+
+func (s Side) during(period Period) Side {
+	s.Filter.Since, s.Filter.Until = period.Since, period.Until
+	return s
+}
+
+// choosePeriod returns the time range in which to compare the two sides. findSpans must have run for both.
+func (c *Comparison) choosePeriod(m match) Period {
+	earlier, later := m.baseline, m.candidate
+	if earlier.firstRequest.After(later.firstRequest) {
+		earlier, later = later, earlier
+	}
+	zone := c.Report.Zone()
+	hasEnded := !earlier.firstRequest.IsZero() && earlier.lastRequest.Before(later.firstRequest)
+	if hasEnded && later.whole.Logged >= minMissedRequests {
+		return Period{Since: earlier.firstRequest.In(zone), Until: c.queryEnd().In(zone), IsSequential: true}
+	}
+
+	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
+	since := later.firstRequest
+	until := slices.MinFunc([]time.Time{c.now.Add(-p99), c.queryEnd()}, time.Time.Compare)
+	if since.IsZero() || since.After(until) {
+		since = until
+	}
+	return Period{Since: since.In(zone), Until: until.In(zone)}
+}
+
+func (c *Comparison) queryEnd() time.Time {
+	return cmp.Or(c.Report.Filter.Until, c.now)
+}
+
+// findSpans looks up the times of each side's first and last request, unless they are known, as for a shared baseline.
+func (c *Comparison) findSpans(ctx context.Context, querier table.Querier, sides ...*Side) (err error) {
+	for _, side := range sides {
+		if !side.lastRequest.IsZero() {
+			continue
+		}
+		if side.lastRequest, err = findLastRequest(ctx, querier, side.Filter); err != nil {
+			return err
+		}
+		if side.whole.Logged == 0 {
+			continue
+		}
+		filter := side.Filter
+		filter.Until = c.queryEnd()
+		if side.firstRequest, err = usage.FindFirstRequest(ctx, querier, filter); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readSamples reads both sides of a pair in one pass over the table.
+func (c *Comparison) readSamples(
+	ctx context.Context, querier table.Querier, pair Pair,
+) (baseline, candidate *sample, err error) {
+	baseline, candidate = &sample{}, &sample{}
+	if pair.Period.IsEmpty() {
+		return baseline, candidate, nil
+	}
+	field := usage.GroupField(c.Field)
+	filter := pair.Baseline.Filter.With(field, "")
+	for _, side := range []Side{pair.Baseline, pair.Candidate} {
+		// Select only the sides that have requests. Adding an empty side could override a user's filter that excludes it.
+		if side.whole.Logged > 0 {
+			filter.Where[field] = append(filter.Where[field], side.Value)
+		}
+	}
+
+	report, err := c.Report.Regroup(ctx, querier, filter, slices.Concat(sampleFields, []string{c.Field}))
+	if err != nil {
+		return nil, nil, fmt.Errorf("count the requests of the common period: %w", err)
+	}
+	c.Report.Unreadable.Add(report.Unreadable...)
+	for _, row := range report.Rows {
+		switch row.Values[len(sampleFields)] {
+		case pair.Baseline.Value:
+			baseline.add(row)
+		case pair.Candidate.Value:
+			candidate.add(row)
+		}
+	}
+	return baseline, candidate, nil
+}

@@ -1,0 +1,95 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+)
+
+const (
+	// minMissedRequests is how many expected requests a side must miss to count as silent. The odds by chance are e^-20.
+	minMissedRequests = 20
+	// minSilence is the shortest gap in a side's requests that counts as silence. A shorter gap may be a delivery delay.
+	minSilence = 10 * time.Second
+	// silenceLookback is how long before the period a side's last request is searched for.
+	silenceLookback = 24 * time.Hour
+)
+
+// silence describes a side that has stopped logging while the other side went on. A sidecar cannot log the requests
+// that fail in front of its pod, so a Revision whose pods are gone shows no failures, only silence.
+type silence struct {
+	quiet, busy string
+	// lastRequest is the time of the quiet side's last request.
+	lastRequest time.Time
+	// laterRequests counts the requests after lastRequest on the side (baseline or candidate) that kept logging.
+	laterRequests int
+}
+
+func (s *silence) String() string {
+	return fmt.Sprintf("%q has logged no request since %s, while %q has logged %s",
+		s.quiet, format.Time(s.lastRequest), s.busy, format.Count(s.laterRequests))
+}
+
+// findSilence detects that one side has stopped logging, or returns nil. The side must have missed [minMissedRequests],
+// based on its earlier share of the traffic: at 10 %, the other side must have logged 200 requests since.
+//
+// It reads the whole period of the query, and ignores sampling weights, so that sampling gaps do not look like silence.
+func (c *Comparison) findSilence(ctx context.Context, querier table.Querier, m match) (*silence, error) {
+	quiet, busy := m.candidate, m.baseline
+	if quiet.lastRequest.After(busy.lastRequest) {
+		quiet, busy = busy, quiet
+	}
+	quietLast := quiet.lastRequest
+	if busy.lastRequest.Sub(quietLast) < minSilence {
+		return nil, nil
+	}
+
+	// A side that has logged nothing in the period may have fallen silent before it.
+	if quietLast.IsZero() {
+		earlier := quiet.Filter
+		if !earlier.Since.IsZero() {
+			earlier.Since = earlier.Since.Add(-silenceLookback)
+		}
+		lastBefore, err := findLastRequest(ctx, querier, earlier)
+		if err != nil || lastBefore.IsZero() {
+			return nil, err
+		}
+		return &silence{quiet.Value, busy.Value, lastBefore.In(c.Report.Zone()), busy.whole.Logged}, nil
+	}
+
+	// Estimate the quiet side's share of the traffic only between its first and last request, because a canary may have
+	// been deployed partway through the period.
+	during, after := busy.Filter, busy.Filter
+	after.Since = quietLast.Add(time.Microsecond)
+	during.Since, during.Until = cmp.Or(quiet.firstRequest, quietLast), after.Since
+	busyDuring, err := table.Count(ctx, querier, during)
+	if err != nil {
+		return nil, fmt.Errorf("count the requests before a silence: %w", err)
+	}
+	busyAfter, err := table.Count(ctx, querier, after)
+	if err != nil {
+		return nil, fmt.Errorf("count the requests during a silence: %w", err)
+	}
+	share := float64(quiet.whole.Logged) / float64(quiet.whole.Logged+busyDuring.Exchanges)
+	// A side's share of the traffic cannot be estimated from a single request.
+	if quiet.whole.Logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
+		return nil, nil
+	}
+	return &silence{quiet.Value, busy.Value, quietLast.In(c.Report.Zone()), busyAfter.Exchanges}, nil
+}
+
+// findLastRequest returns the time of the latest readable exchange, or else the zero time.
+func findLastRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
+	filter.Engine = table.EngineEmbedded // Trino cannot see the requests since the last flush.
+	return usage.FindRequestTime(ctx, querier, table.Query{Filter: filter})
+}

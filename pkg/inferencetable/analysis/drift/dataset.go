@@ -1,0 +1,157 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+)
+
+// Dataset is a fixed reference, such as a training set. Up to MaxRows of its rows are compared.
+type Dataset struct {
+	// Names lists the columns, which are matched with features and outputs by name.
+	Names []string
+	// Untyped lists the Names in which a number cannot be distinguished from a string of digits, as in CSV.
+	Untyped []string
+	// Unreadable lists the columns whose cells cannot be read. They are not in Names.
+	Unreadable []string
+	Rows       int64
+	// Cells yields one cell per row of the column Names[column]. It is called only for the columns that match.
+	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
+}
+
+// MismatchError means that no column of a reference matches a feature by name.
+type MismatchError struct {
+	Columns, Features []string
+}
+
+// Error lists the names of the columns and the features. The message therefore contains text from payloads.
+func (e *MismatchError) Error() string {
+	return fmt.Sprintf("no column of the reference (%s) has the name of a feature (%s)",
+		listNames(e.Columns), listNames(e.Features))
+}
+
+// match summarizes the columns that occur in both the data set and the traffic, and lists the unmatched names in
+// result.
+func (d *Dataset) match(
+	ctx context.Context, s *sampler, current *reservoir, result *Result,
+) (features, outputs sides, err error) {
+	featureNames, outputNames := current.names()
+	isUnknown := func(name string) bool {
+		return !slices.Contains(featureNames, name) && !slices.Contains(outputNames, name)
+	}
+	if len(featureNames) > 0 && slices.ContainsFunc(d.Names, isUnknown) {
+		// Read earlier traffic too, to tell a vanished feature from a column that was never sent, such as the label.
+		var earlier reservoir
+		history := Period{Since: result.Period.History()[0].Since, Until: result.Period.Since}
+		if _, _, err := s.visit(ctx, history, earlier.addExchange); err != nil {
+			return sides{}, sides{}, err
+		}
+		isIrrelevant := func(name string) bool { return !isUnknown(name) || !slices.Contains(d.Names, name) }
+		earlierFeatures, earlierOutputs := earlier.names()
+		featureNames = append(featureNames, slices.DeleteFunc(earlierFeatures, isIrrelevant)...)
+		outputNames = append(outputNames, slices.DeleteFunc(earlierOutputs, isIrrelevant)...)
+	}
+	isMatched := make(map[string]bool)
+	for _, name := range d.Names {
+		isMatched[name] = !isUnknown(name)
+		if !isMatched[name] && len(featureNames) > 0 {
+			result.UnmatchedColumns = append(result.UnmatchedColumns, name)
+		}
+	}
+	for _, name := range featureNames {
+		if !isMatched[name] {
+			result.UnmatchedFeatures = append(result.UnmatchedFeatures, name)
+		}
+	}
+	if len(featureNames) > 0 && len(result.UnmatchedFeatures) == len(featureNames) {
+		return sides{}, sides{}, &MismatchError{Columns: d.Names, Features: featureNames}
+	}
+
+	// A reference may lack outputs, but an output whose column is unreadable must be reported. Match by prefix, because
+	// the traffic splits a list NAME into NAME_0, NAME_1 and so on.
+	for _, name := range outputNames {
+		isPrefix := func(column string) bool { return strings.HasPrefix(name, column) }
+		if !isMatched[name] && slices.ContainsFunc(d.Unreadable, isPrefix) {
+			result.UnmatchedFeatures = append(result.UnmatchedFeatures, name)
+		}
+	}
+
+	if features.reference, err = d.summarize(ctx, current, featureNames, false); err != nil {
+		return sides{}, sides{}, err
+	}
+	outputs.reference, err = d.summarize(ctx, current, outputNames, true)
+	features.current, outputs.current = current.summarize(isMatched)
+	return features, outputs, err
+}
+
+// summarize returns one summary of the named columns, or none if the data set lacks them all. It also calls align on
+// each column, which modifies the rows in current.
+func (d *Dataset) summarize(ctx context.Context, current *reservoir, names []string, isOutput bool) ([]*Summary, error) {
+	var cells []Cell
+	var columns []packedCells
+	for _, name := range names {
+		index := slices.Index(d.Names, name)
+		if index < 0 {
+			continue
+		}
+		column, err := d.sampleColumn(ctx, index)
+		if err != nil {
+			return nil, fmt.Errorf("read column %q of the reference: %w", name, err)
+		}
+		align(&column, current.column(name), current.hasCSV || slices.Contains(d.Untyped, name))
+		cells = append(cells, Cell{Column: Column{Name: name, Output: isOutput}})
+		columns = append(columns, column)
+	}
+	if len(columns) == 0 {
+		return nil, nil
+	}
+
+	var sample Sample
+	for row := range columns[0].numbers {
+		for i := range cells {
+			cells[i].Value = columns[i].value(row)
+		}
+		sample.Add("", cells)
+	}
+	return []*Summary{sample.Summarize()}, nil
+}
+
+func (d *Dataset) sampleColumn(ctx context.Context, index int) (packedCells, error) {
+	var column packedCells
+	var row int64
+	next := d.sampledRow(0)
+	for cell, err := range d.Cells(ctx, index) {
+		if err != nil {
+			return packedCells{}, err
+		}
+		if row == next {
+			column.append(cell)
+			next = d.sampledRow(int64(len(column.numbers)))
+		}
+		row++
+	}
+	if row != d.Rows {
+		return packedCells{}, fmt.Errorf("it has %d of %d values", row, d.Rows)
+	}
+	return column, nil
+}
+
+// sampledRow returns the index of the row to sample from a part. The sample is stratified: a hash picks one row from
+// each of MaxRows equal parts. The first rows would be biased in a sorted file, and every nth row in a periodic one.
+func (d *Dataset) sampledRow(part int64) int64 {
+	if d.Rows <= MaxRows {
+		return part
+	}
+	start, end := part*d.Rows/MaxRows, (part+1)*d.Rows/MaxRows
+	return start + int64(table.Key{}.Hash(uint64(part))*float64(end-start))
+}

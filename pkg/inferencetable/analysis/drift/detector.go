@@ -1,0 +1,360 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+)
+
+// Detector finds drift in an inference table. Each call draws a new sample, and nothing is cached, so an erasure
+// takes effect at once. A Detector is safe for concurrent use.
+type Detector struct {
+	Querier table.Querier
+	// TeamBy is the metadata attribute whose values are teams, or empty if each namespace is a team.
+	TeamBy string
+	// FeatureNames is a comma-separated list that overrides the attribute featurenames, unless the list is empty.
+	FeatureNames string
+}
+
+// Query is the argument of [Detector.Compare].
+type Query struct {
+	// Service must come from [Detector.Services].
+	Service Service
+	// Current is the period to evaluate, such as [Today].
+	Current Period
+	// Baseline lists the periods to compare with, such as another window of the same day. Nil means Current.History().
+	Baseline []Period
+	// Reference is a fixed data set that takes the place of Baseline, or nil.
+	Reference *Dataset
+}
+
+// Result is the result of [Detector.Compare]. It contains names and values from payloads.
+type Result struct {
+	Service Service `json:"service"`
+	Period  Period  `json:"period"`
+	// Report holds the findings. Its Notes also describe the Problems, and the columns that do not match a reference.
+	Report
+	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges that were read.
+	Exchanges        int `json:"exchanges"`
+	SampledExchanges int `json:"sampled_exchanges"`
+	// UnreadExchanges counts the SampledExchanges from which no row could be decoded.
+	UnreadExchanges int `json:"unread_exchanges,omitempty"`
+	// Problems counts, by cause, the sampled exchanges of all periods whose rows, outputs or feature names could not be
+	// read in full.
+	Problems map[rows.Problem]int `json:"problems,omitempty"`
+	// UnmatchedColumns occur only in the reference data set, and UnmatchedFeatures only in the traffic.
+	UnmatchedColumns  []string `json:"unmatched_columns,omitempty"`
+	UnmatchedFeatures []string `json:"unmatched_features,omitempty"`
+	// Unreadable lists the files that were skipped.
+	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
+}
+
+// sampleBytes is the memory that a comparison reserves for its samples.
+const sampleBytes = 64 << 20
+
+// Compare samples up to MaxRows rows of each period, and evaluates the current period. The result is deterministic. The
+// error matches [table.ErrInvalid] if a period does not start before it ends, and is a [*MismatchError] if no column of
+// the reference matches a feature.
+func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
+	memory := membudget.NewScope(ctx)
+	defer memory.Release()
+	if err := memory.Reserve(ctx, sampleBytes); err != nil {
+		return nil, err
+	}
+
+	s := d.newSampler(query.Service)
+	current := new(reservoir)
+	total, sampled, err := s.visit(ctx, query.Current, current.addExchange)
+	if err != nil {
+		return nil, err
+	}
+	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
+	result.UnreadExchanges = s.withoutRows
+	omitted, rowsWithoutOutput := maps.Clone(s.omitted), current.countWithoutOutput()
+
+	var features, outputs sides
+	if query.Reference != nil {
+		features, outputs, err = query.Reference.match(ctx, s, current, result)
+	} else {
+		features.current, outputs.current = current.summarize(nil)
+		if len(current.rows) > 0 {
+			features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	result.Problems, result.Unreadable = s.problems, s.unreadable
+	result.compareFeatures(features, outputs, len(current.rows))
+	// With logger.mode request, no responses are logged, so there are no outputs to evaluate.
+	if result.Rows > 0 && result.ReferenceRows > 0 && s.responses > 0 {
+		result.addOutputs(outputs, rowsWithoutOutput)
+	}
+	result.noteIgnoredContent()
+	result.addNotes(omitted)
+	return result, nil
+}
+
+// sides holds the arguments of Compare. Features and outputs are summarized separately, because the outputs of a
+// request whose response was not logged are unknown, and must not count as missing.
+type sides struct {
+	current   *Summary
+	reference []*Summary
+}
+
+func (s sides) hasReference() bool {
+	return slices.ContainsFunc(s.reference, func(summary *Summary) bool { return summary.Rows() > 0 })
+}
+
+// compareFeatures initializes the report from the features. rowCount is the number of rows sampled from the current
+// period, including those with outputs but no readable features.
+func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
+	withoutFeatures := rowCount - features.current.Rows()
+	onlyCurrentLacks := withoutFeatures == rowCount && features.hasReference()
+	onlyReferenceLacks := withoutFeatures < rowCount && !features.hasReference() && outputs.hasReference()
+	if withoutFeatures < rowCount && !onlyReferenceLacks || outputs.current.Rows() == 0 {
+		r.Report = *Compare(features.current, features.reference)
+	} else {
+		// The outputs alone decide the verdict. addOutputs adds their findings later.
+		r.Report = *Compare(outputs.current, outputs.reference)
+		r.Findings = r.Findings[:0]
+	}
+	r.Rows = rowCount
+
+	switch {
+	case rowCount == 0:
+	case onlyCurrentLacks, onlyReferenceLacks:
+		r.skip("Features were not compared, because one side has none.")
+	case withoutFeatures == rowCount:
+		r.Notes = append(r.Notes, "Only outputs were compared, because the requests have no readable features.")
+	case float64(withoutFeatures) > minChange*float64(rowCount):
+		r.skip(fmt.Sprintf("No feature could be read for %s rows.", format.Part(withoutFeatures, rowCount)))
+	}
+}
+
+// noteIgnoredContent adds a note that names the columns whose values were not compared. If those include all outputs,
+// the report becomes partial, because any change of the model would go unnoticed.
+func (r *Result) noteIgnoredContent() {
+	var ignored, constant []string
+	var hasIgnoredOutput, hasComparedOutput bool
+	for i := range r.Findings {
+		finding := &r.Findings[i]
+		switch {
+		case finding.Output && finding.isConstant && finding.Verdict == Usual:
+			constant = append(constant, finding.Name)
+			finding.Sentence = "never varies, so it tells nothing about the model"
+		case finding.isContentIgnored:
+			ignored = append(ignored, finding.Name)
+		default:
+			hasComparedOutput = hasComparedOutput || finding.Output
+			continue
+		}
+		hasIgnoredOutput = hasIgnoredOutput || finding.Output
+		if finding.Output && finding.Verdict == Usual {
+			finding.Verdict = NotCompared
+		}
+	}
+
+	var sentences []string
+	if len(ignored) > 0 {
+		sentences = append(sentences, "Not compared, because they look like text, IDs or counters: "+listNames(ignored)+".")
+	}
+	if len(constant) > 0 {
+		sentences = append(sentences, "Not compared, because they have one value throughout: "+listNames(constant)+".")
+	}
+	if note := strings.Join(sentences, " "); hasIgnoredOutput && !hasComparedOutput {
+		r.skip(note + " That leaves no output.")
+	} else if note != "" {
+		r.Notes = append(r.Notes, note)
+	}
+}
+
+// addOutputs compares the outputs, and merges the result into the report on the features.
+func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
+	if unknown := r.Rows - outputs.current.Rows(); float64(unknown) > minChange*float64(r.Rows) {
+		r.skip(fmt.Sprintf(
+			"The outputs of %s rows are unknown, because their responses are not stored, or only acknowledge a job.",
+			format.Part(unknown, r.Rows)))
+	}
+	other := Compare(outputs.current, outputs.reference)
+	isCompared := other.ReferenceRows > 0 && (len(other.Findings) > 0 || other.IsPartial)
+	// Rows without an output need a note if no finding covers them: either the outputs could not be compared, or every
+	// row lacks an output and that did not count as drift.
+	isUnexplained := !isCompared || rowsWithoutOutput == other.Rows && other.Verdict != Drifted
+	if isUnexplained && float64(rowsWithoutOutput) > minChange*float64(r.Rows) {
+		r.skip(fmt.Sprintf("No output could be read for %s rows.", format.Part(rowsWithoutOutput, r.Rows)))
+	}
+	if !isCompared {
+		const note = "Outputs were not compared, because one side has none."
+		if outputs.reference == nil { // A training set has no predictions.
+			r.Notes = append(r.Notes, note)
+		} else {
+			r.skip(note)
+		}
+		return
+	}
+
+	r.Findings = append(r.Findings, other.Findings...)
+	r.IsPartial = r.IsPartial || other.IsPartial
+	if slices.Index(verdictsBySeverity, other.Verdict) > slices.Index(verdictsBySeverity, r.Verdict) {
+		r.Verdict = other.Verdict
+	}
+	for _, note := range other.Notes {
+		if !slices.Contains(r.Notes, note) {
+			r.Notes = append(r.Notes, note)
+		}
+	}
+}
+
+// verdictsBySeverity is in ascending order. A report takes the more severe verdict of its features and its outputs.
+var verdictsBySeverity = []Status{Usual, Partial, TooFewRows, Drifted}
+
+// addNotes adds notes on the requests, columns and files that were not read or not matched. omitted is sampler.omitted
+// for the current period.
+func (r *Result) addNotes(omitted map[string]int) {
+	for _, problem := range slices.Sorted(maps.Keys(r.Problems)) {
+		exchanges := strutil.Count(r.Problems[problem], "request")
+		r.Notes = append(r.Notes, fmt.Sprintf("%s could not be read in full: %s.", exchanges, problem))
+	}
+	areMany := func(exchanges int) bool { return float64(exchanges) > minChange*float64(r.SampledExchanges) }
+	note := "Omitted, because they could not be read: " + listNames(slices.Sorted(maps.Keys(omitted))) + "."
+	if slices.ContainsFunc(slices.Collect(maps.Values(omitted)), areMany) {
+		r.skip(note)
+	} else if len(omitted) > 0 {
+		r.Notes = append(r.Notes, note)
+	}
+	if r.Rows > 0 && areMany(r.UnreadExchanges) {
+		r.skip(fmt.Sprintf("%s requests could not be read as rows. If they are no predictions, filter them out.",
+			format.Part(r.UnreadExchanges, r.SampledExchanges)))
+	}
+	if len(r.Unreadable) > 0 {
+		r.skip("The rows of unreadable files were not compared.")
+	}
+	if len(r.UnmatchedColumns) > 0 {
+		r.Notes = append(r.Notes, "Columns of the reference that match no feature: "+listNames(r.UnmatchedColumns)+".")
+	}
+	if len(r.UnmatchedFeatures) > 0 {
+		r.skip("Not compared, because the reference lacks them: " + listNames(r.UnmatchedFeatures) + ".")
+	}
+}
+
+func listNames(names []string) string {
+	const maxListed = 10
+	return strutil.JoinFirst(names, maxListed)
+}
+
+// MatchQuery is the argument of [Detector.Matches].
+type MatchQuery struct {
+	Service Service
+	Period  Period
+	// Column and Condition select the rows. Take them from a [Finding] or a [Bin].
+	Column    Column
+	Condition Condition
+	// Limit is the maximum number of matches to return, and must be positive.
+	Limit int
+}
+
+// Matches is the result of [Detector.Matches].
+type Matches struct {
+	// Matches is sorted by time, newest first.
+	Matches []Match
+	// Total counts the matching exchanges in the sample. SampledExchanges is the size of the sample, and Exchanges the
+	// number of exchanges in the period.
+	Total, SampledExchanges, Exchanges int
+	Unreadable                         []*table.UnreadableError
+}
+
+// Match is an exchange with at least one row that satisfies a condition.
+type Match struct {
+	// Exchange is stripped of its bodies and its search text.
+	Exchange *table.Exchange
+	// Rows counts the rows of the exchange, and MatchingRows the rows that satisfy the condition.
+	MatchingRows, Rows int
+	// FirstRow is the index of the first matching row, from 0, and FirstValue its value.
+	FirstRow   int
+	FirstValue rows.Cell
+}
+
+// Matches returns the exchanges behind a finding. It searches only the sample that [Detector.Compare] reads.
+func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, error) {
+	if query.Limit < 1 {
+		return nil, table.Invalidf("invalid limit %d: must be positive", query.Limit)
+	}
+	result := new(Matches)
+	s := d.newSampler(query.Service)
+	var err error
+	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *rows.Batch) {
+		match := query.match(x, r)
+		if match.MatchingRows == 0 {
+			return
+		}
+		result.Total++
+		position, _ := slices.BinarySearchFunc(result.Matches, x, func(m Match, x *table.Exchange) int {
+			return cmp.Or(cmp.Compare(x.Time, m.Exchange.Time), cmp.Compare(x.CorrelationID, m.Exchange.CorrelationID))
+		})
+		match.Exchange = table.WithoutBodies.Apply(x)
+		result.Matches = slices.Insert(result.Matches, position, match)
+		result.Matches = result.Matches[:min(len(result.Matches), query.Limit)]
+	})
+	if err != nil {
+		return nil, err
+	}
+	result.Unreadable = s.unreadable
+	return result, nil
+}
+
+func (q MatchQuery) match(x *table.Exchange, batch *rows.Batch) Match {
+	match := Match{Rows: batch.Count}
+	frame := &batch.Features
+	isKnown := frame.Problem == rows.ProblemNone
+	if q.Column.Output {
+		frame = &batch.Outputs
+		isKnown = isOutputKnown(x, batch)
+	}
+	if !isKnown {
+		return match
+	}
+
+	column := slices.Index(frame.Names, q.Column.Name)
+	for i := range batch.Count {
+		var cell rows.Cell
+		if column >= 0 {
+			cell = frame.Row(i)[column]
+		}
+		if !q.Condition.Matches(cellValue(cell)) {
+			continue
+		}
+		if match.MatchingRows == 0 {
+			cell.Category = strings.Clone(cell.Category)
+			match.FirstRow, match.FirstValue = i, cell
+		}
+		match.MatchingRows++
+	}
+	return match
+}
+
+func cellValue(cell rows.Cell) Value {
+	switch {
+	case cell.IsRedacted:
+		return Value{}
+	case cell.Kind == rows.CellNumber:
+		return Number(cell.Number)
+	default:
+		return Category(cell.Category)
+	}
+}

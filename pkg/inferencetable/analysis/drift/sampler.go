@@ -1,0 +1,180 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+)
+
+// These constants bound the exchanges that are read from a period. Rows of one request tend to be correlated, so a
+// sample should span many exchanges.
+const (
+	// minExchanges is the size of the pilot sample, which estimates the rows and bytes per exchange.
+	minExchanges = 20
+	// spreadExchanges is how many exchanges are read even if fewer would yield MaxRows rows. maxDecodedRows and
+	// maxDecodedBytes take precedence.
+	spreadExchanges = 200
+	maxDecodedRows  = 20 * MaxRows
+	// maxDecodedBytes bounds the bytes read when requests are large for their number of rows, as images are.
+	maxDecodedBytes = 128 << 20
+)
+
+// sampler reads the exchanges of one service, and counts what it cannot read.
+type sampler struct {
+	querier table.Querier
+	service Service
+	reader  rows.Reader
+
+	problems   map[rows.Problem]int
+	unreadable table.UnreadableFiles
+	// omitted counts the exchanges in which a column could not be read. Its keys are "NAME (PROBLEM)".
+	omitted map[string]int
+	// withoutRows counts the exchanges that decoded to no rows, and responses those that got a response or failed.
+	withoutRows, responses int
+}
+
+func (d *Detector) newSampler(service Service) *sampler {
+	return &sampler{
+		querier:  d.Querier,
+		service:  service,
+		reader:   rows.Reader{FeatureNames: d.FeatureNames},
+		problems: make(map[rows.Problem]int),
+		omitted:  make(map[string]int),
+	}
+}
+
+// progress counts what has been read from a period so far.
+type progress struct {
+	exchanges, rows int
+	bytes           int64
+}
+
+// wantedExchanges estimates how many exchanges make a full sample.
+func (p progress) wantedExchanges() float64 {
+	if p.exchanges == 0 {
+		return minExchanges
+	}
+	if p.rows == 0 {
+		return spreadExchanges
+	}
+	rowsEach := float64(p.rows) / float64(p.exchanges)
+	bytesEach := float64(p.bytes) / float64(p.exchanges)
+	wanted := max(MaxRows/rowsEach, spreadExchanges)
+	return max(min(wanted, MaxRows, maxDecodedRows/rowsEach, maxDecodedBytes/bytesEach), minExchanges)
+}
+
+// visit calls add for each readable exchange in the sample of a period. The batch is valid only during that call. visit
+// returns the number of exchanges in the period, and the number that it read.
+//
+// The table does not record the rows per exchange, so the sample grows in steps. Each step samples the whole period.
+func (s *sampler) visit(
+	ctx context.Context, period Period, add func(*table.Exchange, *rows.Batch),
+) (total, sampled int, err error) {
+	// A sample that reaches this share of the wanted size is not worth another pass over the files.
+	const enough = 0.8
+
+	if err := period.validate(); err != nil {
+		return 0, 0, err
+	}
+	query := table.Query{Filter: period.Restrict(s.service.Filter), Projection: table.WithoutTexts}
+	count, err := table.Count(ctx, s.querier, query.Filter)
+	if err != nil {
+		return 0, 0, fmt.Errorf("count requests: %w", err)
+	}
+	s.unreadable.Add(count.Unreadable...)
+
+	var read progress
+	for count.Exchanges > 0 && query.Sample.To < 1 {
+		missing := read.wantedExchanges() - float64(read.exchanges)
+		if missing <= (1-enough)*read.wantedExchanges() {
+			break
+		}
+		query.Sample.From = query.Sample.To
+		query.Sample.To = min(query.Sample.From+missing/float64(count.Exchanges), 1)
+		// If the sample would cover most exchanges, read them all: users expect a small period to be read in full.
+		if query.Sample.To > enough {
+			query.Sample.To = 1
+		}
+		if err := s.readStep(ctx, query, &read, add); err != nil {
+			return 0, 0, err
+		}
+	}
+	return max(count.Exchanges, read.exchanges), read.exchanges, nil
+}
+
+func (s *sampler) readStep(
+	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *rows.Batch),
+) error {
+	for x, err := range table.SkipUnreadable(s.querier.Select(ctx, query), &s.unreadable) {
+		if err != nil {
+			return fmt.Errorf("sample requests: %w", err)
+		}
+		read.exchanges++
+		read.bytes += x.SizeBytes()
+		if !s.service.includes(x) {
+			continue
+		}
+
+		s.service.lendNames(x)
+		batch := x.Rows(&s.reader)
+		s.countProblems(x, batch)
+		if batch.Count > 0 {
+			read.rows += batch.Count
+			add(x, batch)
+		} else {
+			s.withoutRows++
+		}
+		if x.Failed != nil {
+			s.responses++
+		}
+	}
+	return nil
+}
+
+func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
+	// Do not count missing outputs as a problem if only the request was logged, as with logger.mode: request. x.Failed
+	// is nil in that case.
+	hasNoResponse := batch.Count > 0 && x.Failed == nil
+	if batch.Outputs.Problem != rows.ProblemNone && !hasNoResponse {
+		s.problems[batch.Outputs.Problem]++
+	}
+	if batch.Count > 0 && batch.Features.Problem != rows.ProblemNone {
+		s.problems[batch.Features.Problem]++
+	}
+	if batch.NamesProblem != rows.ProblemNone {
+		s.problems[batch.NamesProblem]++
+	}
+	for _, column := range slices.Concat(batch.Features.Omitted, batch.Outputs.Omitted) {
+		label := fmt.Sprintf("%s (%s)", strutil.Clip(column.Name, maxNameBytes), column.Problem)
+		if s.omitted[label] > 0 || len(s.omitted) < maxFindings {
+			s.omitted[label]++
+		}
+	}
+}
+
+// summarizeBaseline summarizes each period of the baseline, with only one period's rows in memory at a time.
+func (s *sampler) summarizeBaseline(ctx context.Context, query Query) (features, outputs []*Summary, err error) {
+	periods := query.Baseline
+	if periods == nil {
+		periods = query.Current.History()
+	}
+	for _, period := range periods {
+		var rows reservoir
+		if _, _, err := s.visit(ctx, period, rows.addExchange); err != nil {
+			return nil, nil, err
+		}
+		periodFeatures, periodOutputs := rows.summarize(nil)
+		features = append(features, periodFeatures)
+		outputs = append(outputs, periodOutputs)
+	}
+	return features, outputs, nil
+}

@@ -1,0 +1,283 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+)
+
+const (
+	// maxColumns bounds the columns of an export, because clients can invent names. The widest single exchange fits.
+	maxColumns = 2 * rows.MaxColumns
+	maxOrigins = 1000
+	// maxListed bounds the lists in notes and errors.
+	maxListed = 10
+)
+
+// The names of columns that both the output and a file of labels have.
+const (
+	correlationIDName = "correlation_id"
+	requestIDName     = "request_id"
+	responseIDName    = "response_id"
+	rowName           = "row"
+)
+
+var fixedFields = []flatparquet.Field{
+	{Name: "time", Kind: flatparquet.Time},
+	{Name: correlationIDName, Kind: flatparquet.Text},
+	{Name: requestIDName, Kind: flatparquet.Text},
+	{Name: rowName, Kind: flatparquet.Number},
+	{Name: "revision", Kind: flatparquet.Text},
+	{Name: "sampled_rate", Kind: flatparquet.Number},
+}
+
+// role says whether a column is a feature, output, score or label. It prefixes the name after a collision.
+type role string
+
+const (
+	featureRole role = "feature"
+	outputRole  role = "output"
+	scoreRole   role = "score"
+	labelRole   role = "label"
+)
+
+type columnKey struct {
+	role role
+	name string
+}
+
+// column is a feature, an output, a score or a label.
+type column struct {
+	columnKey
+	// rows counts the rows that include the column, even if empty. numbers and texts count its values by type.
+	rows, numbers, texts int
+	// redacted counts the redacted values. They are not included in texts.
+	redacted int
+	// fieldName and position say where the column is in the file. They are set by schema.place.
+	fieldName string
+	position  int
+}
+
+// kind returns the column's type: Text if any value is text or all values are redacted, and otherwise Number.
+func (c *column) kind() flatparquet.Kind {
+	if c.texts > 0 || c.redacted > 0 && c.numbers == 0 {
+		return flatparquet.Text
+	}
+	return flatparquet.Number
+}
+
+func (c *column) convert(cell rows.Cell) flatparquet.Value {
+	switch {
+	case cell.Kind == rows.CellMissing:
+		return flatparquet.Value{}
+	case c.kind() == flatparquet.Text:
+		return flatparquet.Value{Kind: flatparquet.Text, Text: cell.String()}
+	case cell.Kind == rows.CellCategory: // A placeholder among numbers.
+		return flatparquet.Value{}
+	default:
+		return flatparquet.Value{Kind: flatparquet.Number, Number: cell.Number}
+	}
+}
+
+// origin is the model that an exchange went to.
+type origin struct {
+	namespace, service, component, model string
+}
+
+// String returns the CLI flags that select this model, such as "--where namespace=prod --where service=shop".
+func (o origin) String() string {
+	var flags []string
+	for _, condition := range [][2]string{
+		{"namespace", o.namespace}, {"service", o.service}, {"component", o.component}, {"model", o.model},
+	} {
+		if condition[1] != "" {
+			flags = append(flags, "--where "+condition[0]+"="+strutil.Preview(condition[1]))
+		}
+	}
+	return strings.Join(flags, " ")
+}
+
+// schema collects the columns of the exchanges, and then lays out the file.
+type schema struct {
+	// columns is in the order of their first appearance. The index of a column is its ID.
+	columns []*column
+	ids     map[columnKey]int
+	// features[origin][id] is true if column id is a feature of that origin. Slices end at their last true element.
+	features map[origin][]bool
+
+	fields     []flatparquet.Field
+	takenNames map[string]bool
+}
+
+// addFrame counts the values of a frame, and appends the IDs of its columns to ids.
+func (s *schema) addFrame(ids []int, role role, frame *rows.Frame, rowCount int) ([]int, error) {
+	for i, name := range frame.Names {
+		key := columnKey{role: role, name: name}
+		id, isKnown := s.ids[key]
+		if !isKnown {
+			if id = len(s.columns); id == maxColumns {
+				return nil, table.Invalidf("the requests have more than %d different features and outputs: "+
+					"select fewer with --where, --since or --until", maxColumns)
+			}
+			s.ids[key] = id
+			s.columns = append(s.columns, &column{columnKey: key})
+		}
+		ids = append(ids, id)
+
+		column := s.columns[id]
+		column.rows += rowCount
+		for row := range rowCount {
+			switch cell := frame.Row(row)[i]; {
+			case cell.IsRedacted:
+				column.redacted++
+			case cell.Kind == rows.CellNumber:
+				column.numbers++
+			case cell.Kind == rows.CellCategory:
+				column.texts++
+			}
+		}
+	}
+	return ids, nil
+}
+
+func (s *schema) addOrigin(x *table.Exchange, featureIDs []int) error {
+	key := origin{namespace: x.Namespace, service: x.Service, component: x.Component, model: x.Model}
+	features, isKnown := s.features[key]
+	if !isKnown && len(s.features) == maxOrigins {
+		return table.Invalidf("the requests went to more than %d models: select one, for example with %s", maxOrigins, key)
+	}
+	for _, id := range featureIDs {
+		for len(features) <= id {
+			features = append(features, false)
+		}
+		features[id] = true
+	}
+	s.features[key] = features
+	return nil
+}
+
+// checkOrigins fails if the models have different features. If several models share features, it returns a note.
+func (s *schema) checkOrigins() (notes []string, err error) {
+	origins := maps.Clone(s.features)
+	for key := range s.features {
+		// Drop the service's entry without a model name. It comes from failed or pending requests, not another model.
+		if key.model != "" {
+			key.model = ""
+			delete(origins, key)
+		}
+	}
+	if len(origins) < 2 {
+		return nil, nil
+	}
+
+	var lines []string
+	for key := range origins {
+		lines = append(lines, key.String())
+	}
+	slices.Sort(lines)
+	choices := "\n  " + joinFirst(lines, "\n  ")
+	features := slices.Collect(maps.Values(origins))
+	if len(slices.CompactFunc(features, slices.Equal)) > 1 {
+		return nil, table.Invalidf("the requests went to %d models with different features. Select one:%s",
+			len(lines), choices)
+	}
+	return []string{fmt.Sprintf("The file mixes the rows of %d models. To select one:%s", len(lines), choices)}, nil
+}
+
+func (s *schema) withRole(role role) []*column {
+	return slices.DeleteFunc(slices.Clone(s.columns), func(c *column) bool { return c.role != role })
+}
+
+// place appends columns to the fields of the file. A column whose name is taken gets its role as a prefix. Names are
+// compared case-insensitively, as in SQL.
+func (s *schema) place(columns []*column) {
+	if s.fields == nil {
+		s.fields = slices.Clone(fixedFields)
+		s.takenNames = make(map[string]bool)
+		for _, field := range fixedFields {
+			s.claim(field.Name)
+		}
+	}
+	// Claim the original names first, so that a prefixed name never displaces an original.
+	for _, column := range columns {
+		if s.claim(column.name) {
+			column.fieldName = column.name
+		}
+	}
+	for _, column := range columns {
+		for attempt := 1; column.fieldName == ""; attempt++ {
+			name := string(column.role) + "_" + column.name
+			if attempt > 1 {
+				name = fmt.Sprintf("%s_%d", name, attempt)
+			}
+			if s.claim(name) {
+				column.fieldName = name
+			}
+		}
+		column.position = len(s.fields)
+		s.fields = append(s.fields, flatparquet.Field{Name: column.fieldName, Kind: column.kind()})
+	}
+}
+
+func (s *schema) claim(name string) bool {
+	name = strings.ToLower(name)
+	isFree := !s.takenNames[name]
+	s.takenNames[name] = true
+	return isFree
+}
+
+// describeColumns returns notes on columns that were renamed, mix types, are absent from some rows, or are redacted.
+func describeColumns(columns []*column, totalRows int) []string {
+	var renamed, mixed, partial []string
+	redacted := make(map[flatparquet.Kind][]string)
+	for _, c := range slices.SortedFunc(slices.Values(columns), func(a, b *column) int {
+		return cmp.Compare(a.position, b.position)
+	}) {
+		name := strutil.Preview(c.fieldName)
+		if c.fieldName != c.name {
+			renamed = append(renamed, strutil.Preview(c.name)+" to "+name)
+		}
+		if c.texts > 0 && c.numbers > 0 {
+			counts := strutil.Count(c.numbers, "number") + ", " + strutil.Count(c.texts, "string")
+			mixed = append(mixed, name+" ("+counts+")")
+		}
+		if c.role == featureRole && c.rows < totalRows {
+			partial = append(partial, name+" ("+strutil.Count(totalRows-c.rows, "row")+")")
+		}
+		if c.redacted > 0 {
+			redacted[c.kind()] = append(redacted[c.kind()], name+" ("+strutil.Count(c.redacted, "row")+")")
+		}
+	}
+
+	var notes []string
+	addNote := func(heading string, items []string) {
+		if len(items) > 0 {
+			notes = append(notes, heading+": "+joinFirst(items, ", "))
+		}
+	}
+	addNote("Renamed, because the name is taken", renamed)
+	addNote("Written as text, because the type varies", mixed)
+	addNote("NULL where a request lacks the feature", partial)
+	addNote("A placeholder where the value was redacted", redacted[flatparquet.Text])
+	addNote("NULL where the number was redacted", redacted[flatparquet.Number])
+	return notes
+}
+
+func joinFirst(items []string, separator string) string {
+	if len(items) <= maxListed {
+		return strings.Join(items, separator)
+	}
+	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:maxListed], separator), separator, len(items)-maxListed)
+}

@@ -1,0 +1,68 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// These are the possible outcomes of a replayed request, as stored in the "outcome" column.
+const (
+	OutcomeSame    = "same"
+	OutcomeChanged = "changed"
+	// OutcomeFailed is a request that succeeded when it was recorded, and fails now.
+	OutcomeFailed = "failed"
+	// OutcomeFailedBefore is a request that failed both times.
+	OutcomeFailedBefore = "failed before"
+	// OutcomeNew is a successful request that could not be compared: no usable response was recorded, the response only
+	// acknowledged a job with status 202, or the responses match except for redacted values.
+	OutcomeNew = "new"
+)
+
+// Outcomes lists all outcomes, the one that most needs attention first.
+var Outcomes = []string{OutcomeFailed, OutcomeChanged, OutcomeFailedBefore, OutcomeNew, OutcomeSame}
+
+// Result is the result of replaying one request.
+type Result struct {
+	Recorded *table.Exchange
+	// Replayed copies the time, IDs, service, metadata and request of Recorded, and adds the new response and the
+	// outcome. Its source is the target's host. Its status is 0 if there was no complete response.
+	Replayed *table.Exchange
+	// Sent is when the last attempt began. Replayed records that attempt's duration.
+	Sent time.Time
+	// Retries is the number of earlier attempts, which the target refused.
+	Retries int
+	// Failure is why there is no usable response. It is nil after a success.
+	Failure *Failure
+	// Difference is zero if the responses are equivalent or were not compared.
+	Difference Difference
+	// EvaluationError is set if the baseline failed. The outcome was then decided without it.
+	EvaluationError error
+	// HasNoise is true if the baseline did not repeat the recorded response.
+	HasNoise bool
+	// IsBaselineOutlier is true if the baseline's response is further from both other responses than those are from
+	// each other. The number of such results estimates how many changes are due to chance.
+	IsBaselineOutlier bool
+
+	// budgetErr is set if memory for the response could not be reserved. It ends the run, without blaming the model.
+	budgetErr error
+}
+
+// Failure is the reason why a request has no usable response.
+type Failure struct {
+	// Kind is the status code, or the cause of a connection error. It never quotes the response.
+	Kind string
+	// Message is an excerpt of the response. It is empty for a connection error.
+	Message string
+}
+
+// Error implements error.
+func (f *Failure) Error() string {
+	return strings.TrimSpace(f.Kind + " " + f.Message)
+}

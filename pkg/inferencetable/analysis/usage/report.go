@@ -1,0 +1,443 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package usage reports who used which model, and what it cost. It reads an inference table only through
+// [table.Querier.Aggregate], and applies the prices to the sums, so a corrected price corrects the past.
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+)
+
+// detailFields are added to [Query.By] when the table is aggregated, so that all requests in a group share their price,
+// their service and component, and their outcome.
+var detailFields = []string{"service", "component", "model", "response_model", "failed", "cancelled"}
+
+// maxScores is the most scores in a report: an aggregation's limit on sums, minus the sums that every report needs.
+const maxScores = 11
+
+// Query is the argument of [NewReport].
+type Query struct {
+	Filter table.Filter
+	// By lists the columns or attributes to group by. At most 3 are allowed, not counting service, component, model,
+	// response_model, failed and cancelled.
+	By []string
+	// Step also groups by time, unless it is empty. The filter must then have Since and Until.
+	Step table.Step
+	// TimeZone is the IANA name of the zone in which days and months begin. Empty means UTC.
+	TimeZone string
+	// Prices is the price list for computing costs. If it is nil, costs are unknown.
+	Prices *Prices
+	// IgnoresHops skips the check for requests that count twice because several services logged them.
+	IgnoresHops bool
+}
+
+// Report is the usage in a period, together with what it is known to lack.
+type Report struct {
+	Query
+	// Rows is in ascending order of time, and then of the values. It has at most [table.MaxGroups] elements.
+	Rows  []Row
+	Total Totals
+	// Timeline splits the same requests into time steps, as unsorted Rows without scores. Revisions groups them by
+	// [RevisionFields], with each group's first step as its Start. Only [NewReportWithTimeline] sets these fields.
+	Timeline  *Report
+	Revisions []table.Group
+	// Completeness counts the lost events on the UTC days that the period touches, or is nil if that is unknown. Of the
+	// filter's conditions, only those on namespace and service apply to it.
+	Completeness *completeness.Summary
+	// Removals lists the UTC days of the period from which the table has removed rows, of any team.
+	Removals table.Removals
+	// Unreadable lists the files whose rows the report lacks.
+	Unreadable table.UnreadableFiles
+	// CompleteUntil is the time up to which Trino saw all rows. It is zero if another engine answered the query.
+	CompleteUntil time.Time
+
+	doubts lossDoubts
+	// scores names the scores that are summed. omittedScores names the scores beyond maxScores.
+	scores        []string
+	omittedScores map[string]bool
+	// unpricedModels names the models of the requests that Total.WithoutPrice counts.
+	unpricedModels map[string]bool
+	// mix lists the services that logged the same requests.
+	mix hop.Mix
+
+	zone *time.Location
+	// steps lists the start of each step, followed by the end of the last step.
+	steps []table.Timestamp
+}
+
+// lossDoubts says why [Report.Completeness] may not count every lost event.
+type lossDoubts struct {
+	// uncounted says why lost events may not have been counted for some day or server. It is normally empty.
+	uncounted string
+	// signOfLoss is a reason to suspect losses that were not counted, or completeness.LimitNone.
+	signOfLoss completeness.ProofLimit
+	// unsettled says why the latest events of the period cannot be checked for losses yet, or is completeness.LimitNone.
+	unsettled completeness.ProofLimit
+}
+
+// reportBuilder holds what is needed only while a Report is computed.
+type reportBuilder struct {
+	*Report
+	// timeline builds Report.Timeline. It is nil without one.
+	timeline *reportBuilder
+	// rowIndexes locates the elements of Rows until they are sorted.
+	rowIndexes map[rowKey]int
+	// origins counts the requests of each service and component.
+	origins map[hop.Origin]int64
+	// lastRequests maps each origin to the time of its last request.
+	lastRequests map[hop.Origin]table.Timestamp
+}
+
+// Row is the usage of one group of requests, which share their [Query.By] values and their time step, such as a day.
+type Row struct {
+	// Values holds the row's value for each field of [Query.By]. NULL is the empty string.
+	Values []string
+	// Start is the beginning of the step in the query's time zone, or zero without steps.
+	Start time.Time
+	// Last is the time of the row's latest request, in whole seconds. It is set only with time steps or a timeline.
+	Last table.Timestamp
+	Totals
+}
+
+// NewReport computes a report of the inferences that match. It also asks for lost events and removed rows, if the
+// querier has these methods of [store.Store].
+//
+// The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
+func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {
+	r, err := newReportBuilder(query)
+	if err != nil {
+		return nil, err
+	}
+	return r.compute(ctx, querier)
+}
+
+// NewReportWithTimeline is like [NewReport], and computes [Report.Timeline] in the same pass over the table. The
+// timeline argument must be a copy of query with Step set, whose start may be moved forward as far as the first
+// request. Report.Timeline stays nil if the two queries end at different times, or if the timeline exceeds an
+// aggregation's limits on fields or groups.
+func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, timeline Query) (*Report, error) {
+	r, err := newReportBuilder(query)
+	if err == nil && timeline.Filter.Until.Equal(query.Filter.Until) {
+		r.timeline, err = newReportBuilder(timeline)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.compute(ctx, querier)
+}
+
+// Regroup returns a report on the subset of r's requests that part selects, grouped by the fields in by. Its rows are
+// unsorted. part.Engine must equal r.Filter.Engine.
+//
+// Regroup needs only one pass over the table for each period with constant prices, because it reuses r's score names,
+// and does not check for lost events or for requests that several services logged.
+func (r *Report) Regroup(ctx context.Context, querier table.Querier, part table.Filter, by []string) (*Report, error) {
+	regrouped, err := newReportBuilder(Query{Filter: part, By: by, TimeZone: r.TimeZone, Prices: r.Prices})
+	if err != nil {
+		return nil, err
+	}
+	regrouped.scores = r.scores
+	for _, period := range r.Prices.splitPeriod(part) {
+		if err := regrouped.addPeriod(ctx, querier, period); err != nil {
+			return nil, err
+		}
+	}
+	return regrouped.Report, nil
+}
+
+// Zone returns the time zone of the query.
+func (r *Report) Zone() *time.Location {
+	return r.zone
+}
+
+func newReportBuilder(query Query) (*reportBuilder, error) {
+	if len(query.aggregation(query.Filter).GroupBy) > table.MaxGroupFields {
+		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
+			table.MaxGroupFields-len(detailFields), strings.Join(detailFields, ", "))
+	}
+	// Validate the time zone here, because query.Steps ignores it unless the step is a day or a month.
+	if _, err := (table.AggregateQuery{TimeZone: query.TimeZone}).Steps(); err != nil {
+		return nil, err
+	}
+	r := &reportBuilder{
+		Report:       &Report{Query: query, omittedScores: map[string]bool{}, unpricedModels: map[string]bool{}},
+		origins:      map[hop.Origin]int64{},
+		lastRequests: map[hop.Origin]table.Timestamp{},
+		rowIndexes:   map[rowKey]int{},
+	}
+	var err error
+	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
+		return nil, fmt.Errorf("load time zone: %w", err)
+	}
+	r.steps, err = query.Steps()
+	return r, err
+}
+
+func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Report, error) {
+	var err error
+	if r.Filter.Engine, err = table.ChooseEngine(ctx, querier, r.Filter); err != nil {
+		return nil, err
+	}
+	if r.scores, err = table.ScoreNames(ctx, querier, r.Filter); err != nil {
+		return nil, fmt.Errorf("list scores: %w", err)
+	}
+	if len(r.scores) > maxScores {
+		for _, name := range r.scores[maxScores:] {
+			r.omittedScores[name] = true
+		}
+		r.scores = r.scores[:maxScores]
+	}
+
+	periods := r.Prices.splitPeriod(r.Filter)
+	if r.timeline != nil && r.timeline.Filter.Since.After(r.Filter.Since) {
+		// Also query the time before the timeline starts, so that its unreadable files are reported.
+		before, after := r.Filter, r.Filter
+		before.Until, after.Since = r.timeline.Filter.Since, r.timeline.Filter.Since
+		periods = slices.Concat(r.Prices.splitPeriod(before), r.Prices.splitPeriod(after))
+	}
+	for _, period := range periods {
+		if err := r.addPeriod(ctx, querier, period); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(r.Rows, func(a, b Row) int {
+		return cmp.Or(a.Start.Compare(b.Start), slices.Compare(a.Values, b.Values))
+	})
+	if !r.IgnoresHops {
+		if r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests); err != nil {
+			return nil, err
+		}
+	}
+	if r.timeline != nil {
+		r.Timeline = r.timeline.Report
+	}
+	r.checkCompleteness(ctx, querier)
+	return r.Report, nil
+}
+
+// sampleFilter returns the filter for finding requests that several services logged. That search always runs on the
+// table server, so for a report that another engine has answered, it covers only the last 24 hours of the period.
+func (r *reportBuilder) sampleFilter() table.Filter {
+	filter := r.Filter
+	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-24 * time.Hour)
+	if isOffloaded := !r.CompleteUntil.IsZero(); isOffloaded && lastDay.After(filter.Since) {
+		filter.Since = lastDay
+	}
+	return filter
+}
+
+// FindFirstRequest returns the time of the oldest readable exchange that matches a filter, or else the zero time. A
+// query with steps can begin there. The filter must have Until.
+func FindFirstRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
+	engine, err := table.ChooseEngine(ctx, querier, filter)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if filter.Engine = engine; engine == table.EngineTrino {
+		if filter.Since, err = findFirstDay(ctx, querier, filter); err != nil || filter.Since.IsZero() {
+			return time.Time{}, err
+		}
+	}
+	return FindRequestTime(ctx, querier, table.Query{Filter: filter, OldestFirst: true})
+}
+
+// FindRequestTime returns the time of the first readable exchange in the order of a query, or else the zero time.
+func FindRequestTime(ctx context.Context, querier table.Querier, query table.Query) (time.Time, error) {
+	query.Limit, query.Projection = 1, table.ShortColumns
+	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+		if err != nil {
+			return time.Time{}, fmt.Errorf("find the time of a request: %w", err)
+		}
+		return x.Time.Time(), nil
+	}
+	return time.Time{}, nil
+}
+
+// findFirstDay returns the first day on which a filter matches, or the zero time, so that later queries can skip the
+// earlier days.
+func findFirstDay(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
+	oldest, err := FindFirstRequest(ctx, querier, table.Filter{Since: filter.Since, Until: filter.Until})
+	if err != nil || oldest.IsZero() {
+		return time.Time{}, err
+	}
+	filter.Since = oldest
+	days, err := querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, Step: table.Day})
+	if err != nil || len(days.Groups) == 0 {
+		return time.Time{}, err
+	}
+	return max(days.Groups[0].Start, table.NewTimestamp(oldest)).Time(), nil
+}
+
+// Steps returns the beginning of each step of a report, and then the end of the last.
+func (q Query) Steps() ([]table.Timestamp, error) {
+	return q.aggregation(q.Filter).Steps()
+}
+
+// aggregation returns the query for a part of the period.
+func (q Query) aggregation(period table.Filter) table.AggregateQuery {
+	aggregation := table.AggregateQuery{
+		Filter:     period.OnlyInferences(),
+		GroupBy:    slices.Clone(q.By),
+		Step:       q.Step,
+		Sums:       slices.Clone(sums),
+		Histograms: histograms,
+		IsWeighted: true,
+		Limit:      table.MaxGroups,
+	}
+	// Only calendar steps use the time zone. Other steps would be misaligned across a daylight saving change.
+	if q.Step == table.Day || q.Step == table.Month {
+		aggregation.TimeZone = q.TimeZone
+	}
+	for _, name := range detailFields {
+		if !slices.Contains(q.By, name) {
+			aggregation.GroupBy = append(aggregation.GroupBy, name)
+		}
+	}
+	return aggregation
+}
+
+type rowKey struct {
+	values string
+	start  table.Timestamp
+}
+
+func newRowKey(values []string, start table.Timestamp, hasSteps bool) rowKey {
+	if !hasSteps {
+		start = 0
+	}
+	// 0xff is a safe separator, because it never occurs in valid UTF-8.
+	return rowKey{values: strings.Join(values, "\xff"), start: start}
+}
+
+var errTooManyRows = table.Invalidf("the report has more than %d groups: "+
+	"group by fewer fields, choose a longer step, or add a filter", table.MaxGroups)
+
+// addPeriod adds a period in which no price changes. If it has too many groups, it adds each half on its own.
+func (r *reportBuilder) addPeriod(ctx context.Context, querier table.Querier, period table.Filter) error {
+	query := r.aggregation(period)
+	for _, name := range r.scores {
+		query.Sums = append(query.Sums, table.ScorePrefix+name)
+	}
+	result, err := r.aggregate(ctx, querier, query)
+	if err != nil {
+		return err
+	}
+	if len(result.Others) > 0 {
+		// detailFields can push the groups over the limit, so split the period by day even for a report without steps.
+		query.Step = cmp.Or(query.Step, table.Day)
+		steps, err := query.Steps()
+		if err != nil || len(steps) <= 2 {
+			return errTooManyRows
+		}
+		first, second := period, period
+		first.Until = steps[len(steps)/2].Time()
+		second.Since = first.Until
+		if err := r.addPeriod(ctx, querier, first); err != nil {
+			return err
+		}
+		return r.addPeriod(ctx, querier, second)
+	}
+
+	r.Unreadable.Add(result.Unreadable...)
+	if result.CompleteUntil != 0 {
+		// A report can take several queries. Keep the first one's CompleteUntil, as later ones can only see more data.
+		r.CompleteUntil = cmp.Or(r.CompleteUntil, result.CompleteUntil.Time())
+	}
+	return r.addGroups(query, result.Groups)
+}
+
+func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Group) error {
+	for _, group := range groups {
+		values := group.Values[:len(r.By)]
+		key := newRowKey(values, group.Start, r.Step != "")
+		if _, exists := r.rowIndexes[key]; !exists {
+			if len(r.Rows) == table.MaxGroups {
+				return errTooManyRows
+			}
+			row := Row{Values: values}
+			if r.Step != "" {
+				row.Start = group.Start.Time().In(r.zone)
+			}
+			r.rowIndexes[key] = len(r.Rows)
+			r.Rows = append(r.Rows, row)
+		}
+		totals := r.priceGroup(query, group)
+		row := &r.Rows[r.rowIndexes[key]]
+		row.Add(totals)
+		row.Last = max(row.Last, group.Last)
+		r.Total.Add(totals)
+	}
+	return nil
+}
+
+// priceGroup returns a group's totals, including their cost. For [Report.Warnings], it also records which service
+// logged the requests, and whether their model lacks a price.
+func (r *reportBuilder) priceGroup(query table.AggregateQuery, group table.Group) Totals {
+	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
+	totals := newTotals(group, value("failed"), value("cancelled"), r.scores)
+	price, hasPrice := r.Prices.lookup(value("service"), value("response_model"), value("model"), query.Filter.Since)
+	origin := hop.Origin{Service: value("service"), Component: value("component")}
+	r.origins[origin] += totals.Requests
+	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
+	if hasPrice {
+		totals.Cost = price.cost(totals)
+		return totals
+	}
+	totals.WithoutPrice = max(totals.chargeable(), totals.InputTokens.Count, totals.OutputTokens.Count)
+	if totals.WithoutPrice > 0 {
+		r.unpricedModels[value("model")] = true
+	}
+	return totals
+}
+
+// GroupField returns the field to filter on to select exactly one group of a report that is grouped by the field by.
+// The two differ only for tools: the group get_order holds the requests that call only that tool, whereas the filter
+// tool=get_order also matches requests that call other tools too.
+func GroupField(by string) string {
+	if by == table.ToolField {
+		return "called_tools"
+	}
+	return by
+}
+
+// RowFilter returns the filter that selects exactly the requests of a row.
+func (r *Report) RowFilter(row Row) table.Filter {
+	filter := r.Filter.OnlyInferences()
+	for i, name := range r.By {
+		if row.Values[i] == "" {
+			filter = filter.Without(name, table.AnyValue)
+		} else {
+			filter = filter.With(GroupField(name), row.Values[i])
+		}
+	}
+	if i, isStep := slices.BinarySearch(r.steps, table.NewTimestamp(row.Start)); isStep && i+1 < len(r.steps) {
+		if row.Start.After(filter.Since) {
+			filter.Since = row.Start
+		}
+		if end := r.steps[i+1].Time(); end.Before(filter.Until) {
+			filter.Until = end
+		}
+	}
+	return filter
+}
+
+// Column returns the totals of each row, and then their sum.
+func (r *Report) Column() []Totals {
+	column := make([]Totals, 0, len(r.Rows)+1)
+	for _, row := range r.Rows {
+		column = append(column, row.Totals)
+	}
+	return append(column, r.Total)
+}

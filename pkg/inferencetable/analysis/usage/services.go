@@ -1,0 +1,232 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
+)
+
+const (
+	// SilentDays is how long before a period a service must have been seen to be listed as silent. So a service that was
+	// deleted does not remain a problem for ever.
+	SilentDays = 30
+	// MaxFailureRate is the share of failures from which a service is failing.
+	MaxFailureRate = 0.05
+
+	// serviceSteps is the number of time steps into which [ListServices] divides a period. A period that does not start
+	// on a step boundary spans one more.
+	serviceSteps = 24
+)
+
+// Service is the state of a service in a period.
+type Service struct {
+	Namespace, Name string
+	// LastRequest is the time of the latest request. It is zero without one in the period or the [SilentDays] before.
+	LastRequest table.Timestamp
+	// Components holds the usage of each component with requests in the period, sorted by name. They are not summed,
+	// because a request that passes a transformer and a predictor would count twice.
+	Components []Component
+	// Summaries holds the completeness of each UTC day in the period. It is empty if the querier cannot tell.
+	Summaries []completeness.Summary
+}
+
+// Component is a part of a KServe InferenceService. Any other service is a single unnamed component.
+type Component struct {
+	Name string
+	Totals
+	// Steps lists the time steps that contain requests, oldest first.
+	Steps []Row
+}
+
+// Outage counts the requests that a component's problem affects.
+type Outage struct {
+	// Start is the start of the outage: in every time step with examined requests since then, most were affected. The
+	// problem itself can be older. Start is zero if there is no such outage, and the counts then cover the whole period.
+	Start time.Time
+	// Affected counts the bad requests among the Examined ones. Both include sampling weights if IsEstimate is set.
+	Affected, Examined int64
+	IsEstimate         bool
+}
+
+// Share returns the share of affected requests, from 0 to 1.
+func (o Outage) Share() float64 {
+	return float64(o.Affected) / float64(max(o.Examined, 1))
+}
+
+// Failing reports whether a component is failing, and returns the request counts that show it. If most responses in the
+// latest time step are failures, it is failing, and the counts cover the time since that outage began. Otherwise they
+// cover the whole period, Start is zero, and it is failing if the failure rate reaches [MaxFailureRate].
+func (c Component) Failing() (outage Outage, isFailing bool) {
+	return c.findOutage(func(t Totals) (int64, int64) { return t.Failures, t.Answered() })
+}
+
+// Abandoned is like [Component.Failing], but counts the requests cancelled before any output, as when a model hangs.
+func (c Component) Abandoned() (outage Outage, isAbandoned bool) {
+	return c.findOutage(func(t Totals) (int64, int64) { return t.CancelledBeforeOutput, t.Ended() })
+}
+
+func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Outage, isFound bool) {
+	var examined Totals
+	for _, step := range slices.Backward(c.Steps) {
+		bad, all := count(step.Totals)
+		if all == 0 {
+			continue
+		}
+		if bad <= all/2 {
+			break
+		}
+		examined.Add(step.Totals)
+		outage.Start = step.Start
+	}
+	if outage.Start.IsZero() {
+		examined = c.Totals
+	}
+	outage.Affected, outage.Examined = count(examined)
+	outage.IsEstimate = examined.IsEstimate()
+	return outage, outage.Share() >= MaxFailureRate
+}
+
+// IsFailing reports whether [Component.Failing] or [Component.Abandoned] is true for any of the service's components.
+func (s *Service) IsFailing() bool {
+	return slices.ContainsFunc(s.Components, func(c Component) bool {
+		_, isFailing := c.Failing()
+		_, isAbandoned := c.Abandoned()
+		return isFailing || isAbandoned
+	})
+}
+
+// IsSilent reports whether the service logged no request in the period.
+func (s *Service) IsSilent() bool {
+	return len(s.Components) == 0
+}
+
+// HasLosses reports whether events, bodies or rows are missing, or may be.
+func (s *Service) HasLosses() bool {
+	return slices.ContainsFunc(s.Summaries, completeness.Summary.NeedsAttention)
+}
+
+// rank returns the service's sort key: failing services come first, then those with losses, then silent ones.
+func (s *Service) rank() int {
+	return slices.Index([]bool{s.IsFailing(), s.HasLosses(), s.IsSilent(), true}, true)
+}
+
+// serviceSet finds a service by its namespace and name.
+type serviceSet map[[2]string]*Service
+
+// add returns a service, which it creates if necessary, and records the time of a request unless that is zero.
+func (set serviceSet) add(namespace, name string, request table.Timestamp) *Service {
+	key := [2]string{namespace, name}
+	if set[key] == nil {
+		set[key] = &Service{Namespace: namespace, Name: name}
+	}
+	set[key].LastRequest = max(set[key].LastRequest, request)
+	return set[key]
+}
+
+// ListServices returns the services that were seen in a period or in the [SilentDays] before, and the report that has
+// their totals. Failing services are first, then those with losses, and then the silent ones. The filter must have
+// Until, and no conditions. prices can be nil.
+func ListServices(
+	ctx context.Context, querier table.Querier, period table.Filter, prices *Prices,
+) ([]*Service, *Report, error) {
+	bounded := period
+	if period.Since.IsZero() {
+		first, err := FindFirstRequest(ctx, querier, period)
+		if err != nil {
+			return nil, nil, err
+		}
+		bounded.Since = cmp.Or(first, period.Until.Add(-oneDay))
+	}
+	step := (bounded.Until.Sub(bounded.Since) / serviceSteps).Round(time.Minute)
+	report, err := NewReport(ctx, querier, Query{
+		Filter:      bounded,
+		By:          []string{"namespace", "service", "component"},
+		Step:        table.Step(max(step, time.Minute).String()),
+		Prices:      prices,
+		IgnoresHops: true,
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	set := serviceSet{}
+	set.addReport(report)
+	period.Engine = report.Filter.Engine
+	unreadable, err := set.addHistory(ctx, querier, period)
+	if err != nil {
+		return nil, nil, err
+	}
+	report.Unreadable.Add(unreadable...)
+	return slices.SortedFunc(maps.Values(set), func(a, b *Service) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Namespace, b.Namespace))
+	}), report, nil
+}
+
+func (set serviceSet) addReport(report *Report) {
+	compareNames := func(c Component, name string) int { return cmp.Compare(c.Name, name) }
+	for _, row := range report.Rows {
+		service := set.add(row.Values[0], row.Values[1], row.Last)
+		i, exists := slices.BinarySearchFunc(service.Components, row.Values[2], compareNames)
+		if !exists {
+			service.Components = slices.Insert(service.Components, i, Component{Name: row.Values[2]})
+		}
+		service.Components[i].Add(row.Totals)
+		service.Components[i].Steps = append(service.Components[i].Steps, row)
+	}
+}
+
+// addHistory adds the completeness summaries to the set, and the services that were seen before the period. It finds
+// those services in the summaries, which record each day's last event. Without summaries, as for a caller who is
+// restricted to one team, it queries the rows of the preceding [SilentDays] instead.
+func (set serviceSet) addHistory(
+	ctx context.Context, querier table.Querier, period table.Filter,
+) ([]*table.UnreadableError, error) {
+	firstDay := period.Since.UTC().Truncate(oneDay)
+	history := period
+	if !period.Since.IsZero() {
+		history.Since = firstDay.AddDate(0, 0, -SilentDays)
+	}
+	// Ignore the error, because the report already warns if losses are unknown.
+	summaries, _ := ListCompleteness(ctx, querier, history)
+	for _, summary := range summaries {
+		service := set.add(summary.Namespace, summary.Service, 0)
+		switch {
+		case !summary.Day.Before(firstDay):
+			service.Summaries = append(service.Summaries, summary)
+		case !summary.LastEvent.IsZero():
+			service.LastRequest = max(service.LastRequest, table.NewTimestamp(summary.LastEvent))
+		}
+	}
+
+	if len(summaries) > 0 {
+		history.Since = firstDay
+	}
+	history.Until = period.Since
+	if !history.Since.Before(history.Until) {
+		return nil, nil
+	}
+	earlier, err := querier.Aggregate(ctx, table.AggregateQuery{
+		Filter:  history.OnlyInferences(),
+		GroupBy: []string{"namespace", "service"},
+		Step:    table.Month,
+		Limit:   table.MaxGroups,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list the services before the period: %w", err)
+	}
+	for _, group := range earlier.Groups {
+		set.add(group.Values[0], group.Values[1], group.Last)
+	}
+	return earlier.Unreadable, nil
+}

@@ -1,0 +1,416 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package api
+
+import (
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+
+	"cmp"
+	"context"
+	_ "embed" // openapi.yaml
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/admission"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+)
+
+//go:embed openapi.yaml
+var openAPIDocument []byte
+
+const (
+	// writeTimeout bounds the writing of a response that is not a stream.
+	writeTimeout = time.Minute
+	// recordTimeout bounds the wait for a client that reads or sends the next record of a stream. It is this long because
+	// a replay at the recorded pace is idle overnight.
+	recordTimeout = 24 * time.Hour
+)
+
+// ReplaySaver takes the results of "sidenote replay", so that the web UI can show them. A result is an exchange with the
+// key, the service and the metadata of the recorded exchange, and with the new response.
+type ReplaySaver interface {
+	// SaveReplay returns the name of the replay, whose page is /replay/NAME. After an error it keeps no result. report is
+	// called after the last result, and returns a replay.Report as JSON. The error matches [table.ErrConflict] if
+	// exchanges were erased in the meantime.
+	SaveReplay(ctx context.Context, results iter.Seq2[*table.Exchange, error], report func() []byte) (string, error)
+}
+
+// Server is the HTTP handler of the API.
+type Server struct {
+	store   store.Erasable
+	replays ReplaySaver
+	logger  *zap.Logger
+	mux     *http.ServeMux
+	// feed supplies new rows to GET /tail. It is nil unless WithFeed was called.
+	feed *Feed
+	// budget limits the memory of queries. It is nil unless WithBudget was called.
+	budget *membudget.Budget
+	// prices is the price list that GET /prices returns. It is nil unless WithPrices was called.
+	prices *usage.Prices
+}
+
+// route is one API endpoint. Its path is relative to Prefix or InternalPrefix.
+type route struct {
+	method, path string
+	// options lists the parameters that the operation accepts in addition to a filter.
+	options []string
+	// handle writes a response, or returns an error before it has written anything.
+	handle handlerFunc
+}
+
+type handlerFunc func(http.ResponseWriter, *http.Request, parameters) error
+
+// NewServer returns a handler for all paths under [Prefix] and [InternalPrefix].
+func NewServer(store store.Erasable, replays ReplaySaver, logger *zap.Logger) *Server {
+	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
+	s.register(Prefix, s.routes())
+	s.register(InternalPrefix, s.internalRoutes())
+	return s
+}
+
+func (s *Server) register(prefix string, routes []route) {
+	for _, route := range routes {
+		s.mux.HandleFunc(route.method+" "+prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
+			params, err := parseParameters(r.Method, r.URL.RawQuery, route.options)
+			if err == nil {
+				err = route.handle(w, r, params)
+			}
+			if err != nil {
+				s.writeError(w, r, err)
+			}
+		})
+	}
+}
+
+// WithBudget makes queries wait for memory, and returns the server. Call it before the first request.
+func (s *Server) WithBudget(budget *membudget.Budget) *Server {
+	s.budget = budget
+	return s
+}
+
+// WithPrices sets the prices that clients get, and returns the server. Call it before the first request.
+func (s *Server) WithPrices(prices *usage.Prices) *Server {
+	s.prices = prices
+	return s
+}
+
+// admit wraps a handler, so that each request first waits for the memory budget, and has its filter validated.
+func (s *Server) admit(handle handlerFunc) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
+		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, "")
+		defer lease.Close()
+		if err != nil {
+			return err
+		}
+		if err := params.resolve(r.Context(), s.store); err != nil {
+			return err
+		}
+		return handle(w, r, params)
+	}
+}
+
+// routes are the operations of openapi.yaml.
+func (s *Server) routes() []route {
+	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter, scoresParameter}
+	return []route{
+		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
+		{http.MethodPost, "/exchanges/select", nil, s.admit(s.selectByForm)},
+		// Erasure uses DELETE, which browsers cannot send cross-site because no CORS preflight is granted. It bypasses
+		// admit, because an erasure must never be refused for lack of memory.
+		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
+		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
+		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
+		{http.MethodGet, "/aggregate", aggregateOptions, s.admit(s.aggregate)},
+		{http.MethodGet, "/count", nil, s.admit(s.count)},
+		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
+		{http.MethodGet, "/metadata-keys", []string{engineParameter}, s.admit(s.metadataKeys)},
+		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
+		{http.MethodGet, "/removals", nil, s.admit(s.removals)},
+		{http.MethodPost, "/scores", nil, s.admit(s.addScores)},
+		{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
+		{http.MethodGet, "/models", nil, s.models},
+		{http.MethodGet, "/prices", nil, s.servePrices},
+		{http.MethodGet, "/server", nil, s.serverInfo},
+		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
+	}
+}
+
+// internalRoutes returns the endpoints through which a client coordinates an erasure across several servers.
+func (s *Server) internalRoutes() []route {
+	return []route{
+		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},
+		{http.MethodPost, "/exchanges/erase", []string{reasonParameter}, s.eraseRows},
+		{http.MethodPost, "/caches/purge", nil, s.purgeCaches},
+		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
+		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
+		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
+		{http.MethodPost, "/scores/hold", nil, s.holdScores},
+	}
+}
+
+// ServeHTTP implements [http.Handler].
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mux.ServeHTTP(w, r)
+}
+
+func (s *Server) selectExchanges(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.query()
+	if err != nil {
+		return err
+	}
+	return s.writeStream(w, r, table.Hits(s.store.Select(r.Context(), query)))
+}
+
+// selectByForm is selectExchanges for parameters that are too long for a URL.
+func (s *Server) selectByForm(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
+	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxFormBytes))
+	if err != nil {
+		return table.Invalidf("read the form: %w", err)
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+	params, err := parseParameters(r.Method, string(form), queryOptions)
+	if err == nil {
+		err = params.resolve(r.Context(), s.store)
+	}
+	if err != nil {
+		return err
+	}
+	return s.selectExchanges(w, r, params)
+}
+
+func (s *Server) search(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.query()
+	if err != nil {
+		return err
+	}
+	includeResent, err := params.flag(includeResentParameter)
+	if err != nil {
+		return err
+	}
+	return s.writeStream(w, r, s.store.Search(r.Context(), table.SearchQuery{Query: query, IncludeResent: includeResent}))
+}
+
+func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.aggregateQuery()
+	if err != nil {
+		return err
+	}
+	result, err := s.store.Aggregate(r.Context(), query)
+	if err != nil {
+		return err
+	}
+
+	// Stream the result, because encoding it as a whole would multiply its memory. A write fails if the client has left.
+	writeBody(w, http.StatusOK, jsonMediaType, nil)
+	_ = jsonv2.MarshalEncode(jsontext.NewEncoder(w, responseFormat), result, responseFormat)
+	return nil
+}
+
+// responseFormat is that of encoding/json, but an empty list is [] instead of null.
+var responseFormat = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv2.FormatNilSliceAsNull(false))
+
+func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {
+	count, err := table.Count(r.Context(), s.store, params.filter)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, count)
+}
+
+func (s *Server) conversations(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.conversationQuery()
+	if err != nil {
+		return err
+	}
+	page, err := s.store.Conversations(r.Context(), query)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, page)
+}
+
+func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params parameters) (err error) {
+	if params.filter.Engine, err = params.engine(); err != nil {
+		return err
+	}
+	keys, err := s.store.MetadataKeys(r.Context(), params.filter)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, metadataKeysResponse{Keys: keys})
+}
+
+func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params parameters) error {
+	hasOnlySince := !params.filter.Since.IsZero() && len(params.filter.Values()) == 1
+	if !hasOnlySince {
+		return table.Invalidf("the parameter %s is required, and no other is allowed", table.SinceParameter)
+	}
+	summaries, err := s.store.Completeness(r.Context(), params.filter.Since)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, completenessResponse{Summaries: summaries})
+}
+
+func (s *Server) removals(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	removals, err := s.store.Removals(r.Context())
+	if err != nil {
+		return err
+	}
+	// Call Between without bounds to drop empty lists of days, which JSON would encode as null.
+	return writeJSON(w, http.StatusOK, removals.Between(time.Time{}, time.Time{}))
+}
+
+func (s *Server) servePrices(w http.ResponseWriter, _ *http.Request, _ parameters) error {
+	return writeJSON(w, http.StatusOK, cmp.Or(s.prices, &usage.Prices{Models: []usage.Price{}}))
+}
+
+func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	if r.Header.Get("Content-Type") != cborMediaType {
+		return table.Invalidf("the Content-Type must be %s", cborMediaType)
+	}
+
+	connection := http.NewResponseController(w)
+	extendDeadline := func() { _ = connection.SetReadDeadline(time.Now().Add(recordTimeout)) }
+	body := &reservingReader{ctx: r.Context(), body: r.Body, memory: membudget.NewScope(r.Context())}
+	stream := newStreamReader(body)
+	results := func(yield func(*table.Exchange, error) bool) {
+		extendDeadline()
+		for result, err := range stream.exchanges() {
+			if !yield(result, err) {
+				return
+			}
+			body.memory.Release()
+			extendDeadline()
+		}
+	}
+
+	name, err := s.replays.SaveReplay(r.Context(), results, func() []byte { return []byte(stream.report) })
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, savedReplayResponse{Name: name})
+}
+
+// reservingReader reserves the memory for decoding, redacting and saving what it reads.
+type reservingReader struct {
+	ctx    context.Context
+	body   io.Reader
+	memory *membudget.Scope
+}
+
+func (r *reservingReader) Read(data []byte) (int, error) {
+	n, err := r.body.Read(data)
+	if err := r.memory.Reserve(r.ctx, (1+membudget.RowCopies)*int64(n)); err != nil {
+		return 0, err
+	}
+	return n, err
+}
+
+func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	models, err := s.store.Models(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, modelsResponse{Models: models})
+}
+
+func (s *Server) serverInfo(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	info, err := s.store.ServerInfo(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, info)
+}
+
+func serveOpenAPIDocument(w http.ResponseWriter, _ *http.Request, _ parameters) error {
+	writeBody(w, http.StatusOK, "application/yaml", openAPIDocument)
+	return nil
+}
+
+// startStream sets the media type that the client accepts, and returns its encoder. It writes nothing.
+func startStream(w http.ResponseWriter, r *http.Request) recordEncoder {
+	mediaType := jsonLinesMediaType
+	if r.Header.Get("Accept") == cborMediaType {
+		mediaType = cborMediaType
+	}
+	w.Header().Set("Content-Type", mediaType)
+	return newRecordEncoder(w, mediaType)
+}
+
+// writeStream sends hits to the client, one record each. It returns an error only if no record has been sent. After
+// that, the HTTP status is fixed, so an error is sent as the last record.
+func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.Seq2[table.Hit, error]) error {
+	connection := http.NewResponseController(w)
+	encoder := startStream(w, r)
+	send := func(next record) (isSent bool) {
+		_ = connection.SetWriteDeadline(time.Now().Add(recordTimeout))
+		return encoder.Encode(next) == nil
+	}
+
+	hasStarted := false
+	for hit, err := range hits {
+		next := newRecord(hit, err)
+		if next.Error != nil && !hasStarted {
+			return err
+		}
+		if next.Error != nil {
+			s.logFailure(r, err)
+		}
+		if !send(next) || next.Error != nil {
+			return nil
+		}
+		hasStarted = true
+	}
+	send(record{End: true})
+	return nil
+}
+
+func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
+	wire, status := newWireError(err)
+	if errors.Is(err, table.ErrBusy) {
+		w.Header().Set("Retry-After", admission.RetryAfter)
+	} else if status >= http.StatusInternalServerError {
+		s.logFailure(r, err)
+	}
+	_ = writeJSON(w, status, errorResponse{Error: wire}) // Two strings can always be encoded.
+}
+
+// logFailure logs the route's pattern instead of the URL, whose filter can hold personal data.
+func (s *Server) logFailure(r *http.Request, err error) {
+	if hasClientLeft := r.Context().Err() != nil; !hasClientLeft {
+		s.logger.Error("failed to serve an API request", zap.String("route", r.Pattern), zap.Error(err))
+	}
+}
+
+func writeJSON(w http.ResponseWriter, status int, value any) error {
+	body, err := jsonv2.Marshal(value, responseFormat)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	writeBody(w, status, jsonMediaType, append(body, '\n'))
+	return nil
+}
+
+// writeBody sends a complete response. It ignores write errors, which mean that the client has disconnected.
+func writeBody(w http.ResponseWriter, status int, mediaType string, body []byte) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	w.Header().Set("Content-Type", mediaType)
+	w.WriteHeader(status)
+	_, _ = w.Write(body)
+}

@@ -1,0 +1,170 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+)
+
+const (
+	// tokensByParameter names the field by which tokens are grouped.
+	tokensByParameter = "_tokens_by"
+	defaultTokensBy   = "model"
+	// maxTokenGroups is how many groups get their own color. The rest are combined as "others".
+	maxTokenGroups = 3
+)
+
+// chartsView holds the summary charts on the request list. They show the same numbers as the Usage page.
+type chartsView struct {
+	// Charts is empty if no request matches.
+	Charts                []chart
+	Table                 chartTable
+	IsEstimate, MixesHops bool
+
+	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is how far Trino's data is complete, or zero.
+	UsesTrino     bool
+	CompleteUntil time.Time
+
+	Unreadable unreadableView
+	Error      string
+}
+
+func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
+	filter := r.filter.bounded(r.now)
+	ctx, cancel, err := r.chooseEngine(&filter, aggregationTimeout)
+	defer cancel()
+	view := chartsView{UsesTrino: filter.Engine == table.EngineTrino}
+	if err == nil {
+		err = view.query(ctx, r, filter)
+	}
+	if err != nil {
+		view.Error = s.fragmentError(err)
+	}
+	s.render(w, http.StatusOK, "charts.html", view)
+	return nil
+}
+
+func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter) error {
+	axis, err := newTimeAxis(ctx, r, filter)
+	if err != nil || len(axis.Bounds) == 0 {
+		return err
+	}
+	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
+	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.now.Location().String()}
+	report, err := axis.report(ctx, r.querier, query)
+	if errors.Is(err, table.ErrInvalid) {
+		// The field has too many values to group by. Retry without it, so that the totals are still shown.
+		query.By = nil
+		report, err = axis.report(ctx, r.querier, query)
+	}
+	if err != nil {
+		return err
+	}
+
+	total, steps := report.Total, axis.totals(report)
+	v.Unreadable, v.CompleteUntil = newUnreadableView(report.Unreadable), report.CompleteUntil
+	v.IsEstimate, v.MixesHops = total.IsEstimate(), report.MixesHops()
+	if total.Requests == 0 {
+		return nil
+	}
+
+	v.Charts = []chart{newRequestChart(axis, total, steps)}
+	if len(total.Duration) > 0 {
+		v.Charts = append(v.Charts, newLatencyChart(axis, total, steps))
+	}
+	if _, isKnown := usage.Tokens.Value(total); isKnown || total.WithoutTokens > 0 {
+		v.Charts = append(v.Charts, newTokenChart(axis, report, steps))
+	}
+	v.Table = newChartTable(r.filter, v.Charts...)
+	return nil
+}
+
+// chooseTokensBy returns the attribute team if it exists, or else the first of the user's own attributes that is not
+// also a column.
+func chooseTokensBy(attributes []string) string {
+	if slices.Contains(attributes, "team") {
+		return "team"
+	}
+	for _, attribute := range attributes {
+		if attributeField(attribute) == attribute && !metadata.IsReserved(attribute) {
+			return attribute
+		}
+	}
+	return defaultTokensBy
+}
+
+// newCard returns a summary chart with the measure's name and total. The caller adds the series.
+func newCard(axis *timeAxis, kind string, measure usage.Measure, total usage.Totals) chart {
+	return chart{Name: measure.Label, Total: measure.Describe(total), Kind: kind, Unit: measure.Unit, Axis: axis}
+}
+
+func newRequestChart(axis *timeAxis, total usage.Totals, steps []usage.Totals) chart {
+	failures := chartSeries{Label: "Failures", Class: "series-error"}
+	if total.Failures > 0 {
+		failures.Legend = fmt.Sprintf("%s failed (%s)", usage.Failures.Describe(total), usage.FailureRate.Describe(total))
+	}
+	view := newCard(axis, asBars, usage.Requests, total)
+	view.Series = []chartSeries{
+		chartSeries{Label: "Requests", Class: "series-1"}.measured(usage.Requests, steps),
+		failures.measured(usage.Failures, steps),
+	}
+	return view
+}
+
+func newLatencyChart(axis *timeAxis, total usage.Totals, steps []usage.Totals) chart {
+	tail := chartSeries{Label: usage.TailLatency.Label, Class: "series-faint"}
+	tail.Legend = "p95 " + usage.TailLatency.Describe(total)
+	view := newCard(axis, asLines, usage.MedianLatency, total)
+	view.Series = []chartSeries{
+		chartSeries{Label: usage.MedianLatency.Label, Class: "series-1"}.measured(usage.MedianLatency, steps),
+		tail.measured(usage.TailLatency, steps),
+	}
+	return view
+}
+
+// newTokenChart stacks the groups with the most tokens, and all others together.
+func newTokenChart(axis *timeAxis, report *usage.Report, steps []usage.Totals) chart {
+	view := newCard(axis, asStack, usage.Tokens, report.Total)
+	if missing := report.Total.WithoutTokens; missing > 0 {
+		view.Note = strutil.Count(missing, "LLM request") + " had no token counts"
+	}
+	if len(report.By) == 0 {
+		view.Series = []chartSeries{chartSeries{Label: view.Name, Class: "series-1"}.measured(usage.Tokens, steps)}
+		return view
+	}
+
+	view.Name, view.GroupBy = "Tokens by "+report.By[0], report.By[0]
+	tokens := make(map[string]float64)
+	for _, row := range report.Rows {
+		if count, _ := usage.Tokens.Value(row.Totals); count > 0 {
+			tokens[row.Values[0]] += count
+		}
+	}
+	groups := slices.SortedFunc(maps.Keys(tokens), func(a, b string) int {
+		return cmp.Or(cmp.Compare(tokens[b], tokens[a]), cmp.Compare(a, b))
+	})
+	for rank, group := range groups[:min(len(groups), maxTokenGroups)] {
+		series := newGroupSeries(rank, []string{group}).measured(usage.Tokens, axis.totals(report, group))
+		series.Legend += " " + usage.Tokens.Format(tokens[group])
+		view.Series = append(view.Series, series)
+	}
+	if len(groups) > maxTokenGroups {
+		view.addOthers(len(groups)-maxTokenGroups, usage.Tokens, steps)
+	}
+	return view
+}

@@ -1,0 +1,293 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+const (
+	// comparePath replays the exchanges that the filter in its URL selects.
+	comparePath = "/compare"
+	// maxComparedRequests bounds a replay that a browser waits for.
+	maxComparedRequests = 100
+)
+
+func compareConversationURL(id string) string {
+	return comparePath + "?" + url.Values{table.ConversationIDColumn.Name: {id}, table.SinceParameter: {allTime}}.Encode()
+}
+
+type compareFormView struct {
+	Back link
+	// Requests is how many exchanges the form selects, and HasMore whether the filter selects older ones too.
+	Requests int
+	HasMore  bool
+	// Target is nil if no selected exchange can be replayed. SkipReason then says why, unless the selection is empty.
+	Target     *targetForm
+	SkipReason string
+	// Models are links that each select one recorded model. The list is empty unless several models occur.
+	Models []link
+	// Command is the equivalent "sidenote replay" command, and Arguments are its flags for the target model.
+	Command, Arguments string
+}
+
+func (s *operatorServer) handleCompareForm(w http.ResponseWriter, r *request) error {
+	r.filter.page = comparePath
+	latest, err := selectLatest(r)
+	if err != nil {
+		return err
+	}
+	view := compareFormView{
+		Back:      link{Label: "All requests", URL: r.filter.url("/")},
+		Requests:  latest.count,
+		HasMore:   latest.hasMore,
+		Command:   filterCommand(r, "replay"),
+		Arguments: "--to http://new-model",
+	}
+	if id := r.filter.Only(table.ConversationIDColumn.Name); id != "" && latest.count > 0 {
+		view.Back = link{Label: "Conversation", URL: conversationURL(urlFilter{}, id, latest.filter.Since)}
+	}
+	if len(latest.models) > 1 {
+		for _, model := range slices.Sorted(maps.Keys(latest.models)) {
+			formURL := r.filter.url(comparePath, "model", model)
+			view.Models = append(view.Models, link{Label: model, URL: formURL})
+		}
+	}
+
+	for x, err := range latest.read(r.Context(), r.querier, false) {
+		if err != nil {
+			return err
+		}
+		// Prefer to prefill the form from a request that replay would not skip.
+		view.SkipReason = replay.SkipReason(x)
+		needsUnknownPath := view.SkipReason == replay.ReasonUnknownPath && !latest.hasKnownPath
+		if view.SkipReason != "" && !needsUnknownPath {
+			continue
+		}
+		target, err := s.newTargetForm(r, x)
+		if err != nil {
+			return err
+		}
+		if len(view.Models) > 0 {
+			target.RecordedModel = ""
+		}
+		target.UnknownPaths = slices.Sorted(maps.Keys(latest.unknownPaths))
+		view.Target = &target
+		if target.NamesModel {
+			view.Arguments = "--to " + strutil.ShellWord(target.URL) + " --as-model " + placeholderModel
+		}
+		break
+	}
+	s.renderPage(w, r, http.StatusOK, "Compare models", "compare_form.html", view)
+	return nil
+}
+
+// selectListed yields the exchanges that the request list shows. Turns that match only in resent history are skipped.
+func selectListed(ctx context.Context, querier table.Querier, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return table.Exchanges(querier.Search(ctx, table.SearchQuery{Query: query}))
+}
+
+// latestExchanges are the last maxComparedRequests exchanges of a filter.
+type latestExchanges struct {
+	// filter is narrowed to the time range of the selected exchanges. It can also match exchanges that are not in keys.
+	filter  table.Filter
+	keys    map[table.Key]bool
+	count   int
+	hasMore bool
+	// models is the set of requested model names.
+	models map[string]bool
+	// unknownPaths is the set of paths not known to be inference. hasKnownPath is true if any other path occurs.
+	unknownPaths map[string]bool
+	hasKnownPath bool
+}
+
+func selectLatest(r *request) (latestExchanges, error) {
+	latest := latestExchanges{
+		filter:       r.filter.Filter,
+		keys:         make(map[table.Key]bool),
+		models:       make(map[string]bool),
+		unknownPaths: make(map[string]bool),
+	}
+	query := table.Query{Filter: r.filter.Filter, SkipPending: true, Projection: table.ShortColumns}
+	for x, err := range selectListed(r.Context(), r.querier, query) {
+		if err != nil {
+			return latestExchanges{}, err
+		}
+		if latest.count == maxComparedRequests {
+			latest.hasMore = true
+			break
+		}
+		if latest.count == 0 {
+			latest.filter.Until = (x.Time + 1).Time()
+		}
+		latest.filter.Since = x.Time.Time()
+		latest.keys[x.Key()] = true
+		latest.count++
+		if x.NamesLLM() {
+			latest.models[x.Model] = true
+		}
+		switch replay.SkipReason(x) {
+		case "":
+			latest.hasKnownPath = true
+		case replay.ReasonUnknownPath:
+			latest.unknownPaths[x.Path] = true
+		}
+	}
+	return latest, nil
+}
+
+// read yields the selected exchanges with all columns, and with any server-side history inlined. It checks each against
+// l.keys, because in l.filter's narrower period a text search could also match a turn that only resends the words.
+func (l latestExchanges) read(
+	ctx context.Context, querier table.Querier, isOldestFirst bool,
+) iter.Seq2[*table.Exchange, error] {
+	query := table.Query{Filter: l.filter, OldestFirst: isOldestFirst, SkipPending: true}
+	return func(yield func(*table.Exchange, error) bool) {
+		remaining := l.count
+		if remaining == 0 {
+			return
+		}
+		resolver := history.NewResolver(ctx, querier)
+		for x, err := range selectListed(ctx, querier, query) {
+			if err == nil && !l.keys[x.Key()] {
+				continue
+			}
+			if err == nil {
+				x, err = resolver.Resolve(ctx, x)
+			}
+			if remaining--; !yield(x, err) || err != nil || remaining == 0 {
+				return
+			}
+		}
+	}
+}
+
+// filterCommand returns a command with the flags that select the exchanges of the request's filter. It omits the access
+// token, which the command finds by itself on the server's machine.
+func filterCommand(r *request, name string) string {
+	words := append([]string{"sidenote", name}, fromFlag(r)...)
+	written := map[string]string{
+		table.SinceParameter: cmp.Or(r.filter.period.since, defaultSince),
+		table.UntilParameter: r.filter.period.until,
+	}
+	parameters := r.filter.Values()
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		for _, value := range parameters[name] {
+			if isRangeParameter(name) {
+				words = append(words, "--"+name, strutil.ShellWord(written[name]))
+			} else {
+				words = append(words, whereFlag(name, value)...)
+			}
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// fromFlag returns the arguments that point a command at this server, or nil for the default address.
+func fromFlag(r *request) []string {
+	if r.Host == fmt.Sprint("localhost:", access.DefaultPort) || r.Host == fmt.Sprint("127.0.0.1:", access.DefaultPort) {
+		return nil
+	}
+	scheme := "http://"
+	if r.Header.Get("X-Forwarded-Proto") == "https" {
+		scheme = "https://"
+	}
+	return []string{"--from", strutil.ShellWord(scheme + r.Host)}
+}
+
+// whereFlag converts a filter's URL parameter to the arguments --where CONDITION.
+func whereFlag(name, value string) []string {
+	if table.IsComparisonParameter(name) {
+		return []string{"--where", strutil.ShellWord(table.ParameterComparison(name, value).String())}
+	}
+	return []string{"--where", strutil.ShellWord(name + "=" + value)}
+}
+
+type compareProgressView struct {
+	Done, Total int
+}
+
+type compareEndView struct {
+	ReplayURL, Error string
+	FormURL          string
+}
+
+// handleCompare replays the latest exchanges of a filter, and writes its page as the results arrive. The replay ends
+// with the request, so closing the page cancels it.
+func (s *operatorServer) handleCompare(w http.ResponseWriter, r *request) error {
+	target, err := s.parseTarget(r)
+	if err != nil {
+		return err
+	}
+	latest, err := selectLatest(r)
+	if err != nil {
+		return err
+	}
+
+	write := func(templateName string, view any) {
+		s.write(w, templateName, view)
+		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.
+	}
+	s.render(w, http.StatusOK, "header", s.newFrame(r, "Compare models"))
+	progress := compareProgressView{Total: latest.count}
+	write("compare-start", progress)
+
+	job := &replayJob{target: target}
+	recorded := latest.read(r.Context(), r.querier, true)
+	job.exchanges = replayableExchanges(recorded, r.PostForm[allowedPathField], &job.report)
+	job.onResult = func() {
+		summary := job.report.Summary()
+		progress.Done = summary.Requests
+		for _, count := range summary.Skipped {
+			progress.Done += count
+		}
+		write("compare-progress", progress)
+	}
+
+	end := compareEndView{FormURL: r.filter.url(comparePath)}
+	if name, err := s.runReplay(r.Context(), job); err != nil {
+		s.logError(err)
+		end.Error = describeError(err)
+	} else {
+		end.ReplayURL = r.filter.withoutConditions().url(replayPath(name))
+	}
+	write("compare-end", end)
+	write("footer", footerView{})
+	return nil
+}
+
+// replayableExchanges yields the exchanges that can be replayed, and counts the skipped exchanges in report.
+func replayableExchanges(
+	exchanges iter.Seq2[*table.Exchange, error], allowedPaths []string, report *replay.ReportBuilder,
+) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		for x, err := range exchanges {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if reason := replay.SkipReason(x, allowedPaths...); reason != "" {
+				report.Skip(x, reason)
+			} else if !yield(x, nil) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,68 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"html/template"
+	"mime"
+	"net/http"
+	"regexp"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// renderDownload writes a view as an HTML file that needs no server. The template must be between "download-header" and
+// "download-footer". While it runs, the template function isDownload is true: it must then link only to fragments.
+func (s *Server) renderDownload(w http.ResponseWriter, fileName, templateName string, view any) {
+	setAttachment(w, "text/html; charset=utf-8", fileName)
+	if err := s.downloadTemplates().ExecuteTemplate(w, templateName, view); err != nil {
+		s.logger.Warn("failed to render a download", zap.String("template", templateName), zap.Error(err))
+	}
+}
+
+// unsafeInFileName matches what some file system or shell treats specially.
+var unsafeInFileName = regexp.MustCompile(`[^\w.-]+`)
+
+// setAttachment makes the browser save a response. The file name may be untrusted.
+func setAttachment(w http.ResponseWriter, contentType, fileName string) {
+	parameters := map[string]string{"filename": unsafeInFileName.ReplaceAllString(fileName, "_")}
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", parameters))
+}
+
+// inlineStyle is the style sheet of a download.
+type inlineStyle struct {
+	CSS template.CSS
+	// Policy is a Content-Security-Policy that allows this style sheet, and no script, request or form.
+	Policy string
+}
+
+var loadInlineStyle = sync.OnceValues(func() (inlineStyle, error) {
+	css, err := assets.ReadFile("static/app.css")
+	if err != nil {
+		return inlineStyle{}, err
+	}
+	checksum := sha256.Sum256(css)
+	source := "'sha256-" + base64.StdEncoding.EncodeToString(checksum[:]) + "'"
+	return inlineStyle{
+		CSS:    template.CSS(css), //nolint:gosec // It is embedded in the binary.
+		Policy: "default-src 'none'; style-src " + source + "; base-uri 'none'; form-action 'none'",
+	}, nil
+})
+
+// parseDownloadTemplates returns the templates of the pages, with the functions that differ in a download.
+func (s *Server) parseDownloadTemplates() *template.Template {
+	return s.parseTemplates().Funcs(template.FuncMap{
+		"isDownload": func() bool { return true },
+		// Always include the date, because a download may be read on another day.
+		"clock": func(t table.Timestamp) string { return t.Time().Format("2 Jan 2006 15:04:05 UTC") },
+	})
+}

@@ -1,0 +1,38 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// trinoTimeout is the timeout of a page whose queries run on Trino, which takes seconds for each aggregation.
+const trinoTimeout = 5 * time.Minute
+
+// chooseEngine decides whether Trino or the table server runs a page's queries, and sets filter.Engine. It returns a
+// context with that engine's timeout. Call cancel even after an error.
+func (r *request) chooseEngine(
+	filter *table.Filter, timeout time.Duration,
+) (ctx context.Context, cancel context.CancelFunc, err error) {
+	ctx, cancel = context.WithTimeout(r.Context(), timeout)
+	filter.Engine = table.EngineAuto
+	if filter.Engine, err = table.ChooseEngine(ctx, r.querier, *filter); filter.Engine == table.EngineTrino {
+		cancel()
+		ctx, cancel = context.WithTimeout(r.Context(), trinoTimeout)
+	}
+	return ctx, cancel, err
+}
+
+// completeUntil returns the time up to which a result from Trino is complete, or zero if Trino did not run the query.
+func completeUntil(result table.Aggregation) time.Time {
+	if result.Engine != table.EngineTrino {
+		return time.Time{}
+	}
+	return result.CompleteUntil.Time()
+}

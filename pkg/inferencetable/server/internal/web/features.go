@@ -1,0 +1,274 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+const (
+	featuresPath = "/features"
+	featurePath  = "/features/requests"
+
+	// serviceParameter is the URL parameter that selects a service. Its value comes from serviceID.
+	serviceParameter = "_service"
+
+	// driftTimeout limits a page's drift comparison, including the wait for the memory budget.
+	driftTimeout = time.Minute
+)
+
+// driftPage holds the data that the list of features and the page of one feature share.
+type driftPage struct {
+	detector *drift.Detector
+	services *drift.ServiceList
+	// hasService is false if no matching service received requests. The fields below are then unset.
+	hasService bool
+	service    drift.Service
+	periods    driftPeriods
+	result     *drift.Result
+}
+
+// withDrift runs the drift comparison that the request selects, and passes the result to use. Both share driftTimeout.
+func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) error) error {
+	ctx, cancel := context.WithTimeout(r.Context(), driftTimeout)
+	defer cancel()
+
+	page, err := s.loadDriftPage(ctx, r)
+	if err == nil {
+		err = use(ctx, page)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w: the comparison timed out, choose shorter periods or run sidenote drift",
+			table.ErrUnavailable)
+	}
+	return err
+}
+
+func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, error) {
+	choice, err := parsePeriodChoice(r)
+	if err != nil {
+		return nil, err
+	}
+
+	page := &driftPage{detector: &drift.Detector{Querier: r.querier, TeamBy: s.teamBy}}
+	var listed drift.Period
+	if !choice.current.Since.IsZero() {
+		listed.Since = choice.current.Since.AddDate(0, 0, -drift.HistoryDays)
+	}
+	if page.services, err = page.detector.Services(ctx, listed.Restrict(r.filter.Filter)); err != nil {
+		return nil, err
+	}
+	page.service, page.hasService = chooseService(page.services.Services, r.URL.Query().Get(serviceParameter))
+	if !page.hasService {
+		return page, nil
+	}
+
+	r.filter.options = urlFilter{}.query(serviceParameter, serviceID(page.service), usualParameter, choice.usual)
+	if page.periods, err = choice.resolve(ctx, r.querier, page.service.Filter); err != nil {
+		return nil, fmt.Errorf("choose the periods: %w", err)
+	}
+	query := drift.Query{Service: page.service, Current: page.periods.Current}
+	if page.periods.HasWindow {
+		query.Baseline = []drift.Period{page.periods.Window}
+	}
+	page.result, err = page.detector.Compare(ctx, query)
+	return page, err
+}
+
+// serviceID identifies a service in URLs. The name alone can repeat across namespaces, teams and components.
+func serviceID(service drift.Service) string {
+	parts := []string{service.Namespace, service.Team, service.Name, service.Component, service.Model}
+	for i, part := range parts {
+		parts[i] = url.PathEscape(part)
+	}
+	return strings.Join(parts, "/")
+}
+
+// chooseService returns the service with the given ID, or the busiest service if id is empty.
+func chooseService(services []drift.Service, id string) (_ drift.Service, exists bool) {
+	if id == "" && len(services) > 0 {
+		return slices.MaxFunc(services, func(a, b drift.Service) int { return a.Exchanges - b.Exchanges }), true
+	}
+	for _, service := range services {
+		if serviceID(service) == id {
+			return service, true
+		}
+	}
+	return drift.Service{}, false
+}
+
+// url returns a link with this page's periods as absolute times, so that it always shows the same comparison.
+func (p *driftPage) url(filter urlFilter, path string, pairs ...string) string {
+	return filter.url(path, slices.Concat(p.periods.parameters(), pairs)...)
+}
+
+type featuresView struct {
+	Services []link
+	// Service is the name of the selected service, or empty.
+	Service string
+	// Conditions is the filter without its period.
+	Conditions           string
+	ClearURL, AllTimeURL string
+	Menu                 usualMenu
+	Periods              driftPeriods
+
+	// Result omits its Findings, which are moved to Lines.
+	Result  *drift.Result
+	Verdict string
+	Lines   []featureLine
+	// HasMoreServices is true if Services is truncated.
+	HasMoreServices bool
+	Unreadable      unreadableView
+	// Command is the equivalent "sidenote drift" command. It is empty for teams, who cannot reach the API.
+	Command string
+}
+
+type featureLine struct {
+	drift.Column
+	URL, Sentence        string
+	IsDrifted, IsUnknown bool
+	Histogram            histogramView
+}
+
+func newFeatureLine(finding drift.Finding) featureLine {
+	return featureLine{
+		Column:    finding.Column,
+		Sentence:  finding.Sentence,
+		IsDrifted: finding.Verdict == drift.Drifted,
+		IsUnknown: finding.Verdict == drift.TooFewRows,
+		Histogram: newHistogramView(finding.Histogram),
+	}
+}
+
+func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
+	var view featuresView
+	err := s.withDrift(r, func(_ context.Context, page *driftPage) error {
+		view = newFeaturesView(r, page)
+		if s.isOperator && page.hasService {
+			view.Command = driftCommand(r, page)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	s.renderPage(w, r, http.StatusOK, "Features", "features.html", view)
+	return nil
+}
+
+func newFeaturesView(r *request, page *driftPage) featuresView {
+	view := featuresView{
+		Conditions:      r.filter.searchBox(),
+		ClearURL:        r.filter.withoutConditions().url(featuresPath),
+		AllTimeURL:      r.filter.allTimeURL(),
+		HasMoreServices: page.services.IsTruncated,
+		Unreadable:      newUnreadableView(page.services.Unreadable),
+	}
+	for _, service := range page.services.Services {
+		id := serviceID(service)
+		view.Services = append(view.Services, link{
+			Label:     service.String(),
+			URL:       r.filter.url(featuresPath, slices.Concat(writtenUsualPeriod(r), []string{serviceParameter, id})...),
+			IsCurrent: page.hasService && id == serviceID(page.service),
+		})
+	}
+	if !page.hasService {
+		return view
+	}
+
+	view.Service = page.service.String()
+	view.Periods = page.periods
+	view.Menu = newUsualMenu(r, page)
+	view.Unreadable = newUnreadableView(slices.Concat(page.services.Unreadable, page.result.Unreadable))
+	view.Verdict = describeVerdict(page.result, len(view.Unreadable.Files) > 0)
+
+	summary := *page.result
+	summary.Findings = nil
+	view.Result = &summary
+	if summary.Rows == 0 || summary.ReferenceRows == 0 {
+		return view
+	}
+
+	var drifted, others []featureLine
+	for _, finding := range page.result.Findings {
+		line := newFeatureLine(finding)
+		line.URL = page.url(r.filter, featurePath, columnParameter(finding.Column), finding.Name)
+		if line.IsDrifted {
+			drifted = append(drifted, line)
+		} else {
+			others = append(others, line)
+		}
+	}
+	view.Lines = append(drifted, others...)
+	return view
+}
+
+// describeVerdict summarizes a drift result, such as "2 features drifted". A partial result never says "No drift".
+func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
+	var features, outputs int
+	for _, finding := range result.Findings {
+		switch {
+		case result.Verdict == drift.Drifted && finding.Verdict != drift.Drifted:
+		case finding.Verdict == drift.NotCompared:
+		case finding.Output:
+			outputs++
+		default:
+			features++
+		}
+	}
+	var counts []string
+	if features > 0 {
+		counts = append(counts, strutil.Count(features, "feature"))
+	}
+	if outputs > 0 {
+		counts = append(counts, strutil.Count(outputs, "output"))
+	}
+	columns := strings.Join(counts, " and ")
+
+	switch {
+	case result.Verdict == drift.Drifted:
+		return columns + " drifted"
+	case result.Verdict == drift.TooFewRows:
+		return "Too few rows to rule out drift"
+	case result.Verdict == drift.Partial || hasUnreadableFiles:
+		return "Compared only in part, so drift is not ruled out"
+	default:
+		return "No drift in " + columns
+	}
+}
+
+// driftCommand returns the command that compares the same rows as the page.
+func driftCommand(r *request, page *driftPage) string {
+	words := append([]string{"sidenote", "drift"}, fromFlag(r)...)
+	if teamBy := page.detector.TeamBy; teamBy != "" {
+		words = append(words, "--team-by", strutil.ShellWord(teamBy))
+	}
+	parameters := page.service.Filter.Values()
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		for _, value := range parameters[name] {
+			words = append(words, whereFlag(name, value)...)
+		}
+	}
+	current, window := page.periods.Current, page.periods.Window
+	words = append(words, "--since", formatInstant(current.Since), "--until", formatInstant(current.Until))
+	if page.periods.HasWindow {
+		words = append(words,
+			"--reference-since", formatInstant(window.Since), "--reference-until", formatInstant(window.Until))
+	}
+	return strings.Join(words, " ")
+}

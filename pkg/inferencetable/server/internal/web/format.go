@@ -1,0 +1,85 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+)
+
+// formatClock formats a time in UTC, with the date unless it is today. app.js converts it to the user's time zone.
+func formatClock(timestamp table.Timestamp, now time.Time) string {
+	t := timestamp.Time()
+	if t.Format(time.DateOnly) == now.UTC().Format(time.DateOnly) {
+		return t.Format("15:04:05 UTC")
+	}
+	return t.Format("2 Jan 15:04:05 UTC")
+}
+
+// formatDuration formats milliseconds for display, or returns "" for nil.
+func formatDuration(milliseconds *int64) string {
+	if milliseconds == nil {
+		return ""
+	}
+	return format.Milliseconds(*milliseconds)
+}
+
+func (s *Server) formatCost(amount float64) string {
+	return format.Money(amount, s.prices.Currency)
+}
+
+func formatExchangeTokens(x *table.Exchange) string {
+	var counts []string
+	if x.InputTokens != nil {
+		counts = append(counts, format.Count(*x.InputTokens)+" in")
+	}
+	if x.OutputTokens != nil {
+		counts = append(counts, format.Count(*x.OutputTokens)+" out")
+	}
+	return strings.Join(counts, ", ")
+}
+
+func formatConversationTokens(conversation table.Conversation) string {
+	if conversation.InputTokens == 0 && conversation.OutputTokens == 0 {
+		return ""
+	}
+	return format.Count(conversation.InputTokens) + " in, " + format.Count(conversation.OutputTokens) + " out"
+}
+
+// statusBadge shows whether an exchange succeeded. Class is a CSS class.
+type statusBadge struct {
+	Class, Label, Title string
+}
+
+func newStatusBadge(x *table.Exchange) statusBadge {
+	code := strconv.FormatInt(x.Status, 10)
+	switch {
+	case x.Unsplit != "" && !x.HasFailed():
+		return statusBadge{Class: "warning", Label: "unsplit", Title: "Messages were not logged one by one"}
+	case x.Failed == nil:
+		return statusBadge{Class: "pending", Label: "…", Title: "No response event has arrived"}
+	case x.IsCancelled():
+		return statusBadge{Class: "warning", Label: "cancelled", Title: "The client left before the response had ended"}
+	case x.HasFailed() && x.GRPCError() != "":
+		return statusBadge{Class: "error", Label: x.GRPCError(), Title: "Failed"}
+	case x.HasFailed() && x.Status == 0:
+		return statusBadge{Class: "error", Label: "failed", Title: "The model did not respond"}
+	case x.HasFailed() && x.Status < 300:
+		return statusBadge{Class: "error", Label: code + " broken", Title: "The response is incomplete or has an error"}
+	case x.HasFailed():
+		return statusBadge{Class: "error", Label: code, Title: "Failed"}
+	case x.IsRedirect():
+		return statusBadge{Class: "warning", Label: code, Title: "Redirected"}
+	case x.Status == 0:
+		return statusBadge{Class: "success", Label: "ok", Title: "Succeeded"}
+	default:
+		return statusBadge{Class: "success", Label: code, Title: "Succeeded"}
+	}
+}

@@ -1,0 +1,426 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+const (
+	rowsPerPage = 50
+	// maxRowTags limits the metadata attributes that a row shows, because each is a link whose URL has the whole filter.
+	maxRowTags = 20
+	// sessionTagRunes is how many trailing runes of a long session ID are shown. Many IDs begin with a timestamp.
+	sessionTagRunes = 6
+	// maxAttributeMenus bounds the menus for metadata attributes. The most common attributes are chosen.
+	maxAttributeMenus = 30
+	maxScoreMenus     = 10
+
+	// A live list is polled at least minPollInterval apart. A slow query is polled less often, so that it keeps the
+	// server busy for at most one part in pollIntervalFactor.
+	minPollInterval    = 2 * time.Second
+	pollIntervalFactor = 20
+	// scoreMenusTimeout bounds the query for score names, which delays the list.
+	scoreMenusTimeout = 3 * time.Second
+)
+
+// The URL parameters of the list, in addition to the filter.
+const (
+	pausedParameter = "_paused"
+	// beforeParameter and asOfParameter set the pagination fields Before and AsOf of a [table.ConversationQuery]. While
+	// the user reads the first page, app.js sets only asOfParameter, so that new exchanges do not move the rows.
+	beforeParameter = "_before"
+	asOfParameter   = "_as_of"
+)
+
+type listView struct {
+	Form     filterForm
+	Rows     []listRow
+	Headers  sortHeaders
+	Download downloadMenu
+	// IsByCost is true for the list of the most expensive requests.
+	IsByCost, HasPrices bool
+	// EmptyMessage explains why no row matches. It is "" if the whole table is empty.
+	EmptyMessage string
+	Unreadable   unreadableView
+	// SummedSince is the time before which turns are left out of each conversation's totals, or zero if none are.
+	SummedSince time.Time
+
+	URL, ChartsURL, TotalURL, CompareURL string
+	// OlderURL is empty on the last page.
+	OlderURL string
+	// ToggleURL is the link that pauses live updates if they are on, and turns them on otherwise.
+	ToggleURL        string
+	IsLive, IsPaused bool
+	PollIntervalMS   int64
+	// AsOf is the key of the latest exchange on the page, and NewExchanges counts the newer exchanges not shown.
+	AsOf         string
+	NewExchanges int
+	// Losses links to the missing events of the time range. It is hidden if its label is empty.
+	Losses link
+	// LostBodies links to the requests whose bodies were lost. The team UI shows it instead of Losses.
+	LostBodies []link
+}
+
+// listRow is a conversation, or a single exchange.
+type listRow struct {
+	URL    string
+	Latest *table.Exchange
+	// Opening is the first question of a conversation, unless it is also the latest.
+	Opening string
+	// Summary is a conversation's request count, or a single exchange's value in the sort column.
+	Summary string
+	// Warning is "cut off" or "refused" if the model did not finish the latest answer.
+	Warning string
+	// Duration is the formatted latency of Latest alone, not of the whole conversation.
+	Duration string
+	// Tokens is the total token count, and TokenParts its breakdown, such as "12 in, 34 out".
+	Tokens, TokenParts string
+	Cost               string
+	// Service, Models and Tags are links that narrow the filter. In Models, the latest exchange's model comes first.
+	Service      link
+	Models, Tags []link
+	Scores       rowScores
+	Match        rowMatch
+}
+
+func (s *Server) handleList(w http.ResponseWriter, r *request) error {
+	start := s.now()
+	var (
+		query         table.ConversationQuery
+		page          table.ConversationPage
+		sortedNextURL string
+		err           error
+	)
+	hits := make(listHits)
+	switch {
+	case r.filter.sort == costSort:
+		columns := table.Query{Projection: table.WithoutBodies, WithScores: true}
+		page, err = hits.readPage(s.searchMostExpensive(r.Context(), r, columns), math.MaxInt)
+	case r.filter.isSorted():
+		page, sortedNextURL, err = querySortedList(r, hits)
+	default:
+		if query, err = parseListQuery(r); err == nil {
+			page, err = queryList(r, query, hits)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	costs, err := s.describeCosts(r, page.Conversations)
+	if err != nil {
+		return err
+	}
+
+	view := newListView(r.filter, query, page, r.URL.Query().Has(pausedParameter))
+	for i, row := range view.Rows {
+		view.Rows[i].showHit(r.filter, hits[row.Latest])
+		view.Rows[i].Cost = costs[i]
+	}
+	view.Form = newListForm(r, page.Conversations)
+	view.Download = newDownloadMenu(r)
+	view.HasPrices = s.prices != nil
+	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
+	if len(page.Conversations) == 0 {
+		view.EmptyMessage = explainEmptyList(r)
+	}
+	if query.Before == nil && query.AsOf != nil {
+		if view.NewExchanges, err = countAfter(r, *query.AsOf); err != nil {
+			return err
+		}
+	}
+	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
+		s.addLosses(&view, r)
+	}
+	view.CompareURL = r.filter.url(comparePath)
+	view.PollIntervalMS = s.pollIntervalMS(start)
+
+	s.renderPage(w, r, http.StatusOK, "Requests", "list.html", view)
+	return nil
+}
+
+// pollIntervalMS returns the delay until the next poll. It grows with the time that the queries took since start.
+func (s *Server) pollIntervalMS(start time.Time) int64 {
+	return max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
+}
+
+// describeCosts returns the formatted cost of each row, or "" if it is unknown. It reads a conversation's turns again,
+// because its token totals may mix models with different prices.
+func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string, error) {
+	totals := make([]costSum, len(rows))
+	filter := r.filter.With(table.ConversationIDColumn.Name, "")
+	var since table.Timestamp
+	rowsByID := make(map[string]int)
+	for i, row := range rows {
+		if row.Turns == 1 {
+			totals[i].addCost(s.prices, row.Latest)
+			continue
+		}
+		rowsByID[row.Latest.ConversationID] = i
+		since = min(cmp.Or(since, row.Start), row.Start)
+	}
+	if s.prices != nil && len(rowsByID) > 0 {
+		filter.Where[table.ConversationIDColumn.Name] = slices.Collect(maps.Keys(rowsByID))
+		filter.Since, filter.Until = since.Time(), (rows[0].Latest.Time + 1).Time()
+		turns := r.querier.Select(r.Context(), table.Query{Filter: filter, Projection: table.ShortColumns})
+		for x, err := range table.SkipUnreadable(turns, nil) {
+			if err != nil {
+				return nil, err
+			}
+			totals[rowsByID[x.ConversationID]].addCost(s.prices, x)
+		}
+	}
+
+	amounts := make([]float64, len(rows))
+	for i, total := range totals {
+		amounts[i] = total.Cost.Decimal.InexactFloat64()
+	}
+	costs := make([]string, len(rows))
+	formatCost := format.MoneyColumn(amounts, s.costMeasure().Unit)
+	for i, total := range totals {
+		if total.Cost.Valid {
+			costs[i] = atLeast(total.WithoutCost > 0) + formatCost(amounts[i])
+		}
+	}
+	return costs, nil
+}
+
+// atLeast returns the prefix that marks an incomplete sum as a lower bound.
+func atLeast(isLowerBound bool) string {
+	if isLowerBound {
+		return "≥ "
+	}
+	return ""
+}
+
+func parseListQuery(r *request) (table.ConversationQuery, error) {
+	before, beforeErr := r.keyParameter(beforeParameter)
+	asOf, asOfErr := r.keyParameter(asOfParameter)
+	query := table.ConversationQuery{
+		Filter: r.filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage, WithScores: true,
+	}
+	return query, errors.Join(beforeErr, asOfErr)
+}
+
+// listsExchanges reports whether the list shows a row per exchange, as it does for a text search or one conversation.
+func listsExchanges(filter table.Filter) bool {
+	return filter.HasWords() || filter.Only("session_id") != "" || filter.Only(table.ConversationIDColumn.Name) != ""
+}
+
+func queryList(r *request, query table.ConversationQuery, hits listHits) (table.ConversationPage, error) {
+	if !listsExchanges(query.Filter) {
+		return r.querier.Conversations(r.Context(), query)
+	}
+
+	cursor := query.Before
+	if cursor == nil && query.AsOf != nil {
+		// The cursor is exclusive, so use the smallest key after AsOf to include AsOf itself.
+		cursor = &table.Key{Time: query.AsOf.Time, CorrelationID: query.AsOf.CorrelationID + "\x00"}
+	}
+	selection := table.Query{Filter: query.Filter, Projection: table.WithoutBodies, WithScores: true}
+	if cursor != nil {
+		selection.After = &table.Position{Key: *cursor}
+	}
+	return hits.readPage(r.querier.Search(r.Context(), table.SearchQuery{Query: selection}), query.Limit)
+}
+
+// withExcerpts shortens the texts of an exchange for a row of a list, and releases the memory of the whole texts.
+func withExcerpts(x *table.Exchange) *table.Exchange {
+	x.Input, x.Output = x.Excerpts()
+	x.Reasoning = ""
+	return x
+}
+
+// countAfter counts the matching exchanges that are later than a key. The list reports unreadable files itself.
+func countAfter(r *request, key table.Key) (int, error) {
+	if r.filter.HasWords() {
+		return countHitsAfter(r, key)
+	}
+	filter := r.filter.Filter
+	if since := (key.Time + 1).Time(); since.After(filter.Since) {
+		filter.Since = since
+	}
+	count, err := table.Count(r.Context(), r.querier, filter)
+	return count.Exchanges, err
+}
+
+// explainEmptyList returns a message that says why no request matches, or "" if the whole table is empty.
+func explainEmptyList(r *request) string {
+	if !r.filter.isEmpty() {
+		return strings.TrimSpace(r.filter.ExplainEmpty())
+	}
+	_, err := table.First(r.Context(), r.querier, table.Query{Projection: table.ShortColumns})
+	if errors.Is(err, table.ErrNotFound) {
+		return ""
+	}
+	return "There are none in this time range."
+}
+
+func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
+	view := listView{
+		URL:         filter.url("/"),
+		ToggleURL:   filter.url("/", table.UntilParameter, "", sortParameter, ""),
+		TotalURL:    filter.url("/total"),
+		Headers:     newSortHeaders(filter),
+		IsByCost:    filter.sort == costSort,
+		IsPaused:    isPaused,
+		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
+		Unreadable:  newUnreadableView(page.Unreadable),
+		SummedSince: page.Since,
+	}
+	if view.IsLive {
+		view.ToggleURL = filter.url("/", pausedParameter, "true")
+		view.TotalURL = filter.url("/total", liveParameter, "true")
+	}
+	if page.Next != nil {
+		view.OlderURL = filter.url("/", beforeParameter, formatKey(page.Next), asOfParameter, formatKey(page.AsOf))
+	}
+	if len(page.Conversations) > 0 {
+		view.AsOf = page.Conversations[0].Latest.Key().String()
+	}
+	for _, conversation := range page.Conversations {
+		view.Rows = append(view.Rows, newListRow(filter, conversation))
+	}
+	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(commonAttributes(page.Conversations)))
+	return view
+}
+
+// commonAttributes returns the sorted names of the attributes that get a menu.
+func commonAttributes(rows []table.Conversation) []string {
+	rowCounts := make(map[string]int)
+	for _, conversation := range rows {
+		for _, attribute := range listedAttributes(conversation.Latest.Metadata) {
+			rowCounts[attribute]++
+		}
+	}
+	attributes := slices.SortedFunc(maps.Keys(rowCounts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(rowCounts[b], rowCounts[a]), strings.Compare(a, b))
+	})
+	attributes = attributes[:min(len(attributes), maxAttributeMenus)]
+	slices.Sort(attributes)
+	return attributes
+}
+
+// newListForm builds menus for the attributes of the listed rows, and for the scores of the whole time range, because
+// the listed rows may all be unscored.
+func newListForm(r *request, rows []table.Conversation) filterForm {
+	var scoreFields []string
+	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
+		ctx, cancel := context.WithTimeout(r.Context(), scoreMenusTimeout)
+		defer cancel()
+		// Ignore errors: without the menus, users can still filter by clicking a score in a row.
+		names, _ := table.ScoreNames(ctx, r.querier, table.Filter{Since: r.filter.Since, Until: r.filter.Until})
+		for _, name := range names[:min(len(names), maxScoreMenus)] {
+			scoreFields = append(scoreFields, table.ScorePrefix+name)
+		}
+	}
+	form := newFilterForm(r.filter, commonAttributes(rows), scoreFields...)
+	form.Sort = r.filter.sort.String()
+	return form
+}
+
+func newListRow(filter urlFilter, conversation table.Conversation) listRow {
+	latest := conversation.Latest
+	row := listRow{
+		URL:      filter.url(exchangePath(latest.Key())),
+		Latest:   latest,
+		Warning:  finishWarning(latest),
+		Duration: formatDuration(latest.DurationMS),
+		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
+		Tags:     newRowTags(filter, latest.Metadata),
+		Scores:   rowScores{Key: latest.Key(), Tags: newScoreTags(filter, latest)},
+	}
+	for i, model := range append([]string{latest.Model}, conversation.Models...) {
+		if model != "" && model != latest.Service && (i == 0 || model != latest.Model) {
+			row.Models = append(row.Models, filter.link(model, "model", model))
+		}
+	}
+	latest.Output = markup.WithoutBold(latest.Output)
+	latest.Path = table.Excerpt(latest.Path)
+	if conversation.Turns == 1 {
+		row.Summary = describeSortValue(filter.sort, latest)
+		if tokens := (table.Sort{By: table.TotalTokens}).Position(latest); tokens.HasValue {
+			row.Tokens, row.TokenParts = format.Count(tokens.Int), formatExchangeTokens(latest)
+		}
+		return row
+	}
+
+	row.URL = conversationURL(filter, latest.ConversationID, latest.Time.Time())
+	// Fall back to the first input, because a request with server-side history may contain only tool results.
+	// A shortened request may have lost a newer question, though.
+	if latest.RequestOmitted != table.OmittedHistory {
+		latest.Input = cmp.Or(latest.Input, conversation.FirstInput)
+	}
+	if conversation.FirstInput != latest.Input {
+		row.Opening = conversation.FirstInput
+	}
+	if row.TokenParts = formatConversationTokens(conversation); row.TokenParts != "" {
+		tokens := float64(conversation.InputTokens) + float64(conversation.OutputTokens)
+		row.Tokens = atLeast(conversation.TurnsWithTokens < conversation.Turns) + format.Count(tokens)
+	}
+	row.Summary = strutil.Count(conversation.Turns, "request")
+	if !filter.isEmpty() {
+		row.Summary = strutil.Count(conversation.Turns, "matching request")
+	}
+	if conversation.Failures > 0 {
+		row.Summary += fmt.Sprintf(", %d failed", conversation.Failures)
+	}
+	return row
+}
+
+// serviceLabel returns the service and its component for display. The component "predictor" is omitted.
+func serviceLabel(x *table.Exchange) string {
+	return strings.TrimSuffix(hop.NewOrigin(x).Name(), "/predictor")
+}
+
+// finishWarning returns "cut off" or "refused" if the finish reason shows that the answer is incomplete, or else "".
+func finishWarning(x *table.Exchange) string {
+	for reason := range strings.SplitSeq(strings.ToLower(x.FinishReason), ",") {
+		switch {
+		case payload.IsTokenLimit(reason) && x.InferenceStatus != table.InferenceFinished:
+			return "cut off"
+		case reason == "content_filter", reason == "refusal", reason == "safety":
+			return "refused"
+		}
+	}
+	return ""
+}
+
+// newRowTags returns links that narrow the filter to metadata attributes.
+func newRowTags(filter urlFilter, values map[string]string) []link {
+	var tags []link
+	attributes := listedAttributes(values)
+	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
+		field, value := attributeField(attribute), values[attribute]
+		prefix := field + "="
+		if name := fieldLabel(field); name != field {
+			prefix = name + "\u00a0"
+		}
+		label := prefix + value
+		if id := []rune(value); attribute == cloudevent.SessionID && len(id) > 2*sessionTagRunes {
+			label = prefix + "…" + string(id[len(id)-sessionTagRunes:])
+		}
+		tags = append(tags, filter.link(label, field, value))
+	}
+	return tags
+}

@@ -1,0 +1,64 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// totalView counts the requests of the list. It loads after the rows, because it looks at every match.
+type totalView struct {
+	// Stored counts the matching rows, and Auxiliary those among them that only tokenize text or got a redirect. Weighted
+	// counts the non-auxiliary rows, scaled up to estimate the traffic before sampling.
+	Stored, Auxiliary, Weighted int
+	IsSampled, ExceedsDownload  bool
+	IsIncomplete                bool
+	Error                       string
+	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
+	CompleteUntil time.Time
+	// PollURL is where the browser refreshes the total. It is empty unless the list updates live.
+	PollURL        string
+	PollIntervalMS int64
+}
+
+// liveParameter asks for a total that updates itself.
+const liveParameter = "_live"
+
+func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
+	start := s.now()
+	query := table.AggregateQuery{
+		Filter: r.filter.Filter, GroupBy: []string{table.InferenceStatusColumn.Name}, IsWeighted: true,
+	}
+	ctx, cancel, err := r.chooseEngine(&query.Filter, aggregationTimeout)
+	defer cancel()
+	var result table.Aggregation
+	if err == nil {
+		result, err = r.querier.Aggregate(ctx, query)
+	}
+
+	view := totalView{IsIncomplete: len(result.Unreadable) > 0, CompleteUntil: completeUntil(result)}
+	if err != nil {
+		view.Error = s.fragmentError(err)
+	}
+	for _, group := range result.Groups {
+		view.Stored += group.Exchanges
+		if group.Values[0] == table.InferenceAuxiliary {
+			view.Auxiliary += group.Exchanges
+		} else {
+			view.Weighted += int(group.Weight)
+		}
+	}
+	view.IsSampled = view.Weighted != view.Stored-view.Auxiliary
+	view.ExceedsDownload = view.Stored > maxDownloadRows && r.filter.sort != costSort
+	if r.URL.Query().Has(liveParameter) && view.CompleteUntil.IsZero() {
+		view.PollURL, view.PollIntervalMS = r.URL.RequestURI(), s.pollIntervalMS(start)
+	}
+	s.render(w, http.StatusOK, "total", view)
+	return nil
+}

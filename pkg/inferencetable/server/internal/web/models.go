@@ -1,0 +1,255 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+const (
+	modelsPath   = "/models"
+	maxModelRows = 1000
+)
+
+type modelsView struct {
+	Rows        []modelRow
+	OmittedRows int
+	// Width is the number of steps in each sparkline.
+	Width                 int
+	SilentDays            int
+	MaxFailureRate        string
+	Warnings              []string
+	EngineNote            string
+	LossesURL, AllTimeURL string
+	// CountedUntil is the time up to which missing events were counted, or zero if they were not counted.
+	CountedUntil time.Time
+}
+
+type modelRow struct {
+	*usage.Service
+	// FeaturesURL and RevisionsURL are empty if their page would have nothing to show.
+	RequestsURL, FeaturesURL, RevisionsURL string
+	Drift                                  []driftLabel
+	// Annotations shows the service's annotations. Each links to all requests with that value, in any service.
+	Annotations []link
+	// Lines lists the service's components. It is empty for a service without requests.
+	Lines []modelLine
+	// Missing is the count of missing events, and Losses the most serious finding, if any.
+	Missing link
+	Losses  string
+}
+
+type modelLine struct {
+	Component                             string
+	Requests                              link
+	FailureRate, Cancelled, Latency, Cost string
+	// RequestBars and FailureBars are SVG paths.
+	RequestBars, FailureBars string
+	// Failing and Abandoned link to the failed and the cancelled requests. Each has a label only if such requests are
+	// frequent enough to count as an outage. See [usage.Component.Failing].
+	Failing, Abandoned link
+}
+
+func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
+	filter := r.filter.withoutConditions()
+	period := table.Filter{Since: r.filter.Since, Until: cmp.Or(r.filter.Until, r.now)}
+	ctx, cancel, err := r.chooseEngine(&period, usageTimeout)
+	defer cancel()
+	if err != nil {
+		return err
+	}
+	services, report, err := usage.ListServices(ctx, r.querier, period, s.prices)
+	if err != nil {
+		return err
+	}
+	steps, err := table.AggregateQuery{Filter: report.Filter, Step: report.Step}.Steps()
+	if err != nil {
+		return err
+	}
+	analyses, err := s.findAnalyses(ctx, r.querier, report.Filter)
+	if err != nil {
+		return err
+	}
+	// Sort failing services first, then drifting services, then services with other problems.
+	rank := func(service *usage.Service) int {
+		hasDrifted := len(analyses.drifted[serviceKey{service.Namespace, service.Name}]) > 0
+		return slices.Index([]bool{service.IsFailing(), hasDrifted, true}, true)
+	}
+	slices.SortStableFunc(services, func(a, b *usage.Service) int { return cmp.Compare(rank(a), rank(b)) })
+
+	view := modelsView{
+		OmittedRows:    max(len(services)-maxModelRows, 0),
+		Width:          len(steps) - 1,
+		SilentDays:     usage.SilentDays,
+		MaxFailureRate: format.Percent(usage.MaxFailureRate),
+		Warnings:       report.Warnings(),
+		EngineNote:     report.EngineNote(),
+		LossesURL:      filter.url(lossesPath),
+		AllTimeURL:     r.filter.allTimeURL(),
+		CountedUntil:   report.CountedUntil(),
+	}
+	services = services[:min(len(services), maxModelRows)]
+	samples, err := sampleAnnotations(ctx, r.querier, report.Filter, services)
+	if err != nil {
+		return err
+	}
+	var column []usage.Totals
+	for _, service := range services {
+		for _, component := range service.Components {
+			column = append(column, component.Totals)
+		}
+	}
+	cost := s.costMeasure(column...)
+	for _, service := range services {
+		row := newModelRow(filter, service, analyses, cost, steps, r.now.Location())
+		if sample := samples[serviceKey{service.Namespace, service.Name}]; sample != nil {
+			row.Annotations = newRowTags(filter, sample.attributes)
+		}
+		view.Rows = append(view.Rows, row)
+	}
+	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)
+	return nil
+}
+
+func newModelRow(
+	filter urlFilter, service *usage.Service, analyses serviceAnalyses, cost usage.Measure,
+	steps []table.Timestamp, zone *time.Location,
+) modelRow {
+	requests := filter.withGroup("namespace", service.Namespace).withGroup("service", service.Name)
+	filter.options = filter.query("namespace", service.Namespace, "service", service.Name)
+	row := modelRow{
+		Service:     service,
+		RequestsURL: requests.url("/"),
+		Missing:     link{Label: describeMissing(service.Summaries), URL: filter.url(lossesPath)},
+	}
+	key := serviceKey{service.Namespace, service.Name}
+	if analyses.hasFeatures[key] {
+		row.FeaturesURL = filter.url(featuresPath)
+	}
+	if analyses.hasRevisions[key] {
+		row.RevisionsURL = requests.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
+	}
+	for _, check := range analyses.drifted[key] {
+		row.Drift = append(row.Drift, newDriftLabel(check))
+	}
+	switch {
+	case service.LastRequest == 0:
+		row.RequestsURL = row.Missing.URL
+	case service.IsSilent():
+		row.RequestsURL = requests.url("/", table.SinceParameter, allTime)
+	}
+	if service.HasLosses() {
+		row.Losses = summarizeLosses(service.Summaries, zone)
+	}
+	for _, component := range service.Components {
+		part, noun := requests, "request"
+		if len(service.Components) > 1 {
+			part = requests.withGroup("component", component.Name)
+			noun = strings.TrimSpace(component.Name + " request")
+		}
+		usageURL := part.url(usagePath, measureParameter, usage.Requests.Name)
+		line := modelLine{
+			Component:   component.Name,
+			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
+			FailureRate: usage.FailureRate.Describe(component.Totals),
+			Cancelled:   usage.CancelledShare.Describe(component.Totals),
+			Latency:     usage.TailLatency.Describe(component.Totals),
+			Cost:        cost.Describe(component.Totals),
+		}
+		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)
+		if outage, isFailing := component.Failing(); isFailing {
+			failures := part.withGroup("failed", "true")
+			if component.Cancelled > 0 {
+				failures = failures.withGroup("cancelled", "")
+			}
+			line.Failing = newOutageLink(failures, outage, noun)
+		}
+		if outage, isAbandoned := component.Abandoned(); isAbandoned {
+			line.Abandoned = newOutageLink(part.withGroup("cancelled", cloudevent.BeforeOutput), outage, noun)
+		}
+		row.Lines = append(row.Lines, line)
+	}
+	return row
+}
+
+// withGroup narrows the links of a filter to the requests in which a field has a value. The empty value is NULL.
+func (f urlFilter) withGroup(field, value string) urlFilter {
+	if value == "" {
+		field, value = field+"!", table.AnyValue
+	}
+	f.options = f.query(field, value)
+	return f
+}
+
+// newOutageLink returns a link to the requests that an outage affected, labeled like "3 of the last 4 requests". The
+// label includes no time, because readers would mistake it for the start of the outage.
+func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
+	if !outage.Start.After(affected.period.Since) {
+		return link{Label: fmt.Sprintf("%s of %ss", format.Percent(outage.Share()), noun), URL: affected.url("/")}
+	}
+	label := fmt.Sprintf("%s of the last %s", format.Count(outage.Affected), strutil.Count(outage.Examined, noun))
+	switch {
+	case outage.IsEstimate:
+		label = "About " + label
+	case outage.Examined == 1:
+		label = "The last " + noun
+	}
+	return link{Label: label, URL: affected.url("/", table.SinceParameter, formatInstant(outage.Start))}
+}
+
+// describeMissing formats the number of missing events. It says "unknown" instead of 0 if a loss could go undetected.
+func describeMissing(summaries []completeness.Summary) string {
+	var total completeness.Summary
+	mayHideGap := usage.CountedUntil(summaries).IsZero()
+	awaitsEvents := false
+	for _, summary := range summaries {
+		total.Merge(summary)
+		hasSignOfLoss := completeness.Summary{MissingAtStart: summary.MissingAtStart, Limit: summary.Limit}.NeedsAttention()
+		mayHideGap = mayHideGap || hasSignOfLoss || summary.Unnumbered
+		awaitsEvents = awaitsEvents || summary.InFlight > 0 || summary.Limit == completeness.LimitOtherServers
+	}
+	switch {
+	case total.Missing > 0:
+		return format.Count(total.Missing)
+	case mayHideGap:
+		return "unknown"
+	case awaitsEvents:
+		return "0 so far"
+	default:
+		return "0"
+	}
+}
+
+// drawSparkline returns two paths of bars, in a box that is 1 high and has a width of 1 for each step. A bar is never
+// too low to be seen.
+func drawSparkline(rows []usage.Row, steps []table.Timestamp) (requests, failures string) {
+	const minHeight = 0.08
+
+	busiest := slices.MaxFunc(rows, func(a, b usage.Row) int { return cmp.Compare(a.Requests, b.Requests) })
+	draw := func(count func(usage.Row) int64) string {
+		var path strings.Builder
+		for _, row := range rows {
+			if count(row) > 0 {
+				x, _ := slices.BinarySearch(steps, table.NewTimestamp(row.Start))
+				fmt.Fprintf(&path, "M%d 1h.8v-%.2fh-.8z", x, max(float64(count(row))/float64(busiest.Requests), minHeight))
+			}
+		}
+		return path.String()
+	}
+	return draw(func(r usage.Row) int64 { return r.Requests }), draw(func(r usage.Row) int64 { return r.Failures })
+}

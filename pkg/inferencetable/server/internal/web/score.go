@@ -1,0 +1,169 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+// A thumbs-up or thumbs-down is stored as this score. The UI has no logins, so all users share one per exchange.
+const thumbName, thumbID = "helpful", table.ScoreIDFromUI
+
+// thumbLabels explain 0 and 1 in the filter menu of the score thumbName.
+var thumbLabels = map[string]string{"0": "0 (thumbs down)", "1": "1 (thumbs up)"}
+
+// maxRowScores bounds the scores in a row of the list.
+const maxRowScores = 5
+
+// scoreLimits bound what a page shows of the scores of one exchange.
+type scoreLimits struct {
+	scores, explanationBytes int
+}
+
+var (
+	turnScoreLimits     = scoreLimits{scores: 5, explanationBytes: 500}
+	exchangeScoreLimits = scoreLimits{scores: 100, explanationBytes: table.MaxExplanationBytes}
+)
+
+type scoresView struct {
+	Scores []table.Score
+	// Omitted counts the scores that exceed the page's limit and are not shown.
+	Omitted int
+	// Thumbs is the thumbs-up/down form, or nil if the user may not rate. Its rating is not repeated in Scores.
+	Thumbs *thumbsView
+}
+
+type thumbsView struct {
+	Key table.Key
+	URL string
+	// Value is 1 for up, 0 for down, and empty if there is no thumb yet.
+	Value, Note string
+	// Status is the message that is shown after the user submits a rating, such as "Saved".
+	Status string
+	// Row holds the new scores after a rating is saved, to update the exchange's row in the request list.
+	Row *rowScores
+}
+
+// rowScores are the scores in a row of the list.
+type rowScores struct {
+	Key  table.Key
+	Tags []scoreTag
+}
+
+// scoreTag is a score in a row of the list. Its URL filters the list to that score's value.
+type scoreTag struct {
+	Name, Value, URL string
+}
+
+// thumbDirection returns "up" or "down" for a score that a page shows as a thumb, and otherwise "".
+func thumbDirection(name, value string) string {
+	if name != thumbName {
+		return ""
+	}
+	return map[string]string{"0": "down", "1": "up"}[value]
+}
+
+func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEditable bool) scoresView {
+	var view scoresView
+	if hasResponse := x.Failed != nil; isEditable && hasResponse {
+		view.Thumbs = newThumbsView(x, filter)
+	}
+	for _, score := range x.Scores {
+		switch {
+		case view.Thumbs != nil && isThumb(score):
+		case len(view.Scores) < limits.scores:
+			score.Explanation = strutil.Truncate(score.Explanation, limits.explanationBytes)
+			view.Scores = append(view.Scores, score)
+		default:
+			view.Omitted++
+		}
+	}
+	return view
+}
+
+func newThumbsView(x *table.Exchange, filter urlFilter) *thumbsView {
+	view := &thumbsView{Key: x.Key(), URL: filter.url(exchangePath(x.Key()) + "/thumb")}
+	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
+		view.Value, view.Note = table.FormatScoreValue(*x.Scores[i].Value), x.Scores[i].Explanation
+	}
+	return view
+}
+
+func isThumb(score table.Score) bool {
+	isBinary := score.Value != nil && (*score.Value == 0 || *score.Value == 1)
+	return score.Name == thumbName && score.ID == thumbID && isBinary
+}
+
+// handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which app.js shows.
+func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
+	view, err := s.saveThumb(r)
+	if err != nil {
+		http.Error(w, s.fragmentError(err), statusCode(err))
+		return nil
+	}
+	s.render(w, http.StatusOK, "thumbs", view)
+	return nil
+}
+
+// saveThumb stores a rating, and reads it back, because redaction may have changed its note.
+func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
+	value, isValid := map[string]float64{"0": 0, "1": 1}[r.PostFormValue("value")]
+	if !isValid {
+		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, or 0 for a thumb down")
+	}
+	query := table.Query{Projection: table.ShortColumns, WithScores: true}
+	x, err := r.selectExchange(query)
+	if err != nil {
+		return nil, err
+	}
+	score := table.Score{
+		Exchange: x.CorrelationID, Name: thumbName, ID: thumbID, Source: table.ScoreSourceHuman,
+		Value: &value, Explanation: strings.TrimSpace(r.PostFormValue("note")),
+	}
+	where := x.ScoreWhere()
+	if team := x.Metadata[s.teamBy]; team != "" {
+		where[table.MetadataField(s.teamBy)] = team
+	}
+	scores := table.ScoreRequest{Scores: []table.Score{score}, Where: where, Await: true}
+	states, err := s.store.AddScores(r.Context(), scores)
+	if err != nil {
+		return nil, err
+	}
+	if states[0] == table.ScoreAmbiguous {
+		return nil, table.Invalidf("several requests to this service have the same correlation ID: " +
+			"use sidenote score with the response ID instead")
+	}
+
+	if x, err = r.selectExchange(query); err != nil {
+		return nil, err
+	}
+	view := newThumbsView(x, r.filter)
+	view.Row = &rowScores{Key: x.Key(), Tags: newScoreTags(r.filter, x)}
+	view.Status = "Saved"
+	if states[0] == table.ScoreWaiting {
+		view.Status = "Saved, but not attached to the request yet. Reload later."
+	}
+	return view, nil
+}
+
+// newScoreTags returns links that narrow the filter to the scores of an exchange.
+func newScoreTags(filter urlFilter, x *table.Exchange) []scoreTag {
+	var tags []scoreTag
+	values := scoring.Values(x.Scores)
+	names := slices.Sorted(maps.Keys(values))
+	for _, name := range names[:min(len(names), maxRowScores)] {
+		tag := filter.link(values[name], table.ScorePrefix+name, values[name])
+		tags = append(tags, scoreTag{Name: name, Value: tag.Label, URL: tag.URL})
+	}
+	return tags
+}

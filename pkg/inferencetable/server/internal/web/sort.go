@@ -1,0 +1,184 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+)
+
+// sortParameter is the URL parameter for the list's order. A sorted list shows single exchanges, and does not refresh.
+const sortParameter = "_sort"
+
+// costSort orders by cost, which the UI computes because the table stores none. It lists only mostExpensiveRows rows.
+var costSort = table.Sort{By: "cost", IsDescending: true}
+
+const mostExpensiveRows = 100
+
+// sortHeader is the header of a column by which the list can be sorted.
+type sortHeader struct {
+	Label, URL string
+	// Order is the value of aria-sort. It is empty unless the list is sorted by this column.
+	Order string
+}
+
+type sortHeaders struct {
+	Time, Latency, Tokens, Cost sortHeader
+}
+
+// newSortHeaders returns the list's sortable column headers. A click sorts descending, or reverses that order.
+func newSortHeaders(filter urlFilter) sortHeaders {
+	newestFirst := table.Sort{By: table.TimeColumn.Name, IsDescending: true}
+	current := cmp.Or(filter.sort, newestFirst)
+	newHeader := func(label, by string) sortHeader {
+		header, next := sortHeader{Label: label}, table.Sort{By: by, IsDescending: true}
+		switch {
+		case current == next:
+			header.Order = "descending"
+			next.IsDescending = next == costSort
+		case current.By == by:
+			header.Order = "ascending"
+		}
+		if next == newestFirst {
+			next = table.Sort{}
+		}
+		header.URL = filter.url("/", sortParameter, next.String())
+		return header
+	}
+	return sortHeaders{
+		Time:    newHeader("Time", newestFirst.By),
+		Latency: newHeader("Latency", "duration_ms"),
+		Tokens:  newHeader("Tokens", table.TotalTokens),
+		Cost:    newHeader("Cost", costSort.By),
+	}
+}
+
+// parseListSort parses the value of sortParameter. It returns the zero value for the default order, newest first.
+func parseListSort(text string) (table.Sort, error) {
+	if text == costSort.String() {
+		return costSort, nil
+	}
+	sort, err := table.ParseSort(text)
+	if sort.By == table.TimeColumn.Name && sort.IsDescending {
+		return table.Sort{}, nil
+	}
+	return sort, err
+}
+
+// querySortedList returns a page of a sorted list, and the URL of the next one, if there is one.
+func querySortedList(r *request, hits listHits) (page table.ConversationPage, nextURL string, err error) {
+	sort := r.filter.sort
+	query := table.Query{
+		Filter:     r.filter.Filter,
+		Sort:       sort,
+		Projection: table.WithoutBodies,
+		WithScores: true,
+		Limit:      rowsPerPage + maxPageOverflow + 1,
+	}
+	if text := r.URL.Query().Get(beforeParameter); text != "" {
+		after, err := sort.ParsePosition(text)
+		if err != nil {
+			return page, "", fmt.Errorf("parameter %s: %w", beforeParameter, err)
+		}
+		query.After = &after
+	}
+
+	page, err = hits.readPage(r.querier.Search(r.Context(), table.SearchQuery{Query: query}), rowsPerPage)
+	if page.Next != nil {
+		last := sort.Position(page.Conversations[len(page.Conversations)-1].Latest)
+		nextURL = r.filter.url("/", beforeParameter, sort.FormatPosition(last))
+	}
+	return page, nextURL, err
+}
+
+// searchMostExpensive yields the most expensive matching requests, with the columns that query selects.
+func (s *Server) searchMostExpensive(ctx context.Context, r *request, query table.Query) iter.Seq2[table.Hit, error] {
+	return func(yield func(table.Hit, error) bool) {
+		if s.prices == nil {
+			return
+		}
+		var unreadable table.UnreadableFiles
+		ranking, err := s.prices.MostExpensive(ctx, r.querier, r.filter.Filter, mostExpensiveRows, &unreadable)
+		if err != nil {
+			yield(table.Hit{}, err)
+			return
+		}
+		for _, file := range unreadable {
+			if !yield(table.Hit{}, file) {
+				return
+			}
+		}
+		for _, x := range ranking {
+			query.Filter = r.filter.With(table.CorrelationIDColumn.Name, x.CorrelationID)
+			query.Filter.Since, query.Filter.Until = x.Time.Time(), (x.Time + 1).Time()
+			for hit, err := range r.querier.Search(ctx, table.SearchQuery{Query: query, IncludeResent: true}) {
+				isOtherHop := err == nil && hop.NewRef(hit.Exchange) != hop.NewRef(x)
+				if !isOtherHop && !yield(hit, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// describeSortValue formats the value that a row is sorted by. It returns "" if the list already displays that value.
+func describeSortValue(sort table.Sort, x *table.Exchange) string {
+	if slices.Contains([]string{"", table.TimeColumn.Name, "duration_ms", table.TotalTokens, costSort.By}, sort.By) {
+		return ""
+	}
+	return sort.Describe(x)
+}
+
+// newUsageHeader returns a sortable header of the Usage table. A click sorts by firstOrder, and a second reverses it.
+func newUsageHeader(filter urlFilter, label, firstOrder string) sortHeader {
+	header, next := sortHeader{Label: label}, firstOrder
+	switch filter.options.Get(orderParameter) {
+	case label:
+		header.Order, next = "ascending", "-"+label
+	case "-" + label:
+		header.Order, next = "descending", label
+	}
+	header.URL = filter.url(usagePath, orderParameter, next) + "#groups"
+	return header
+}
+
+// orderUsageRows returns the indexes of the rows, sorted by the column whose label is order. A leading "-" sorts in
+// descending order. Rows without a value come last. An unknown label leaves the order unchanged, because links keep
+// orderParameter even if they lead to a table with other columns.
+func orderUsageRows(rows []usage.Row, groupLabel string, columns []usage.Measure, order string) []int {
+	label, isDescending := strings.CutPrefix(order, "-")
+	sign := 1
+	if isDescending {
+		sign = -1
+	}
+	indexes, keys := make([]int, len(rows)), make([]float64, len(rows))
+	column := slices.IndexFunc(columns, func(m usage.Measure) bool { return m.Label == label })
+	for i, row := range rows {
+		indexes[i], keys[i] = i, math.Inf(1)
+		if column < 0 {
+			continue
+		}
+		if value, isKnown := columns[column].Value(row.Totals); isKnown {
+			keys[i] = float64(sign) * value
+		}
+	}
+	slices.SortStableFunc(indexes, func(a, b int) int {
+		if label == groupLabel {
+			return sign * slices.Compare(rows[a].Values, rows[b].Values)
+		}
+		return cmp.Compare(keys[a], keys[b])
+	})
+	return indexes
+}

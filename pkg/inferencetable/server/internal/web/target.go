@@ -1,0 +1,184 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+)
+
+const (
+	// placeholderModel is a dummy model name, used where the user has not yet chosen a model to replay against.
+	placeholderModel = "OTHER-MODEL"
+	// allowedPathField is the form field that allows replaying a path not known to be inference, like the flag --path.
+	allowedPathField = "allowed_path"
+	// replayBytes is the memory for the requests and answers that a replay has in flight.
+	replayBytes = 96 << 20
+	// suggestionTimeout bounds the query for the names of models.
+	suggestionTimeout = time.Second
+	// maxConcurrency limits a replay's parallel requests. It is low, because responses use the table server's memory.
+	maxConcurrency = 4
+)
+
+// targetForm is the view of the fields that say where requests are sent.
+type targetForm struct {
+	URL string
+	// NamesModel is true if the request has the name of a model that can be replaced.
+	NamesModel    bool
+	RecordedModel string
+	// Models lists recently used model names, which the form suggests.
+	Models []string
+	// UnknownPaths are paths not known to be inference. Their requests are replayed only if the user allows them.
+	UnknownPaths []string
+
+	// base is URL, parsed.
+	base *url.URL
+}
+
+// newTargetForm returns the form for a replay's target, prefilled with the server that answered x.
+func (s *operatorServer) newTargetForm(r *request, x *table.Exchange) (targetForm, error) {
+	models, err := s.store.Models(r.Context())
+	if err != nil {
+		return targetForm{}, fmt.Errorf("list models: %w", err)
+	}
+	form := targetForm{URL: modelURL(models, x), RecordedModel: x.Model}
+	if form.base, err = egress.ParseBaseURL(form.URL); err != nil {
+		return targetForm{}, fmt.Errorf("parse the URL of model %s: %w", x.Source, err)
+	}
+
+	same := replay.NewRequest(replay.Endpoint{URL: form.base}, x)
+	renamed := replay.NewRequest(replay.Endpoint{URL: form.base, Model: placeholderModel}, x)
+	form.NamesModel = same.URL.RequestURI() != renamed.URL.RequestURI() || !bytes.Equal(same.Body, renamed.Body)
+	if form.NamesModel {
+		form.Models = s.recentModels(r)
+	}
+	return form, nil
+}
+
+// modelURL returns the URL at which to replay x. It bypasses the sidecar if possible, so that replays are not logged.
+func modelURL(models []table.Model, x *table.Exchange) string {
+	for _, model := range models {
+		isRunning := model.Namespace == x.Namespace && model.Source == x.Source && model.AgentURL != ""
+		if isRunning && len(model.ServerURLs) == 1 {
+			if _, err := egress.ParseBaseURL(model.ServerURLs[0]); err == nil {
+				return model.ServerURLs[0]
+			}
+		}
+	}
+	return replay.ModelURL(models, x)
+}
+
+// recentModels returns up to 20 model names from the last day. It ignores errors, as the names are only suggestions.
+func (s *operatorServer) recentModels(r *request) []string {
+	const maxModels = 20
+
+	ctx, cancel := context.WithTimeout(r.Context(), suggestionTimeout)
+	defer cancel()
+	counts, _ := table.CountBy(ctx, r.querier, table.Filter{Since: s.now().Add(-day)}, "model")
+	var names []string
+	for _, count := range counts.Groups[:min(len(counts.Groups), maxModels)] {
+		names = append(names, count.Values[0])
+	}
+	return names
+}
+
+// parseTarget reads a submitted targetForm.
+func (s *operatorServer) parseTarget(r *request) (replay.Endpoint, error) {
+	if err := r.ParseForm(); err != nil {
+		return replay.Endpoint{}, table.Invalidf("cannot read the form, use the command below it instead: %w", err)
+	}
+	base, err := egress.ParseBaseURL(strings.TrimSpace(r.PostFormValue("url")))
+	if err != nil {
+		return replay.Endpoint{}, table.Invalidf("invalid model URL: %w", err)
+	}
+	if !s.allowLoopback && egress.IsLoopback(base.Hostname()) {
+		return replay.Endpoint{}, table.Invalidf(
+			"localhost is the table server's own pod: use the URL of the model's Service")
+	}
+	return replay.Endpoint{
+		URL:    base,
+		Model:  strings.TrimSpace(r.PostFormValue("model")),
+		Header: authorizationHeader(r.PostFormValue("api_key")),
+	}, nil
+}
+
+// authorizationHeader sends a key as a bearer token, unless it begins with a scheme of its own.
+func authorizationHeader(apiKey string) http.Header {
+	switch apiKey = strings.TrimSpace(apiKey); {
+	case apiKey == "":
+		return nil
+	case strings.Contains(apiKey, " "):
+		return http.Header{"Authorization": {apiKey}}
+	default:
+		return http.Header{"Authorization": {"Bearer " + apiKey}}
+	}
+}
+
+// replayJob sends exchanges to a target as "sidenote replay" does, and saves the results as a replay.
+type replayJob struct {
+	target replay.Endpoint
+	// exchanges yields the requests to send. It may count skipped exchanges in report.
+	exchanges iter.Seq2[*table.Exchange, error]
+	report    replay.ReportBuilder
+	// onResult is called after each result is added to report. It may be nil.
+	onResult func()
+}
+
+// runReplay runs a job, saves its results, and returns the replay's name. It fails without saving if the first request
+// gets no response, which is usually due to a wrong URL.
+func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
+	if err := membudget.Reserve(ctx, replayBytes); err != nil {
+		return "", err
+	}
+	options := replay.Options{
+		Target:          job.target,
+		Comparer:        replay.DefaultComparer(),
+		Concurrency:     maxConcurrency,
+		KeepConcurrency: true,
+	}
+	job.report.Setup = replay.NewSetup(options, s.now())
+	replayer := replay.New(options)
+
+	results := func(yield func(*table.Exchange, error) bool) {
+		isFirst := true
+		for result, err := range replayer.Run(ctx, job.exchanges) {
+			if err == nil && isFirst && result.Replayed.Status == 0 {
+				err = fmt.Errorf("%w from %s: %w", errNoResponse, job.target.URL.Host, result.Failure)
+			}
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			isFirst = false
+			job.report.Add(result)
+			if job.onResult != nil {
+				job.onResult()
+			}
+			if !yield(result.Replayed, nil) {
+				return
+			}
+		}
+		if isFirst {
+			yield(nil, table.Invalidf("none of the requests can be replayed"))
+		}
+	}
+	return s.replays.SaveReplay(ctx, results, func() []byte {
+		summary, _ := json.Marshal(job.report.Summary()) // All of its numbers are finite.
+		return summary
+	})
+}

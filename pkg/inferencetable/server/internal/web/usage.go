@@ -1,0 +1,354 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/compare"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+)
+
+const (
+	usagePath = "/usage"
+	// usageTimeout bounds all queries of a page together.
+	usageTimeout = time.Minute
+
+	maxUsageRows, maxUsagePairs, maxUsageAttributes = 100, 10, 8
+)
+
+// The URL parameters of the Usage page, in addition to the filter.
+const (
+	// byParameter lists the fields to group by, separated by commas.
+	byParameter      = "_by"
+	measureParameter = "_measure"
+	// compareParameter requests a comparison between the values of the last group-by field. It is "true" for all values,
+	// or "OLD,NEW" for two. If that field is revision, the page compares them even without this parameter.
+	compareParameter = "_compare"
+	// orderParameter is the label of the column that orders the table. A minus sign puts the largest value first.
+	orderParameter = "_order"
+	// stepParameter is the time interval, such as a day or a month, that each row of a CSV download covers.
+	stepParameter = "_step"
+)
+
+// withUsageFilter wraps a handler of the Usage page. It sets the filter's page options, end time and query engine.
+func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(http.ResponseWriter, *request) error {
+	return func(w http.ResponseWriter, r *request) error {
+		r.filter.page, r.filter.options = usagePath, url.Values{}
+		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter} {
+			if value := r.URL.Query().Get(name); value != "" {
+				r.filter.options.Set(name, value)
+			}
+		}
+		if len(r.filter.options.Encode()) > maxFilterBytes {
+			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, maxFilterBytes)
+		}
+		r.filter.Filter = r.filter.bounded(r.now)
+		ctx, cancel, err := r.chooseEngine(&r.filter.Filter, usageTimeout)
+		defer cancel()
+		if err != nil {
+			return err
+		}
+		r.Request = r.WithContext(ctx)
+		return handler(w, r)
+	}
+}
+
+func (s *Server) newUsageQuery(r *request, by string) usage.Query {
+	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
+	return usage.Query{Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices}
+}
+
+func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
+	query := s.newUsageQuery(r, r.filter.options.Get(byParameter))
+	query.Step = table.Step(r.URL.Query().Get(stepParameter))
+	if query.Step != "" && query.Filter.Since.IsZero() {
+		axis, err := newTimeAxis(r.Context(), r, query.Filter)
+		if err != nil {
+			return err
+		}
+		query.Filter.Since = axis.Since
+	}
+	report, err := usage.NewReport(r.Context(), r.querier, query)
+	if err != nil {
+		return err
+	}
+	// Fail if files were unreadable, because a CSV cannot carry a warning.
+	if len(report.Unreadable) > 0 {
+		return report.Unreadable[0]
+	}
+	name := "usage"
+	if report.MayLackUnflushed() {
+		name += "-complete-until-" + report.CompleteUntil.UTC().Format("20060102T150405Z")
+	}
+	if len(report.Removals) > 0 {
+		name += "-rows-removed"
+	}
+	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
+	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, WriteCSV fails too and is logged.
+	_, _ = w.Write([]byte("\uFEFF"))
+	if err := report.WriteCSV(w); err != nil {
+		s.logger.Warn("failed to send a usage report", zap.Error(err))
+	}
+	return nil
+}
+
+type usageView struct {
+	Form      filterForm
+	By        []string
+	Groupings []link
+	// Parameters are preserved when the user submits another grouping or comparison.
+	Parameters url.Values
+	// Error is shown instead of the results. The filter and groupings stay visible, so that the user can correct them.
+	Error string
+
+	Measures   []measureTab
+	Chart      usageChart
+	Warnings   []string
+	EngineNote string
+	// WithoutOuterHopsURL filters out double counts if several components logged the same requests. It may be empty.
+	WithoutOuterHopsURL string
+	// Headers labels the group column, and then the cells of Rows and Total. OmittedRows counts the rows not shown.
+	Headers     []sortHeader
+	Rows        []usageRow
+	Total       []string
+	OmittedRows int
+
+	Comparison   *comparisonSummary
+	CompareLinks []link
+	Downloads    []link
+}
+
+// measureTab shows the total of a measure, and leads to its chart.
+type measureTab struct {
+	link
+	Total string
+}
+
+type usageRow struct {
+	// Series gives the row's color in the chart.
+	Series chartSeries
+	Name   link
+	Cells  []string
+}
+
+// comparisonSummary shows a comparison of groups, such as Revisions. It keeps the baseline-candidate pairs with the
+// worst results.
+type comparisonSummary struct {
+	Currency     string
+	Pairs        []compare.Pair
+	OmittedPairs int
+	Notes        []string
+	// Values is "OLD,NEW" if the user chose two values of the group-by field to compare, and is otherwise empty.
+	Values string
+}
+
+func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
+	attributes, err := listRecentAttributes(r)
+	if err != nil {
+		return err
+	}
+	attributes = slices.DeleteFunc(attributes, func(attribute string) bool {
+		return metadata.IsReserved(attribute) || attribute == table.FeatureNamesAttribute
+	})
+	teamField := chooseTokensBy(attributes)
+	if s.teamBy != "" {
+		teamField = attributeField(s.teamBy)
+	}
+	attributes = attributes[:min(len(attributes), maxUsageAttributes)]
+	query := s.newUsageQuery(r, cmp.Or(r.filter.options.Get(byParameter), teamField))
+
+	view := usageView{Form: newFilterForm(r.filter, attributes), By: query.By}
+	view.Groupings = newGroupings(r.filter, query.By, teamField, attributes)
+	view.Parameters = r.URL.Query()
+	view.Parameters.Del(byParameter)
+	view.Parameters.Del(compareParameter)
+
+	status := http.StatusOK
+	if err := s.queryUsage(r, query, &view); err != nil {
+		status, view.Error = statusCode(err), s.fragmentError(err)
+	}
+	s.renderPage(w, r, status, "Usage", "usage.html", view)
+	return nil
+}
+
+// listRecentAttributes returns the attributes of the matching requests on the period's last UTC day with traffic, and
+// on the day before. If no request of those days matches, it returns the attributes of all their requests.
+func listRecentAttributes(r *request) ([]string, error) {
+	ctx, filter := r.Context(), r.filter.Filter
+	if filter.Engine == table.EngineTrino {
+		return r.querier.MetadataKeys(ctx, filter)
+	}
+	period := table.Filter{Since: filter.Since, Until: filter.Until}
+	latest := table.Query{Filter: period, Projection: table.ShortColumns, Limit: 1}
+	for x, err := range table.SkipUnreadable(r.querier.Select(ctx, latest), nil) {
+		if err != nil {
+			return nil, err
+		}
+		// Start at midnight, so that the query covers whole files and can use their cached results.
+		if since := x.Time.Time().Truncate(day).Add(-day); since.After(period.Since) {
+			filter.Since, period.Since = since, since
+		}
+	}
+	if attributes, err := r.querier.MetadataKeys(ctx, filter); err != nil || len(attributes) > 0 {
+		return attributes, err
+	}
+	if matches, err := table.Count(ctx, r.querier, filter); err != nil || matches.Exchanges > 0 {
+		return nil, err
+	}
+	return r.querier.MetadataKeys(ctx, period)
+}
+
+func newGroupings(filter urlFilter, by []string, teamField string, attributes []string) []link {
+	names := []string{teamField, "model"}
+	if teamField != "model" {
+		names = append(names, teamField+",model")
+	}
+	names = append(names, "service", "revision", "user_id")
+	for _, attribute := range attributes {
+		names = append(names, attributeField(attribute))
+	}
+	current := strings.Join(by, ",")
+	names = append(names, current)
+
+	var links []link
+	for i, name := range names {
+		if slices.Index(names, name) == i {
+			target := filter.url(usagePath, byParameter, name, compareParameter, "")
+			links = append(links, link{Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current})
+		}
+	}
+	return links
+}
+
+// queryUsage runs the usage query, and fills view with its results.
+func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) error {
+	if len(query.By) == 0 {
+		return table.Invalidf("missing field in %s: name a column or an attribute, such as model", byParameter)
+	}
+	axis, err := newTimeAxis(r.Context(), r, query.Filter)
+	if err != nil {
+		return err
+	}
+	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, axis.divide(query))
+	if err != nil {
+		return err
+	}
+	view.Warnings, view.EngineNote = report.Warnings(), report.EngineNote()
+	if len(report.Rows) == 0 {
+		return nil
+	}
+	if report.MixesHops() {
+		parameters := r.filter.query()
+		for _, condition := range report.HopConditions() {
+			parameters.Add(condition.Parameter())
+		}
+		view.WithoutOuterHopsURL = usagePath + "?" + parameters.Encode()
+	}
+
+	measures := s.usageMeasures(report.Total)
+	measure := s.chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
+	for _, m := range measures {
+		tab := measureTab{link: r.filter.link(m.Label, measureParameter, m.Name), Total: m.Describe(report.Total)}
+		tab.IsCurrent = m.Name == measure.Name
+		view.Measures = append(view.Measures, tab)
+	}
+	slices.SortStableFunc(report.Rows, func(a, b usage.Row) int {
+		bySize := cmp.Compare(groupSize(measure, b.Totals), groupSize(measure, a.Totals))
+		return cmp.Or(bySize, cmp.Compare(b.Requests, a.Requests))
+	})
+	s.addUsageTable(view, report, r.filter)
+	if view.Chart, err = queryUsageChart(r, axis, report, measure); err != nil {
+		return err
+	}
+
+	by := strings.Join(query.By, ",")
+	const downloadPath = usagePath + "/download.csv"
+	view.Downloads = []link{{Label: "Download CSV", URL: r.filter.url(downloadPath, byParameter, by)}}
+	if axis.Until.Sub(axis.Since) > 2*day {
+		step := table.Day
+		if axis.step == table.Month {
+			step = table.Month
+		}
+		target := r.filter.url(downloadPath, byParameter, by, stepParameter, string(step))
+		view.Downloads = append(view.Downloads, link{Label: "CSV per " + string(step), URL: target})
+	}
+
+	field := query.By[len(query.By)-1]
+	if field != "revision" {
+		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
+			compareParameter, "")
+		view.CompareLinks = []link{{Label: "Compare Revisions", URL: target}}
+	}
+	values := r.filter.options.Get(compareParameter)
+	if field != "revision" && values == "" {
+		view.CompareLinks = append(view.CompareLinks, r.filter.link("Compare by "+field, compareParameter, "true"))
+		return nil
+	}
+	if values == "true" {
+		values = ""
+	}
+	baseline, candidate, _ := strings.Cut(values, ",")
+	comparison, err := compare.New(r.Context(), r.querier, query, baseline, strings.TrimSpace(candidate), r.now)
+	if err != nil {
+		return err
+	}
+	pairs := comparison.Pairs[:min(len(comparison.Pairs), maxUsagePairs)]
+	view.Comparison = &comparisonSummary{Pairs: pairs, OmittedPairs: len(comparison.Pairs) - len(pairs)}
+	view.Comparison.Currency = comparison.Report.Currency()
+	view.Comparison.Notes, view.Comparison.Values = comparison.Notes(), values
+	return nil
+}
+
+// addUsageTable adds a table of up to maxUsageRows groups to view. report.Rows must be in the order of the chart's
+// series, because a row's index selects its color.
+func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter urlFilter) {
+	columns := s.usageColumns(report)
+	cells := func(totals usage.Totals) (texts []string) {
+		for _, column := range columns {
+			texts = append(texts, column.Describe(totals))
+		}
+		return texts
+	}
+	groupLabel := strings.Join(report.By, ", ")
+	view.Headers = []sortHeader{newUsageHeader(filter, groupLabel, groupLabel)}
+	for _, column := range columns {
+		view.Headers = append(view.Headers, newUsageHeader(filter, column.Label, "-"+column.Label))
+	}
+	ranks := orderUsageRows(report.Rows, groupLabel, columns, filter.options.Get(orderParameter))
+	for _, rank := range ranks[:min(len(ranks), maxUsageRows)] {
+		row := report.Rows[rank]
+		series := chartSeries{Class: "series-others"}
+		if rank < maxUsageGroups {
+			series = newGroupSeries(rank, row.Values)
+		}
+		name := link{Label: formatGroup(row.Values), URL: requestsURL(report.RowFilter(row))}
+		view.Rows = append(view.Rows, usageRow{Series: series, Name: name, Cells: cells(row.Totals)})
+	}
+	view.Total, view.OmittedRows = cells(report.Total), len(report.Rows)-len(view.Rows)
+}
+
+// requestsURL leads to the list of the requests that match a filter. It is empty if the filter is too long.
+func requestsURL(filter table.Filter) string {
+	parameters := filter.Values()
+	if filter.Since.IsZero() && filter.Until.IsZero() {
+		parameters.Set(table.SinceParameter, allTime)
+	}
+	query := parameters.Encode()
+	if len(query) > maxFilterBytes {
+		return ""
+	}
+	return "/?" + query
+}

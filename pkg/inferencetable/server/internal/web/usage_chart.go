@@ -1,0 +1,181 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+const (
+	// maxUsageGroups is how many groups get their own color in the chart.
+	maxUsageGroups = 6
+	// maxChartCells bounds the groups times the steps of one query for the chart.
+	maxChartCells    = 20_000
+	maxRevisionMarks = 8
+	// maxMarkNumbers is how many numbered marks fit across the chart. Closer marks share a number and a position.
+	maxMarkNumbers = 60
+	// A Revision counts as new if it received no request in the newRevisionDays before the period.
+	newRevisionDays = 30
+)
+
+// usageChart is the Usage page's chart with its data table. It has no series if the selected measure is unknown.
+type usageChart struct {
+	chart
+	Table chartTable
+	// UnmarkedRevisions counts the new Revisions if they are too many to mark.
+	UnmarkedRevisions int
+}
+
+// revisionMark is the first request of a Revision. Its link compares the Revisions of the service.
+type revisionMark struct {
+	link `json:"-"`
+	Time time.Time `json:"-"`
+	// At is the mark's position on the time axis, and Number is its label. Nearby marks share a position and number.
+	At     time.Time `json:"at"`
+	Number int       `json:"number"`
+}
+
+// queryUsageChart charts a measure over time for the first groups of report, whose rows cover the whole period.
+func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
+	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
+	view.Name, view.GroupBy = measure.Label+" by "+strings.Join(report.By, " and "), strings.Join(report.By, ",")
+	if _, isKnown := measure.Value(report.Total); isKnown && len(axis.Bounds) > 0 {
+		if err := view.querySeries(r, report, measure); err != nil {
+			return usageChart{}, err
+		}
+		view.Table = newChartTable(r.filter, view.chart)
+	}
+	err := view.markRevisions(r, report)
+	return view, err
+}
+
+// querySeries draws a summed measure as stacked bars, with "others" on top, and any other measure as one line per
+// group.
+func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage.Measure) error {
+	query := report.Query
+	query.IgnoresHops = true
+	// If there are too many groups for one query, each charted group is queried separately.
+	hasManyGroups := report.Timeline == nil && len(report.Rows)*len(c.Axis.Bounds) > maxChartCells
+	queryOfAll := query
+	if hasManyGroups {
+		queryOfAll.By = nil
+	}
+	all := report.Timeline
+	var err error
+	if all == nil {
+		if all, err = c.Axis.report(r.Context(), r.querier, queryOfAll); err != nil {
+			return err
+		}
+	}
+
+	for rank, row := range report.Rows[:min(len(report.Rows), maxUsageGroups)] {
+		steps := all
+		if hasManyGroups {
+			query.Filter = report.RowFilter(row)
+			if steps, err = c.Axis.report(r.Context(), r.querier, query); err != nil {
+				return err
+			}
+		}
+		c.Series = append(c.Series, newGroupSeries(rank, row.Values).measured(measure, c.Axis.totals(steps, row.Values...)))
+	}
+	if measure.IsSum {
+		c.Kind = asStack
+		if others := len(report.Rows) - len(c.Series); others > 0 {
+			c.addOthers(others, measure, c.Axis.totals(all))
+		}
+	}
+	return nil
+}
+
+// listNewRevisions returns the Revisions of a report that had no request at all in the days before the period.
+func (c *usageChart) listNewRevisions(r *request, report *usage.Report) (revisions []table.Group, err error) {
+	list := func(filter table.Filter) ([]table.Group, error) {
+		query := table.AggregateQuery{Filter: filter, GroupBy: usage.RevisionFields, Limit: table.MaxGroups}
+		result, err := r.querier.Aggregate(r.Context(), query)
+		return result.Groups, err
+	}
+	revisions = slices.Clone(report.Revisions)
+	if report.Timeline == nil {
+		revisions, err = list(report.Filter.OnlyInferences())
+	}
+	revisions = slices.DeleteFunc(revisions, func(group table.Group) bool { return group.Values[2] == "" })
+
+	// Check the previous day first. That usually shows that no Revision is new, which saves reading a month.
+	midnight := c.Axis.Since.Truncate(day)
+	for _, period := range []table.Filter{
+		{Since: midnight.Add(-day), Until: midnight, Engine: report.Filter.Engine},
+		{Since: c.Axis.Since.AddDate(0, 0, -newRevisionDays), Until: c.Axis.Since, Engine: table.EngineAuto},
+	} {
+		if err != nil || len(revisions) == 0 {
+			break
+		}
+		var earlier []table.Group
+		earlier, err = list(period)
+		revisions = slices.DeleteFunc(revisions, func(revision table.Group) bool {
+			_, isOld := slices.BinarySearchFunc(earlier, revision, func(a, b table.Group) int {
+				return slices.Compare(a.Values, b.Values)
+			})
+			return isOld
+		})
+	}
+	return revisions, err
+}
+
+// markRevisions marks the first request of each new Revision, whether or not that request matches the filter.
+func (c *usageChart) markRevisions(r *request, report *usage.Report) error {
+	revisions, err := c.listNewRevisions(r, report)
+	if err != nil {
+		return err
+	}
+	if len(revisions) > maxRevisionMarks {
+		c.UnmarkedRevisions = len(revisions)
+		return nil
+	}
+
+	// The report's start time for each Revision can shorten the search for its first request. That time is reliable only
+	// if the filter has no conditions except on the time and on the fields that identify a Revision.
+	conditions := report.Filter.Values()
+	for _, name := range append([]string{table.SinceParameter, table.UntilParameter}, usage.RevisionFields...) {
+		conditions.Del(name)
+	}
+	knowsFirstSteps := len(conditions) == 0 && report.Filter.Engine != table.EngineTrino
+	for _, revision := range revisions {
+		filter := table.Filter{Since: c.Axis.Since, Until: c.Axis.Until, Engine: table.EngineAuto}
+		if start := revision.Start.Time(); knowsFirstSteps && start.After(filter.Since) {
+			filter.Since = start
+		}
+		for i, value := range revision.Values {
+			filter = filter.With(usage.RevisionFields[i], value)
+		}
+		first, err := usage.FindFirstRequest(r.Context(), r.querier, filter)
+		if err != nil {
+			return err
+		}
+		if first.IsZero() {
+			continue
+		}
+		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
+			"namespace", revision.Values[0], "service", revision.Values[1], "revision", "", compareParameter, "")
+		name := link{Label: formatGroup(revision.Values[2:]), URL: target}
+		c.Marks = append(c.Marks, revisionMark{link: name, Time: first})
+	}
+	slices.SortFunc(c.Marks, func(a, b revisionMark) int { return a.Time.Compare(b.Time) })
+	minDistance := c.Axis.Until.Sub(c.Axis.Since) / maxMarkNumbers
+	var numbered revisionMark
+	for i, mark := range c.Marks {
+		if mark.Time.Sub(numbered.Time) >= minDistance {
+			mark.Number = numbered.Number + 1
+			numbered = mark
+		}
+		c.Marks[i].Number, c.Marks[i].At = numbered.Number, numbered.Time
+	}
+	return nil
+}

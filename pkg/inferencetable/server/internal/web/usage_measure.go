@@ -1,0 +1,81 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
+)
+
+// groupSize returns the number by which a group is ranked: the measure if it is a sum, such as tokens, or else the
+// request count. Ranking by a rate or a latency would favor tiny groups.
+func groupSize(m usage.Measure, totals usage.Totals) float64 {
+	if !m.IsSum {
+		return float64(totals.Requests)
+	}
+	value, _ := m.Value(totals)
+	return value
+}
+
+func (s *Server) costMeasure(column ...usage.Totals) usage.Measure {
+	if s.prices == nil {
+		return usage.Cost("")
+	}
+	return usage.Cost(s.prices.Currency, column...)
+}
+
+// usageMeasures returns the measures that have a chart. Tokens and cost are there even if they are unknown, because
+// users look for them.
+func (s *Server) usageMeasures(total usage.Totals) []usage.Measure {
+	measures := []usage.Measure{usage.Requests, usage.Tokens, s.costMeasure(), usage.FailureRate, usage.MedianLatency}
+	if len(total.FirstToken) > 0 {
+		measures = append(measures, usage.FirstToken)
+	}
+	if total.Cancelled > 0 {
+		measures = append(measures, usage.CancelledShare)
+	}
+	return measures
+}
+
+// usageColumns returns the columns of the table. It omits those that are unknown in all rows.
+func (s *Server) usageColumns(report *usage.Report) []usage.Measure {
+	total := report.Total
+	columns := []usage.Measure{
+		usage.Requests, usage.FailureRate, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
+		usage.MedianLatency, usage.FirstToken, s.costMeasure(report.Column()...),
+	}
+	if total.Cancelled > 0 {
+		columns = slices.Insert(columns, 2, usage.CancelledShare)
+	}
+	for _, name := range total.ScoreNames() {
+		mean, count := usage.Score(name)
+		columns = append(columns, mean, count)
+	}
+	if total.WithoutTokens > 0 {
+		columns = append(columns, usage.WithoutTokens)
+	}
+	if total.WithoutPrice > 0 && s.prices != nil {
+		columns = append(columns, usage.WithoutPrice)
+	}
+	return slices.DeleteFunc(columns, func(column usage.Measure) bool {
+		_, isKnown := column.Value(total)
+		return !isKnown
+	})
+}
+
+// chooseMeasure returns the named measure. The default is cost if known, else tokens, else requests.
+func (s *Server) chooseMeasure(measures []usage.Measure, name string, total usage.Totals) usage.Measure {
+	if i := slices.IndexFunc(measures, func(m usage.Measure) bool { return m.Name == name }); i >= 0 {
+		return measures[i]
+	}
+	for _, measure := range []usage.Measure{s.costMeasure(), usage.Tokens} {
+		if _, isKnown := measure.Value(total); isKnown {
+			return measure
+		}
+	}
+	return usage.Requests
+}

@@ -1,0 +1,225 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package otlp exports the exchanges of the inference table to a tracing backend, each as one span, over OTLP/HTTP.
+//
+// The main type is [Exporter]. The database calls [Exporter.Export] after it has committed a row. That call only queues
+// the row, so a slow backend never delays ingestion. One goroutine turns the queued rows into spans and sends them in
+// batches. A batch is retried for about a minute if the backend is overloaded or times out. Export is best effort: the
+// queue is in memory, and a span that does not fit or that the backend does not take is counted as lost.
+//
+// Spans follow OpenTelemetry's semantic conventions for generative AI. They have no inputs or outputs unless
+// Options.IncludeContent is set.
+package otlp
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+)
+
+// Help texts of the flags that set Options.Endpoint and Options.IncludeContent.
+const (
+	EndpointHelp = "`URL` of an OTLP/HTTP endpoint to which each request is exported as a span. " +
+		"Set OTEL_EXPORTER_OTLP_HEADERS to authenticate"
+	IncludeContentHelp = "include inputs, outputs and tools in the spans, where every user of the tracing backend " +
+		"can read them"
+)
+
+const (
+	// maxPendingBytes bounds the rows that are queued or being sent.
+	maxPendingBytes = 64 << 20
+	// minRowBytes is the estimated memory of a row without any strings.
+	minRowBytes = 1 << 10
+	// maxBatchBytes is the size at which a batch is sent. OpenTelemetry's Collector accepts requests of 20 MiB.
+	maxBatchBytes = 4 << 20
+	// closeTimeout is how long Close waits for the backend.
+	closeTimeout = 5 * time.Second
+)
+
+// Options configure an [Exporter].
+type Options struct {
+	// Endpoint is the http or https URL of the backend, with or without /v1/traces. It must not have credentials. Those
+	// come from the environment variable OTEL_EXPORTER_OTLP_TRACES_HEADERS, or else OTEL_EXPORTER_OTLP_HEADERS.
+	Endpoint string
+	// IncludeContent adds inputs, outputs, tools and the parameters that are free text to the spans.
+	IncludeContent bool
+	// Logger and Registerer may be nil.
+	Logger     *zap.Logger
+	Registerer prometheus.Registerer
+}
+
+// Stats counts the spans of an [Exporter] since it was created.
+type Stats struct {
+	Total    uint64
+	Exported uint64
+	Lost     uint64
+}
+
+// Pending returns the number of spans that are queued or being sent.
+func (s Stats) Pending() uint64 {
+	return s.Total - s.Exported - s.Lost
+}
+
+// Exporter sends exchanges to a tracing backend. It is safe for concurrent use.
+type Exporter struct {
+	client         *client
+	includeContent bool
+	logger         *zap.Logger
+
+	// abort makes run drop the remaining spans. done is closed when run returns.
+	abort context.CancelFunc
+	done  chan struct{}
+
+	// mu guards the fields below, and sending on the queue.
+	mu           sync.Mutex
+	queue        chan *record
+	pendingBytes int
+	isClosed     bool
+	stats        Stats
+}
+
+// New starts an Exporter, which the caller must close. It does not connect yet. Its errors contain no credentials.
+func New(options Options) (*Exporter, error) {
+	return newExporter(options, &http.Transport{
+		Proxy:           http.ProxyFromEnvironment,
+		DialContext:     egress.Dial,
+		IdleConnTimeout: time.Minute,
+	})
+}
+
+func newExporter(options Options, transport http.RoundTripper) (*Exporter, error) {
+	client, err := newClient(options.Endpoint, transport)
+	if err != nil {
+		return nil, err
+	}
+	e := &Exporter{
+		client:         client,
+		includeContent: options.IncludeContent,
+		logger:         cmp.Or(options.Logger, zap.NewNop()),
+		done:           make(chan struct{}),
+		// The queue has a slot for every row that fits maxPendingBytes, so sending on it never blocks.
+		queue: make(chan *record, maxPendingBytes/minRowBytes),
+	}
+	promauto.With(options.Registerer).NewCounterFunc(prometheus.CounterOpts{
+		Name: "sidenote_table_spans_lost_total",
+		Help: "Total number of spans that were dropped because the queue was full " +
+			"or the OTLP endpoint did not accept them. Exported only with --otlp.",
+	}, func() float64 { return float64(e.Stats().Lost) })
+
+	ctx, abort := context.WithCancel(context.Background())
+	e.abort = abort
+	go e.run(ctx)
+	return e, nil
+}
+
+// Export queues the span of an exchange, or counts it as lost if the queue is full or closed. It never blocks. It does
+// not modify the exchange, but reads its Metadata and binary bodies later, so those must not be modified in place.
+//
+// An exchange of a trace that the client does not sample has no span, which would be an orphan in the backend.
+func (e *Exporter) Export(x *table.Exchange) {
+	if x.TraceID != "" && x.SpanID == "" {
+		return
+	}
+	row := newRecord(x, e.includeContent)
+	weight := row.weight()
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.stats.Total++
+	if e.isClosed || e.pendingBytes+weight > maxPendingBytes {
+		e.stats.Lost++
+		return
+	}
+	e.pendingBytes += weight
+	e.queue <- row
+}
+
+// Stats returns the current counts.
+func (e *Exporter) Stats() Stats {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.stats
+}
+
+// Close sends the queued spans for at most 5 seconds, and counts the rest as lost. It may be called more than once.
+func (e *Exporter) Close() {
+	e.mu.Lock()
+	if !e.isClosed {
+		e.isClosed = true
+		close(e.queue)
+	}
+	e.mu.Unlock()
+
+	select {
+	case <-e.done:
+	case <-time.After(closeTimeout):
+		e.logger.Error("timed out exporting spans at shutdown; the remaining spans are lost")
+	}
+	e.abort()
+	<-e.done
+	e.client.retrying.HTTPClient.CloseIdleConnections()
+}
+
+// batch holds the spans that are sent to the backend in one HTTP request.
+type batch struct {
+	spans []*tracepb.ResourceSpans
+	// weight is the estimated memory of the batch's rows, which counts against maxPendingBytes.
+	weight int
+	// encodedBytes is the spans' Protobuf size. It can exceed weight, because a span repeats its input and output.
+	encodedBytes int
+}
+
+// run sends the queue until it is closed and empty. The rows that arrive during one request form the next batch.
+func (e *Exporter) run(ctx context.Context) {
+	defer close(e.done)
+
+	var next batch
+	isFailing := false
+	for row := range e.queue {
+		if ctx.Err() != nil {
+			break
+		}
+		span := newSpan(row)
+		next.spans = append(next.spans, span)
+		next.weight += row.weight()
+		next.encodedBytes += proto.Size(span)
+		if len(e.queue) > 0 && max(next.weight, next.encodedBytes) < maxBatchBytes {
+			continue
+		}
+
+		accepted, err := e.client.send(ctx, next.spans)
+		// Log only the first failure of an outage.
+		if err != nil && !isFailing && ctx.Err() == nil {
+			e.logger.Error("failed to export spans; they are lost until the OTLP endpoint recovers", zap.Error(err))
+		}
+		isFailing = err != nil
+		e.finishBatch(next, accepted)
+		next = batch{}
+	}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.stats.Lost += e.stats.Pending()
+}
+
+func (e *Exporter) finishBatch(sent batch, accepted int) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.pendingBytes -= sent.weight
+	e.stats.Exported += uint64(accepted)
+	e.stats.Lost += uint64(len(sent.spans) - accepted)
+}

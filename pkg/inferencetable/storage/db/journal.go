@@ -1,0 +1,135 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// journalVersion is the format version of the journal objects that this release writes, and the newest that it reads.
+const journalVersion = 1
+
+// journalHeader is part of the first JSON object in every journal object. All releases must keep it there, so that an
+// older release can tell a newer format from corruption.
+type journalHeader struct {
+	FormatVersion int `json:"format_version"`
+}
+
+var currentHeader = journalHeader{FormatVersion: journalVersion}
+
+// newerFormatError names a journal object that a later release has written. It matches table.ErrUnavailable.
+type newerFormatError struct {
+	name    string
+	version int
+}
+
+func (e *newerFormatError) Error() string {
+	return fmt.Sprintf("%s/%s has format version %d, but this program reads only up to %d: upgrade Sidenote",
+		objstore.JournalName, e.name, e.version, journalVersion)
+}
+
+func (*newerFormatError) Unwrap() error {
+	return table.ErrUnavailable
+}
+
+// journal is an [objstore.Journal] that refuses to read objects in a newer format. It is safe for concurrent use.
+type journal struct {
+	objstore.Journal
+	// newer describes the last journal object that could not be read because of its newer format. It may be nil.
+	newer atomic.Pointer[newerFormatError]
+}
+
+// Get implements [objstore.Journal].
+func (j *journal) Get(ctx context.Context, name string) ([]byte, error) {
+	content, err := j.Journal.Get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	// Ignore a decoding error, which the caller reports. In a JSON array, the first element carries the header.
+	var header journalHeader
+	_ = json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(content, []byte("[")))).Decode(&header)
+	if header.FormatVersion > journalVersion {
+		newer := &newerFormatError{name: name, version: header.FormatVersion}
+		j.newer.Store(newer)
+		return nil, newer
+	}
+	return content, nil
+}
+
+// checkFormat fails, without I/O, while the journal is known to contain an object in a newer format. The server cannot
+// flush then, so it must not acknowledge events.
+func (j *journal) checkFormat() error {
+	if newer := j.newer.Load(); newer != nil {
+		return newer
+	}
+	return nil
+}
+
+// recheckFormat rereads the journal object, if any, whose format was too new for this server and made it refuse events.
+// If that object has been deleted or is now readable, the server accepts events again.
+func (j *journal) recheckFormat(ctx context.Context) error {
+	newer := j.newer.Load()
+	if newer == nil {
+		return nil
+	}
+	if _, err := j.Get(ctx, newer.name); err != nil && !errors.Is(err, table.ErrNotFound) {
+		return err
+	}
+	j.newer.CompareAndSwap(newer, nil)
+	return nil
+}
+
+// getJSON decodes an object into value. It leaves value unchanged if the object does not exist.
+func (j *journal) getJSON(ctx context.Context, name string, value any) error {
+	content, err := j.Get(ctx, name)
+	if errors.Is(err, table.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(content, value); err != nil {
+		return fmt.Errorf("%s/%s is corrupt: restore or delete it: %w", objstore.JournalName, name, err)
+	}
+	return nil
+}
+
+// putJSON stores a value, which must include currentHeader.
+func (j *journal) putJSON(ctx context.Context, name string, value any) error {
+	content, err := json.Marshal(value)
+	if err == nil {
+		err = j.Put(ctx, name, append(content, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("write %s to the journal: %w", name, err)
+	}
+	return nil
+}
+
+// deleteBefore deletes the objects with a prefix whose names sort before a given name.
+func (j *journal) deleteBefore(ctx context.Context, prefix, before string) error {
+	objects, err := j.List(ctx, prefix)
+	if err != nil {
+		return err
+	}
+	for _, object := range objects {
+		if object.Name >= before {
+			break
+		}
+		if err := j.Delete(ctx, object.Name); err != nil {
+			return fmt.Errorf("delete %s from the journal: %w", object.Name, err)
+		}
+	}
+	return nil
+}

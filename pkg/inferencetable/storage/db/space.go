@@ -1,0 +1,108 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+)
+
+const (
+	// A twentieth of the volume, up to maxMarginBytes, stays free for small files and for the events in flight.
+	marginDivisor  = 20
+	maxMarginBytes = 256 << 20
+	// flushGrowth is how many times its size a segment can need while it is flushed: for its blocks and their search
+	// index, and for the copies of its pending events.
+	flushGrowth = 2
+	// largestFileMaxAge is how long the size of the largest file is remembered.
+	largestFileMaxAge = time.Second
+	// volumeListTimeout bounds the listing of the volume, for which events wait.
+	volumeListTimeout = 5 * time.Second
+)
+
+// VolumeSpace is the size of a file system, in bytes. It is zero if the size is unknown.
+type VolumeSpace struct {
+	Free, Capacity int64
+}
+
+// spaceGuard keeps the room that deleting data needs: an erasure or retention first flushes the head, and then writes
+// a new version of one file at a time. It is safe for concurrent use.
+type spaceGuard struct {
+	options *Options
+	// takeSample returns the state of the heads of all tables.
+	takeSample func() sample
+
+	mu sync.Mutex
+	// largestFile is the worst case until a listing succeeds.
+	largestFile int64
+	listedAt    time.Time
+}
+
+// check returns an error if the volume has no room for events.
+func (g *spaceGuard) check() error {
+	space := g.options.MeasureVolume(g.options.Dir)
+	reserved := func(headBytes, fileBytes int64) int64 {
+		margin := min(space.Capacity/marginDivisor, maxMarginBytes)
+		return margin + flushGrowth*min(headBytes, g.options.SegmentBytes) + fileBytes
+	}
+	// Most volumes have room for the worst case, and need no listing.
+	if space.Capacity == 0 || space.Free >= reserved(g.options.SegmentBytes, maxMerge.bytes) {
+		return nil
+	}
+	heads := g.takeSample()
+	needed := reserved(heads.headBytes, g.measureLargestFile())
+	if space.Free >= needed {
+		return nil
+	}
+	remedy := "Expand the volume"
+	switch {
+	case g.options.Location == objstore.Location{}: // Otherwise the old days are not on the volume.
+		remedy += ", shorten --retention, or delete old days with sidenote erase --until"
+	case heads.isFlushFailing:
+		// Every team sees this message, and the error of a flush can name another team.
+		remedy = "Flushes to the bucket or catalog are failing, and the log says why. Fix that, or expand the volume"
+	}
+	return fmt.Errorf("volume is full: it has %s free, and keeps %s for flushes and deletions. %s",
+		format.Bytes(space.Free), format.Bytes(needed), remedy)
+}
+
+// measureLargestFile returns the size of the largest block on the volume. If a listing fails, the last size stays.
+func (g *spaceGuard) measureLargestFile() int64 {
+	if g.options.Location != (objstore.Location{}) {
+		return 0 // A rewrite goes straight to the bucket.
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.listedAt) < largestFileMaxAge {
+		return g.largestFile
+	}
+	defer func() { g.listedAt = time.Now() }()
+
+	ctx, cancel := context.WithTimeout(context.Background(), volumeListTimeout)
+	defer cancel()
+	var largest int64
+	for _, bucket := range []objstore.Bucket{g.options.Bucket, g.options.Bucket.Scores()} {
+		objects, err := bucket.List(ctx, "")
+		if err != nil {
+			g.options.Logger.Error(
+				"failed to list the volume, so the room for deletions is estimated: fix the cause, or expand the volume",
+				zap.Error(err))
+			return g.largestFile
+		}
+		for _, object := range objects {
+			largest = max(largest, object.Size)
+		}
+	}
+	g.largestFile = largest
+	return largest
+}

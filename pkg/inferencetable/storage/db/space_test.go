@@ -1,0 +1,149 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest"
+)
+
+func TestEventsLeaveRoomForAFlushAndARewrite(t *testing.T) {
+	const capacity, margin = 20 << 20, 1 << 20
+	for name, location := range map[string]objstore.Location{"volume": {}, "bucket": {Bucket: "s3://a"}} {
+		t.Run(name, func(t *testing.T) {
+			withSimulatedTime(t, func(t *testing.T) {
+				space := VolumeSpace{Free: capacity, Capacity: capacity}
+				dir := t.TempDir()
+				db, err := Open(Options{
+					Dir: dir, Bucket: faultyDirectory(dir), Location: location, Now: atNoon,
+					MeasureVolume: func(string) VolumeSpace { return space },
+				})
+				check(t, err)
+				defer db.Close()
+				flushUsers(t, db, 1, 2)
+				check(t, userExchange(3).appendTo(t.Context(), db))
+				time.Sleep(largestFileMaxAge)
+
+				needed := margin + 2*db.exchanges.head.Stats().DiskBytes
+				if location == (objstore.Location{}) {
+					needed += objstoretest.MustFind(t, db.options.Bucket, "month=").Size
+				}
+				space.Free = needed
+				check(t, db.CheckSpace())
+				space.Free--
+				err = userExchange(4).appendTo(t.Context(), db)
+				if err == nil || !strings.HasPrefix(err.Error(), "volume is full") {
+					t.Fatalf("got the error %v, want a full volume", err)
+				}
+				if strings.Contains(err.Error(), "erase") != (name == "volume") || strings.Contains(err.Error(), "failing") {
+					t.Errorf("got the wrong remedy: %v", err)
+				}
+				if got := eraseOddUser(t, db).Exchanges; got != 2 {
+					t.Errorf("erased %d exchanges on a full volume, want 2", got)
+				}
+
+				space = VolumeSpace{} // Some FUSE file systems report no size.
+				check(t, userExchange(4).appendTo(t.Context(), db))
+			})
+		})
+	}
+}
+
+func TestFullVolumeNamesTheFailingFlush(t *testing.T) {
+	var space VolumeSpace
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db, err := Open(Options{
+		Dir: dir, Bucket: bucket, Location: objstore.Location{Bucket: "s3://a"}, Now: atNoon,
+		MeasureVolume: func(string) VolumeSpace { return space },
+	})
+	check(t, err)
+	defer db.Close()
+	check(t, userExchange(1).appendTo(t.Context(), db))
+	space.Capacity = 20 << 20
+
+	for _, outage := range []error{errors.New("denied"), nil} {
+		bucket.Before(objstoretest.Fail(objstoretest.OpCreate, outage))
+		if err := db.Flush(t.Context()); !errors.Is(err, outage) {
+			t.Fatalf("got the error %v, want %v", err, outage)
+		}
+		if err := db.CheckSpace(); err == nil || strings.Contains(err.Error(), "are failing") != (outage != nil) {
+			t.Errorf("after a flush with the error %v: got %v", outage, err)
+		}
+	}
+}
+
+func TestSlowListingOfTheVolumeIsAbandonedAndLogged(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		bucket := faultyDirectory(dir)
+		core, logs := observer.New(zap.ErrorLevel)
+		db, err := Open(Options{
+			Dir: dir, Bucket: bucket, Now: atNoon, Logger: zap.New(core),
+			MeasureVolume: func(string) VolumeSpace { return VolumeSpace{Free: 20 << 20, Capacity: 20 << 20} },
+		})
+		check(t, err)
+		defer db.Close()
+		flushUsers(t, db, 1, 2)
+
+		for _, delay := range []time.Duration{time.Second, time.Minute} {
+			bucket.Before(func(objstoretest.Op, string) error {
+				time.Sleep(delay)
+				return nil
+			})
+			time.Sleep(largestFileMaxAge)
+			check(t, db.CheckSpace())
+			bucket.Before(nil)
+
+			isLogged := logs.FilterField(zap.Error(context.DeadlineExceeded)).Len() > 0
+			if isLogged != (delay == time.Minute) {
+				t.Errorf("after a delay of %s: got the log %v", delay, logs.All())
+			}
+		}
+	})
+}
+
+func TestUnlistedVolumeKeepsRoomForTheLargestRewrite(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		var space VolumeSpace
+		dir := t.TempDir()
+		bucket := faultyDirectory(dir)
+		db, err := Open(Options{
+			Dir: dir, Bucket: bucket, Now: atNoon, MeasureVolume: func(string) VolumeSpace { return space },
+		})
+		check(t, err)
+		defer db.Close()
+
+		outage := errors.New("input/output error")
+		for _, step := range []struct {
+			name     string
+			freeMiB  int64
+			listErr  error
+			wantFull bool
+		}{
+			{"never listed, with room for any file", 320, outage, false},
+			{"never listed", 100, outage, true},
+			{"listed", 100, nil, false},
+			{"listed earlier", 100, outage, false},
+		} {
+			bucket.Before(objstoretest.Fail(objstoretest.OpList, step.listErr))
+			space = VolumeSpace{Free: step.freeMiB << 20, Capacity: 1 << 30}
+			time.Sleep(largestFileMaxAge)
+			if err := db.CheckSpace(); (err != nil) != step.wantFull {
+				t.Errorf("%s: got the error %v, want a full volume: %t", step.name, err, step.wantFull)
+			}
+		}
+	})
+}

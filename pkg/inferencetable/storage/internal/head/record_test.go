@@ -1,0 +1,81 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
+)
+
+// decodeShortSection adds the checksum, which a fuzzer would never guess.
+func decodeShortSection(content []byte) (*record, *table.Exchange, error) {
+	section := binary.LittleEndian.AppendUint32(slices.Clone(content), crc32.Checksum(content, castagnoli))
+	data := chunkData{records: make([]cachedRecord, 1), starts: make(map[uint64][]uint32)}
+	data.index(0, newSectionDecoder(section))
+
+	d := decoder{rest: string(content)}
+	r := d.record()
+	x := new(table.Exchange)
+	return &r, x, d.exchange(x)
+}
+
+// FuzzRecord checks that no input makes the decoder panic, and that whatever it accepts survives a round trip.
+func FuzzRecord(f *testing.F) {
+	seed := record{kind: recordRow, receipt: &receipt{namespace: "models", sequence: 300, kind: kindFinalReport}}
+	row := &table.Exchange{Time: 1, Status: 200, Failed: new(false), Path: "/v1", Metadata: map[string]string{"a": "b"}}
+	encoded, sizes, err := appendRecord(nil, uuid.Nil, 0, &seed, row)
+	if err != nil {
+		f.Fatal(err)
+	}
+	content := encoded[recordHeaderBytes : sizes.start(textSection)-checksumBytes]
+	for size := range len(content) + 1 {
+		f.Add(content[:size])
+	}
+
+	f.Fuzz(func(t *testing.T, content []byte) {
+		if len(content) >= recordHeaderBytes {
+			parseRecordHeader(content, uuid.Nil, 0)
+		}
+		want, wantRow, err := decodeShortSection(content)
+		if err != nil {
+			return
+		}
+		encoded, sizes, err := appendRecord(nil, uuid.Nil, 0, want, wantRow)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, isValid := parseRecordHeader(encoded, uuid.Nil, 0); !isValid || got != sizes {
+			t.Fatalf("got sizes %v (valid: %t), want %v", got, isValid, sizes)
+		}
+		if got, err := parseRecord(encoded, sizes); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("got %+v and error %v, want %+v", got, err, want)
+		}
+
+		gotRow := new(table.Exchange)
+		for section := range numSections {
+			d := newSectionDecoder(encoded[sizes.start(section):sizes.start(section+1)])
+			if section == shortSection {
+				d.record()
+			}
+			if err := d.exchange(gotRow); err != nil {
+				t.Fatal(err)
+			}
+		}
+		// Reading a row from memory turns empty values into NULL, as encoding does.
+		normalized, err := rowset.Rows{wantRow}.Read(t.Context(), rowset.Selection{0}, table.AllColumns)
+		if err != nil || !reflect.DeepEqual(gotRow, normalized[0]) {
+			t.Fatalf("got %+v and error %v, want %+v", gotRow, err, wantRow)
+		}
+	})
+}

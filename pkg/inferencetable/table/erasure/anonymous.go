@@ -1,0 +1,90 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// AllServices stands for every service in Request.AllowedAnonymous.
+const AllServices = "all"
+
+// AnonymousRows counts the rows of one service that name no user, or no session after an erasure by session.
+type AnonymousRows struct {
+	Namespace string `json:"namespace,omitempty"`
+	Service   string `json:"service"`
+	Exchanges int    `json:"exchanges"`
+	// IsAccepted is true if Request.AllowedAnonymous covers the service.
+	IsAccepted bool `json:"accepted,omitempty"`
+}
+
+// countAnonymous counts, per service, the rows that lack the user or session ID by which the erasure selects. It
+// searches all services of the team, because any can hold a copy of a prompt. Call it after erasing the linked rows.
+func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
+	identity := w.matcher.IdentityColumn()
+	if identity == nil {
+		return nil, nil
+	}
+	if err := w.reportOtherSpelling(ctx, identity); err != nil {
+		return nil, fmt.Errorf("count the requests by %s: %w", identity.Name, err)
+	}
+	filter := w.team.Without(identity.Name, table.AnyValue)
+	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
+	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
+	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"namespace", "service"}, Limit: table.MaxGroups}
+	found, err := w.Querier.Aggregate(ctx, query)
+	if err != nil {
+		return nil, fmt.Errorf("count the requests without %s: %w", identity.Name, err)
+	}
+	w.result.AddUnreadable(found.Unreadable...)
+	acceptsAll := slices.Contains(w.request.AllowedAnonymous, AllServices)
+	if len(found.Others) > 0 && !acceptsAll {
+		w.result.Remains = append(w.result.Remains, "the anonymous requests of more services than can be listed")
+	}
+
+	var counts []AnonymousRows
+	for _, group := range found.Groups {
+		rows := AnonymousRows{Namespace: group.Values[0], Service: group.Values[1], Exchanges: group.Exchanges}
+		rows.IsAccepted = acceptsAll || slices.Contains(w.request.AllowedAnonymous, rows.Service)
+		counts = append(counts, rows)
+	}
+	return counts, nil
+}
+
+// reportOtherSpelling adds a warning to Result.Remains if erasing by a metadata attribute misses rows that the
+// corresponding column would match. For example, userid=42 misses a row whose user_id came from its body.
+func (w *walker) reportOtherSpelling(ctx context.Context, identity *table.Column) error {
+	given := w.request.Filter
+	given.Engine = table.EngineEmbedded
+	for name, values := range given.Where {
+		if strings.TrimPrefix(name, table.MetadataPrefix) != identity.Attribute {
+			continue
+		}
+		byColumn := given
+		byColumn.Where = maps.Clone(given.Where)
+		delete(byColumn.Where, name)
+		byColumn.Where[identity.Name] = values
+		named, err := table.Count(ctx, w.Querier, byColumn)
+		if err != nil {
+			return err
+		}
+		matching, err := table.Count(ctx, w.Querier, given)
+		if err != nil {
+			return err
+		}
+		if named.Exchanges > matching.Exchanges {
+			w.result.Remains = append(w.result.Remains,
+				fmt.Sprintf("requests that have this %[1]s only in their body: erase by %[1]s", identity.Name))
+		}
+	}
+	return nil
+}

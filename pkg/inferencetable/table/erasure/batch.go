@@ -1,0 +1,101 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// maxBatchRows keeps the IDs of a batch below the 10,000 parameters that net/url parses.
+const maxBatchRows = 8192
+
+// batches splits rows into groups that each fit into one request to a server. An error ends the sequence.
+func batches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange, error] {
+	return func(yield func([]*table.Exchange, error) bool) {
+		var batch []*table.Exchange
+		var size int64
+		for x, err := range rows {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			// The next query resumes after a key, so rows with the same key must stay in one batch.
+			hasMaxRows := len(batch) >= maxBatchRows && batch[len(batch)-1].Key() != x.Key()
+			if hasMaxRows || size >= table.MaxScoreTargetBytes {
+				if !yield(batch, nil) {
+					return
+				}
+				batch, size = nil, 0
+			}
+			batch = append(batch, x)
+			size += x.SizeBytes()
+		}
+		if len(batch) > 0 {
+			yield(batch, nil)
+		}
+	}
+}
+
+func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) error {
+	all := func(yield func(*table.Exchange, error) bool) {
+		for _, x := range rows {
+			if !yield(x, nil) {
+				return
+			}
+		}
+	}
+	for batch, err := range batches(all) {
+		if err == nil {
+			err = handle(batch)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readBatches passes the rows that match filter to handle, in batches. It reads only [table.ShortColumns], so no
+// bodies. Each batch's query ends before handle runs, because handle cannot purge files that a query still uses.
+func (w *walker) readBatches(
+	ctx context.Context, filter table.Filter, unreadable *table.UnreadableFiles, handle func([]*table.Exchange) error,
+) error {
+	query := table.Query{Filter: filter, Projection: table.ShortColumns}
+	for hasMore := true; hasMore; {
+		batch, err := firstBatch(table.SkipUnreadable(w.Querier.Select(ctx, query), unreadable))
+		if err != nil {
+			return fmt.Errorf("find the requests to erase: %w", err)
+		}
+		if len(batch) == 0 {
+			return nil
+		}
+		hasMore = isFull(batch)
+		query.After = &table.Position{Key: batch[len(batch)-1].Key()}
+		if err := handle(batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isFull(batch []*table.Exchange) bool {
+	var size int64
+	for _, x := range batch {
+		size += x.SizeBytes()
+	}
+	return len(batch) >= maxBatchRows || size >= table.MaxScoreTargetBytes
+}
+
+func firstBatch(rows iter.Seq2[*table.Exchange, error]) ([]*table.Exchange, error) {
+	for batch, err := range batches(rows) {
+		return batch, err
+	}
+	return nil, nil
+}

@@ -1,0 +1,57 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+)
+
+// followFetches erases the GET requests that fetched the stored responses of rows. For a background request, only the
+// GET contains the answer, and a GET lacks a body that could name the user.
+func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, depth int) error {
+	creators := make(map[string][]*table.Exchange)
+	earliest := table.MaxTimestamp
+	for _, x := range rows {
+		// Follow only the request that created a response. One with the ID in its path may read another user's response.
+		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !strings.Contains(x.Path, x.ResponseID)
+		// Search for GETs of the response only in an erasure by user or session, or for a call to the Responses API.
+		// Otherwise erasing a month of chats would rescan all newer files for each batch of rows.
+		isWorthSearch := w.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")
+		if isCreator && isWorthSearch && x.Method != "GET" {
+			creators[x.ResponseID] = append(creators[x.ResponseID], x)
+			earliest = min(earliest, x.Time)
+		}
+	}
+	if len(creators) == 0 {
+		return nil
+	}
+
+	filter := w.team.With("method", "GET")
+	filter.IDs, filter.Since = slices.Sorted(maps.Keys(creators)), earliest.Time().Add(-clockMargin)
+	return w.readBatches(ctx, filter, &w.unreadable, func(fetches []*table.Exchange) error {
+		var own, ofOtherUsers []*table.Exchange
+		for _, x := range fetches {
+			for _, creator := range creators[x.ResponseID] {
+				isLinked := x.Service == creator.Service && x.Tenant(w.TeamBy) == creator.Tenant(w.TeamBy)
+				if isLinked && namesOtherUser(x, creator) {
+					ofOtherUsers = append(ofOtherUsers, x)
+				} else if isLinked {
+					own = append(own, x)
+				}
+			}
+		}
+		if err := w.keep(ctx, ofOtherUsers, KeptOtherUser); err != nil {
+			return err
+		}
+		return w.take(ctx, own, depth+1)
+	})
+}

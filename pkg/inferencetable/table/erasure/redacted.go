@@ -1,0 +1,92 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// maxListedValues limits the values of one field in RedactedRows.Filter. A field with more values gets no condition.
+const maxListedValues = 20
+
+// RedactedRows counts the rows that might have matched an erasure, had their attribute or session not been redacted.
+type RedactedRows struct {
+	Exchanges int `json:"exchanges"`
+	// Filter is a URL query that lists the rows.
+	Filter string `json:"filter"`
+}
+
+// countRedacted sets Result.Redacted. It reads rows, because there may be too many sessions to group by.
+func (w *walker) countRedacted(ctx context.Context) error {
+	others, wanted := w.splitRedactable()
+	if len(wanted) == 0 || !others.Admits("redacted", "true") {
+		return nil
+	}
+	others = others.With("redacted", "true")
+
+	count, listed := 0, map[string][]string{}
+	rows := w.Querier.Select(ctx, table.Query{Filter: others, Projection: table.ShortColumns})
+	for x, err := range table.SkipUnreadable(rows, &w.unreadable) {
+		if err != nil {
+			return fmt.Errorf("count the requests with redacted values: %w", err)
+		}
+		stored, mayMatch := readRedactable(x, wanted)
+		if !mayMatch || maps.Equal(stored, wanted) {
+			continue
+		}
+		count++
+		for name, value := range stored {
+			if len(listed[name]) <= maxListedValues && !slices.Contains(listed[name], value) {
+				listed[name] = append(listed[name], value)
+			}
+		}
+	}
+	if count > 0 {
+		maps.DeleteFunc(listed, func(_ string, values []string) bool { return len(values) > maxListedValues })
+		maps.Copy(others.Where, listed)
+		w.result.Redacted = []RedactedRows{{Exchanges: count, Filter: others.Values().Encode()}}
+	}
+	return nil
+}
+
+// splitRedactable separates the filter's values that redaction may have replaced from its other conditions.
+func (w *walker) splitRedactable() (others table.Filter, wanted map[string]string) {
+	others, wanted = w.request.Filter, map[string]string{}
+	for name, values := range w.request.Filter.Where {
+		attribute := table.ParseField(name).MetadataKey
+		switch {
+		case table.HasPlaceholder(values[0]), attribute != "" && attribute == w.TeamBy:
+		case name == "session_id", attribute == cloudevent.SessionID:
+			wanted["session_id"] = values[0]
+			others = others.With(name, "")
+		case attribute != "":
+			wanted[name] = values[0]
+			others = others.With(name, "")
+		}
+	}
+	return others, wanted
+}
+
+// readRedactable returns a row's values of the wanted fields, if each is the wanted value or holds a placeholder.
+func readRedactable(x *table.Exchange, wanted map[string]string) (stored map[string]string, mayMatch bool) {
+	stored = map[string]string{}
+	for name, value := range wanted {
+		stored[name] = x.SessionID
+		if field := table.ParseField(name); field.IsMetadata() {
+			stored[name] = x.Metadata[field.MetadataKey]
+		}
+		if stored[name] != value && !table.HasPlaceholder(stored[name]) {
+			return nil, false
+		}
+	}
+	return stored, true
+}

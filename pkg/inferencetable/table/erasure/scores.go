@@ -1,0 +1,142 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
+)
+
+func (w *walker) eraseNamedScores(ctx context.Context) error {
+	found := w.findNamedScores(ctx, w.request.Filter)
+	for batch, err := range batches(table.SkipUnreadable(found, &w.unreadable)) {
+		if errors.Is(err, errNoScores) {
+			w.hasScores = false
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("find the scores to erase: %w", err)
+		}
+		if err := w.eraseScores(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eraseScores deletes the scores of targets on all servers. The targets must fit into [table.MaxScoreTargetBytes].
+func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
+	if w.isPreview || !w.hasScores {
+		return nil
+	}
+	var trimmed []*table.Exchange
+	for _, x := range targets {
+		trimmed = append(trimmed, &table.Exchange{
+			Time: x.Time, Namespace: x.Namespace, Service: x.Service, Component: x.Component, Metadata: x.Metadata,
+			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ClientRequestID: x.ClientRequestID,
+			ResponseID: x.ResponseID,
+			// A target that is itself a score must stay one, or the exchange would lose its other scores too.
+			ScoreName: x.ScoreName, ScoreID: x.ScoreID, ScoreValue: x.ScoreValue, ScoreLabel: x.ScoreLabel,
+		})
+	}
+	for _, server := range w.Servers {
+		erased, err := server.EraseScores(ctx, w.request.Filter, trimmed)
+		w.result.Add(erased)
+		if err != nil {
+			return fmt.Errorf("erase scores: %w", err)
+		}
+	}
+	w.scoreTargets += len(targets)
+	if w.request.Progress != nil && len(targets) > 0 {
+		w.request.Progress(Progress{Stage: StageScores, Done: w.scoreTargets})
+	}
+	return nil
+}
+
+// errNoScores means that no server of a table has ever had a score.
+var errNoScores = errors.New("the table has no scores")
+
+// countScores counts the current scores of the matching exchanges, and the scores that the filter names.
+func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, named int, err error) {
+	found := make(map[table.Digest]bool)
+	for row, err := range table.SkipUnreadable(t.findNamedScores(ctx, filter), nil) {
+		if errors.Is(err, errNoScores) {
+			return 0, 0, nil
+		}
+		if err != nil {
+			return 0, 0, err
+		}
+		score, _ := scoring.ParseRow(row)
+		found[table.NewDigest(row.Namespace, score.Name, score.ID, row.Key().String())] = true
+	}
+	query := table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true}
+	for x, err := range table.SkipUnreadable(t.Querier.Select(ctx, query), nil) {
+		if err != nil {
+			return 0, 0, err
+		}
+		attached += len(x.Scores)
+	}
+	return attached, len(found), nil
+}
+
+// findNamedScores returns the scores that contain the filter's text or else were given by its user, unless their
+// exchanges fail its other conditions. It yields [errNoScores] if the table has never stored a score.
+func (t Table) findNamedScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		conditions := filter
+		conditions.Text = ""
+		allConditions, err := rowfilter.Compile(conditions)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		voters, conditions := scoring.CutVoters(conditions)
+		otherConditions, _ := rowfilter.Compile(conditions) // They are a part of allConditions.
+		withoutScores := 0
+		for _, server := range t.Servers {
+			for row, err := range server.FindScores(ctx, filter) {
+				if errors.Is(err, table.ErrNotFound) {
+					withoutScores++
+					break
+				}
+				matcher := allConditions
+				if err == nil && slices.Contains(voters, row.ScoreID) {
+					matcher = otherConditions // A user can vote on the answer to another user.
+				}
+				isMatch := err == nil && (scoring.IsWaitingRow(row) || matcher.Matches(row))
+				if err == nil && !isMatch {
+					isMatch, err = t.hasMatchingExchange(ctx, row, matcher)
+				}
+				if (isMatch || err != nil) && !yield(row, err) {
+					return
+				}
+			}
+		}
+		if withoutScores == len(t.Servers) {
+			yield(nil, errNoScores)
+		}
+	}
+}
+
+func (t Table) hasMatchingExchange(ctx context.Context, row *table.Exchange, matcher *rowfilter.Matcher) (bool, error) {
+	// Add the erasure's field=value conditions, so that the query skips other teams' files.
+	filter := row.Key().Filter()
+	maps.Copy(filter.Where, matcher.Filter().Where)
+	for x, err := range t.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns}) {
+		if err != nil || x.Key() == row.Key() && scoring.HasSameTenant(row, x) && matcher.Matches(x) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,254 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package hop_test
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
+)
+
+// rowsQuerier selects rows in memory, by the filter alone.
+type rowsQuerier struct {
+	table.Querier
+	rows []*table.Exchange
+}
+
+func (q rowsQuerier) Select(_ context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		matcher, err := rowfilter.Compile(query.Filter)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		for _, x := range q.rows {
+			if matcher.Matches(x) && !yield(new(*x), nil) {
+				return
+			}
+		}
+	}
+}
+
+// parseRows reads one row per line: NAME SERVICE[/COMPONENT] START_MS DURATION_MS|- COLUMN=VALUE...
+// LONG stands for a unique ID.
+func parseRows(text string) []*table.Exchange {
+	// Midnight lies within the first 10 ms.
+	base := time.Date(2026, 12, 21, 23, 59, 59, 990_000_000, time.UTC)
+	var rows []*table.Exchange
+	for line := range strings.Lines(strings.TrimSpace(text)) {
+		fields := strings.Fields(strings.ReplaceAll(line, "LONG", "chatcmpl-8c1f04b7e2d94a6b"))
+		x := &table.Exchange{CorrelationID: fields[0], Namespace: "shop"}
+		x.Service, x.Component, _ = strings.Cut(fields[1], "/")
+		startMS, _ := strconv.Atoi(fields[2])
+		x.Time = table.NewTimestamp(base.Add(time.Duration(startMS) * time.Millisecond))
+		if duration, err := strconv.ParseInt(fields[3], 10, 64); err == nil {
+			x.DurationMS, x.Failed = &duration, new(false)
+		}
+		for _, field := range fields[4:] {
+			name, value, _ := strings.Cut(field, "=")
+			number, _ := strconv.ParseInt(value, 10, 64)
+			switch name {
+			case "failed_with":
+				x.Failed, x.Status = new(true), number
+			case "input_tokens":
+				x.InputTokens = &number
+			case "output_tokens":
+				x.OutputTokens = &number
+			default:
+				table.MustColumn(name).Set(x, table.Value{Text: value})
+			}
+		}
+		rows = append(rows, x)
+	}
+	return rows
+}
+
+// describe writes the hops with the row itself in brackets, and then the candidates with a question mark.
+func describe(chain hop.Chain) string {
+	var names []string
+	for _, x := range chain.Outer() {
+		names = append(names, x.CorrelationID)
+	}
+	names = append(names, "["+chain.Hops[chain.Index].CorrelationID+"]")
+	for _, x := range chain.Inner() {
+		names = append(names, x.CorrelationID)
+	}
+	for _, x := range chain.Candidates {
+		names = append(names, x.CorrelationID+"?")
+	}
+	return strings.Join(names, " ")
+}
+
+func TestFind(t *testing.T) {
+	tests := map[string]struct{ rows, want string }{
+		"response ID": {`
+			g gateway 0 300 response_id=LONG
+			m model 20 250 response_id=LONG`, "[g] m, g [m]"},
+		"either request ID": {`
+			g gateway 0 300 request_id=envoy client_request_id=q
+			m model 20 250 request_id=q`, "[g] m, g [m]"},
+		"no shared ID": {`
+			g gateway 0 300 request_id=a
+			m model 20 250 response_id=a
+			n other 20 250`, "[g], [m], [n]"},
+		"one service": {`
+			a model 0 300 request_id=q
+			b model 20 250 request_id=q`, "[a], [b]"},
+		"clock skew": {`
+			g gateway 900 300 response_id=LONG
+			m model 0 250 response_id=LONG`, "[g] m, g [m]"},
+		"overlap without enclosure": {`
+			g gateway 0 5000 response_id=LONG
+			m model 2000 5000 response_id=LONG`, "[g], [m]"},
+		"long outer hop": {`
+			g gateway 0 600000 response_id=LONG
+			m model 590000 250 response_id=LONG`, "[g] m, g [m]"},
+		"transformer that seems shorter": {`
+			t loan/transformer 5 20 request_id=q
+			p loan/predictor 0 21 request_id=q`, "[t] p, t [p]"},
+		"no durations": {`
+			g gateway 0 - request_id=q
+			m model 20 - request_id=q`, "[g] m, g [m]"},
+		"through another hop": {`
+			g gateway 0 300 response_id=LONG
+			t loan/transformer 10 200 response_id=LONG request_id=q
+			p loan/predictor 20 100 request_id=q`, "[g] t p, g [t] p, g t [p]"},
+		"ID reused later": {`
+			g gateway 0 300 response_id=chatcmpl-7 output_tokens=5
+			m model 20 250 response_id=chatcmpl-7 output_tokens=5
+			h gateway 9000 300 response_id=chatcmpl-7 output_tokens=5
+			n model 9020 250 response_id=chatcmpl-7 output_tokens=5`, "[g] m, g [m], [h] n, h [n]"},
+		"two outer rows fit": {`
+			g gateway 0 300 response_id=LONG
+			h gateway 10 300 response_id=LONG
+			m model 20 250 response_id=LONG`, "[g] m?, [h] m?, [m] g? h?"},
+		"second row fits by another ID": {`
+			g gateway 0 300 request_id=q
+			h gateway 10 300 response_id=LONG
+			m model 20 250 request_id=q response_id=LONG`, "[g] m?, [h] m?, [m] g? h?"},
+		"retries behind a linked hop": {`
+			g gateway 0 300 response_id=LONG
+			t loan/transformer 10 200 response_id=LONG request_id=q
+			a loan/predictor 20 50 request_id=q
+			b loan/predictor 90 50 request_id=q`, "[g] t a? b?, g [t] a? b?, [a] t?, [b] t?"},
+		"short response ID with equal tokens": {`
+			g gateway 0 300 response_id=chatcmpl-417 input_tokens=9 output_tokens=5
+			m model 20 250 response_id=chatcmpl-417 input_tokens=9 output_tokens=5`, "[g] m, g [m]"},
+		"short response ID with other tokens": {`
+			a mail 0 300 response_id=chatcmpl-417 input_tokens=9 output_tokens=5
+			b code 20 250 response_id=chatcmpl-417 input_tokens=9 output_tokens=6
+			c shop 30 200 response_id=chatcmpl-417 input_tokens=8 output_tokens=5`, "[a], [b], [c]"},
+		"short response ID without tokens": {`
+			a mail 0 300 response_id=chatcmpl-417
+			b code 20 250 response_id=chatcmpl-417`, "[a], [b]"},
+		"long response ID with other tokens": {`
+			g gateway 0 300 response_id=LONG
+			m model 20 250 response_id=LONG output_tokens=5`, "[g] m, g [m]"},
+		"client gives up": {`
+			g gateway 0 2000 request_id=q failed_with=0
+			m model 20 9000 request_id=q`, "[g] m, g [m]"},
+		"client leaves the stream of a model that began late": {`
+			g gateway 0 3000 request_id=q failed_with=200
+			m model 2000 9000 request_id=q`, "[g] m, g [m]"},
+		"model begins after a timeout": {`
+			g gateway 0 2000 request_id=q failed_with=504
+			m model 60000 9000 request_id=q`, "[g] m, g [m]"},
+		"gateway without a response": {`
+			g gateway 0 - request_id=q
+			m model 5000 250 request_id=q`, "[g] m, g [m]"},
+		"ID reused long after a client gave up": {`
+			g gateway 0 2000 request_id=q failed_with=0
+			m model 700000 250 request_id=q`, "[g], [m]"},
+		"ID reused after an error": {`
+			g gateway 0 20 request_id=q failed_with=429
+			m model 5000 250 request_id=q`, "[g], [m]"},
+		"client gives up and retries": {`
+			g gateway 0 2000 request_id=q failed_with=0
+			m model 20 1990 request_id=q failed_with=0
+			h gateway 5000 300 request_id=q
+			n model 5020 250 request_id=q`, "[g] m, g [m], [h] n, h [n]"},
+		"gateway retries after the client gave up": {`
+			g gateway 0 2000 request_id=q failed_with=0
+			m model 20 100 request_id=q failed_with=503
+			n model 5000 250 request_id=q`, "[g] m? n?, [m] g?, [n] g?"},
+		"another team": {`
+			g gateway 0 300 response_id=LONG
+			m model 20 250 response_id=LONG namespace=other`, "[g]"},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			rows := parseRows(test.rows)
+			querier := table.Scoped(rowsQuerier{rows: rows}, table.Scope{Teams: []string{"shop"}})
+			var alone []string
+			for _, x := range rows[:strings.Count(test.want, "[")] {
+				chains, err := hop.Find(t.Context(), querier, []*table.Exchange{x}, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				alone = append(alone, describe(chains[0]))
+			}
+			if got := strings.Join(alone, ", "); got != test.want {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+		})
+	}
+}
+
+func TestFindInBatches(t *testing.T) {
+	const requests = 120
+	var text strings.Builder
+	for i := range requests {
+		start := (requests - i) * 5000
+		fmt.Fprintf(&text, "g%d gateway %d 300 response_id=LONG%d\n", i, start, i%7)
+		fmt.Fprintf(&text, "m%d model %d 250 response_id=LONG%d\n", i, start+20, i%7)
+	}
+	rows := parseRows(text.String())
+
+	chains, err := hop.Find(t.Context(), rowsQuerier{rows: rows}, rows, nil)
+	if err != nil || len(chains) != len(rows) {
+		t.Fatalf("got %d chains and error %v", len(chains), err)
+	}
+	for i := range requests {
+		got := describe(chains[2*i]) + ", " + describe(chains[2*i+1])
+		if want := fmt.Sprintf("[g%d] m%[1]d, g%[1]d [m%[1]d]", i); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestMixAdvisesOnlyOnEvidence(t *testing.T) {
+	const (
+		advice, shared = "add the filter service!=a", "share an ID"
+		long, short    = "input_tokens=40 output_tokens=300", "input_tokens=40 output_tokens=120"
+		label          = "input_tokens=40 output_tokens=1"
+		derivedID      = " response_id=chatcmpl-request-1"
+	)
+	for name, test := range map[string]struct{ outer, inner, want string }{
+		"only the request ID":      {"", "", shared},
+		"two models":               {long, short, shared},
+		"two classifiers":          {label, label, shared},
+		"two embedders":            {"input_tokens=40", "input_tokens=40", shared},
+		"equal counts":             {long, long, advice},
+		"one response":             {long + " response_id=LONG", short + " response_id=LONG", advice},
+		"derived ID of two models": {long + derivedID, short + derivedID, shared},
+		"derived ID of one model":  {derivedID, short + derivedID, advice},
+	} {
+		rows := parseRows("a a 0 90 request_id=request-1 " + test.outer + "\nb b 1 50 request_id=request-1 " + test.inner)
+		counts := map[hop.Origin]int64{{Service: "a"}: 1, {Service: "b"}: 1}
+		mix, err := hop.FindMix(t.Context(), rowsQuerier{rows: rows}, table.Filter{}, counts, nil)
+		if got := mix.Warnings(); err != nil || len(got) != 1 || !strings.Contains(got[0], test.want) {
+			t.Errorf("%s: got %q and %v, want %q", name, got, err, test.want)
+		}
+	}
+}

@@ -1,0 +1,173 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package hop
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// [FindMix] samples this many service components, and this many rows of each, so a busy one cannot hide the others.
+const (
+	sampledOrigins       = 10
+	sampledRowsPerOrigin = 25
+)
+
+// Mix describes the rows of a selection that several services have logged under one ID.
+type Mix struct {
+	// Conditions exclude the upstream rows that [Repeats] finds, so that no request is counted twice.
+	Conditions []table.Comparison
+	// sharesIDs is true if linked rows remain after Conditions.
+	sharesIDs bool
+}
+
+// CountOrigins counts the matching rows by service and component. The keys leave Namespace empty.
+func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filter) (map[Origin]int64, error) {
+	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"service", "component"}, Limit: sampledOrigins}
+	result, err := querier.Aggregate(ctx, query)
+	if err != nil {
+		return nil, fmt.Errorf("list the services: %w", err)
+	}
+	counts := make(map[Origin]int64)
+	for _, group := range result.Groups {
+		counts[Origin{Service: group.Values[0], Component: group.Values[1]}] = int64(group.Exchanges)
+	}
+	return counts, nil
+}
+
+// FindMix samples the matching rows for requests that several services logged, and returns the conditions that exclude
+// the duplicates. counts comes from [CountOrigins]. If lastRequests gives the time of a service's last request, only
+// the 24 hours before it are sampled. Unreadable files are skipped.
+func FindMix(
+	ctx context.Context, querier table.Querier, filter table.Filter,
+	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
+) (Mix, error) {
+	const day = 24 * time.Hour
+
+	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
+	})
+	// Group the sampled rows by the day of their service's last request, and call FindAmong once per day. Rows from
+	// distant days in one call would make it scan all the days in between.
+	samples := make(map[int64][]*table.Exchange)
+	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
+		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
+		query.Filter = filter.With("service", origin.Service).With("component", origin.Component)
+		last := lastRequests[origin].Time()
+		if lastRequests[origin] != 0 && last.After(filter.Since) {
+			query.Filter.Since = slices.MaxFunc([]time.Time{filter.Since, last.Add(-day)}, time.Time.Compare)
+			query.Filter.Until = slices.MinFunc([]time.Time{filter.Until, last.Add(time.Second)}, time.Time.Compare)
+		}
+		lastDay := last.Truncate(day).Unix()
+		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+			if err != nil {
+				return Mix{}, fmt.Errorf("read a sample of the selection: %w", err)
+			}
+			samples[lastDay] = append(samples[lastDay], x)
+		}
+	}
+
+	var chains []Chain
+	for _, lastDay := range slices.Sorted(maps.Keys(samples)) {
+		found, err := FindAmong(ctx, querier, filter, samples[lastDay], nil)
+		if err != nil {
+			return Mix{}, err
+		}
+		chains = append(chains, found...)
+	}
+	slices.SortStableFunc(chains, func(a, b Chain) int { return cmp.Compare(len(b.Hops), len(a.Hops)) })
+	var mix Mix
+	for _, chain := range chains {
+		for i, outer := range chain.Hops {
+			for _, inner := range slices.Backward(chain.Hops[i+1:]) {
+				if Repeats(outer, inner) && !mix.leavesOut(outer) && !mix.leavesOut(inner) {
+					mix.Conditions = append(mix.Conditions, leaveOut(outer, inner, counts))
+				}
+			}
+		}
+	}
+	mix.sharesIDs = slices.ContainsFunc(chains, func(chain Chain) bool {
+		return len(slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)) > 1
+	})
+	return mix, nil
+}
+
+// Repeats reports whether there is evidence that two linked rows record the same inference. The link is no evidence,
+// because an application can call two models under one request ID.
+func Repeats(a, b *table.Exchange) bool {
+	// Two classifiers with one tokenizer agree in their input, and both answer with one token.
+	isAboveOne := func(count *int64) bool { return count != nil && *count > 1 }
+	sharesCounts := hasSameTokens(a, b) && isAboveOne(a.InputTokens) && isAboveOne(a.OutputTokens)
+
+	// Two models can return one ID if the ID is short, or is derived from X-Request-Id, as in vLLM.
+	mayCollide := len(a.ResponseID) < MinUniqueIDBytes || a.RequestID != "" && strings.HasSuffix(a.ResponseID, a.RequestID)
+	isCollision := mayCollide && a.HasTokenCounts() && b.HasTokenCounts() && !hasSameTokens(a, b)
+	sharesResponse := a.ResponseID != "" && a.ResponseID == b.ResponseID && !isCollision
+	return sharesResponse || sharesCounts || isUpstreamTransformer(a, b) || isUpstreamTransformer(b, a)
+}
+
+// Warnings says whether requests are counted twice, and which filter avoids that.
+func (m Mix) Warnings() []string {
+	var warnings []string
+	if len(m.Conditions) > 0 {
+		warnings = append(warnings, "Some requests appear twice or more, because several hops have logged them, such as a "+
+			"gateway and its model. To leave out the outer hops, add the filter "+table.JoinSearch(m.Conditions, ""))
+	}
+	if m.sharesIDs {
+		warnings = append(warnings, "Some rows of different services or components share an ID. Each row is counted.")
+	}
+	return warnings
+}
+
+func (m Mix) leavesOut(x *table.Exchange) bool {
+	return slices.ContainsFunc(m.Conditions, func(c table.Comparison) bool {
+		return (columnText(x, c.Field) == c.Value) == (c.Operator == table.NotEqual)
+	})
+}
+
+// leaveOut returns a condition that drops an outer hop, and keeps the inner hop and the other services.
+func leaveOut(outer, inner *table.Exchange, counts map[Origin]int64) table.Comparison {
+	fields := []string{"service", "component", "source", "namespace"}
+	if isOnlyComponent(outer.Component, counts) {
+		fields = []string{"service", "source", "component", "namespace"}
+	}
+	isShared := func(field string) bool { return columnText(outer, field) == columnText(inner, field) }
+	fields = slices.DeleteFunc(fields, isShared)
+	for _, field := range fields {
+		if value := columnText(outer, field); value != "" {
+			return table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
+		}
+	}
+	// The upstream row (outer) is empty in every field in which the rows differ, so != cannot exclude it. Require the
+	// downstream row's value instead.
+	return table.Comparison{Field: fields[0], Operator: table.Equal, Value: columnText(inner, fields[0])}
+}
+
+// isOnlyComponent reports whether some service logs only this component, such as a transformer without its predictor.
+func isOnlyComponent(component string, counts map[Origin]int64) bool {
+	components := make(map[string]int)
+	for origin := range counts {
+		components[origin.Service]++
+	}
+	for origin := range counts {
+		if origin.Component == component && components[origin.Service] == 1 {
+			return true
+		}
+	}
+	return false
+}
+
+func columnText(x *table.Exchange, name string) string {
+	value, _ := table.MustColumn(name).Get(x)
+	return value.Text
+}

@@ -1,0 +1,107 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rowfilter
+
+import (
+	"encoding/json"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+func TestTombstoneMatchesLikeItsFilter(t *testing.T) {
+	erasedAt := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
+	key := []byte("key")
+	var exchanges []*table.Exchange
+	for _, age := range []time.Duration{48 * time.Hour, time.Microsecond, 0, -time.Hour} {
+		for _, user := range []string{"erika-m", "max-m", ""} {
+			for team, status := range map[string]int64{"risk-team": 503, "other-team": 200} {
+				exchanges = append(exchanges, &table.Exchange{
+					Time:      table.NewTimestamp(erasedAt.Add(-age)),
+					UserID:    user,
+					SessionID: user + team,
+					Status:    status,
+					Failed:    new(status != 200),
+					RequestID: team,
+					Metadata:  map[string]string{"team": team, "userid": user},
+				})
+			}
+		}
+	}
+
+	for query, wantMatches := range map[string]int{
+		"user_id=erika-m":                           4,
+		"userid=erika-m":                            4,
+		"metadata.userid=erika-m":                   4,
+		"session_id=erika-mrisk-team":               2,
+		"session_id=erika-m":                        0,
+		"session_id=erika-mrisk-team&user_id=max-m": 0,
+		"user_id=erika-m&team=risk-team":            2,
+		"user_id=erika-m&owner=risk-team":           0,
+		"user_id=erika-m&id=risk-team":              2,
+		"user_id=erika-m&status=5xx":                2,
+		"user_id=erika-m&status=200&failed=false":   2,
+		"user_id=erika-m&status=500":                0,
+		"user_id=erika-m&since=1h":                  2,
+		"user_id=erika-m&until=1h":                  2,
+	} {
+		t.Run(query, func(t *testing.T) {
+			matcher := compileQuery(t, query, erasedAt)
+			if !matcher.NeedsTombstone() {
+				t.Fatal("the filter needs no tombstone")
+			}
+			stored, err := json.Marshal(matcher.NewTombstone(key, erasedAt))
+			if err != nil || strings.Contains(string(stored), "erika-m") || strings.Contains(string(stored), "risk-team") {
+				t.Fatalf("got %s and error %v, want no values", stored, err)
+			}
+			tombstones := make([]Tombstone, 1)
+			if err := json.Unmarshal(stored, &tombstones[0]); err != nil {
+				t.Fatal(err)
+			}
+
+			set, otherSet := NewTombstoneSet(key, tombstones), NewTombstoneSet([]byte("other key"), tombstones)
+			matches := 0
+			for _, x := range exchanges {
+				want := matcher.Matches(x) && x.Time.Time().Before(erasedAt)
+				if got := set.Matches(x); got != want || otherSet.Matches(x) {
+					t.Errorf("%+v: got %t, want %t, and no match with another key", x, got, want)
+				}
+				if want {
+					matches++
+				}
+			}
+			if matches != wantMatches {
+				t.Errorf("got %d matches, want %d", matches, wantMatches)
+			}
+		})
+	}
+
+	for _, query := range []string{"team=risk", "metadata.user_id=42", "user_id=42&text=invoice"} {
+		if compileQuery(t, query, erasedAt).NeedsTombstone() {
+			t.Errorf("%s needs a tombstone, want none", query)
+		}
+	}
+}
+
+func compileQuery(t *testing.T, query string, now time.Time) *Matcher {
+	t.Helper()
+	values, err := url.ParseQuery(query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	filter, err := table.ParseFilter(values, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	matcher, err := Compile(filter)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return matcher
+}

@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package scoring
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
+)
+
+// Matcher selects the scores that an erasure deletes. Given target exchanges, it selects all their scores, and given a
+// score's [Row], all versions of that score. Without targets, it selects the scores that the filter names: see
+// [Matcher.IsNamed]. It is safe for concurrent use.
+type Matcher struct {
+	filter, text, files *rowfilter.Matcher
+	targets             map[string][]*table.Exchange
+	voters              []string
+}
+
+// NewMatcher returns a Matcher for an erasure's filter and targets. The targets must be in the filter's namespace and
+// team. The error matches [table.ErrInvalid].
+func NewMatcher(filter table.Filter, targets []*table.Exchange, teamBy string) (*Matcher, error) {
+	m := &Matcher{targets: make(map[string][]*table.Exchange)}
+	var err error
+	if m.filter, err = rowfilter.Compile(filter); err != nil {
+		return nil, err
+	}
+	m.text, _ = rowfilter.Compile(table.Filter{Text: filter.Text}) // It is a part of the filter.
+	m.voters, _ = CutVoters(filter)
+	m.files = m.filter
+	if len(targets) > 0 {
+		byTime := func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) }
+		first, last := slices.MinFunc(targets, byTime).Time, slices.MaxFunc(targets, byTime).Time
+		period := table.Filter{Since: first.Time(), Until: (last + 1).Time()}
+		m.files, _ = rowfilter.Compile(period.Within(filter, teamBy)) // Any period is valid.
+	}
+	for _, x := range targets {
+		for _, id := range x.ScorableIDs() {
+			m.targets[id] = append(m.targets[id], x)
+		}
+	}
+	return m, nil
+}
+
+// Files returns a matcher by which files without a matching score can be ruled out.
+func (m *Matcher) Files() *rowfilter.Matcher {
+	return m.files
+}
+
+// CutVoters returns the users that a filter selects and that a score's ID can name, and the filter's other conditions.
+func CutVoters(filter table.Filter) (voters []string, rest table.Filter) {
+	user := table.MustColumn("user_id")
+	for _, field := range []string{user.Name, user.Attribute, table.MetadataPrefix + user.Attribute} {
+		voters = append(voters, filter.Where[field]...)
+		filter = filter.With(field, "")
+	}
+	namesNobody := func(id string) bool { return id == table.ScoreIDFromUI || id == table.ScoreIDFromCLI }
+	return slices.DeleteFunc(voters, namesNobody), filter
+}
+
+// SearchTexts returns texts of which each score that the filter names contains at least one.
+func (m *Matcher) SearchTexts() []string {
+	if text := m.text.Filter().Text; text != "" {
+		return []string{text}
+	}
+	return m.voters
+}
+
+// IsNamed reports whether the filter's text occurs in the explanation, the label or the ID of a score. For a filter
+// without a text, it reports whether the score's ID is exactly one of the filter's users.
+func (m *Matcher) IsNamed(score table.Score) bool {
+	if !m.text.Filter().HasWords() {
+		return slices.Contains(m.voters, score.ID)
+	}
+	return m.text.Matches(&table.Exchange{
+		Output: score.Explanation, Input: score.Label, Reasoning: score.ID, SearchText: searchText(score),
+	})
+}
+
+// Select narrows a selection of score rows to those that match.
+func (m *Matcher) Select(
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
+) (_ rowset.Selection, err error) {
+	projection := table.ShortColumns
+	switch {
+	case len(m.targets) > 0:
+		hasTarget := func(v table.Value) bool { return m.targets[v.Text] != nil }
+		rows, err = set.Match(ctx, table.CorrelationIDColumn, rows, hasTarget)
+	case m.filter.Filter().HasWords():
+		projection = table.WithoutBodies
+		rows, err = m.filter.Select(ctx, set, rows)
+	default:
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return rowset.MatchByRead(ctx, set, rows, projection, func(row *table.Exchange) bool {
+		score, _ := ParseRow(row)
+		isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && HasSameTenant(row, x) }
+		return m.isTargeted(score, isOwner) || m.IsNamed(score) && len(m.targets) == 0
+	})
+}
+
+// MatchesWaiting reports whether to erase a score that is not attached yet. That is so if it may belong to a target or,
+// without targets, if the filter names it and it may meet the other conditions. namespaces and where come from
+// the score's [table.ScoreRequest].
+func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where map[string]string) bool {
+	mayBelong := func(values func(field string) []string) bool {
+		for field, wanted := range where {
+			if known := values(field); len(known) > 0 && !slices.Contains(known, wanted) {
+				return false
+			}
+		}
+		known := values(table.NamespaceColumn.Name)
+		isGranted := func(namespace string) bool { return slices.Contains(namespaces, namespace) }
+		return namespaces == nil || len(known) == 0 || slices.ContainsFunc(known, isGranted)
+	}
+	mayMatchFilter := mayBelong(func(field string) []string { return m.filter.Filter().Where[field] })
+	if len(m.targets) == 0 {
+		return mayMatchFilter && m.IsNamed(score)
+	}
+	return m.isTargeted(score, func(x *table.Exchange) bool {
+		if IsWaitingRow(x) {
+			return mayMatchFilter
+		}
+		return mayBelong(func(field string) []string { return rowfilter.MatchingValues(table.ParseField(field), x) })
+	})
+}
+
+func (m *Matcher) isTargeted(score table.Score, isOwner func(*table.Exchange) bool) bool {
+	return slices.ContainsFunc(m.targets[score.Exchange], func(x *table.Exchange) bool {
+		version, isScore := ParseRow(x)
+		isOtherScore := isScore && (version.Name != score.Name || version.ID != score.ID)
+		return !isOtherScore && isOwner(x)
+	})
+}
+
+// HasSameTenant reports whether a score's row and x share their namespace and team. It compares the team attribute
+// stored in the row, because --team-by may have changed since.
+func HasSameTenant(row, x *table.Exchange) bool {
+	for name, value := range row.Metadata {
+		if x.Metadata[name] != value {
+			return false
+		}
+	}
+	return row.Namespace == x.Namespace
+}
