@@ -44,11 +44,11 @@ linters:
         # Each folder of pkg imports only the leaves and the folders below it.
         leaves:
           list-mode: lax
-          files: ["**/pkg/{internal,logger,network,payload}/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/{internal,network,payload,settings}/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow:
             - &cloudevent github.com/sidenote-dev/sidenote/pkg/cloudevent
             - &internal github.com/sidenote-dev/sidenote/pkg/internal
-            - &logger github.com/sidenote-dev/sidenote/pkg/logger
+            - &settings github.com/sidenote-dev/sidenote/pkg/settings
             - &network github.com/sidenote-dev/sidenote/pkg/network
             - &payload github.com/sidenote-dev/sidenote/pkg/payload
           deny: &other-folders
@@ -61,20 +61,20 @@ linters:
         agent:
           list-mode: lax
           files: ["**/pkg/agent/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/agent,
             github.com/sidenote-dev/sidenote/pkg/apis/bindings$]
           deny: *other-folders
         apis:
           list-mode: lax
           files: ["**/pkg/apis/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/apis]
           deny: *other-folders
         inject:
           list-mode: lax
           files: ["**/pkg/inject/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject]
@@ -82,7 +82,7 @@ linters:
         webhook:
           list-mode: lax
           files: ["**/pkg/webhook/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject]
@@ -90,7 +90,7 @@ linters:
         reconciler:
           list-mode: lax
           files: ["**/pkg/reconciler/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject,
@@ -99,7 +99,7 @@ linters:
         logger-commands:
           list-mode: lax
           files: ["**/cmd/{agent,controller,inferenceservice-controller,queue-proxy,webhook}/**", "!$test"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/agent,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
@@ -111,27 +111,27 @@ linters:
         table:
           list-mode: lax
           files: ["**/pkg/inferencetable/table/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         storage:
           list-mode: lax
           files: ["**/pkg/inferencetable/storage/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         analysis:
           list-mode: lax
           files: ["**/pkg/inferencetable/analysis/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         server:
           list-mode: lax
           files: ["**/pkg/inferencetable/server/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/server,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,

@@ -14,7 +14,7 @@ export CGO_ENABLED=0 GOFLAGS="-trimpath -buildvcs=false -gcflags=all=-dwarf=fals
 
 echo "Generating deepcopy functions"
 go tool deepcopy-gen --go-header-file "${header}" --output-file zz_generated.deepcopy.go \
-  "${serving}" "${bindings}" "${module}/pkg/logger/loggerspec"
+  "${serving}" "${bindings}" "${module}/pkg/settings/loggerspec"
 
 echo "Generating the clientset, listers and informers"
 rm -rf "pkg/client"

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // nextHopExitTimeout is the time for delivering events after KServe's agent has ended. The model is unreachable until the

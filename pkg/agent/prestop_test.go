@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

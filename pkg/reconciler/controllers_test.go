@@ -31,10 +31,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	v1alpha1client "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1alpha1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Attribute values are concatenations of these tokens. The tokens cannot form a value that looks like a credential,

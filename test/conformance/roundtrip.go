@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

@@ -18,9 +18,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/network/connlimit"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // Any pod can reach the admin port, so the server limits connections, their duration and the size of requests.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // settingsTracker maintains the settings part of the agent's status. It is safe for concurrent use.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // BenchmarkBuildAndEncode measures one response event, from building it to writing the bytes of its HTTP request.

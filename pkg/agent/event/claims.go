@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // KeepClaims returns withoutData, the result of OmitData for original, with the IDs from the removed body added as

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // A client may disconnect as soon as it has decompressed a whole JSON value.

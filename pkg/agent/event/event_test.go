@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 func TestRequestIDs(t *testing.T) {

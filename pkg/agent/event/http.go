@@ -19,7 +19,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // The kserve profile produces events that existing subscribers of KServe's logger can read unchanged. They have

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // appendPayloadAttributes appends the genai* and mcp* attributes of a body, except for those with invalid values.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // buildResponseEvent builds the event for a 200 response in a sampled exchange. overflow is the part of the body

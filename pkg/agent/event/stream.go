@@ -11,8 +11,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // streamChunkBytes is how much is decoded between two checks of the memory limit.

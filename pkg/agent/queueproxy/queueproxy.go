@@ -20,8 +20,8 @@ import (
 	"knative.dev/serving/pkg/queue/sharedmain"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 const (

@@ -26,7 +26,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 

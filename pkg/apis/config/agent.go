@@ -14,7 +14,7 @@ import (
 	"knative.dev/pkg/configmap"
 	"knative.dev/pkg/configmap/parser"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // AgentConfigName is the name of the ConfigMap that Agent is parsed from.

@@ -17,8 +17,8 @@ import (
 	"knative.dev/pkg/configmap"
 	"sigs.k8s.io/yaml"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // LoggerConfigName is the name of the ConfigMap that Logger is parsed from.

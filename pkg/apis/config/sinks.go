@@ -12,7 +12,7 @@ import (
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/wildcard"
+	"github.com/sidenote-dev/sidenote/pkg/settings/wildcard"
 )
 
 // CrossNamespaceSinks is the policy for sinks that refer to an object in another namespace.

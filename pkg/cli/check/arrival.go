@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Binding is a LoggerBinding, or a ClusterLoggerBinding if it has no namespace.

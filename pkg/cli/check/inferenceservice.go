@@ -13,8 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 const sidenoteGroup = "serving.kubeflow.org"

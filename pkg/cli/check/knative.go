@@ -20,9 +20,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // podModel is a model whose agent is a container that the control plane does not manage. Its methods that return a

@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/exchangeevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // maxDetailedModels limits the output about a Trigger that does not match. Up to this many models, the output explains

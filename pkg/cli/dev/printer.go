@@ -27,9 +27,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // maxIncompleteExchanges limits the exchanges that wait for their second event. When the limit is exceeded, the oldest

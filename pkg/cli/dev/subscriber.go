@@ -26,8 +26,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 const (

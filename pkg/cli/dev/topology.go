@@ -19,8 +19,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // unnamedTarget is the key of a --target flag that has no NAME= prefix.

@@ -26,7 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 

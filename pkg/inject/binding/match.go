@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // settingsService is the Kubernetes Service of the binding controller, which serves the settings of bound agents.

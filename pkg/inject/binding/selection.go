@@ -12,7 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // LoggerBindingSelects reports whether a LoggerBinding selects a Knative Service, regardless of precedence and of

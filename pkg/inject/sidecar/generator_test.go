@@ -22,8 +22,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // generator produces realistic random Knative Services, loggers and feature flags. Its output depends only on the seed.

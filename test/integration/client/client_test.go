@@ -28,8 +28,8 @@ import (
 	bindingsv1alpha1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	servingv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // newLogger returns a logger with every field set. The webhook would reject it, because sink and url are mutually

@@ -31,7 +31,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	sidenoteclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
 )
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/conformance"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )

@@ -38,8 +38,8 @@ import (
 	sidenoteclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
 )
 

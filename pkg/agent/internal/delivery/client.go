@@ -17,8 +17,8 @@ import (
 	"github.com/cloudevents/sdk-go/v2/protocol"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // newClient returns the client for a destination. Each call to Send makes one attempt. It returns a *sendResult if

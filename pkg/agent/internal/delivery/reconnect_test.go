@@ -16,7 +16,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/binding"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 func TestConnectionsAfterEachStatus(t *testing.T) {

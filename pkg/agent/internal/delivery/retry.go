@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 const (

@@ -26,7 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // The expected outcomes come from the Knative Eventing data plane contract, except for 401 and 403.

@@ -8,8 +8,8 @@ package exchange
 import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // tokenWatcher detects the first token of a streamed LLM response, to measure the time to first token. It must

@@ -8,7 +8,7 @@ package exchange
 import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // holdsRequest reports whether an unsampled request is kept in memory, so that it can be logged if the exchange fails.

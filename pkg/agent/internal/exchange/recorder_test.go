@@ -24,7 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 const predictPath = "/v1/models/m:predict"

@@ -26,7 +26,7 @@ func clusterLoggerBinding(specFields string) *v1alpha1.ClusterLoggerBinding {
 	return fixture.FromYAML[v1alpha1.ClusterLoggerBinding]("spec: {logger: {}}", "spec: {"+specFields+"}")
 }
 
-// The logger's fields are tested in depth in pkg/logger/loggerspec, and the rules for updates in pkg/apis/serving.
+// The logger's fields are tested in depth in pkg/settings/loggerspec, and the rules for updates in pkg/apis/serving.
 func TestValidateAcceptsValidBindings(t *testing.T) {
 	bindings := map[string]apis.Validatable{
 		"subject selector": loggerBinding(

@@ -10,7 +10,7 @@ import (
 
 	"knative.dev/pkg/apis"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // ComponentType identifies a component of an InferenceService. Each component runs as a Knative Service.

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // Names and ports that are reserved for the agent. The user's containers and volumes must not use them.

@@ -31,7 +31,7 @@ func assertPaths(t *testing.T, errs *apis.FieldError, level apis.DiagnosticLevel
 	}
 }
 
-// The logger's fields are tested in depth in pkg/logger/loggerspec, and Knative Serving's validation in pkg/inject/knativeservice.
+// The logger's fields are tested in depth in pkg/settings/loggerspec, and Knative Serving's validation in pkg/inject/knativeservice.
 func TestValidateCreate(t *testing.T) {
 	const configMapSink = "{ref: {apiVersion: v1, kind: ConfigMap, name: a}}"
 	tests := map[string]struct {

@@ -15,7 +15,7 @@ import (
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // The conditions of a logger. The model keeps serving regardless of them.

@@ -17,8 +17,8 @@ import (
 	eventingduckv1 "knative.dev/eventing/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // The CRDs are generated from Knative's DeliverySpec, so an upgrade of Knative can add a field to them, such as

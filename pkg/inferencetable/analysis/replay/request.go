@@ -17,9 +17,9 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // jsonLengthHeader is the header of the Open Inference Protocol's binary tensor extension.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // These patterns match the secret headers to drop from the events of KServe's logger, which does not filter them. They

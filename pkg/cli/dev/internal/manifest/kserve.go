@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // kserveLogger is KServe's LoggerSpec.

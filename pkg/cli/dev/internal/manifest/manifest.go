@@ -12,9 +12,9 @@ import (
 	"encoding/json"
 	"errors"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 const predictorComponent = "predictor"

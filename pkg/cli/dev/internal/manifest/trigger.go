@@ -14,7 +14,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // Trigger is a Knative Trigger with compiled filters.

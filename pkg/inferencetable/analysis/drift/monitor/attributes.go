@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // maxHistoricValues is how many distinct values an attribute may take in the history and still describe the model. Two

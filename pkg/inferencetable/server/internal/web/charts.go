@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 const (

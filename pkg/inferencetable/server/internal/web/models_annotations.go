@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // A row does not say whether an attribute comes from an annotation or from a client's header. So an attribute counts as

@@ -10,7 +10,7 @@ import (
 	"crypto/ed25519"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 func TestVerify(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // The names of the cluster's deny lists, as messages refer to them.

@@ -11,7 +11,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Older holds the metadata of the Revisions that are no longer the latest one. Only the controller sets it.

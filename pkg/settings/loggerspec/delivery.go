@@ -13,7 +13,7 @@ import (
 
 	"github.com/rickb777/date/period"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // Bounds of the delivery fields.

@@ -16,8 +16,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
-	"github.com/sidenote-dev/sidenote/pkg/logger/wildcard"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settings/wildcard"
 )
 
 // Settings control which events an agent creates and where it delivers them. The settings server serves them as YAML

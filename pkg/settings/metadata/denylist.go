@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
-	"github.com/sidenote-dev/sidenote/pkg/logger/wildcard"
+	"github.com/sidenote-dev/sidenote/pkg/settings/wildcard"
 )
 
 // Denylist holds wildcard patterns for the annotation keys, label keys, header names and fields whose values must not

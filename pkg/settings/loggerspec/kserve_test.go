@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // kserveArgs returns the arguments that KServe 0.17 passes for a predictor with a logger. overrides are pairs of a flag

@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // Each case is a sequence of updates in a pod of Revision my-model-00001, whose arguments set the

@@ -9,7 +9,7 @@ SPDX-License-Identifier: Apache-2.0
 // Resolve, so they cannot disagree about it. The package does no I/O and no logging.
 package loggerspec
 
-import "github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 
 // Spec is the part of a logger that does not depend on Kubernetes or Knative types. The cluster API has additional
 // fields, such as the resources of the sidecar container.
