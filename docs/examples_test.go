@@ -20,7 +20,7 @@ import (
 	"knative.dev/pkg/apis"
 	"sigs.k8s.io/yaml"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -71,9 +71,9 @@ func validateExample(t *testing.T, example string) error {
 	case strings.Contains(example, "kind: InferenceService\n"):
 		return admit(t, example, &v1beta1.InferenceService{})
 	case strings.Contains(example, "kind: LoggerBinding\n"):
-		return admit(t, example, &v1alpha1.LoggerBinding{})
+		return admit(t, example, &bindingsv1beta1.LoggerBinding{})
 	case strings.Contains(example, "kind: ClusterLoggerBinding\n"):
-		return admit(t, example, &v1alpha1.ClusterLoggerBinding{})
+		return admit(t, example, &bindingsv1beta1.ClusterLoggerBinding{})
 	case strings.Contains(example, "kind: EventPolicy\n"):
 		return nil // TestStrictTLSEventPolicy applies it to a cluster with OIDC.
 	case strings.Contains(example, "kind: Trigger\n"):

@@ -112,7 +112,7 @@ apiVersion: eventing.knative.dev/v1
 kind: Broker
 metadata: {name: default}
 ---
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: all}
 spec:

@@ -9,7 +9,7 @@ set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 readonly module="github.com/sidenote-dev/sidenote"
 readonly header="$PWD/hack/boilerplate/boilerplate.go.txt"
-readonly serving="${module}/pkg/apis/serving/v1beta1" bindings="${module}/pkg/apis/bindings/v1alpha1"
+readonly serving="${module}/pkg/apis/serving/v1beta1" bindings="${module}/pkg/apis/bindings/v1beta1"
 export CGO_ENABLED=0 GOFLAGS="-trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w" GOTOOLCHAIN=auto
 
 echo "Generating deepcopy functions"

@@ -25,7 +25,7 @@ func renderConditions(out *bytes.Buffer) error {
 		"A binding's `Ready` depends on `SinkResolved` and `SubjectsBound`.\n\n")
 
 	rows := markdownTable{{"Condition", "True if"}}
-	for _, directory := range []string{"pkg/apis/serving/v1beta1", "pkg/apis/bindings/v1alpha1"} {
+	for _, directory := range []string{"pkg/apis/serving/v1beta1", "pkg/apis/bindings/v1beta1"} {
 		conditions, err := conditionRows(directory)
 		if err != nil {
 			return fmt.Errorf("read the conditions of %s: %w", directory, err)

@@ -27,9 +27,9 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	v1alpha1client "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1alpha1"
+	bindingsclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1beta1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
@@ -39,8 +39,8 @@ import (
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 
 	// Register the fake informers and clients for injection.
-	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"
-	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding/fake"
+	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/clusterloggerbinding/fake"
+	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/loggerbinding/fake"
 	_ "knative.dev/pkg/client/injection/ducks/duck/v1/addressable/fake"
 	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/limitrange/fake"
 	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace/fake"
@@ -57,7 +57,7 @@ type controllerHarness struct {
 	ctx            context.Context
 	configWatcher  configmap.Watcher
 	informers      []controller.Informer
-	bindingsClient v1alpha1client.BindingsV1alpha1Interface
+	bindingsClient bindingsclientset.BindingsV1beta1Interface
 }
 
 func newControllerHarness(t *testing.T) *controllerHarness {
@@ -73,7 +73,7 @@ func newControllerHarness(t *testing.T) *controllerHarness {
 			FromYAML[corev1.ConfigMap]("metadata: {name: config-agent}", "data: {image: agent}"),
 		),
 		informers:      informers,
-		bindingsClient: fakeclient.Get(ctx).BindingsV1alpha1(),
+		bindingsClient: fakeclient.Get(ctx).BindingsV1beta1(),
 	}
 }
 
@@ -111,9 +111,9 @@ func (h *controllerHarness) apply(objects ...kubeObject) {
 			h.must(createOrUpdate(h.ctx, coreClient.ResourceQuotas(testNamespace), object))
 		case *servingv1.Service:
 			h.must(createOrUpdate(h.ctx, servingClient.Services(testNamespace), object))
-		case *v1alpha1.LoggerBinding:
+		case *bindingsv1beta1.LoggerBinding:
 			h.must(createOrUpdate(h.ctx, h.bindingsClient.LoggerBindings(testNamespace), object))
-		case *v1alpha1.ClusterLoggerBinding:
+		case *bindingsv1beta1.ClusterLoggerBinding:
 			h.must(createOrUpdate(h.ctx, h.bindingsClient.ClusterLoggerBindings(), object))
 		default:
 			h.t.Fatalf("unsupported object type %T", object)
@@ -136,7 +136,7 @@ func createOrUpdate[T kubeObject](ctx context.Context, client objectWriter[T], o
 }
 
 // subjects returns status.subjects of the LoggerBinding or ClusterLoggerBinding with the given name.
-func (h *controllerHarness) subjects(bindingName string) []v1alpha1.SubjectStatus {
+func (h *controllerHarness) subjects(bindingName string) []bindingsv1beta1.SubjectStatus {
 	// The binding exists as only one of the two kinds. For the other, the fake client returns an empty object.
 	loggerBinding, _ := h.bindingsClient.LoggerBindings(testNamespace).Get(h.ctx, bindingName, metav1.GetOptions{})
 	clusterBinding, _ := h.bindingsClient.ClusterLoggerBindings().Get(h.ctx, bindingName, metav1.GetOptions{})
@@ -145,7 +145,7 @@ func (h *controllerHarness) subjects(bindingName string) []v1alpha1.SubjectStatu
 
 // waitForSubject waits until the first subject of a binding has the given state and a message that contains the given
 // substring.
-func (h *controllerHarness) waitForSubject(bindingName string, state v1alpha1.SubjectState, substring string) {
+func (h *controllerHarness) waitForSubject(bindingName string, state bindingsv1beta1.SubjectState, substring string) {
 	h.t.Helper()
 	description := fmt.Sprintf("binding %s reports state %s with %q in the message", bindingName, state, substring)
 	agenttest.Eventually(h.t, description, func() bool {
@@ -191,38 +191,38 @@ func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 		loggerbinding.NewController(h.ctx, h.configWatcher),
 		loggerbinding.NewClusterController(h.ctx, h.configWatcher),
 	)
-	h.waitForSubject("second", v1alpha1.SubjectWaiting, "")
-	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"second"`)
+	h.waitForSubject("second", bindingsv1beta1.SubjectWaiting, "")
+	h.waitForSubject("third", bindingsv1beta1.SubjectNotBound, `"second"`)
 
 	// A label is added to the Knative Service.
 	h.apply(NewKnativeService("iris", asUpdate, "metadata: {labels: {logged: always}}"))
-	h.waitForSubject("first", v1alpha1.SubjectWaiting, "")
-	h.waitForSubject("second", v1alpha1.SubjectNotBound, `"first"`)
-	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"first"`)
+	h.waitForSubject("first", bindingsv1beta1.SubjectWaiting, "")
+	h.waitForSubject("second", bindingsv1beta1.SubjectNotBound, `"first"`)
+	h.waitForSubject("third", bindingsv1beta1.SubjectNotBound, `"first"`)
 
 	// A ClusterLoggerBinding is created and deleted.
 	h.apply(NewClusterBinding("audit", withSinkURL))
-	h.waitForSubject("first", v1alpha1.SubjectNotBound, `"audit"`)
-	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"audit"`)
+	h.waitForSubject("first", bindingsv1beta1.SubjectNotBound, `"audit"`)
+	h.waitForSubject("third", bindingsv1beta1.SubjectNotBound, `"audit"`)
 	h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "audit", metav1.DeleteOptions{}))
-	h.waitForSubject("first", v1alpha1.SubjectWaiting, "")
+	h.waitForSubject("first", bindingsv1beta1.SubjectWaiting, "")
 
 	// The label is removed. Let the delayed enqueues fire first, because they could mask a missing enqueue.
 	time.Sleep(2 * time.Second)
 	h.apply(NewKnativeService("iris", asUpdate))
 	h.waitForNoSubjects("first")
-	h.waitForSubject("second", v1alpha1.SubjectWaiting, "")
-	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"second"`)
+	h.waitForSubject("second", bindingsv1beta1.SubjectWaiting, "")
+	h.waitForSubject("third", bindingsv1beta1.SubjectNotBound, `"second"`)
 
 	// The LoggerBinding that takes precedence is deleted.
 	h.must(h.bindingsClient.LoggerBindings(testNamespace).Delete(h.ctx, "second", metav1.DeleteOptions{}))
-	h.waitForSubject("third", v1alpha1.SubjectWaiting, "")
+	h.waitForSubject("third", bindingsv1beta1.SubjectWaiting, "")
 
 	// A ResourceQuota is created and raised.
 	h.apply(smallQuota)
-	h.waitForSubject("third", v1alpha1.SubjectNotBound, "ResourceQuota")
+	h.waitForSubject("third", bindingsv1beta1.SubjectNotBound, "ResourceQuota")
 	h.apply(largeQuota)
-	h.waitForSubject("third", v1alpha1.SubjectWaiting, "")
+	h.waitForSubject("third", bindingsv1beta1.SubjectWaiting, "")
 }
 
 func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
@@ -235,17 +235,17 @@ func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 			NewClusterBinding("newer", withSinkURL),
 		)
 		h.start(loggerbinding.NewClusterController(h.ctx, h.configWatcher))
-		h.waitForSubject("newer", v1alpha1.SubjectNotBound, `"older"`)
+		h.waitForSubject("newer", bindingsv1beta1.SubjectNotBound, `"older"`)
 		// Advance the fake clock past the delayed enqueues from startup.
 		time.Sleep(time.Hour)
 
 		h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "older", metav1.DeleteOptions{}))
-		h.waitForSubject("newer", v1alpha1.SubjectWaiting, "")
+		h.waitForSubject("newer", bindingsv1beta1.SubjectWaiting, "")
 
 		h.apply(smallQuota)
-		h.waitForSubject("newer", v1alpha1.SubjectNotBound, "ResourceQuota")
+		h.waitForSubject("newer", bindingsv1beta1.SubjectNotBound, "ResourceQuota")
 		h.apply(largeQuota)
-		h.waitForSubject("newer", v1alpha1.SubjectWaiting, "")
+		h.waitForSubject("newer", bindingsv1beta1.SubjectWaiting, "")
 	})
 }
 

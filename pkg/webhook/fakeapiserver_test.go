@@ -29,13 +29,13 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	loggerbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
+	loggerbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/loggerbinding"
 
 	// Register the fake informers for injection.
-	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"
-	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding/fake"
+	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/clusterloggerbinding/fake"
+	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/loggerbinding/fake"
 	_ "knative.dev/pkg/client/injection/kube/informers/admissionregistration/v1/mutatingwebhookconfiguration/fake"
 	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/limitrange/fake"
 	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace/fake"
@@ -56,14 +56,14 @@ type fakeAPIServer struct {
 }
 
 // newFakeAPIServer returns a server on which the namespace team-a has opted in to bindings.
-func newFakeAPIServer(t *testing.T, agentImage string, loggerBindings ...*v1alpha1.LoggerBinding) *fakeAPIServer {
+func newFakeAPIServer(t *testing.T, agentImage string, loggerBindings ...*bindingsv1beta1.LoggerBinding) *fakeAPIServer {
 	t.Helper()
 	return newFakeAPIServerWithFeatures(t, nil, agentImage, loggerBindings...)
 }
 
 // newFakeAPIServerWithFeatures also takes the data of Knative Serving's ConfigMap config-features.
 func newFakeAPIServerWithFeatures(
-	t *testing.T, features map[string]string, agentImage string, loggerBindings ...*v1alpha1.LoggerBinding,
+	t *testing.T, features map[string]string, agentImage string, loggerBindings ...*bindingsv1beta1.LoggerBinding,
 ) *fakeAPIServer {
 	t.Helper()
 	ctx, _ := reconcilertesting.SetupFakeContext(t, func(ctx context.Context) context.Context {

@@ -13,14 +13,14 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
 // history deploys one Knative Service again and again.
 type history struct {
 	*fakeAPIServer
-	binding *v1alpha1.LoggerBinding
+	binding *bindingsv1beta1.LoggerBinding
 	stored  *unstructured.Unstructured
 }
 

@@ -23,7 +23,7 @@ import (
 	"knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
@@ -72,8 +72,8 @@ func newPredictor(t *testing.T) *unstructured.Unstructured {
 	return fromYAML(t, predictorManifest)
 }
 
-func newBinding(patches ...string) *v1alpha1.LoggerBinding {
-	return fixture.Patched(fixture.FromYAML[v1alpha1.LoggerBinding](bindingManifest), patches...)
+func newBinding(patches ...string) *bindingsv1beta1.LoggerBinding {
+	return fixture.Patched(fixture.FromYAML[bindingsv1beta1.LoggerBinding](bindingManifest), patches...)
 }
 
 func withModelV2(t *testing.T, service *unstructured.Unstructured) *unstructured.Unstructured {

@@ -20,7 +20,7 @@ import (
 	"knative.dev/pkg/apis"
 	kubeclient "knative.dev/pkg/client/injection/kube/client"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
@@ -31,7 +31,7 @@ func TestReviewSink(t *testing.T) {
 	withLocalSink := InferenceService(Logger("sink: " + Broker("default")))
 	withCrossNamespaceSink := InferenceService(Logger("sink: " + otherBroker))
 	withCrossNamespaceDeadLetters := InferenceService(Logger("delivery: {deadLetterSink: " + otherBroker + "}"))
-	clusterBinding := new(v1alpha1.ClusterLoggerBinding)
+	clusterBinding := new(bindingsv1beta1.ClusterLoggerBinding)
 	clusterBinding.Spec.Logger = withCrossNamespaceSink.Spec.Predictor.Logger
 
 	tests := []struct {

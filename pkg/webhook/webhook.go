@@ -24,7 +24,7 @@ import (
 	"knative.dev/pkg/webhook/resourcesemantics"
 	"knative.dev/pkg/webhook/resourcesemantics/validation"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
@@ -40,9 +40,9 @@ func NewValidationController(ctx context.Context, watcher configmap.Watcher) *co
 	servingConfigStore := knativeconfig.NewServingStore(ctx)
 
 	resources := map[schema.GroupVersionKind]resourcesemantics.GenericCRD{
-		v1beta1.SchemeGroupVersion.WithKind("InferenceService"):      &v1beta1.InferenceService{},
-		v1alpha1.SchemeGroupVersion.WithKind("LoggerBinding"):        &v1alpha1.LoggerBinding{},
-		v1alpha1.SchemeGroupVersion.WithKind("ClusterLoggerBinding"): &v1alpha1.ClusterLoggerBinding{},
+		v1beta1.SchemeGroupVersion.WithKind("InferenceService"):             &v1beta1.InferenceService{},
+		bindingsv1beta1.SchemeGroupVersion.WithKind("LoggerBinding"):        &bindingsv1beta1.LoggerBinding{},
+		bindingsv1beta1.SchemeGroupVersion.WithKind("ClusterLoggerBinding"): &bindingsv1beta1.ClusterLoggerBinding{},
 	}
 	withValidationContext := func(ctx context.Context) context.Context {
 		ctx = configStore.ToContext(ctx)

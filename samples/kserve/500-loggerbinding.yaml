@@ -4,7 +4,7 @@
 # Logs the requests and responses of every InferenceService component in the namespace, with the
 # team and owner annotations as event attributes. The binding comes before the InferenceServices,
 # because a component that already exists gets the sidecar only with its next change.
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata:
   name: payloads

@@ -52,7 +52,7 @@ spec:
 func (ns *testNamespace) applyLoggerBinding(extraSpec string) {
 	ns.t.Helper()
 	ns.apply(fmt.Sprintf(`
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: payloads}
 spec:

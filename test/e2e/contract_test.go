@@ -42,7 +42,7 @@ func TestEventContract(t *testing.T) {
 		annotations = append(annotations, fmt.Sprintf("%s: '%s'", key, value))
 	}
 	ns.apply(fmt.Sprintf(`
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: conformance}
 spec:

@@ -195,7 +195,7 @@ func newInstallation(t *testing.T) *installation {
 	ns.createBroker()
 	ns.subscribe("risk", "exact: {team: risk}")
 	ns.apply(`
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: payloads}
 spec:

@@ -41,7 +41,7 @@ var (
 	revisionGVR         = servingGroupVersion.WithResource("revisions")
 	loggerBindingGVR    = schema.GroupVersionResource{
 		Group:    "bindings.sidenote.dev",
-		Version:  "v1alpha1",
+		Version:  "v1beta1",
 		Resource: "loggerbindings",
 	}
 	inferenceServiceGVR = schema.GroupVersionResource{

@@ -124,7 +124,7 @@ func runTwins(t *testing.T, rows ...twinRow) {
 			ns := newTestNamespace(t)
 			ns.createSubscriber("all")
 			ns.apply(`
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: payloads}
 spec:

@@ -138,8 +138,8 @@ func (c *collector) readInstallation(s *Snapshot) {
 
 func (c *collector) readManagedModels(s *Snapshot) {
 	get(c, &s.NamespaceObject, resource{"", "v1", "namespaces"}, "", s.Namespace)
-	list(c, &s.ClusterBindings, resource{bindings.GroupName, "v1alpha1", "clusterloggerbindings"}, "")
-	list(c, &s.Bindings, resource{bindings.GroupName, "v1alpha1", "loggerbindings"}, s.Namespace)
+	list(c, &s.ClusterBindings, resource{bindings.GroupName, "v1beta1", "clusterloggerbindings"}, "")
+	list(c, &s.Bindings, resource{bindings.GroupName, "v1beta1", "loggerbindings"}, s.Namespace)
 	list(c, &s.InferenceServices, resource{sidenoteGroup, "v1beta1", "inferenceservices"}, s.Namespace)
 	list(c, &s.KnativeServices, resource{"serving.knative.dev", "v1", "services"}, s.Namespace)
 	listSelected(c, &s.Revisions, resource{"serving.knative.dev", "v1", "revisions"}, s.Namespace,

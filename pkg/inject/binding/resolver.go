@@ -26,9 +26,9 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	clusterinformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding"
-	bindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
-	v1alpha1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1alpha1"
+	clusterinformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/clusterloggerbinding"
+	bindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/loggerbinding"
+	bindingslisters "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -36,8 +36,8 @@ import (
 
 // Resolver finds the binding that applies to a Knative Service. It reads from listers only.
 type Resolver struct {
-	Namespaced v1alpha1listers.LoggerBindingLister
-	Cluster    v1alpha1listers.ClusterLoggerBindingLister
+	Namespaced bindingslisters.LoggerBindingLister
+	Cluster    bindingslisters.ClusterLoggerBindingLister
 	Namespaces corev1listers.NamespaceLister
 	Ranges     corev1listers.LimitRangeLister
 	Quotas     corev1listers.ResourceQuotaLister

@@ -10,14 +10,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // LoggerBindingSelects reports whether a LoggerBinding selects a Knative Service, regardless of precedence and of
 // whether the namespace has opted in.
-func LoggerBindingSelects(binding *v1alpha1.LoggerBinding, service *servingv1.Service) bool {
+func LoggerBindingSelects(binding *bindingsv1beta1.LoggerBinding, service *servingv1.Service) bool {
 	c, applies := newNamespacedCandidate(binding)
 	return applies && binding.Namespace == service.Namespace && c.selector.Selects(service)
 }
@@ -25,7 +25,7 @@ func LoggerBindingSelects(binding *v1alpha1.LoggerBinding, service *servingv1.Se
 // ClusterLoggerBindingSelects reports whether a ClusterLoggerBinding selects a Knative Service, regardless of
 // precedence. namespace must be the namespace of the Service.
 func ClusterLoggerBindingSelects(
-	binding *v1alpha1.ClusterLoggerBinding, service *servingv1.Service, namespace *corev1.Namespace,
+	binding *bindingsv1beta1.ClusterLoggerBinding, service *servingv1.Service, namespace *corev1.Namespace,
 ) bool {
 	c, applies := newClusterCandidate(binding, namespace)
 	return applies && c.selector.Selects(service)
@@ -34,15 +34,15 @@ func ClusterLoggerBindingSelects(
 // candidate is a common view of a LoggerBinding or a ClusterLoggerBinding that applies in a namespace.
 type candidate struct {
 	meta   *metav1.ObjectMeta
-	spec   *v1alpha1.CommonSpec
-	status *v1alpha1.LoggerBindingStatus
+	spec   *bindingsv1beta1.CommonSpec
+	status *bindingsv1beta1.LoggerBindingStatus
 
 	selector selection.Selector
 }
 
 // newNamespacedCandidate converts a LoggerBinding. applies is false if the binding is being deleted or its subject is
 // not a Service.
-func newNamespacedCandidate(binding *v1alpha1.LoggerBinding) (c candidate, applies bool) {
+func newNamespacedCandidate(binding *bindingsv1beta1.LoggerBinding) (c candidate, applies bool) {
 	if binding.DeletionTimestamp != nil || binding.Spec.Subject.Kind != "Service" {
 		return candidate{}, false
 	}
@@ -57,7 +57,7 @@ func newNamespacedCandidate(binding *v1alpha1.LoggerBinding) (c candidate, appli
 // newClusterCandidate converts a ClusterLoggerBinding. applies is false if the binding is being deleted, or if the
 // namespace has not opted in or does not match the binding's namespaceSelector.
 func newClusterCandidate(
-	binding *v1alpha1.ClusterLoggerBinding, namespace *corev1.Namespace,
+	binding *bindingsv1beta1.ClusterLoggerBinding, namespace *corev1.Namespace,
 ) (c candidate, applies bool) {
 	if binding.DeletionTimestamp != nil || !selection.IsOptedIn(namespace) {
 		return candidate{}, false

@@ -38,7 +38,7 @@ import (
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
@@ -67,7 +67,7 @@ type NamespacedReconciler struct {
 }
 
 // ReconcileKind implements the generated reconciler interface.
-func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.LoggerBinding) pkgreconciler.Event {
+func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *bindingsv1beta1.LoggerBinding) pkgreconciler.Event {
 	services, err := r.ServiceLister.Services(b.Namespace).List(labels.Everything())
 	if err != nil {
 		return fmt.Errorf("list Knative Services: %w", err)
@@ -82,7 +82,7 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Log
 
 // describeSelectionProblem explains what prevents a LoggerBinding from binding any Knative Service. It returns "" if
 // nothing does. A selector that currently matches nothing is not a problem.
-func (r *Reconciler) describeSelectionProblem(b *v1alpha1.LoggerBinding, services []*servingv1.Service) string {
+func (r *Reconciler) describeSelectionProblem(b *bindingsv1beta1.LoggerBinding, services []*servingv1.Service) string {
 	namespace, err := r.BindingResolver.Namespaces.Get(b.Namespace)
 	if err == nil && !selection.IsOptedIn(namespace) {
 		return "the namespace has not opted in to bindings; to fix: add the label " + bindings.IncludeLabelKey + "=true"
@@ -100,7 +100,7 @@ type ClusterReconciler struct {
 }
 
 // ReconcileKind implements the generated reconciler interface.
-func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.ClusterLoggerBinding) pkgreconciler.Event {
+func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *bindingsv1beta1.ClusterLoggerBinding) pkgreconciler.Event {
 	services, err := r.ServiceLister.List(labels.Everything())
 	if err != nil {
 		return fmt.Errorf("list Knative Services: %w", err)
@@ -118,8 +118,8 @@ func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Cluste
 type bindingView struct {
 	object runtime.Object
 	meta   metav1.ObjectMeta
-	spec   *v1alpha1.CommonSpec
-	status *v1alpha1.LoggerBindingStatus
+	spec   *bindingsv1beta1.CommonSpec
+	status *bindingsv1beta1.LoggerBindingStatus
 }
 
 func (b bindingView) isClusterScoped() bool {
@@ -140,7 +140,7 @@ func (r *Reconciler) reconcile(
 	}
 	sharedProblems := r.resolveSinks(ctx, b, subjects, problems)
 	if selectionProblem != "" {
-		sharedProblems.Add(v1alpha1.SubjectsBound, "NothingSelected", selectionProblem)
+		sharedProblems.Add(bindingsv1beta1.SubjectsBound, "NothingSelected", selectionProblem)
 	}
 	b.status.Problems = sharedProblems.Statuses()
 	plan := planRollout(ctx, b, subjects, time.Now(), problems)
@@ -149,7 +149,7 @@ func (r *Reconciler) reconcile(
 	b.status.MarkLogger(problems)
 	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionProblem)
 	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.status.Status,
-		v1beta1.SinkResolved, v1alpha1.SubjectsBound)
+		v1beta1.SinkResolved, bindingsv1beta1.SubjectsBound)
 	// The sink addresses in the status now belong to this generation.
 	b.status.ObservedGeneration = b.meta.Generation
 

@@ -14,7 +14,7 @@ import (
 
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
@@ -35,7 +35,7 @@ const (
 type rolloutPlan struct {
 	// rolloutNow is true if the binding has rollout: Now.
 	rolloutNow bool
-	statuses   []v1alpha1.SubjectStatus
+	statuses   []bindingsv1beta1.SubjectStatus
 
 	// newSubjects are the Knative Services that were just created and are not serving yet. They are injected at once.
 	newSubjects []*subject
@@ -67,7 +67,7 @@ type pendingSubject struct {
 func planRollout(
 	ctx context.Context, b bindingView, subjects []*subject, now time.Time, problems v1beta1.Problems,
 ) *rolloutPlan {
-	plan := &rolloutPlan{rolloutNow: b.spec.Rollout == v1alpha1.RolloutNow, unlogged: make(map[string]int64)}
+	plan := &rolloutPlan{rolloutNow: b.spec.Rollout == bindingsv1beta1.RolloutNow, unlogged: make(map[string]int64)}
 	results := make([]evaluation, len(subjects))
 	for i, s := range subjects {
 		results[i] = plan.addSubject(ctx, b, s, now)
@@ -78,7 +78,7 @@ func planRollout(
 
 	for i, s := range subjects {
 		status := &plan.statuses[i]
-		isRollingOut := status.State == v1alpha1.SubjectRollingOut && plan.failedService == ""
+		isRollingOut := status.State == bindingsv1beta1.SubjectRollingOut && plan.failedService == ""
 		if s.isGovernedBy(b) && !isRollingOut {
 			if reason := s.unloggedReason(status.State); reason != "" {
 				plan.unlogged[reason]++
@@ -88,12 +88,12 @@ func planRollout(
 		reason := results[i].reason
 		// Report NotBound while an agent cannot apply the binding, even during a rollout: it may send forbidden data.
 		if mismatch := results[i].mismatch; mismatch != nil {
-			status.State = v1alpha1.SubjectNotBound
+			status.State = bindingsv1beta1.SubjectNotBound
 			status.Message = strings.TrimSuffix(mismatch.Message+"; "+status.Message, "; ")
 			reason = mismatch.Reason
 		}
-		if status.State == v1alpha1.SubjectNotBound {
-			s.problems.Add(v1alpha1.SubjectsBound, reason, status.Message)
+		if status.State == bindingsv1beta1.SubjectNotBound {
+			s.problems.Add(bindingsv1beta1.SubjectsBound, reason, status.Message)
 		}
 
 		problems.Merge(status.FullName()+": ", s.problems)
@@ -115,7 +115,7 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 		result = superseded(s.match.Binding, b)
 	}
 
-	status := v1alpha1.SubjectStatus{Name: service.Name, State: result.state, Message: result.message}
+	status := bindingsv1beta1.SubjectStatus{Name: service.Name, State: result.state, Message: result.message}
 	if b.isClusterScoped() {
 		status.Namespace = service.Namespace
 	}
@@ -138,10 +138,10 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 			p.failedService = service.Namespace + "/" + service.Name
 		}
 		if p.rolloutNow {
-			status.State = v1alpha1.SubjectRollingOut
+			status.State = bindingsv1beta1.SubjectRollingOut
 		}
 
-	case status.State == v1alpha1.SubjectBound:
+	case status.State == bindingsv1beta1.SubjectBound:
 		p.boundCount++
 	}
 	p.statuses = append(p.statuses, status)
@@ -159,7 +159,7 @@ func (p *rolloutPlan) markPendingRollingOut() {
 
 	for _, pending := range p.pending {
 		status := &p.statuses[pending.statusIndex]
-		status.State = v1alpha1.SubjectRollingOut
+		status.State = bindingsv1beta1.SubjectRollingOut
 		status.Message = message
 	}
 }

@@ -15,7 +15,7 @@ import (
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
@@ -50,7 +50,7 @@ func (s *subject) isGovernedBy(b bindingView) bool {
 
 // evaluation is the state of a subject with respect to a binding.
 type evaluation struct {
-	state   v1alpha1.SubjectState
+	state   bindingsv1beta1.SubjectState
 	message string
 	// reason is the CamelCase cause of the state NotBound.
 	reason string
@@ -62,11 +62,11 @@ type evaluation struct {
 }
 
 func notBound(reason, message string) evaluation {
-	return evaluation{state: v1alpha1.SubjectNotBound, reason: reason, message: message}
+	return evaluation{state: bindingsv1beta1.SubjectNotBound, reason: reason, message: message}
 }
 
 func waiting(message string) evaluation {
-	return evaluation{state: v1alpha1.SubjectWaiting, message: message}
+	return evaluation{state: bindingsv1beta1.SubjectWaiting, message: message}
 }
 
 // evaluate computes the subject's desired agent and compares it with the current template and the older Revisions. It
@@ -92,7 +92,7 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 	result := s.evaluateTemplate(ctx, isNew)
 	hasRemedy := result.canInject || selection.IsOwnedByKServe(service)
 	isReplaceable := hasRemedy && result.mismatch != nil
-	if result.state == v1alpha1.SubjectNotBound || isReplaceable {
+	if result.state == bindingsv1beta1.SubjectNotBound || isReplaceable {
 		return result
 	}
 	return s.withOlderMismatch(result)
@@ -173,7 +173,7 @@ func (s *subject) evaluateServing() evaluation {
 			return waiting(message)
 		}
 	}
-	return evaluation{state: v1alpha1.SubjectBound, message: placement}
+	return evaluation{state: bindingsv1beta1.SubjectBound, message: placement}
 }
 
 // evaluateInjection handles a subject whose template has no agent, or an agent that must be replaced. It
@@ -217,13 +217,13 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 		return waiting(onNextChange)
 	case isNew:
 		message := action + " immediately, because the Knative Service is not serving yet"
-		return evaluation{state: v1alpha1.SubjectRollingOut, message: message, canInject: true}
+		return evaluation{state: bindingsv1beta1.SubjectRollingOut, message: message, canInject: true}
 	case !service.IsReady():
 		return waiting("the Knative Service is not ready: fix it first; " + onNextChange)
 	}
 
 	message := onNextChange + "; to create a Revision now, set rollout: Now in the binding"
-	return evaluation{state: v1alpha1.SubjectWaiting, message: message, canInject: true}
+	return evaluation{state: bindingsv1beta1.SubjectWaiting, message: message, canInject: true}
 }
 
 // superseded explains that the given winner takes precedence over binding b for a Knative Service that both select.

@@ -19,14 +19,14 @@ import (
 	"knative.dev/pkg/kmeta"
 	"knative.dev/pkg/logging"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
 
 // unloggedReason says why some of the subject's traffic reaches no sidecar. It returns "" if all of it does, or will
 // once a pending Revision has taken over. state is the result of evaluate, which must have been called.
-func (s *subject) unloggedReason(state v1alpha1.SubjectState) string {
+func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 	service := s.service
 	var templateAgent *sidecar.ContainerOptions
 	if record := sidecar.GetInjectionRecord(&service.Spec.Template); record != nil {
@@ -48,7 +48,7 @@ func (s *subject) unloggedReason(state v1alpha1.SubjectState) string {
 		return "older_revision"
 	case templateAgent != nil:
 		return "queue_proxy"
-	case state == v1alpha1.SubjectNotBound:
+	case state == bindingsv1beta1.SubjectNotBound:
 		return "obstacle"
 	default:
 		return "waiting"

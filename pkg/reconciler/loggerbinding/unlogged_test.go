@@ -24,9 +24,9 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	sidenoteclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client"
-	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
+	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1beta1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
@@ -108,7 +108,7 @@ func TestUnloggedServicesGauge(t *testing.T) {
 			if test.binding != "" {
 				b = Patched(b, test.binding)
 			}
-			informer := cache.NewSharedInformer(nil, new(v1alpha1.LoggerBinding), 0)
+			informer := cache.NewSharedInformer(nil, new(bindingsv1beta1.LoggerBinding), 0)
 			store := informer.GetStore()
 			row := &TableRow{Objects: append(objects{namespace, broker, b}, test.objects...)}
 			impl, _, _ := MakeFactory(func(ctx context.Context, listers Listers) controller.Reconciler {

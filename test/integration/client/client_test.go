@@ -25,7 +25,7 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/tracker"
 
-	bindingsv1alpha1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	servingv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -138,18 +138,18 @@ func TestCreateInferenceService(t *testing.T) {
 }
 
 func TestCreateLoggerBinding(t *testing.T) {
-	binding := &bindingsv1alpha1.LoggerBinding{
+	binding := &bindingsv1beta1.LoggerBinding{
 		ObjectMeta: metav1.ObjectMeta{Name: "payloads"},
-		Spec: bindingsv1alpha1.LoggerBindingSpec{
+		Spec: bindingsv1beta1.LoggerBindingSpec{
 			Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service", Name: "my-model"},
-			CommonSpec: bindingsv1alpha1.CommonSpec{
+			CommonSpec: bindingsv1beta1.CommonSpec{
 				Logger:  newLogger(),
-				Rollout: bindingsv1alpha1.RolloutNow,
+				Rollout: bindingsv1beta1.RolloutNow,
 			},
 		},
 	}
-	clientset := newClientset(t, "/apis/bindings.sidenote.dev/v1alpha1/namespaces/models/loggerbindings", `{
-		"apiVersion": "bindings.sidenote.dev/v1alpha1",
+	clientset := newClientset(t, "/apis/bindings.sidenote.dev/v1beta1/namespaces/models/loggerbindings", `{
+		"apiVersion": "bindings.sidenote.dev/v1beta1",
 		"kind": "LoggerBinding",
 		"metadata": {"name": "payloads"},
 		"spec": {
@@ -159,7 +159,7 @@ func TestCreateLoggerBinding(t *testing.T) {
 		}
 	}`)
 
-	client := clientset.BindingsV1alpha1().LoggerBindings("models")
+	client := clientset.BindingsV1beta1().LoggerBindings("models")
 	got, err := client.Create(t.Context(), binding, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	sidenoteclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -281,16 +281,16 @@ func (c *testCluster) probeServingWebhook() error {
 
 // probeSidenoteWebhook returns an error unless a LoggerBinding with an invalid path is rejected.
 func (c *testCluster) probeSidenoteWebhook() error {
-	invalidBinding := &v1alpha1.LoggerBinding{
+	invalidBinding := &bindingsv1beta1.LoggerBinding{
 		ObjectMeta: metav1.ObjectMeta{Name: "probe"},
-		Spec: v1alpha1.LoggerBindingSpec{
+		Spec: bindingsv1beta1.LoggerBindingSpec{
 			Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service", Name: "probe"},
-			CommonSpec: v1alpha1.CommonSpec{
+			CommonSpec: bindingsv1beta1.CommonSpec{
 				Logger: &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Paths: []string{"no-leading-slash"}}},
 			},
 		},
 	}
-	_, err := c.sidenoteClient.BindingsV1alpha1().LoggerBindings(metav1.NamespaceDefault).
+	_, err := c.sidenoteClient.BindingsV1beta1().LoggerBindings(metav1.NamespaceDefault).
 		Create(c.t.Context(), invalidBinding, dryRunCreate)
 	if err == nil {
 		return errors.New("an invalid LoggerBinding was admitted")

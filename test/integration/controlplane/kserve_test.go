@@ -18,7 +18,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
 )
 
@@ -76,8 +76,8 @@ func testServicesThatKServeOwns(t *testing.T, tn *tenant) {
 		wantRemedy := fmt.Sprintf("change %s of KServe's %s iris", tc.wantField, tc.ownerKind)
 		apiserver.Eventually(t, tc.name+" to wait for its owner", func() error {
 			status := tn.waitForBindingStatus().Status
-			isWaiting := slices.ContainsFunc(status.Subjects, func(s v1alpha1.SubjectStatus) bool {
-				return s.Name == tc.name && s.State == v1alpha1.SubjectWaiting && strings.Contains(s.Message, wantRemedy)
+			isWaiting := slices.ContainsFunc(status.Subjects, func(s bindingsv1beta1.SubjectStatus) bool {
+				return s.Name == tc.name && s.State == bindingsv1beta1.SubjectWaiting && strings.Contains(s.Message, wantRemedy)
 			})
 			if !isWaiting || slices.Contains(status.NewRevisions, tc.name) {
 				return fmt.Errorf("got status %+v", status)

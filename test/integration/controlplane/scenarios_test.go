@@ -28,7 +28,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
 )
@@ -314,7 +314,7 @@ func testClusterBindingTakesPrecedence(t *testing.T, tn *tenant) {
 	tn.optIn()
 	tn.applyBinding()
 	tn.kubectlAsAdmin(fmt.Sprintf(`
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: ClusterLoggerBinding
 metadata: {name: %s}
 spec:
@@ -323,7 +323,7 @@ spec:
 `, clusterBindingName, tn.namespace), "apply", "-f", "-")
 	tn.deploy()
 
-	clusterBindings := tn.cluster.sidenoteClient.BindingsV1alpha1().ClusterLoggerBindings()
+	clusterBindings := tn.cluster.sidenoteClient.BindingsV1beta1().ClusterLoggerBindings()
 	apiserver.Eventually(t, "both bindings to report which one applies", func() error {
 		clusterBinding, err := clusterBindings.Get(t.Context(), clusterBindingName, metav1.GetOptions{})
 		if err != nil {
@@ -338,7 +338,7 @@ spec:
 			return fmt.Errorf("LoggerBinding: got subjects %+v, want %d", subjects, len(deployTools))
 		}
 		for _, subject := range subjects {
-			if subject.State != v1alpha1.SubjectNotBound || !strings.Contains(subject.Message, clusterBindingName) {
+			if subject.State != bindingsv1beta1.SubjectNotBound || !strings.Contains(subject.Message, clusterBindingName) {
 				return fmt.Errorf("LoggerBinding: got subject %+v, want NotBound because of %s",
 					subject, clusterBindingName)
 			}
@@ -418,7 +418,7 @@ func testValidationErrors(t *testing.T, tn *tenant) {
 	}
 	// loggerBinding returns a manifest with the given subject fields and other spec fields.
 	loggerBinding := func(subject, spec string) string {
-		return fmt.Sprintf("{apiVersion: bindings.sidenote.dev/v1alpha1, kind: LoggerBinding, "+
+		return fmt.Sprintf("{apiVersion: bindings.sidenote.dev/v1beta1, kind: LoggerBinding, "+
 			"metadata: {name: m, annotations: {team: ai-platform}}, "+
 			"spec: {subject: {%s, apiVersion: serving.knative.dev/v1, kind: Service}, %s}}", subject, spec)
 	}
@@ -529,16 +529,16 @@ func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
 	// Switch to Sidenote's queue-proxy.
 	tn.setServingConfig("config-features", "queueproxy.mount-podinfo", "allowed")
 	tn.setServingConfig("config-deployment", "queue-sidecar-image", sidenoteImage)
-	tn.waitForSubjects(v1alpha1.SubjectBound, "until the next Revision")
+	tn.waitForSubjects(bindingsv1beta1.SubjectBound, "until the next Revision")
 	tn.assertServices(agentInOwnContainer)
 
 	tn.deployUntil("the agent to move into queue-proxy", agentInQueueProxy)
 	tn.markServicesReady()
-	tn.waitForSubjects(v1alpha1.SubjectBound, "in queue-proxy")
+	tn.waitForSubjects(bindingsv1beta1.SubjectBound, "in queue-proxy")
 
 	// Switch back to Knative's queue-proxy.
 	tn.setServingConfig("config-deployment", "queue-sidecar-image", knativeQueueProxyImage)
-	tn.waitForSubjects(v1alpha1.SubjectNotBound, sidenoteImage)
+	tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, sidenoteImage)
 	tn.assertServices(agentInQueueProxy)
 
 	tn.deployUntil("the agent to move back into its own container", agentInOwnContainer)

@@ -25,7 +25,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
@@ -192,7 +192,7 @@ spec:
 // bindingManifest returns a LoggerBinding that selects every Knative Service in the namespace.
 func (tn *tenant) bindingManifest() string {
 	return fmt.Sprintf(`
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: %s}
 spec:
@@ -319,10 +319,10 @@ func (tn *tenant) checkUnmodified(service *servingv1.Service) error {
 
 // waitForBindingStatus waits until the controller has observed the latest generation of the tenant's binding, and
 // returns the binding.
-func (tn *tenant) waitForBindingStatus() *v1alpha1.LoggerBinding {
+func (tn *tenant) waitForBindingStatus() *bindingsv1beta1.LoggerBinding {
 	tn.t.Helper()
-	client := tn.cluster.sidenoteClient.BindingsV1alpha1().LoggerBindings(tn.namespace)
-	var binding *v1alpha1.LoggerBinding
+	client := tn.cluster.sidenoteClient.BindingsV1beta1().LoggerBindings(tn.namespace)
+	var binding *bindingsv1beta1.LoggerBinding
 	apiserver.Eventually(tn.t, "the binding to be reconciled", func() error {
 		var err error
 		binding, err = client.Get(tn.t.Context(), bindingName, metav1.GetOptions{})
@@ -350,7 +350,7 @@ func (tn *tenant) waitForBindingReady() {
 
 // waitForSubjects waits until the binding reports every service with the given state and a message that contains
 // wantMessage.
-func (tn *tenant) waitForSubjects(wantState v1alpha1.SubjectState, wantMessage string) {
+func (tn *tenant) waitForSubjects(wantState bindingsv1beta1.SubjectState, wantMessage string) {
 	tn.t.Helper()
 	description := fmt.Sprintf("subjects in state %s with a message containing %q", wantState, wantMessage)
 	apiserver.Eventually(tn.t, description, func() error {
@@ -372,7 +372,7 @@ func (tn *tenant) waitForSubjects(wantState v1alpha1.SubjectState, wantMessage s
 func (tn *tenant) waitForUnboundServicesReported() {
 	tn.t.Helper()
 	apiserver.Eventually(tn.t, "the binding to report services without an agent", func() error {
-		subjects := make(map[string]v1alpha1.SubjectStatus)
+		subjects := make(map[string]bindingsv1beta1.SubjectStatus)
 		for _, subject := range tn.waitForBindingStatus().Status.Subjects {
 			subjects[subject.Name] = subject
 		}
@@ -381,7 +381,7 @@ func (tn *tenant) waitForUnboundServicesReported() {
 			if sidecar.HasAgent(&service.Spec.Template) {
 				return nil
 			}
-			if subject := subjects[service.Name]; subject.State != v1alpha1.SubjectNotBound || subject.Message == "" {
+			if subject := subjects[service.Name]; subject.State != bindingsv1beta1.SubjectNotBound || subject.Message == "" {
 				return fmt.Errorf("service %s has no agent: got subject %+v, want NotBound with a message",
 					service.Name, subject)
 			}

@@ -18,7 +18,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
 )
@@ -70,9 +70,9 @@ func testTerraformGetsNoContainer(t *testing.T, tn *tenant) {
 		if err := tn.deployAsTerraform(); err != nil {
 			t.Fatalf("%s: %v", step, err)
 		}
-		tn.waitForSubjects(v1alpha1.SubjectNotBound, terraformRemedy)
+		tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, terraformRemedy)
 		tn.markServicesReady()
-		tn.waitForSubjects(v1alpha1.SubjectNotBound, terraformRemedy)
+		tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, terraformRemedy)
 		tn.assertServices(tn.checkUnmodified)
 	}
 
@@ -115,7 +115,7 @@ func testTerraformAdoptsSidecar(t *testing.T, tn *tenant) {
 	if err := tn.deployAsTerraform(); err != nil {
 		t.Fatal(err)
 	}
-	tn.waitForSubjects(v1alpha1.SubjectNotBound, terraformRemedy)
+	tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, terraformRemedy)
 }
 
 // testTerraformInQueueProxy applies the remedy, first through the controller and then through the webhook.
@@ -145,5 +145,5 @@ func testTerraformInQueueProxy(t *testing.T, tn *tenant) {
 	// A logger with its own resources does not fit into queue-proxy.
 	tn.loggerFields = "resources: {limits: {memory: 1Gi}}"
 	tn.applyBinding()
-	tn.waitForSubjects(v1alpha1.SubjectNotBound, terraformRemedy)
+	tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, terraformRemedy)
 }

@@ -24,7 +24,7 @@ import (
 	"knative.dev/pkg/apis"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
@@ -234,7 +234,7 @@ func (w *twins) settle() {
 			return fmt.Errorf("got the record %+v, want a sidecar with a limit of %d", record, wantLimit)
 		}
 		subjects := w.logged.waitForBindingStatus().Status.Subjects
-		if len(subjects) != 1 || subjects[0].State != v1alpha1.SubjectBound {
+		if len(subjects) != 1 || subjects[0].State != bindingsv1beta1.SubjectBound {
 			return fmt.Errorf("got the subjects %+v, want one that is bound", subjects)
 		}
 		return nil

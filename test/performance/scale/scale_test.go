@@ -32,7 +32,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	sidenoteclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
@@ -145,8 +145,8 @@ func newTestCluster(t *testing.T) *testCluster {
 	dynamicClient := dynamic.NewForConfigOrDie(server.Config)
 	customResources := []schema.GroupVersionResource{
 		servingv1.SchemeGroupVersion.WithResource("services"),
-		v1alpha1.SchemeGroupVersion.WithResource("loggerbindings"),
-		v1alpha1.SchemeGroupVersion.WithResource("clusterloggerbindings"),
+		bindingsv1beta1.SchemeGroupVersion.WithResource("loggerbindings"),
+		bindingsv1beta1.SchemeGroupVersion.WithResource("clusterloggerbindings"),
 	}
 	for _, gvr := range customResources {
 		apiserver.Eventually(t, "the API server to serve "+gvr.Resource, func() error {
@@ -179,18 +179,18 @@ func newLoggerSpec() *v1beta1.LoggerSpec {
 // createBinding creates a LoggerBinding that selects every Knative Service in the namespace.
 func (c *testCluster) createBinding(namespace string) {
 	c.t.Helper()
-	binding := &v1alpha1.LoggerBinding{
+	binding := &bindingsv1beta1.LoggerBinding{
 		ObjectMeta: metav1.ObjectMeta{Name: "all"},
-		Spec: v1alpha1.LoggerBindingSpec{
+		Spec: bindingsv1beta1.LoggerBindingSpec{
 			Subject: tracker.Reference{
 				APIVersion: servingv1.SchemeGroupVersion.String(),
 				Kind:       "Service",
 				Selector:   &metav1.LabelSelector{},
 			},
-			CommonSpec: v1alpha1.CommonSpec{Logger: newLoggerSpec(), Rollout: v1alpha1.RolloutOnNextChange},
+			CommonSpec: bindingsv1beta1.CommonSpec{Logger: newLoggerSpec(), Rollout: bindingsv1beta1.RolloutOnNextChange},
 		},
 	}
-	client := c.sidenoteClient.BindingsV1alpha1().LoggerBindings(namespace)
+	client := c.sidenoteClient.BindingsV1beta1().LoggerBindings(namespace)
 	if _, err := client.Create(c.t.Context(), binding, metav1.CreateOptions{}); err != nil {
 		c.t.Fatalf("create LoggerBinding in %s: %v", namespace, err)
 	}
@@ -199,12 +199,12 @@ func (c *testCluster) createBinding(namespace string) {
 // disablePayloadsClusterWide creates a ClusterLoggerBinding with "payload: None".
 func (c *testCluster) disablePayloadsClusterWide() {
 	c.t.Helper()
-	binding := &v1alpha1.ClusterLoggerBinding{ObjectMeta: metav1.ObjectMeta{Name: "no-payloads"}}
+	binding := &bindingsv1beta1.ClusterLoggerBinding{ObjectMeta: metav1.ObjectMeta{Name: "no-payloads"}}
 	binding.Spec.Logger = &v1beta1.LoggerSpec{
 		EventSpec: loggerspec.EventSpec{Payload: agentconfig.PayloadNone},
 		URL:       apis.HTTP(sinkHost),
 	}
-	client := c.sidenoteClient.BindingsV1alpha1().ClusterLoggerBindings()
+	client := c.sidenoteClient.BindingsV1beta1().ClusterLoggerBindings()
 	if _, err := client.Create(c.t.Context(), binding, metav1.CreateOptions{}); err != nil {
 		c.t.Fatalf("create ClusterLoggerBinding: %v", err)
 	}

@@ -10,8 +10,8 @@ package externalversions
 import (
 	fmt "fmt"
 
-	v1alpha1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
-	v1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	v1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	servingv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	schema "k8s.io/apimachinery/pkg/runtime/schema"
 	cache "k8s.io/client-go/tools/cache"
 )
@@ -42,14 +42,14 @@ func (f *genericInformer) Lister() cache.GenericLister {
 // TODO extend this to unknown resources with a client pool
 func (f *sharedInformerFactory) ForResource(resource schema.GroupVersionResource) (GenericInformer, error) {
 	switch resource {
-	// Group=bindings.sidenote.dev, Version=v1alpha1
-	case v1alpha1.SchemeGroupVersion.WithResource("clusterloggerbindings"):
-		return &genericInformer{resource: resource.GroupResource(), informer: f.Bindings().V1alpha1().ClusterLoggerBindings().Informer()}, nil
-	case v1alpha1.SchemeGroupVersion.WithResource("loggerbindings"):
-		return &genericInformer{resource: resource.GroupResource(), informer: f.Bindings().V1alpha1().LoggerBindings().Informer()}, nil
+	// Group=bindings.sidenote.dev, Version=v1beta1
+	case v1beta1.SchemeGroupVersion.WithResource("clusterloggerbindings"):
+		return &genericInformer{resource: resource.GroupResource(), informer: f.Bindings().V1beta1().ClusterLoggerBindings().Informer()}, nil
+	case v1beta1.SchemeGroupVersion.WithResource("loggerbindings"):
+		return &genericInformer{resource: resource.GroupResource(), informer: f.Bindings().V1beta1().LoggerBindings().Informer()}, nil
 
 		// Group=serving.kubeflow.org, Version=v1beta1
-	case v1beta1.SchemeGroupVersion.WithResource("inferenceservices"):
+	case servingv1beta1.SchemeGroupVersion.WithResource("inferenceservices"):
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Serving().V1beta1().InferenceServices().Informer()}, nil
 
 	}

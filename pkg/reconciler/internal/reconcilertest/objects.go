@@ -15,7 +15,7 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
@@ -45,22 +45,22 @@ func NewKnativeService(name string, patches ...string) *servingv1.Service {
 
 // NewLoggerBinding returns a LoggerBinding that selects every Knative Service in the namespace models, and lists the
 // annotation team.
-func NewLoggerBinding(name string, patches ...string) *v1alpha1.LoggerBinding {
+func NewLoggerBinding(name string, patches ...string) *bindingsv1beta1.LoggerBinding {
 	manifest := fmt.Sprintf(`
 metadata: {name: %[1]s, uid: %[1]s, namespace: models, generation: 1, creationTimestamp: 2025-01-01T00:00:00Z}
 spec:
   subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}
   logger: {metadataAnnotations: [team]}`, name)
-	return fixture.Patched(fixture.FromYAML[v1alpha1.LoggerBinding](manifest), patches...)
+	return fixture.Patched(fixture.FromYAML[bindingsv1beta1.LoggerBinding](manifest), patches...)
 }
 
 // NewClusterBinding returns a ClusterLoggerBinding that selects every Knative Service. It is newer than the bindings
 // that NewLoggerBinding returns.
-func NewClusterBinding(name string, patches ...string) *v1alpha1.ClusterLoggerBinding {
+func NewClusterBinding(name string, patches ...string) *bindingsv1beta1.ClusterLoggerBinding {
 	manifest := fmt.Sprintf(`
 metadata: {name: %[1]s, uid: %[1]s, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}
 spec: {logger: {}}`, name)
-	return fixture.Patched(fixture.FromYAML[v1alpha1.ClusterLoggerBinding](manifest), patches...)
+	return fixture.Patched(fixture.FromYAML[bindingsv1beta1.ClusterLoggerBinding](manifest), patches...)
 }
 
 // QueryWarning returns the condition for a sink whose URL has a query string. sink starts the message.

@@ -1,5 +1,5 @@
 # The Knative Service fraud, with a LoggerBinding and one running pod.
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: payloads, namespace: demo, generation: 1, creationTimestamp: "2026-12-26T11:00:00Z"}
 spec:

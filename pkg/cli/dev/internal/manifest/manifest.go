@@ -66,7 +66,7 @@ func Read(paths []string) (*Manifests, error) {
 			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveLogger))
 		case "serving.kserve.io/v1beta1 InferenceService":
 			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveKServeLogger))
-		case "bindings.sidenote.dev/v1alpha1 LoggerBinding", "bindings.sidenote.dev/v1alpha1 ClusterLoggerBinding":
+		case "bindings.sidenote.dev/v1beta1 LoggerBinding", "bindings.sidenote.dev/v1beta1 ClusterLoggerBinding":
 			// Reject a binding instead of ignoring it, or its Triggers would seem to match nothing.
 			errs = append(errs, obj.fieldError("kind", errBinding))
 		case "eventing.knative.dev/v1 Trigger":

@@ -145,7 +145,7 @@ func TestReadNamesTheInvalidField(t *testing.T) {
 		"binding": {
 			manifest: triggerYAML,
 			replace:  "eventing.knative.dev/v1\nkind: Trigger",
-			with:     "bindings.sidenote.dev/v1alpha1\nkind: LoggerBinding",
+			with:     "bindings.sidenote.dev/v1beta1\nkind: LoggerBinding",
 			want:     "LoggerBinding t: kind: sidenote dev does not run bindings",
 		},
 		"missing Broker": {

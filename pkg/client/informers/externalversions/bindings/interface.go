@@ -8,14 +8,14 @@ SPDX-License-Identifier: Apache-2.0
 package bindings
 
 import (
-	v1alpha1 "github.com/sidenote-dev/sidenote/pkg/client/informers/externalversions/bindings/v1alpha1"
+	v1beta1 "github.com/sidenote-dev/sidenote/pkg/client/informers/externalversions/bindings/v1beta1"
 	internalinterfaces "github.com/sidenote-dev/sidenote/pkg/client/informers/externalversions/internalinterfaces"
 )
 
 // Interface provides access to each of this group's versions.
 type Interface interface {
-	// V1alpha1 provides access to shared informers for resources in V1alpha1.
-	V1alpha1() v1alpha1.Interface
+	// V1beta1 provides access to shared informers for resources in V1beta1.
+	V1beta1() v1beta1.Interface
 }
 
 type group struct {
@@ -29,7 +29,7 @@ func New(f internalinterfaces.SharedInformerFactory, namespace string, tweakList
 	return &group{factory: f, namespace: namespace, tweakListOptions: tweakListOptions}
 }
 
-// V1alpha1 returns a new v1alpha1.Interface.
-func (g *group) V1alpha1() v1alpha1.Interface {
-	return v1alpha1.New(g.factory, g.namespace, g.tweakListOptions)
+// V1beta1 returns a new v1beta1.Interface.
+func (g *group) V1beta1() v1beta1.Interface {
+	return v1beta1.New(g.factory, g.namespace, g.tweakListOptions)
 }

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-apiVersion: bindings.sidenote.dev/v1alpha1
+apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
 metadata: {name: payloads}
 spec:

@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package v1beta1
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+)
+
+// Bindings have this condition in addition to v1beta1.LoggerConditions. Together with SinkResolved, it determines
+// Ready.
+const (
+	// SubjectsBound: every selected Knative Service is running with the sidecar or, depending on rollout, is waiting for
+	// the next change to its template. status.waiting counts the latter. It is false while a sidecar cannot apply the
+	// binding, for example because the sidecar lacks the current root key or the token for the sink.
+	SubjectsBound apis.ConditionType = "SubjectsBound"
+)
+
+// maxStatusEntries is the maximum length of status.subjects and status.newRevisions.
+const maxStatusEntries = 100
+
+// maxSubjectsBytes limits status.subjects as JSON. By default, etcd rejects an object of more than 1.5 MiB.
+const maxSubjectsBytes = 256 << 10
+
+var conditionSet = apis.NewLivingConditionSet(v1beta1.SinkResolved, SubjectsBound)
+
+// IsReady reports whether the controller has observed the latest spec and the Ready condition is true.
+func (b *LoggerBinding) IsReady() bool {
+	return b.Status.ObservedGeneration == b.Generation && b.GetConditionSet().Manage(&b.Status).IsHappy()
+}
+
+// MarkLogger sets each logger condition to false if problems has an entry for it, and to true otherwise.
+func (s *LoggerBindingStatus) MarkLogger(problems v1beta1.Problems) {
+	problems.Mark(conditionSet.Manage(s), v1beta1.LoggerConditions()...)
+}
+
+// SetSink records the address of the sink, which may be nil.
+func (s *LoggerBindingStatus) SetSink(address *duckv1.Addressable) {
+	s.Sink = address
+	s.SinkURI = nil
+	if address != nil {
+		s.SinkURI = address.URL
+	}
+}
+
+// FullName returns "namespace/name", or just the name if the namespace is not set.
+func (s SubjectStatus) FullName() string {
+	if s.Namespace == "" {
+		return s.Name
+	}
+	return s.Namespace + "/" + s.Name
+}
+
+// MarkSubjects records the state of the selected Knative Services and sets the SubjectsBound condition. newRevisions
+// names the Services for which a rollout creates a Revision. If the binding cannot select anything, for example because
+// its namespace has not opted in, selectionProblem is the message for the user. Otherwise it is empty.
+//
+// Subjects that wait for their next template change do not block Ready, because deployment tools wait for Ready.
+func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionProblem string) {
+	messagesByState := make(map[SubjectState][]string)
+	for _, subject := range subjects {
+		message := subject.FullName() + ": " + subject.Message
+		messagesByState[subject.State] = append(messagesByState[subject.State], message)
+	}
+	notBoundMessages := messagesByState[SubjectNotBound]
+	rollingOutMessages := messagesByState[SubjectRollingOut]
+	waitingMessages := messagesByState[SubjectWaiting]
+
+	s.Bound = int32(len(messagesByState[SubjectBound]))
+	s.Waiting = int32(len(waitingMessages) + len(rollingOutMessages))
+	s.NotBound = int32(len(notBoundMessages))
+	s.Subjects, s.OmittedProblemTypes = truncateSubjects(subjects)
+	s.NewRevisions = newRevisions[:min(len(newRevisions), maxStatusEntries)]
+
+	manager := conditionSet.Manage(s)
+	switch {
+	case selectionProblem != "":
+		manager.MarkFalse(SubjectsBound, "NothingSelected", "%s", selectionProblem)
+	case len(notBoundMessages) > 0:
+		manager.MarkFalse(SubjectsBound, "NotBound", "%d of %d Knative Services cannot be bound: %s",
+			len(notBoundMessages), len(subjects), v1beta1.JoinTruncated(notBoundMessages))
+	case len(rollingOutMessages) > 0:
+		manager.MarkUnknown(SubjectsBound, "RollingOut", "%d of %d Knative Services are still rolling out: %s",
+			len(rollingOutMessages), len(subjects), v1beta1.JoinTruncated(rollingOutMessages))
+	case len(waitingMessages) > 0:
+		manager.MarkTrueWithReason(SubjectsBound, "Waiting", "%d of %d Knative Services are waiting to be bound: %s",
+			len(waitingMessages), len(subjects), v1beta1.JoinTruncated(waitingMessages))
+	case len(subjects) == 0:
+		manager.MarkTrueWithReason(SubjectsBound, "NothingSelected",
+			"no Knative Service matches the selector yet in a namespace labeled %s=true", bindings.IncludeLabelKey)
+	default:
+		manager.MarkTrue(SubjectsBound)
+	}
+}
+
+// truncateSubjects returns the subjects that fit into a status, preferring those that need attention, and the types of
+// the other subjects' problems.
+func truncateSubjects(subjects []SubjectStatus) ([]SubjectStatus, []apis.ConditionType) {
+	if countFitting(subjects) == len(subjects) {
+		return subjects, nil
+	}
+
+	subjects = slices.Clone(subjects)
+	slices.SortStableFunc(subjects, func(a, b SubjectStatus) int { return cmp.Compare(b.urgency(), a.urgency()) })
+	count := countFitting(subjects)
+
+	omittedTypes := sets.New[apis.ConditionType]()
+	for _, subject := range subjects[count:] {
+		for _, problem := range subject.Problems {
+			if needsAction(problem) {
+				omittedTypes.Insert(problem.Type)
+			}
+		}
+	}
+	return subjects[:count], sets.List(omittedTypes)
+}
+
+// countFitting returns how many of the first subjects fit into a status.
+func countFitting(subjects []SubjectStatus) int {
+	size := 0
+	for i, subject := range subjects {
+		encoded, _ := json.Marshal(subject) // API types always marshal.
+		size += len(encoded)
+		if i == maxStatusEntries || size > maxSubjectsBytes {
+			return i
+		}
+	}
+	return len(subjects)
+}
+
+// urgency is higher for a subject that needs more attention.
+func (s SubjectStatus) urgency() int {
+	states := []SubjectState{SubjectBound, SubjectWaiting, SubjectRollingOut, SubjectNotBound}
+	urgency := slices.Index(states, s.State)
+	if slices.ContainsFunc(s.Problems, needsAction) {
+		urgency += len(states)
+	}
+	return urgency
+}
+
+// needsAction is false for an outdated image, which every subject has after an upgrade.
+func needsAction(problem v1beta1.ProblemStatus) bool {
+	return problem.Reason != v1beta1.ReasonBehind
+}

@@ -1,0 +1,62 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package v1beta1
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
+
+// Validate implements apis.Validatable. It checks only what the CRD schema does not.
+func (b *LoggerBinding) Validate(ctx context.Context) *apis.FieldError {
+	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).validateSpec)
+}
+
+func (b *LoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
+	subject := b.Spec.Subject
+
+	errs := b.Spec.validateLogger(apis.WithinParent(ctx, b.ObjectMeta))
+	errs = errs.Also(validateSelector(subject.Selector, "spec.subject.selector"))
+	if subject.Namespace != "" && subject.Namespace != b.Namespace {
+		errs = errs.Also(apis.ErrInvalidValue(subject.Namespace, "spec.subject.namespace",
+			"must be the namespace of the LoggerBinding: remove the field, or use a ClusterLoggerBinding"))
+	}
+	return errs
+}
+
+// Validate implements apis.Validatable. It checks only what the CRD schema does not.
+func (b *ClusterLoggerBinding) Validate(ctx context.Context) *apis.FieldError {
+	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).validateSpec)
+}
+
+func (b *ClusterLoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
+	return b.Spec.validateLogger(ctx).
+		Also(validateSelector(b.Spec.NamespaceSelector, "spec.namespaceSelector")).
+		Also(validateSelector(b.Spec.Selector, "spec.selector"))
+}
+
+// validateLogger validates a defaulted copy of the logger. It cannot check the values of annotations and labels,
+// because those belong to the selected Knative Services.
+func (b *CommonSpec) validateLogger(ctx context.Context) *apis.FieldError {
+	if b.Logger == nil {
+		return nil
+	}
+	logger := b.Logger.DeepCopy()
+	logger.SetDefaults(ctx)
+	return logger.ValidateAt(ctx, "spec.logger", metadata.Object{})
+}
+
+func validateSelector(selector *metav1.LabelSelector, path string) *apis.FieldError {
+	if _, err := metav1.LabelSelectorAsSelector(selector); err != nil {
+		return &apis.FieldError{Message: "invalid selector", Paths: []string{path}, Details: err.Error()}
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package v1beta1_test
+
+import (
+	"slices"
+	"testing"
+
+	"knative.dev/pkg/apis"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
+)
+
+// loggerBinding returns a valid LoggerBinding in the namespace team-a, with specFields merged into its spec.
+func loggerBinding(specFields string) *v1beta1.LoggerBinding {
+	const base = "{metadata: {namespace: team-a}, spec: {subject: {name: iris}, logger: {}}}"
+	return fixture.FromYAML[v1beta1.LoggerBinding](base, "spec: {"+specFields+"}")
+}
+
+// clusterLoggerBinding returns a valid ClusterLoggerBinding, with specFields merged into its spec.
+func clusterLoggerBinding(specFields string) *v1beta1.ClusterLoggerBinding {
+	return fixture.FromYAML[v1beta1.ClusterLoggerBinding]("spec: {logger: {}}", "spec: {"+specFields+"}")
+}
+
+// The logger's fields are tested in depth in pkg/settings/loggerspec, and the rules for updates in pkg/apis/serving.
+func TestValidateAcceptsValidBindings(t *testing.T) {
+	bindings := map[string]apis.Validatable{
+		"subject selector": loggerBinding(
+			"subject: {name: null, selector: {matchLabels: {a: b}}}, logger: {metadataAnnotations: [team]}"),
+		"subject in the same namespace": loggerBinding("subject: {namespace: team-a}"),
+		"sink in another namespace": loggerBinding(`logger: {
+			sink: {ref: {apiVersion: serving.knative.dev/v1, kind: Service, name: iris, namespace: team-b}}}`),
+		"cluster binding with selectors": clusterLoggerBinding(
+			"namespaceSelector: {matchLabels: {team: a}}, selector: {matchLabels: {kind: model}}"),
+	}
+	for name, binding := range bindings {
+		t.Run(name, func(t *testing.T) {
+			ctx := apis.AllowDifferentNamespace(t.Context())
+			if errs := binding.Validate(apis.WithinCreate(ctx)); errs != nil {
+				t.Errorf("create: got %v, want nil", errs)
+			}
+			if errs := binding.Validate(apis.WithinUpdate(ctx, binding)); errs != nil {
+				t.Errorf("update: got %v, want nil", errs)
+			}
+		})
+	}
+}
+
+func TestValidateRejectsInvalidBindings(t *testing.T) {
+	const invalidSelector = "{matchExpressions: [{key: a, operator: Is}]}"
+	tests := map[string]struct {
+		binding  apis.Validatable
+		wantPath string
+	}{
+		"subject in another namespace": {
+			binding:  loggerBinding("subject: {namespace: team-b}"),
+			wantPath: "spec.subject.namespace",
+		},
+		"invalid subject selector": {
+			binding:  loggerBinding("subject: {selector: " + invalidSelector + "}"),
+			wantPath: "spec.subject.selector",
+		},
+		"denied annotation": {
+			binding:  loggerBinding("logger: {metadataAnnotations: [team-secret]}"),
+			wantPath: "spec.logger.metadataAnnotations[0]",
+		},
+		"unsupported delivery format": {
+			binding:  loggerBinding("logger: {delivery: {format: binary}}"),
+			wantPath: "spec.logger.delivery.format",
+		},
+		"cluster binding with invalid namespace selector": {
+			binding:  clusterLoggerBinding("namespaceSelector: " + invalidSelector),
+			wantPath: "spec.namespaceSelector",
+		},
+		"cluster binding with invalid selector": {
+			binding:  clusterLoggerBinding("selector: " + invalidSelector),
+			wantPath: "spec.selector",
+		},
+		"cluster binding with invalid path pattern": {
+			binding:  clusterLoggerBinding("logger: {paths: [a]}"),
+			wantPath: "spec.logger.paths",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			ctx := apis.AllowDifferentNamespace(t.Context())
+
+			errs := test.binding.Validate(apis.WithinCreate(ctx))
+			if errs == nil || !slices.Equal(errs.WrappedErrors()[0].Paths, []string{test.wantPath}) {
+				t.Errorf("create: got %v, want an error at %s", errs, test.wantPath)
+			}
+
+			// A violation that the object already had does not block an update.
+			errs = test.binding.Validate(apis.WithinUpdate(ctx, test.binding))
+			if errs == nil || errs.Filter(apis.ErrorLevel) != nil {
+				t.Errorf("update: got %v, want only a warning", errs)
+			}
+		})
+	}
+}
