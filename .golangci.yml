@@ -41,7 +41,15 @@ linters:
     # so are packages such as storetest. A package path matches as a prefix, unless it ends in "$".
     depguard:
       rules:
-        # Each folder of pkg imports only the leaves and the folders below it.
+        optional-table:
+          list-mode: lax
+          files: ["**/{cmd,pkg}/**", "!**/pkg/{cli,inferencetable}/**", "!**/cmd/{sidenote,sidenote-table}/**", "!$test"]
+          deny:
+            - pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable
+              desc: only the CLI and cmd/sidenote-table import the table
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/cli$, desc: &no-cli the CLI would bring the table with it}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/, desc: *no-cli}
+        # A folder that others build on imports only the leaves and the folders below it.
         leaves:
           list-mode: lax
           files: ["**/pkg/{internal,network,payload,settings}/**", "!$test", "!**/pkg/**/*test/*.go"]
@@ -79,35 +87,6 @@ linters:
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject]
           deny: *other-folders
-        webhook:
-          list-mode: lax
-          files: ["**/pkg/webhook/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
-            github.com/sidenote-dev/sidenote/pkg/apis,
-            github.com/sidenote-dev/sidenote/pkg/client,
-            github.com/sidenote-dev/sidenote/pkg/inject]
-          deny: *other-folders
-        reconciler:
-          list-mode: lax
-          files: ["**/pkg/reconciler/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
-            github.com/sidenote-dev/sidenote/pkg/apis,
-            github.com/sidenote-dev/sidenote/pkg/client,
-            github.com/sidenote-dev/sidenote/pkg/inject,
-            github.com/sidenote-dev/sidenote/pkg/reconciler]
-          deny: *other-folders
-        logger-commands:
-          list-mode: lax
-          files: ["**/cmd/{agent,controller,inferenceservice-controller,queue-proxy,webhook}/**", "!$test"]
-          allow: [*cloudevent, *internal, *network, *payload, *settings,
-            github.com/sidenote-dev/sidenote/pkg/agent,
-            github.com/sidenote-dev/sidenote/pkg/apis,
-            github.com/sidenote-dev/sidenote/pkg/client,
-            github.com/sidenote-dev/sidenote/pkg/inject,
-            github.com/sidenote-dev/sidenote/pkg/reconciler,
-            github.com/sidenote-dev/sidenote/pkg/webhook]
-          deny:
-            - {pkg: github.com/sidenote-dev/sidenote/, desc: the logger imports neither the table nor the CLI}
         table:
           list-mode: lax
           files: ["**/pkg/inferencetable/table/**", "!$test", "!**/pkg/**/*test/*.go"]
