@@ -150,7 +150,7 @@ func TestHeldRequestGivesWayToSampledOnes(t *testing.T) {
 					want = wantOmitted
 				}
 				claims := e.Attribute("genairequestmodel") + " " + e.Attribute("userid")
-				if e.Attribute("omitted") != want || want != "" && claims != "chat ada" {
+				if e.Attribute("omitted") != want || (want != "" && claims != "chat ada") {
 					t.Errorf("got %s of %q, want omitted=%s", describeEvent(e), claims, want)
 				}
 			}

@@ -357,7 +357,7 @@ func checkSameExceptValues(t *testing.T, planted needles, path string, got, orig
 	originalText := fmt.Sprint(original)
 	hasValue := len(planted.search(originalText)) > 0
 	keepsWords := !strings.HasPrefix(originalText, textStart) ||
-		strings.HasPrefix(gotText, textStart) && strings.HasSuffix(gotText, textEnd)
+		(strings.HasPrefix(gotText, textStart) && strings.HasSuffix(gotText, textEnd))
 	if !isText || !hasValue || !keepsWords {
 		t.Errorf("%s: got %q, and without redaction %q", path, got, original)
 	}

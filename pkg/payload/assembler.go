@@ -62,8 +62,11 @@ type fragment struct {
 
 // appendPiece appends a frame's piece of the text, which must not be empty.
 func (f *fragment) appendPiece(piece string) {
-	isCumulative := len(f.text) == 0 || f.cumulativeText != "" && strings.HasPrefix(piece, f.cumulativeText)
-	f.hasGrown = f.hasGrown || f.cumulativeText != "" && len(piece) > len(f.cumulativeText)
+	mayRepeat := f.cumulativeText != ""
+	isCumulative := len(f.text) == 0 || (mayRepeat && strings.HasPrefix(piece, f.cumulativeText))
+	if mayRepeat && len(piece) > len(f.cumulativeText) {
+		f.hasGrown = true
+	}
 	f.cumulativeText = ""
 	if isCumulative {
 		f.cumulativeText = piece

@@ -305,7 +305,8 @@ func (c *collector) keepEmpty(at cursor) {
 
 func (c *collector) addText(at cursor, text string) {
 	isDataURL := strings.HasPrefix(text, "data:") && strings.Contains(text[:min(len(text), 200)], ";base64,")
-	if text == "" || isDataURL && !c.isVerbatim {
+	isSkipped := isDataURL && !c.isVerbatim
+	if text == "" || isSkipped {
 		return
 	}
 	c.fragmentAt(at).appendPiece(text)

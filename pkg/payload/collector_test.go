@@ -56,7 +56,7 @@ func TestUnknownFieldsAreNoContent(t *testing.T) {
 	changed := 0
 	for _, s := range loadSamples(t, "*") {
 		want := decode(s)
-		if len(want.Messages) == 0 && want.ErrorMessage == "" || s.body.IsForm() {
+		if (len(want.Messages) == 0 && want.ErrorMessage == "") || s.body.IsForm() {
 			continue
 		}
 		s.body.Data = []byte(withFields(string(s.body.Data), unknown))

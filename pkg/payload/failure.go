@@ -44,7 +44,8 @@ func reportsError(object gjson.Result, isAbridged bool) bool {
 		hasResult = hasResult || !isBlank
 	}
 	isUnsuccessful := success.Type == gjson.False || !hasResult
-	return isErrorValue(details) && (isFailedStatus(status.Raw) || isUnsuccessful && details.Type != gjson.Number)
+	explainsFailure := isUnsuccessful && details.Type != gjson.Number
+	return isErrorValue(details) && (isFailedStatus(status.Raw) || explainsFailure)
 }
 
 func isEmptyContainer(value gjson.Result) bool {
@@ -69,7 +70,8 @@ func MayReportError(data []byte) bool {
 		name := strings.TrimSuffix(text[:colon], " ")
 		text = strings.TrimPrefix(text[colon+1:], " ")
 		hasError := strings.HasSuffix(name, `"error"`) && !hasAnyPrefix(text, "null", "false", `""`)
-		if hasError || strings.HasSuffix(name, `"status"`) && isFailedStatus(text) {
+		hasFailedStatus := strings.HasSuffix(name, `"status"`) && isFailedStatus(text)
+		if hasError || hasFailedStatus {
 			return true
 		}
 	}

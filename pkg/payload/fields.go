@@ -81,6 +81,7 @@ func isKnownAbsent(text, path string) bool {
 		depth++
 	}
 	_, hasEnded := new(jsonview.ValueScanner).Scan(text)
-	mayBeEmptied := text == "[]" || text == "{}" && depth >= jsonview.IntactLevels
+	isDeepEmptyObject := text == "{}" && depth >= jsonview.IntactLevels
+	mayBeEmptied := text == "[]" || isDeepEmptyObject
 	return hasEnded && !mayBeEmptied
 }

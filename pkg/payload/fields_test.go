@@ -122,7 +122,7 @@ func FuzzReadFields(f *testing.F) {
 			return
 		}
 		want, isString := object["b"].(string)
-		isComparable := object["b"] == nil || isString && !strings.Contains(want, "\uFFFD")
+		isComparable := object["b"] == nil || (isString && !strings.Contains(want, "\uFFFD"))
 		if isComparable && got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -99,7 +99,10 @@ func (c *HistoryCutter) SavedBytes() (size int64, isUsable bool) {
 // request has ended.
 func (c *HistoryCutter) Cut(data []byte, pendingBytes int) []byte {
 	text := jsonview.View(data[:len(data)-pendingBytes])
-	if c == nil || c.hasFailed || !c.isInMessage && len(text) <= c.maxBytes {
+	if c == nil || c.hasFailed {
+		return data
+	}
+	if !c.isInMessage && len(text) <= c.maxBytes {
 		return data
 	}
 	if c.gap == 0 {
@@ -134,7 +137,9 @@ func (c *HistoryCutter) findOpening(text string) (start, end int) {
 		for _, message := range c.decodeElement(rest[:len(rest)-len(after)]) {
 			isAnswer := message.Role == llm.RoleAssistant
 			hasEnded = hasAnswer && !isAnswer
-			hasAnswer = hasAnswer || hasQuestion && isAnswer
+			if hasQuestion && isAnswer {
+				hasAnswer = true
+			}
 			hasQuestion = hasQuestion || message.Role == llm.RoleUser
 		}
 		rest = after

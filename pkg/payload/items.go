@@ -69,7 +69,10 @@ func FirstItemReference(request Body) string {
 // isItemReference recognises an item that only refers to a stored item by ID. Its "type" field is optional.
 func isItemReference(item gjson.Result) bool {
 	itemType := item.Get("type").Str
-	return itemType == "item_reference" || itemType == "" && item.Get("id").Exists() && !item.Get("role").Exists()
+	if itemType != "" {
+		return itemType == "item_reference"
+	}
+	return item.Get("id").Exists() && !item.Get("role").Exists()
 }
 
 // InputItems returns the input of a request to the Responses API, and the ID of the response that precedes it, if any.

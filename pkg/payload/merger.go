@@ -76,7 +76,10 @@ func (n *node) text() string {
 }
 
 func (n *node) isNull() bool {
-	return n == nil || n.kind == nodeRaw && n.text() == "null"
+	if n == nil {
+		return true
+	}
+	return n.kind == nodeRaw && n.text() == "null"
 }
 
 // sortedObjects sorts an array by index, and returns the items that are objects.
@@ -260,7 +263,9 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 	}
 	previous := target.fields[name]
 	isZero := value.Raw == `""` || value.Raw == "0"
-	if previous != nil && value.Type == gjson.Null || isZero && !previous.isNull() {
+	wouldErase := previous != nil && value.Type == gjson.Null
+	wouldReset := isZero && !previous.isNull()
+	if wouldErase || wouldReset {
 		return
 	}
 	rule := m.protocol.mergeRule(name)
@@ -518,7 +523,9 @@ func parseItemKey(element gjson.Result, isDelta bool) itemKey {
 			key.id = value.Str
 			key.hasEmptyID = value.Raw == `""`
 		case "text", "thinking":
-			key.isText = key.isText || isDelta && value.Type != gjson.Null
+			if isDelta && value.Type != gjson.Null {
+				key.isText = true
+			}
 		}
 	}
 	return key

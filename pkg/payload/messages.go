@@ -182,7 +182,8 @@ func (f *fragment) toPart(role string) llm.Part {
 	case f.section == sectionThought, role == llm.RoleAssistant && !f.isAnswer():
 		part.Kind = llm.PartReasoning
 	}
-	isThought := f.section == sectionThought || f.section == sectionMessage && f.field != "" && !f.isAnswer()
+	isBesideAnswer := f.section == sectionMessage && f.field != "" && !f.isAnswer()
+	isThought := f.section == sectionThought || isBesideAnswer
 	if isThought && role != llm.RoleAssistant {
 		part.Inexact = cmp.Or(part.Inexact, llm.Unsupported)
 	}

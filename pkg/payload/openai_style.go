@@ -347,8 +347,8 @@ func (p *Payload) addTools(tools, namespace gjson.Result) {
 		if schema.IsObject() && jsonview.IsValid(schema.Raw) {
 			tool.Schema = schema.Raw
 		}
-		isFunction := tool.Type == "function" && tool.Name != "" ||
-			jsonview.HasAnyField(definition, "function", "input_schema")
+		isNamedFunction := tool.Type == "function" && tool.Name != ""
+		isFunction := isNamedFunction || jsonview.HasAnyField(definition, "function", "input_schema")
 		switch {
 		case tool.Type == "custom" && !isFunction:
 			tool.Schema = customToolSchema(definition)

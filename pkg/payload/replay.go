@@ -68,7 +68,9 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 		if matches && start == 0 {
 			return true, false
 		}
-		hasPrefix = hasPrefix || matches && length-strings.Count(pattern, "/*") > 1
+		if matches && length-strings.Count(pattern, "/*") > 1 {
+			hasPrefix = true
+		}
 	}
 	return hasPrefix, hasPrefix
 }
@@ -103,7 +105,8 @@ var callbackName = regexp.MustCompile(`(?i)(webhook|callback)([_-]?ur[li])?s?`)
 // because the field may be a feature, such as wants_callback.
 func isCallback(name string, value gjson.Result) bool {
 	match := callbackName.FindString(name)
-	hasTarget := value.Str != "" || value.Type == gjson.JSON && !isEmptyContainer(value)
+	hasElements := value.Type == gjson.JSON && !isEmptyContainer(value)
+	hasTarget := value.Str != "" || hasElements
 	return match != "" && hasTarget && (match == name || strings.Contains(unescapeJSON(value.Raw), "://"))
 }
 

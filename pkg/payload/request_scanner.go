@@ -53,7 +53,8 @@ func (s *RequestScanner) Write(chunk []byte) {
 	}
 
 	for piece := range slices.Chunk(chunk, formPartBytes) {
-		if len(s.form) < formPartBytes || isForm(s.form) && len(s.form) < maxScannedFormBytes {
+		isUndecided := len(s.form) < formPartBytes
+		if isUndecided || (isForm(s.form) && len(s.form) < maxScannedFormBytes) {
 			s.writeForm(piece)
 		}
 	}

@@ -72,7 +72,10 @@ func (d Decoder) ResponseValue(body Body) any {
 // pings, and the fields id and retry are left out. A line that is not JSON stays a string.
 func (p *ValueParser) frameValues(text string) (frames []any, isStream bool) {
 	hasEvents := strings.HasPrefix(text, "data:") || strings.Contains(text, "\ndata:")
-	if !hasEvents && !jsonview.StartsWithContainer(text) || !p.reserve(elementBytes*strings.Count(text, "\n")) {
+	if !hasEvents && !jsonview.StartsWithContainer(text) {
+		return nil, false
+	}
+	if !p.reserve(elementBytes * strings.Count(text, "\n")) {
 		return nil, false
 	}
 	for line := range strings.Lines(text) {

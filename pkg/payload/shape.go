@@ -122,7 +122,8 @@ func (s shape) isResponseCreate() bool {
 func (s shape) requestAPI() (llmProtocol, Operation) {
 	hasModel := s["model"].Type == gjson.String
 	// Accept "messages":[] if the request names a model, because jsonview.Abridger empties a large body's long lists.
-	hasMessages := s.first("messages").Get("role").Exists() || hasModel && s["messages"].Raw == "[]"
+	hasEmptiedMessages := hasModel && s["messages"].Raw == "[]"
+	hasMessages := s.first("messages").Get("role").Exists() || hasEmptiedMessages
 	hasInput := hasModel && s.has("input")
 	switch {
 	case hasMessages && s.has("anthropic_version", "system", "mcp_servers", "container"):

@@ -194,7 +194,8 @@ func (s *Stream) Metadata() Metadata {
 
 func (s *Stream) createsResponse() bool {
 	// Only a background response can be cancelled, and KServe's logger does not say which request it has logged.
-	mayCancel := strings.HasSuffix(s.decoder.path, "/cancel") || s.hasUnknownPath() && s.summary.backgroundID != ""
+	isBackgroundWithoutPath := s.hasUnknownPath() && s.summary.backgroundID != ""
+	mayCancel := strings.HasSuffix(s.decoder.path, "/cancel") || isBackgroundWithoutPath
 	return s.decoder.isPost() && !s.repeatsResponse() && !mayCancel
 }
 

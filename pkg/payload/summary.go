@@ -190,7 +190,9 @@ func (s *summary) observeUnknownAPI(frame gjson.Result) {
 	counts, reason := s.counts, ""
 	hasUsage := false
 	for name, value := range jsonview.Fields(frame) {
-		hasUsage = hasUsage || name == "usage" && !jsonview.IsEmpty(value)
+		if name == "usage" && !jsonview.IsEmpty(value) {
+			hasUsage = true
+		}
 		counts.read(value, 1)
 		reason = cmp.Or(reason, finishReason(value))
 	}
@@ -345,8 +347,11 @@ func (s *summary) hasFinishReason(index int64) bool {
 }
 
 func (s *summary) hasEnded() bool {
+	if s.hasFinalEvent {
+		return true
+	}
 	hasAllFinishReasons := len(s.finishReasons) > 0 && !slices.Contains(s.finishReasons, "")
-	return s.hasFinalEvent || hasAllFinishReasons && !s.hasTextAfterFinish
+	return hasAllFinishReasons && !s.hasTextAfterFinish
 }
 
 // isAbandoned reports whether the server gave up on an answer without an error. No choice has finished, and either the

@@ -51,7 +51,8 @@ type exchange struct {
 // mayBeOwn reports whether the judge may have sent the request. If its model is logged, judging its own requests would
 // never end. Only the prompt passes every gateway, and redaction by name can replace all of it.
 func (x exchange) mayBeOwn() bool {
-	return strings.HasPrefix(x.Input, mark) || x.Redacted && x.Input == "***"
+	isWhollyRedacted := x.Redacted && x.Input == "***"
+	return strings.HasPrefix(x.Input, mark) || isWhollyRedacted
 }
 
 func (x exchange) isToolCall() bool {

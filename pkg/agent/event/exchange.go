@@ -193,7 +193,8 @@ func (x *Exchange) Decoder() payload.Decoder {
 
 // MayDecode reports whether a body may have to be parsed for attributes. head is its start, before any decompression.
 func (x *Exchange) MayDecode(body *Body, head []byte) bool {
-	return x.decoder.MayDecode(head) || x.decoder.IsTentative() && body.IsCompressed()
+	mayHideProtocol := x.decoder.IsTentative() && body.IsCompressed()
+	return x.decoder.MayDecode(head) || mayHideProtocol
 }
 
 // addHeaderAttributes adds the attributes for the tracing and session headers, and for those that the settings name.
@@ -236,7 +237,8 @@ func (b *Builder) addHeaderAttributes(x *Exchange, request *http.Request) {
 // addRequestAttribute skips an empty or denied value, and lists one as omitted if it is invalid or too large.
 func (b *Builder) addRequestAttribute(x *Exchange, name, value string, extraBytes int) (isAdded bool) {
 	isValid := metadata.ValidateValue(value) == nil
-	if value == "" || isValid && b.isDenied(value) {
+	isDenied := isValid && b.isDenied(value)
+	if value == "" || isDenied {
 		return false
 	}
 	size := metadata.Size(name, value) + extraBytes
@@ -279,7 +281,9 @@ func filterQuery(rawQuery string) (query string, isPartial bool) {
 	}
 	parameters := slices.DeleteFunc(strings.Split(rawQuery, "&"), func(parameter string) bool {
 		isAllowed := allowedQueryPattern.MatchString(parameter)
-		isPartial = isPartial || !isAllowed && parameter != ""
+		if !isAllowed && parameter != "" {
+			isPartial = true
+		}
 		return !isAllowed
 	})
 	return strings.Join(parameters, "&"), isPartial

@@ -150,7 +150,8 @@ func (b *Builder) applyStreamFormat(response *Response, c *content) {
 		reason = OmittedSize
 	}
 	framesDoNotFit := reason == OmittedSize || reason == OmittedMemory
-	if framesDoNotFit || isRequested && reason == "" {
+	canMergeAsRequested := isRequested && reason == ""
+	if framesDoNotFit || canMergeAsRequested {
 		if merged, ok := c.merge(response); ok {
 			if !isRequested {
 				c.mergedReason = reason

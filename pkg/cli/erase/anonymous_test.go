@@ -194,7 +194,7 @@ func TestModel(t *testing.T) {
 				remains := s.count(secrets)
 				erasuresWithRemains += min(remains, 1)
 				namesAllUsers := test.isForwarded && test.modelLoss == 0
-				if first.Status() == 0 && remains > 0 || namesAllUsers && first.Status() != 0 || first.Status() > 1 {
+				if (first.Status() == 0 && remains > 0) || (namesAllUsers && first.Status() != 0) || first.Status() > 1 {
 					t.Fatalf("seed %d: %d rows of the user remain after:\n%s", seed, remains, first)
 				}
 				if got := s.isListedAsComplete("first"); got != (first.Status() == 0) {

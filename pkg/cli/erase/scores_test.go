@@ -208,7 +208,7 @@ func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
 	var selects atomic.Int64 // The count needs one. The preview and the erasure each read the matches and their copies.
 	from := intercept(t, a, func(r *http.Request) error {
 		isSelect := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/exchanges")
-		if isSelect && selects.Add(1) > 5 || strings.HasSuffix(r.URL.Path, "/scores/erase") {
+		if (isSelect && selects.Add(1) > 5) || strings.HasSuffix(r.URL.Path, "/scores/erase") {
 			return errors.New("needless work")
 		}
 		return nil

@@ -448,7 +448,8 @@ var teamURLPattern = regexp.MustCompile(`^https?://[^/?#@]+(/[\w~-][\w.~-]*)*/?$
 // parseTeamURL parses --team-ui-url. It returns the zero URL for an empty value.
 func parseTeamURL(value string) (url.URL, error) {
 	parsed, err := url.Parse(value)
-	if err != nil || value != "" && !teamURLPattern.MatchString(value) {
+	isMalformed := value != "" && !teamURLPattern.MatchString(value)
+	if err != nil || isMalformed {
 		return url.URL{}, fmt.Errorf("invalid --team-ui-url %q: must be an http or https URL with only a host and a "+
 			"plain path, such as https://ml.example.com/sidenote/", value)
 	}

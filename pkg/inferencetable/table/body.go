@@ -40,7 +40,10 @@ func (x *Exchange) NamesLLM() bool {
 	// If the request is in no known protocol, assume an LLM only if its URL path was logged or its body is a multipart
 	// form. Without a path, as with KServe's logger, Model may have come from a predictive model's response.
 	family := x.RequestDecoder().Family()
-	return family == payload.FamilyLLM || family == payload.FamilyGeneric && (x.Path != "" || x.RequestBody().IsForm())
+	if family == payload.FamilyGeneric {
+		return x.Path != "" || x.RequestBody().IsForm()
+	}
+	return family == payload.FamilyLLM
 }
 
 // RequestBody returns the request body, whichever column holds it. Its Data is not a copy, and must not be modified.

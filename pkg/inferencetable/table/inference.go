@@ -28,11 +28,16 @@ func (f Filter) OnlyInferences() Filter {
 
 // IsMissingTokens reports whether a generation lacks final token counts. hasCounts means that some count is above 0.
 func IsMissingTokens(inferenceStatus string, hasCounts bool) bool {
+	if inferenceStatus == InferenceInterrupted {
+		return true
+	}
 	isGeneration := inferenceStatus != "" && inferenceStatus != InferenceAuxiliary
-	return inferenceStatus == InferenceInterrupted || isGeneration && !hasCounts
+	return isGeneration && !hasCounts
 }
 
 // HasTokenCounts reports whether a token count is above 0. Some servers report 0 instead of omitting a count.
 func (x *Exchange) HasTokenCounts() bool {
-	return x.InputTokens != nil && *x.InputTokens > 0 || x.OutputTokens != nil && *x.OutputTokens > 0
+	hasInput := x.InputTokens != nil && *x.InputTokens > 0
+	hasOutput := x.OutputTokens != nil && *x.OutputTokens > 0
+	return hasInput || hasOutput
 }

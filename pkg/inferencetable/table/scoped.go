@@ -92,8 +92,8 @@ func (s scopedQuerier) restrict(filter Filter) Filter {
 	requested := filter.Scope
 	filter.Scope = &Scope{TeamBy: s.scope.TeamBy}
 	for _, team := range s.scope.Teams {
-		isRequested := requested == nil || requested.TeamBy == s.scope.TeamBy && slices.Contains(requested.Teams, team)
-		if isRequested {
+		isRequested := requested != nil && requested.TeamBy == s.scope.TeamBy && slices.Contains(requested.Teams, team)
+		if requested == nil || isRequested {
 			filter.Scope.Teams = append(filter.Scope.Teams, team)
 		}
 	}

@@ -118,7 +118,7 @@ func cutCondition(text string) (condition Comparison, rest string, isFound bool)
 	switch {
 	case condition.Operator.SearchesText():
 		isFound = condition.searchesText()
-	case name == SearchParameter || isBlank && condition.Operator == Equal:
+	case name == SearchParameter, isBlank && condition.Operator == Equal:
 	case !condition.ParsedField().IsMetadata():
 		isFound = true
 	case isBlank || operator != string(condition.Operator) || strings.IndexAny(bare, "<=>") == 0:

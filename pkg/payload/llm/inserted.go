@@ -116,7 +116,8 @@ type blockFinder struct {
 func (f *blockFinder) find(rest string, followsWords bool) (_ insertion, length int) {
 	for i := range insertions {
 		block := &insertions[i]
-		if followsWords && block.kind != anywhere || f.lacksEnd[i] || !strings.HasPrefix(rest, block.start) {
+		isMisplaced := followsWords && block.kind != anywhere
+		if isMisplaced || f.lacksEnd[i] || !strings.HasPrefix(rest, block.start) {
 			continue
 		}
 		if block.end == "" {

@@ -65,7 +65,7 @@ func splitThoughts(text string) (thoughts, answer string) {
 	for {
 		rest, closing := cutOpeningTag(answer)
 		block, rest, isClosed := strings.Cut(rest, closing)
-		if closing == "" || !isClosed && sentenceAfter.MatchString(block) {
+		if closing == "" || (!isClosed && sentenceAfter.MatchString(block)) {
 			break
 		}
 		blocks, answer = append(blocks, strings.TrimSpace(block)), rest
@@ -128,8 +128,8 @@ func isMention(before, after string) bool {
 
 	line := before[strings.LastIndexByte(before, '\n')+1:]
 	isCode := strings.Count(before, "```")%2 == 1 || strings.Count(strings.ReplaceAll(line, "```", ""), "`")%2 == 1
-	isQuoted := strings.HasSuffix(line, `"`) && strings.HasPrefix(after, `"`) ||
-		strings.HasSuffix(line, "'") && strings.HasPrefix(after, "'")
+	isBetween := func(quote string) bool { return strings.HasSuffix(line, quote) && strings.HasPrefix(after, quote) }
+	isQuoted := isBetween(`"`) || isBetween("'")
 	isWord := sentenceBefore.MatchString(line[max(len(line)-contextBytes, 0):]) && !strings.HasPrefix(after, "\n\n")
 	return isCode || isQuoted || isWord
 }

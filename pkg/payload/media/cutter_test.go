@@ -131,7 +131,7 @@ func FuzzCutter(f *testing.F) {
 		if !json.Valid(got) {
 			t.Error("the output is not valid JSON")
 		}
-		if int64(len(body)-len(got)) != savedBytes || savedBytes == 0 && !bytes.Equal(got, body) {
+		if int64(len(body)-len(got)) != savedBytes || (savedBytes == 0 && !bytes.Equal(got, body)) {
 			t.Errorf("%d bytes have changed into %d, but %d were saved", len(body), len(got), savedBytes)
 		}
 		middle := min(int(chunkBytes), len(body))

@@ -174,7 +174,11 @@ func (r *messageReader) shorten(start []byte, rest io.Reader) (Message, error) {
 			data = history.Cut(data, cutter.PendingBytes())
 		}
 		isNearlyFull := cap(data)-len(data) < smallMessageBytes
-		if isFull() || isNearlyFull && !r.tryGrow(&data, cap(data)+2*smallMessageBytes+int(history.SlackBytes())) {
+		isTooLarge := isFull()
+		if isNearlyFull && !isTooLarge {
+			isTooLarge = !r.tryGrow(&data, cap(data)+2*smallMessageBytes+int(history.SlackBytes()))
+		}
+		if isTooLarge {
 			return Message{Data: data, Omission: TooLarge}, nil
 		}
 		spare := data[len(data):cap(data)]

@@ -168,7 +168,8 @@ func (s *Splitter) Close(ending Ending) error {
 	s.stopReaders()
 	s.lanes.endAll(func(x *openExchange) Outcome {
 		mayBeFinished := x.isAnswered && !x.hasDefinedEnd
-		if ending == Completed || ending == Canceled && mayBeFinished {
+		hasLeftWithAnswer := ending == Canceled && mayBeFinished
+		if ending == Completed || hasLeftWithAnswer {
 			return Finished
 		}
 		return Interrupted

@@ -154,7 +154,10 @@ func (p *streamInferPairer) pair(l *lane, response tensor.StreamResponse) *openE
 
 	modelHash := hash(response.Model)
 	isRejection := response.Error != "" && response.Model == ""
-	isCandidate := func(x *openExchange) bool { return isRejection && !x.isAnswered || x.modelHash == modelHash }
+	isCandidate := func(x *openExchange) bool {
+		mayBeRejected := isRejection && !x.isAnswered
+		return mayBeRejected || x.modelHash == modelHash
+	}
 	i := slices.IndexFunc(l.open, isCandidate)
 	if i < 0 {
 		return nil

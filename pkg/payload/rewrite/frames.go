@@ -66,7 +66,8 @@ func isJSONPrefix(text string) bool {
 // looksLikeJSON tells malformed JSON from a text such as "[INFO] Ready".
 func looksLikeJSON(text string) bool {
 	rest, isArray := strings.CutPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), "[")
-	return jsonview.StartsWithContainer(rest) || isArray && strings.HasPrefix(rest, `"`)
+	isListOfStrings := isArray && strings.HasPrefix(rest, `"`)
+	return jsonview.StartsWithContainer(rest) || isListOfStrings
 }
 
 func isEventStream(text string) bool {

@@ -64,12 +64,12 @@ func (p *pass) newBodyWalker(text string) *walker {
 	w.structure = sync.OnceValue(func() []payload.Span { return decoder.Structure(data) })
 	w.splitTexts = map[place]*splitText{}
 	w.parts = map[int]place{}
-	hasFrames := !isJSON(text) || !p.source.IsRequest && hasSeveralFrames(decoder, text)
+	hasFrames := !isJSON(text) || (!p.source.IsRequest && hasSeveralFrames(decoder, text))
 	w.isStream = hasFrames && !decoder.Protocol().HasWholeFrames()
 	for i, split := range payload.SplitTexts(data) {
 		// Decide whether to redact these strings as one text. A stream's strings are normally joined across frames instead.
 		// The exception is a list within one frame whose joined text contains a sensitive value.
-		isJoined := !w.isStream || split.IsList && len(p.findInText(split.Text, maxNesting)) > 0
+		isJoined := !w.isStream || (split.IsList && len(p.findInText(split.Text, maxNesting)) > 0)
 		if isJoined && p.spend(partBytes*len(split.Spans)) {
 			for _, span := range split.Spans {
 				w.parts[span.Start] = place{splitText: i + 1}
@@ -83,7 +83,8 @@ func (p *pass) newBodyWalker(text string) *walker {
 func hasSeveralFrames(decoder payload.Decoder, text string) bool {
 	for first := range documents(text) {
 		isFollowed := strings.TrimSpace(text[first.End:]) != ""
-		return isFollowed || text[first.Start] == '[' && decoder.Family() == payload.FamilyLLM
+		isArrayOfFrames := text[first.Start] == '[' && decoder.Family() == payload.FamilyLLM
+		return isFollowed || isArrayOfFrames
 	}
 	return false
 }
@@ -279,7 +280,8 @@ func (w *walker) readOutline(object gjson.Result, s scope) outline {
 			o.columns, o.hasNames = w.findColumns(names), len(names) > 0 && names[0] != "0"
 		}
 		// Index fields distinguish parallel texts. Ignore a top-level "index", which TGI uses as a token counter.
-		if key == "index" && s.depth > 0 || strings.HasSuffix(key, "_index") {
+		isNestedIndex := key == "index" && s.depth > 0
+		if isNestedIndex || strings.HasSuffix(key, "_index") {
 			o.pathHash = w.extendPath(o.pathHash, key, int(value.Int()))
 		}
 	}
@@ -298,14 +300,16 @@ func (o outline) isTensor() bool {
 
 func (w *walker) walkObject(object gjson.Result, s scope) {
 	o := w.readOutline(object, s)
-	isLabelled := o.label != "" && (w.isSensitive("", o.label) || o.isTensor() && tokens.IsField(o.label))
+	isTokenTensor := o.isTensor() && tokens.IsField(o.label)
+	isLabelled := o.label != "" && (w.isSensitive("", o.label) || isTokenTensor)
 	for key, value := range object.ForEach {
 		name := key.Str
 		w.rewriteString(key, "")
+		isLabelledValue := isLabelled && isValueField(name)
 		inner := scope{
 			depth:    s.depth + 1,
 			key:      name,
-			isMasked: s.isMasked || w.isSensitive(s.key, name) || isLabelled && isValueField(name),
+			isMasked: s.isMasked || w.isSensitive(s.key, name) || isLabelledValue,
 			columns:  o.columnsFor(name, value, s.columns),
 			pathHash: w.extendPath(o.pathHash, name, 0),
 		}

@@ -74,7 +74,9 @@ func (p *pass) tensorFeatures(features columns, tensors iter.Seq[tensor.Tensor])
 	for t := range tensors {
 		count++
 		width += min(columnCount(t), int64(len(features))+1)
-		hasName = hasName || features != nil && p.isSensitive("", t.Name)
+		if !hasName && features != nil {
+			hasName = p.isSensitive("", t.Name)
+		}
 	}
 	rest := features
 	return func(t tensor.Tensor) (own columns) {

@@ -33,7 +33,8 @@ func (w *walker) hasTokens(object gjson.Result, o outline, parent, name string, 
 	case name == "input" && o.hasModel: // This asks for embeddings at an unknown path, or through KServe's logger.
 		isTokens = tokens.StartsWithInteger(value) && !strings.ContainsAny(value.Raw, `.-"`)
 	default:
-		isTokens = value.IsArray() && (tokens.IsField(name) || tokens.IsIDList(name, value)) || tokens.IsLogProbability(name)
+		isTokenList := value.IsArray() && (tokens.IsField(name) || tokens.IsIDList(name, value))
+		isTokens = isTokenList || tokens.IsLogProbability(name)
 	}
 	return isTokens && !w.isStructure(value)
 }

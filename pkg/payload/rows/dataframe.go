@@ -43,7 +43,8 @@ func isDataFrame(object gjson.Result) bool {
 	length := 0
 	for _, value := range jsonview.Fields(object) {
 		count := seriesLength(value)
-		if count == 0 || length > 0 && count != length {
+		hasOtherLength := length > 0 && count != length
+		if count == 0 || hasOtherLength {
 			return false
 		}
 		length = count

@@ -86,7 +86,7 @@ func isBatchBesideOptions(fields iter.Seq2[string, gjson.Result], response layou
 		}
 		// A flat list is ambiguous: unlike records or a matrix, it could also be the features of a single row.
 		isFlat := value.Get("0").Type != gjson.JSON
-		if !isFlat || rowCount > 1 && !isProbabilities(response.preferred) {
+		if !isFlat || (rowCount > 1 && !isProbabilities(response.preferred)) {
 			return true
 		}
 	}

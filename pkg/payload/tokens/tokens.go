@@ -65,7 +65,8 @@ func StartsWithInteger(value gjson.Result) bool {
 // IsPrompt reports whether a field with this name holds either a text or its token IDs. isLLM says whether the body
 // belongs to an LLM's API, because the input of another model is a list of features.
 func IsPrompt(name string, isLLM bool) bool {
-	return name == "prompt" || isLLM && (name == "input" || name == "context")
+	isLLMInput := isLLM && (name == "input" || name == "context")
+	return name == "prompt" || isLLMInput
 }
 
 // HasIDs reports whether JSON or an event stream contains a list or a tensor of token IDs. Log probabilities and the

@@ -125,7 +125,7 @@ func isEncodedFile(key, value string) bool {
 		mixesAlphabets := strings.Contains(value, "/") && (strings.Contains(value, "-") || strings.Contains(value, "_"))
 		return !mixesAlphabets && !textlessKey.MatchString(key)
 	}
-	return fileHeader.MatchString(value) || len(firstLine)%4 == 0 && contentKey.MatchString(key)
+	return fileHeader.MatchString(value) || (len(firstLine)%4 == 0 && contentKey.MatchString(key))
 }
 
 // base64Length returns how many bytes at the beginning of a text are of either alphabet of RFC 4648, or padding.

@@ -163,7 +163,8 @@ func readReference(text string) (char string, size int) {
 		end++
 	}
 	isTerminated := strings.HasPrefix(text[end:], ";")
-	if end == start || !isTerminated && start == len("&") {
+	isUnterminatedName := !isTerminated && start == len("&")
+	if end == start || isUnterminatedName {
 		return "", 0
 	}
 
@@ -180,6 +181,8 @@ func readReference(text string) (char string, size int) {
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-func isHex(c byte) bool { return isDigit(c) || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F' }
+func isHex(c byte) bool { return isDigit(c) || ('a' <= c && c <= 'f') || ('A' <= c && c <= 'F') }
 
-func isAlphanumeric(c byte) bool { return isDigit(c) || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' }
+func isAlphanumeric(c byte) bool {
+	return isDigit(c) || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+}

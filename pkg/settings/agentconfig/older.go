@@ -92,7 +92,8 @@ func (s Settings) FilterStored(stored map[string]string, listed []string) map[st
 	attributes := make(map[string]string)
 	for key, value := range stored {
 		name := metadata.DefaultName(key)
-		isListed := slices.Contains(listed, name) || s.Listing.MatchesKey != nil && s.Listing.MatchesKey(key)
+		matchesListing := s.Listing.MatchesKey != nil && s.Listing.MatchesKey(key)
+		isListed := slices.Contains(listed, name) || matchesListing
 		if _, isDenied := deniedValues.Match(value); isListed && !isDenied {
 			attributes[key] = value
 		}

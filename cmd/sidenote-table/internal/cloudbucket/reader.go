@@ -46,7 +46,8 @@ func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset in
 	isVersioned := object.Version != ""
 	isReplaced := false
 	err := b.download(ctx, object.Name, offset, int64(len(buffer)), func(response *blob.Reader) error {
-		isReplaced = response.Size() != object.Size || isVersioned && !parseVersion(object).describes(response)
+		hasOtherVersion := isVersioned && !parseVersion(object).describes(response)
+		isReplaced = response.Size() != object.Size || hasOtherVersion
 		if isReplaced {
 			return nil
 		}

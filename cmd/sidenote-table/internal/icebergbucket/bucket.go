@@ -102,7 +102,8 @@ func Open(_ context.Context, address string, fallback objstore.Storage, logger *
 	if err != nil {
 		return nil, fmt.Errorf("invalid catalog URL: %w", errors.Unwrap(err))
 	}
-	if endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
+	isHTTP := endpoint.Scheme == "http" || endpoint.Scheme == "https"
+	if endpoint.Host == "" || !isHTTP {
 		return nil, errors.New("invalid catalog URL: must begin with https://HOST or http://HOST")
 	}
 	properties := iceberg.Properties{}

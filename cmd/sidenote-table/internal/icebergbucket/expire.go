@@ -201,7 +201,8 @@ func (t *teamTable) neighbours(expired []icebergtable.Snapshot) []icebergtable.S
 	}
 	return slices.DeleteFunc(slices.Clone(t.Metadata().Snapshots()), func(s icebergtable.Snapshot) bool {
 		hasParent := s.ParentSnapshotID != nil && t.SnapshotByID(*s.ParentSnapshotID) != nil
-		return s.SnapshotID == t.snapshotID() || hasParent && !isNeeded[s.SnapshotID]
+		isDispensable := hasParent && !isNeeded[s.SnapshotID]
+		return s.SnapshotID == t.snapshotID() || isDispensable
 	})
 }
 

@@ -154,7 +154,8 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 	// For files still in use, report noncurrent versions instead of deleting them: one may be needed to restore the file.
 	return team.storage.CheckCopies(ctx, prefix, func(key string, isSoftDeleted bool) bool {
 		isInUse := needed[key] && strings.HasSuffix(key, objstore.Extension)
-		return isInUse || isSoftDeleted && isLeftover(key)
+		isDeletedLeftover := isSoftDeleted && isLeftover(key)
+		return isInUse || isDeletedLeftover
 	})
 }
 

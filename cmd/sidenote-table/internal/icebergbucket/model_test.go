@@ -242,7 +242,7 @@ func (s *simulation) checkQueries(hasReadJournal bool) {
 	for shard, server := range s.servers {
 		copies := s.countBodies(server)
 		for _, event := range s.ledger {
-			isDue := s.shown[server.DB][event.body()] > 0 || event.isFlushed && hasReadJournal
+			isDue := s.shown[server.DB][event.body()] > 0 || (event.isFlushed && hasReadJournal)
 			switch got := copies[event.body()]; {
 			case got > 1:
 				s.t.Fatalf("server %d shows %s %d times", shard, event.body(), got)

@@ -187,7 +187,8 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 	mayHaveRows := func(key string) bool {
 		// For a file that another engine compacted, purge all data files' old versions: any may have held its rows.
 		isDataFile := strings.HasPrefix(key, objectKey(team.Location()+"/")) && strings.HasSuffix(key, objstore.Extension)
-		return hasName(key) || name.Kind() == block.KindCompacted && isDataFile
+		mayBeCompactionInput := name.Kind() == block.KindCompacted && isDataFile
+		return hasName(key) || mayBeCompactionInput
 	}
 	err = team.storage.PurgeMatching(ctx, objectKey(prefix), mayHaveRows)
 	return cmp.Or(recentErr, err)

@@ -86,7 +86,8 @@ func initialSchema(schema *iceberg.Schema) *iceberg.Schema {
 	var fields []iceberg.NestedField
 	for _, field := range schema.Fields() {
 		mapType, isMap := field.Type.(*iceberg.MapType)
-		if field.ID != len(fields)+1 || isMap && (mapType.KeyID != field.ID+1 || mapType.ValueID != field.ID+2) {
+		hasOtherNestedIDs := isMap && (mapType.KeyID != field.ID+1 || mapType.ValueID != field.ID+2)
+		if field.ID != len(fields)+1 || hasOtherNestedIDs {
 			break
 		}
 		fields = append(fields, field)

@@ -37,7 +37,7 @@ func (b *Bucket) Commit(ctx context.Context, c objstore.Change) error {
 	}
 	defer func() {
 		for _, u := range uploads {
-			isStored := u.isCommitted || u.isTaken && len(c.Removed) == 0
+			isStored := u.isCommitted || (u.isTaken && len(c.Removed) == 0)
 			if isStored && u.OnStored != nil {
 				u.OnStored()
 			}
@@ -234,5 +234,6 @@ func (b *Bucket) deleteInFallback(ctx context.Context, name block.Name, object o
 func (f dataFile) mayHaveRows(source block.Name) bool {
 	name, _ := parseBlockName(f.name)
 	mayBeMerged := name.Kind() == block.KindMerged || name.Kind() == block.KindCompacted
-	return name == source || mayBeMerged && name.TimeRange().Overlaps(source.TimeRange())
+	mayIncludeSource := mayBeMerged && name.TimeRange().Overlaps(source.TimeRange())
+	return name == source || mayIncludeSource
 }

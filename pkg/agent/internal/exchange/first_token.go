@@ -28,7 +28,7 @@ func (x *exchange) startTokenWatcherLocked(head []byte) {
 	// A JSON content type does not rule out a stream, because some servers use it for server-sent events or JSON lines.
 	isSizedObject := body.contentLength >= 0 && head[0] == '{'
 	isDocument := body.IsJSON() && (isSizedObject || body.IsCompressed())
-	mayBeStream := body.IsEventStream() || !isDocument && decoder.MayDecode(head)
+	mayBeStream := body.IsEventStream() || (!isDocument && decoder.MayDecode(head))
 	if !mayBeStream || x.config.Mode == agentconfig.ModeRequest {
 		return
 	}

@@ -67,7 +67,8 @@ func roundTrip(next http.RoundTripper, request *http.Request, observer requestOb
 // hasFailureHeaders reports whether a response is a failure, as far as its status and headers tell.
 func hasFailureHeaders(response *http.Response) bool {
 	grpcStatus := response.Header.Get("Grpc-Status")
-	return response.StatusCode >= http.StatusBadRequest || grpcStatus != "" && grpcStatus != "0"
+	hasGRPCError := grpcStatus != "" && grpcStatus != "0"
+	return response.StatusCode >= http.StatusBadRequest || hasGRPCError
 }
 
 func (r *requestBodyReader) Read(p []byte) (int, error) {

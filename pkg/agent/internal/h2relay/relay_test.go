@@ -83,7 +83,7 @@ func play(t *testing.T, requests, responses string, split func(io.Reader) io.Rea
 
 	for conn, sent := range map[*scriptedConn]string{model: requests, client: responses} {
 		got := conn.received.String()
-		if !strings.HasPrefix(sent, got) || err == nil && got != sent {
+		if !strings.HasPrefix(sent, got) || (err == nil && got != sent) {
 			t.Errorf("got %q and the error %v, want %q", got, err, sent)
 		}
 	}

@@ -490,7 +490,7 @@ func TestGateSaysWhatItCannotSee(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = c.Gate()
-		if (err != nil) != test.wantRemedy || err != nil && !strings.Contains(err.Error(), "method=GET") {
+		if (err != nil) != test.wantRemedy || (err != nil && !strings.Contains(err.Error(), "method=GET")) {
 			t.Errorf("%s: got the error %v, want the remedy = %t", name, err, test.wantRemedy)
 		}
 		if notes := strings.Join(c.Notes(), " "); strings.Contains(notes, "inside a 200") != test.wantCaveat {

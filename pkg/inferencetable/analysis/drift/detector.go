@@ -195,7 +195,8 @@ func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	isCompared := other.ReferenceRows > 0 && (len(other.Findings) > 0 || other.IsPartial)
 	// Rows without an output need a note if no finding covers them: either the outputs could not be compared, or every
 	// row lacks an output and that did not count as drift.
-	isUnexplained := !isCompared || rowsWithoutOutput == other.Rows && other.Verdict != Drifted
+	isAbsenceUnreported := rowsWithoutOutput == other.Rows && other.Verdict != Drifted
+	isUnexplained := !isCompared || isAbsenceUnreported
 	if isUnexplained && float64(rowsWithoutOutput) > minChange*float64(r.Rows) {
 		r.skip(fmt.Sprintf("No output could be read for %s rows.", format.Part(rowsWithoutOutput, r.Rows)))
 	}

@@ -74,7 +74,8 @@ func (s Service) String() string {
 // empty field, so it excludes only the other values that Services saw.
 func (s Service) includes(x *table.Exchange) bool {
 	isOfTenant := x.Namespace == s.Namespace && (s.teamBy == "" || x.Metadata[s.teamBy] == s.Team)
-	isOfModel := x.Model == s.Model || x.Model == "" && s.isOnlyModel
+	isImplied := x.Model == "" && s.isOnlyModel
+	isOfModel := x.Model == s.Model || isImplied
 	return isOfTenant && x.Service == s.Name && x.Component == s.Component && isOfModel
 }
 
@@ -195,7 +196,8 @@ func (f *serviceFinder) share(total quota, parts, fields int) quota {
 // split searches a group of exchanges for services. It divides the group by the values of fields[0], such as the
 // namespace, and recurses into each subgroup with the remaining fields, the largest subgroup first.
 func (f *serviceFinder) split(ctx context.Context, group Service, fields []serviceField, limit quota) error {
-	if f.groups >= limit.groups || f.isTruncated && len(f.services) >= limit.services {
+	hasEnoughServices := f.isTruncated && len(f.services) >= limit.services
+	if f.groups >= limit.groups || hasEnoughServices {
 		f.isTruncated = true
 		return nil
 	}
@@ -305,8 +307,10 @@ func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (boo
 		endpoint, namesModel, hasFinished := [5]string(calls.Values), calls.Values[4] != "", calls.Values[5] != ""
 		generates[endpoint] = generates[endpoint] || hasFinished
 		decoder := payload.ForPath(endpoint[0])
-		isLLM := decoder.Family() == payload.FamilyLLM || hasFinished || namesModel && generates[endpoint]
-		if decoder.Predicts() || !isLLM && decoder.Family() != payload.FamilyAgent {
+		isGenerationEndpoint := namesModel && generates[endpoint]
+		isLLM := decoder.Family() == payload.FamilyLLM || hasFinished || isGenerationEndpoint
+		isConversational := isLLM || decoder.Family() == payload.FamilyAgent
+		if decoder.Predicts() || !isConversational {
 			return false, nil
 		}
 	}

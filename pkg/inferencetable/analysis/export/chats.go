@@ -184,8 +184,8 @@ func (d *dialogue) hasRedactedMessage() bool {
 }
 
 func (m lineMessage) isRedacted() bool {
-	return isWhollyRedacted(m.Content) ||
-		m.Role == llm.RoleTool && isWhollyRedacted(m.Name) ||
+	hasRedactedToolName := m.Role == llm.RoleTool && isWhollyRedacted(m.Name)
+	return isWhollyRedacted(m.Content) || hasRedactedToolName ||
 		slices.ContainsFunc(m.ToolCalls, func(call lineCall) bool { return isWhollyRedacted(call.Function.Name) })
 }
 

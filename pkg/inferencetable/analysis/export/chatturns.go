@@ -93,7 +93,7 @@ func newAnswer(choice llm.Answer) answer {
 		a.skipReason = reasonChatUnfinished
 	case b.skipReason != "":
 		a.skipReason = b.skipReason
-	case len(turns) > 1 || len(turns) == 1 && a.message.Role != llm.RoleAssistant:
+	case len(turns) > 1, len(turns) == 1 && a.message.Role != llm.RoleAssistant:
 		a.skipReason = reasonsByInexactness[llm.Unsupported]
 	case strings.TrimSpace(a.message.Content) == "" && len(a.message.ToolCalls) == 0:
 		a.skipReason = reasonChatEmpty

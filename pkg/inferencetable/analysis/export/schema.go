@@ -72,7 +72,8 @@ type column struct {
 
 // kind returns the column's type: Text if any value is text or all values are redacted, and otherwise Number.
 func (c *column) kind() flatparquet.Kind {
-	if c.texts > 0 || c.redacted > 0 && c.numbers == 0 {
+	isAllRedacted := c.redacted > 0 && c.numbers == 0
+	if c.texts > 0 || isAllRedacted {
 		return flatparquet.Text
 	}
 	return flatparquet.Number

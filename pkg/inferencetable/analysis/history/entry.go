@@ -62,8 +62,11 @@ func newOrigin(x *table.Exchange) *origin {
 // hasSameOwner reports whether two exchanges share a conversation, or else their namespace, user and all attributes.
 // All attributes must match, because the CLI does not know which one names the team.
 func (o *origin) hasSameOwner(other *origin) bool {
+	if o.conversation == other.conversation {
+		return true
+	}
 	hasSameUser := o.namespace == other.namespace && o.userID == other.userID
-	return o.conversation == other.conversation || hasSameUser && maps.Equal(o.metadata, other.metadata)
+	return hasSameUser && maps.Equal(o.metadata, other.metadata)
 }
 
 // follows reports whether o comes after other. Equal times count, because a sender's clock may be coarse.

@@ -152,7 +152,8 @@ func (ix *index) search(ctx context.Context, from *origin, wanted reference) err
 	var first *entry
 	return ix.read(ctx, filter, wanted.isItem, func(e *entry) bool {
 		isCandidate := e.reference == wanted && from.hasSameOwner(e.origin) && from.follows(e.origin)
-		if !isCandidate || first != nil && first.equal(e) {
+		isRepeated := isCandidate && first != nil && first.equal(e)
+		if !isCandidate || isRepeated {
 			return true
 		}
 		ix.add(from.conversation, e)

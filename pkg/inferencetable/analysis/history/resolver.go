@@ -129,7 +129,7 @@ func (r *Resolver) ResolveNewestFirst(
 			return true
 		}
 		for x, err := range exchanges {
-			if err != nil || len(ahead.exchanges) == 0 && !refersToResponses(x) {
+			if err != nil || (len(ahead.exchanges) == 0 && !refersToResponses(x)) {
 				if !yield(x, err) || err != nil {
 					return
 				}

@@ -73,7 +73,8 @@ func textSeverity(a, b string) Severity {
 		return SeverityNumber
 	}
 	isOneEmpty := strings.TrimSpace(a) == "" || strings.TrimSpace(b) == ""
-	if isOneEmpty || isLabel(a) && isLabel(b) && !strings.EqualFold(trimLabel(a), trimLabel(b)) {
+	isOtherLabel := isLabel(a) && isLabel(b) && !strings.EqualFold(trimLabel(a), trimLabel(b))
+	if isOneEmpty || isOtherLabel {
 		return SeverityLabel
 	}
 	return SeverityWording

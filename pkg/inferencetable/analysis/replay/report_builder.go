@@ -151,9 +151,10 @@ func (b *ReportBuilder) addFailure(failure *Failure) {
 		return
 	}
 	example, isKnown := b.failureExamples[kind]
+	isOtherMessage := isKnown && example.message != failure.Message
 	b.failureExamples[kind] = failureExample{
 		message:   cmp.Or(example.message, failure.Message),
-		hasOthers: example.hasOthers || isKnown && example.message != failure.Message,
+		hasOthers: example.hasOthers || isOtherMessage,
 	}
 }
 

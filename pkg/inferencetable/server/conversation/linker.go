@@ -282,7 +282,8 @@ func (l *Linker) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 		// show that the other request continues this turn.
 		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
 		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer) && !t.history.mayBeRenumbered
-		if isRepeated || entry.state == evidenceAwaited && !isCanned {
+		isAwaited := entry.state == evidenceAwaited && !isCanned
+		if isRepeated || isAwaited {
 			return entry.conversation, true
 		}
 	}

@@ -146,7 +146,7 @@ func TestListOfPiecesIsJoinedOnce(t *testing.T) {
 	} {
 		for _, bodies := range [][2]string{{body, `{}`}, {`{}`, body}} {
 			x := newFixture(t, PipelineOptions{}).row(newExchange(1, "/predictions", bodies[0], bodies[1])...)
-			if x.SearchText != want || want != "" && !isFound(t, x, want) {
+			if x.SearchText != want || (want != "" && !isFound(t, x, want)) {
 				t.Errorf("%s: got the search_text %q, want to find %q", bodies, x.SearchText, want)
 			}
 		}

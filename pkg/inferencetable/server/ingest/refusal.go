@@ -97,7 +97,8 @@ func (h *Handler) Refusal() string {
 	s := &h.streak
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.count == 0 || s.hasAccepted && s.last.Sub(s.first) < minRefusalStreak {
+	isBrief := s.hasAccepted && s.last.Sub(s.first) < minRefusalStreak
+	if s.count == 0 || isBrief {
 		return ""
 	}
 	return fmt.Sprintf("It has refused %s in a row. The last one %s.", strutil.Count(s.count, "event"), s.explanation)

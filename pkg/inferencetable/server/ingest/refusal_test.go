@@ -21,7 +21,7 @@ func TestHandlerSaysWhyItRefusesAllEvents(t *testing.T) {
 	f := newFixture(t, PipelineOptions{}, func(options *Options) { options.Now = func() time.Time { return now } })
 	assertRefusal := func(want string) {
 		t.Helper()
-		if got := f.Refusal(); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := f.Refusal(); !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("got the refusal %q, want %q", got, want)
 		}
 	}

@@ -108,7 +108,8 @@ func (c *Collector) admit(labels labelSet, x *table.Exchange) *totals {
 	isUnconfirmed := x.Model != "" && classify(x) != resultSuccess
 	isAlias := x.ResponseModel != "" && x.ResponseModel != x.Model
 	served := table.NewDigest(x.Namespace, x.Service, x.Component, x.Team(c.teamBy), x.ResponseModel)
-	if isUnconfirmed || isAlias && c.aliasCounts[served] >= maxAliases {
+	isSurplusAlias := isAlias && c.aliasCounts[served] >= maxAliases
+	if isUnconfirmed || isSurplusAlias {
 		return c.findOrCreate(labels.prefix(modelIndex))
 	}
 	series := c.findOrCreate(labels)

@@ -149,7 +149,8 @@ func separateResults(m llm.Message) []llm.Message {
 	for rest := m.Parts; len(rest) > 0; {
 		first := rest[0]
 		end := slices.IndexFunc(rest, func(p llm.Part) bool {
-			return isResult(p) != isResult(first) || isResult(p) && p.ToolCallID != first.ToolCallID
+			answersOtherCall := isResult(p) && p.ToolCallID != first.ToolCallID
+			return isResult(p) != isResult(first) || answersOtherCall
 		})
 		if end < 0 {
 			end = len(rest)

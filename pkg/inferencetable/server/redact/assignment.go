@@ -161,5 +161,6 @@ func startsAssignment(text string) bool {
 	first, _ := utf8.DecodeRuneInString(text)
 	rest = strings.TrimLeft(rest, quotes+`\`)
 	isPadding := strings.Trim(rest, "=") == ""
-	return unicode.IsLetter(first) && (strings.HasPrefix(rest, ":") || strings.HasPrefix(rest, "=") && !isPadding)
+	hasEqualsSign := strings.HasPrefix(rest, "=") && !isPadding
+	return unicode.IsLetter(first) && (strings.HasPrefix(rest, ":") || hasEqualsSign)
 }

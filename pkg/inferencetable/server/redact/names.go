@@ -130,7 +130,8 @@ func endsWord(text string, i int) bool {
 	last, _ := utf8.DecodeLastRuneInString(text[:i])
 	next, size := utf8.DecodeRuneInString(text[i:])
 	afterNext, _ := utf8.DecodeRuneInString(text[i+size:])
-	return !continuesWord(last, next) || unicode.IsUpper(next) && unicode.IsLower(afterNext)
+	beginsCapitalisedWord := unicode.IsUpper(next) && unicode.IsLower(afterNext)
+	return !continuesWord(last, next) || beginsCapitalisedWord
 }
 
 // continuesWord reports whether two consecutive characters belong to the same word.

@@ -117,7 +117,7 @@ func (r *Redactor) Redact(x *table.Exchange) {
 func (r *Redactor) RedactJoined(x *table.Exchange) bool {
 	// An empty request body does not prove that the request had no sensitive values, except for a GET. The row may come
 	// from a copy of a KServe event that lacks its data.
-	isRequestUnseen := !x.HasWholeRequest() || *x.RequestBytes == 0 && x.Method != "GET"
+	isRequestUnseen := !x.HasWholeRequest() || (*x.RequestBytes == 0 && x.Method != "GET")
 	isRequestUnchecked := isRequestUnseen && len(r.rules.names) > 0
 	mayRepeatValue := r.isEnabled && x.LacksOutput() && (x.RequestRedacted || isRequestUnchecked)
 	if !mayRepeatValue || len(x.ResponseBody().Data) == 0 {

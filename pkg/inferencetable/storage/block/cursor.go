@@ -267,7 +267,8 @@ func (c *cursor) reservePage(offset int64) error {
 	)
 
 	stored, raw := c.chunk.metadata.TotalCompressedSize, c.chunk.metadata.TotalUncompressedSize
-	sizeMatters := raw > largePageBytes || c.src.pageMemory != nil && raw > smallChunkBytes
+	needsReservation := c.src.pageMemory != nil && raw > smallChunkBytes
+	sizeMatters := raw > largePageBytes || needsReservation
 	if sizeMatters && offset != 0 && !c.chunk.hasDictionary() {
 		var header format.PageHeader
 		reader := bufio.NewReader(io.NewSectionReader(c.src, offset, c.src.block.size-offset))

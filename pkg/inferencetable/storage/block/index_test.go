@@ -96,7 +96,7 @@ func TestRuledOutFileCostsOneRead(t *testing.T) {
 		matcher, err := rowfilter.Compile(test.filter)
 		check(t, err)
 		got, reads := isRuledOut(t, content, matcher.Lookups()...)
-		if got != test.want || got && reads != 1 {
+		if got != test.want || (got && reads != 1) {
 			t.Errorf("%v: got ruled out: %t after %d reads, want %t", test.filter.Values(), got, reads, test.want)
 		}
 	}

@@ -48,7 +48,7 @@ func slug(value string) string {
 // simplify returns the beginning of a string in lower case, with a dash for all but ASCII letters and digits.
 func simplify(value string, maxBytes int) string {
 	simple := strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' {
+		if ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') {
 			return r
 		}
 		return '-'

@@ -220,7 +220,8 @@ func (s *fileStore) findMerged(
 	for _, f := range blocks {
 		mayHave := func(id uuid.UUID) bool {
 			newest := f.name.Segment()
-			return block.HaveSameOrigin(id, newest) && block.CompareSegments(id, newest) <= 0 || isEqual(id, newest)
+			isEarlierOfOrigin := block.HaveSameOrigin(id, newest) && block.CompareSegments(id, newest) <= 0
+			return isEarlierOfOrigin || isEqual(id, newest)
 		}
 		if f.name.Kind() != block.KindMerged || !slices.ContainsFunc(segments, mayHave) {
 			continue

@@ -470,7 +470,7 @@ func (s *simulation) replaceVolume(backup string) {
 	exchangeID := func(row string) string { return row[:strings.Index(row, ":")] }
 	for i, row := range got {
 		hasID := func(x modelExchange) bool { return x.CorrelationID == exchangeID(row) }
-		if i > 0 && got[i-1] == row && !s.isSplit(row) || !slices.ContainsFunc(s.model.exchanges, hasID) {
+		if (i > 0 && got[i-1] == row && !s.isSplit(row)) || !slices.ContainsFunc(s.model.exchanges, hasID) {
 			s.t.Fatalf("got %q, which is a duplicate or was erased", row)
 		}
 	}
@@ -622,7 +622,7 @@ func (s *simulation) checkBetween(before, after model) {
 	rowsBefore, rowsAfter := before.describe(true), after.describe(true)
 	for i, row := range got {
 		isDuplicate := i > 0 && got[i-1] == row && !s.isSplit(row)
-		if isDuplicate || !slices.Contains(rowsBefore, row) && !slices.Contains(rowsAfter, row) {
+		if isDuplicate || (!slices.Contains(rowsBefore, row) && !slices.Contains(rowsAfter, row)) {
 			s.t.Fatalf("got %q, which is a duplicate or was never stored", row)
 		}
 	}

@@ -127,7 +127,8 @@ func (r *router) askTrino(
 	if conditions := filter.ScoreConditions(); readsScores || len(conditions) > 0 {
 		scores, _, err = r.findTables(ctx, r.scoreFiles, filter)
 		needsScore := func(c table.Comparison) bool { return c.Operator != table.NotEqual }
-		if err != nil || len(scores) == 0 && slices.ContainsFunc(conditions, needsScore) {
+		matchesNothing := len(scores) == 0 && slices.ContainsFunc(conditions, needsScore)
+		if err != nil || matchesNothing {
 			return completeUntil, err
 		}
 	}

@@ -61,7 +61,8 @@ func (v *view) hides(f file) bool {
 		return false
 	}
 	rows := v.head.Segment(segment)
-	return v.laterSegments[segment] || rows != nil && rows.ID == segment
+	isInSnapshot := rows != nil && rows.ID == segment
+	return v.laterSegments[segment] || isInSnapshot
 }
 
 // viewer gives queries a consistent view while rows move from the head to the bucket. It is safe for concurrent use.

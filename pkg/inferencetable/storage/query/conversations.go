@@ -315,7 +315,8 @@ func (t *turnTotals) addModel(name string) {
 // addInput keeps the earliest non-empty input. For equal times it keeps the text that sorts first, so that the result
 // does not depend on the order in which partitions are read.
 func (t *turnTotals) addInput(at table.Timestamp, input string) {
-	isEarlier := at < t.inputTime || at == t.inputTime && input < t.FirstInput
+	winsTie := at == t.inputTime && input < t.FirstInput
+	isEarlier := at < t.inputTime || winsTie
 	if input != "" && (t.FirstInput == "" || isEarlier) {
 		t.inputTime, t.FirstInput = at, strings.Clone(input)
 	}

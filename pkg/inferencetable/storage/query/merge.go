@@ -252,8 +252,9 @@ func (m *merger) sortTies(ctx context.Context, refs []reference) error {
 	var tied []reference
 	var positions []int
 	for i, ref := range refs {
-		isTied := i > 0 && refs[i-1].time == ref.time || i+1 < len(refs) && refs[i+1].time == ref.time
-		if isTied {
+		tiesPrevious := i > 0 && refs[i-1].time == ref.time
+		tiesNext := i+1 < len(refs) && refs[i+1].time == ref.time
+		if tiesPrevious || tiesNext {
 			tied = append(tied, ref)
 			positions = append(positions, i)
 		}

@@ -145,7 +145,8 @@ func (p *planner) listPartitions(ctx context.Context, result *plan) error {
 	requiresScore := slices.ContainsFunc(conditions, func(c table.Comparison) bool { return c.Operator != table.NotEqual })
 	if needsScores := len(conditions) > 0 || p.scansScores || p.fillsScores; needsScores && p.executor.Scores != nil {
 		scores, err := result.takeSnapshot(ctx, p.executor.Scores, table.Filter{Since: filter.Since, Until: filter.Until})
-		if err != nil || requiresScore && len(scores) == 0 {
+		matchesNothing := requiresScore && len(scores) == 0
+		if err != nil || matchesNothing {
 			return err
 		}
 		result.scores = newScoreJoin(result, scores, p.fillsScores)
@@ -154,7 +155,8 @@ func (p *planner) listPartitions(ctx context.Context, result *plan) error {
 	partitions, err := result.takeSnapshot(ctx, p.executor.source, filter.WithoutScores())
 	window := result.matcher.TimeRange()
 	result.partitions = slices.DeleteFunc(slices.Clone(partitions), func(partition Partition) bool {
-		return !window.Overlaps(partition.Times) || p.skipsPending && partition.IsPending
+		isSkipped := p.skipsPending && partition.IsPending
+		return !window.Overlaps(partition.Times) || isSkipped
 	})
 	if err != nil || result.scores == nil {
 		return err

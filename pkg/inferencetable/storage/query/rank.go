@@ -197,13 +197,13 @@ func (r *ranker) compare(a, b rankedRow) int {
 
 // merge merges two sorted lists of rows, and returns at most the first r.passRows.
 func (r *ranker) merge(a, b []rankedRow) []rankedRow {
-	isUnchanged := len(b) == 0 || len(a) == r.passRows && r.compare(a[len(a)-1], b[0]) < 0
+	isUnchanged := len(b) == 0 || (len(a) == r.passRows && r.compare(a[len(a)-1], b[0]) < 0)
 	if isUnchanged {
 		return a
 	}
 	merged := make([]rankedRow, min(len(a)+len(b), r.passRows))
 	for i := range merged {
-		if len(a) == 0 || len(b) > 0 && r.compare(b[0], a[0]) < 0 {
+		if len(a) == 0 || (len(b) > 0 && r.compare(b[0], a[0]) < 0) {
 			a, b = b, a
 		}
 		merged[i] = a[0]

@@ -58,7 +58,9 @@ func foldTurns(turns []turn) {
 	for i := range turns {
 		turns[i].followsMatch = i > 0
 		// Turns with the same key cannot be told apart, so none of them may hide the others.
-		isTied := i+1 < len(turns) && turns[i+1].id == turns[i].id || i > 0 && turns[i-1].id == turns[i].id
+		tiesPrevious := i > 0 && turns[i-1].id == turns[i].id
+		tiesNext := i+1 < len(turns) && turns[i+1].id == turns[i].id
+		isTied := tiesPrevious || tiesNext
 		turns[i].isResent = turns[i].isResent && i > 0 && !isTied
 		if turns[i].isResent {
 			turns[shown].resent++

@@ -49,7 +49,8 @@ func (t Tenant) excludes(other Tenant) bool {
 	if t.Namespace == "" || other.Namespace == "" {
 		return false
 	}
-	return t.Team != other.Team && t.TeamBy == other.TeamBy || t.Namespace != other.Namespace
+	isOtherTeam := t.Team != other.Team && t.TeamBy == other.TeamBy
+	return isOtherTeam || t.Namespace != other.Namespace
 }
 
 // Partition is a set of rows that a query can read or skip as a whole: a block, or a part of the head. Its functions

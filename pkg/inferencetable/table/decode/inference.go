@@ -26,7 +26,8 @@ const (
 func InferenceStatus(x *table.Exchange) string {
 	hasOutputTokens := x.OutputTokens != nil && *x.OutputTokens > 0
 	// Clients choose the path, so an auxiliary path must not exclude generated tokens from usage reports.
-	if x.IsRedirect() || payload.IsAuxiliary(x.Path) && !hasOutputTokens {
+	isAuxiliary := payload.IsAuxiliary(x.Path) && !hasOutputTokens
+	if x.IsRedirect() || isAuxiliary {
 		return table.InferenceAuxiliary
 	}
 
@@ -48,8 +49,10 @@ func InferenceStatus(x *table.Exchange) string {
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	// Methods other than POST only fetch or delete a stored response.
 	isPost := x.Method == "POST" || x.Method == ""
-	usesTokens := namesLLM || operation != payload.OperationNone ||
-		!x.HasTokenCounts() && x.ResponseBody().HasNestedTokenCounts()
+	usesTokens := namesLLM || operation != payload.OperationNone
+	if !usesTokens && !x.HasTokenCounts() {
+		usesTokens = x.ResponseBody().HasNestedTokenCounts()
+	}
 	isGeneration := usesTokens && isPost && !returnsStoredObject(x, byPath)
 	switch {
 	case !isGeneration:

@@ -134,8 +134,11 @@ func (t Table) hasMatchingExchange(ctx context.Context, row *table.Exchange, mat
 	filter := row.Key().Filter()
 	maps.Copy(filter.Where, matcher.Filter().Where)
 	for x, err := range t.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns}) {
-		if err != nil || x.Key() == row.Key() && scoring.HasSameTenant(row, x) && matcher.Matches(x) {
-			return err == nil, err
+		if err != nil {
+			return false, err
+		}
+		if x.Key() == row.Key() && scoring.HasSameTenant(row, x) && matcher.Matches(x) {
+			return true, nil
 		}
 	}
 	return false, nil

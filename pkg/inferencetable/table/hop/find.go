@@ -106,7 +106,8 @@ func readFitting(
 				// Reserve half of maxFitsPerOrigin for candidates that overlap x in time. Otherwise later retries with the same
 				// ID could crowd them out.
 				count := countOrigin(known, other)
-				if count < maxFitsPerOrigin/2 || count < maxFitsPerOrigin && isNested(x, other) {
+				fitsReservedHalf := count < maxFitsPerOrigin && isNested(x, other)
+				if count < maxFitsPerOrigin/2 || fitsReservedHalf {
 					fitting[NewRef(x)] = append(known, other)
 				}
 			}

@@ -139,12 +139,13 @@ func Fit(a, b *table.Exchange) bool {
 
 // isSameResponse reports whether two rows share a response ID. A short ID also requires known, equal token counts.
 func isSameResponse(a, b *table.Exchange) bool {
-	isTrusted := len(a.ResponseID) >= MinUniqueIDBytes || a.HasTokenCounts() && hasSameTokens(a, b)
+	hasEqualCounts := a.HasTokenCounts() && hasSameTokens(a, b)
+	isTrusted := len(a.ResponseID) >= MinUniqueIDBytes || hasEqualCounts
 	return a.ResponseID != "" && a.ResponseID == b.ResponseID && isTrusted
 }
 
 func hasSameTokens(a, b *table.Exchange) bool {
-	isEqual := func(m, n *int64) bool { return m == n || m != nil && n != nil && *m == *n }
+	isEqual := func(m, n *int64) bool { return m == n || (m != nil && n != nil && *m == *n) }
 	return isEqual(a.InputTokens, b.InputTokens) && isEqual(a.OutputTokens, b.OutputTokens)
 }
 
@@ -152,7 +153,10 @@ func hasSameTokens(a, b *table.Exchange) bool {
 // or x ended in a timeout or a disconnect. A disconnect shows as a failure without an HTTP error status.
 func isCutShort(x *table.Exchange) bool {
 	const minErrorStatus = 400
-	return x.Failed == nil || *x.Failed && (x.Status < minErrorStatus || slices.Contains(timeoutStatuses, x.Status))
+	if x.Failed == nil {
+		return true
+	}
+	return *x.Failed && (x.Status < minErrorStatus || slices.Contains(timeoutStatuses, x.Status))
 }
 
 // outlives reports whether inner can be a downstream request that went on after outer timed out or was abandoned.

@@ -110,7 +110,8 @@ func Repeats(a, b *table.Exchange) bool {
 	sharesCounts := hasSameTokens(a, b) && isAboveOne(a.InputTokens) && isAboveOne(a.OutputTokens)
 
 	// Two models can return one ID if the ID is short, or is derived from X-Request-Id, as in vLLM.
-	mayCollide := len(a.ResponseID) < MinUniqueIDBytes || a.RequestID != "" && strings.HasSuffix(a.ResponseID, a.RequestID)
+	isDerived := a.RequestID != "" && strings.HasSuffix(a.ResponseID, a.RequestID)
+	mayCollide := len(a.ResponseID) < MinUniqueIDBytes || isDerived
 	isCollision := mayCollide && a.HasTokenCounts() && b.HasTokenCounts() && !hasSameTokens(a, b)
 	sharesResponse := a.ResponseID != "" && a.ResponseID == b.ResponseID && !isCollision
 	return sharesResponse || sharesCounts || isUpstreamTransformer(a, b) || isUpstreamTransformer(b, a)

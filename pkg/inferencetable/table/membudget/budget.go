@@ -290,7 +290,7 @@ func (b *Budget) findDeadlock() *Lease {
 	}
 	for _, l := range stuck {
 		getsOverdraft := b.mayOverdraw(l) || b.overdrafts[l.account].wanted == 0
-		if b.fitsShare(l, remaining) || getsOverdraft && b.fitsOverdraft(l, remaining) {
+		if b.fitsShare(l, remaining) || (getsOverdraft && b.fitsOverdraft(l, remaining)) {
 			return nil
 		}
 	}

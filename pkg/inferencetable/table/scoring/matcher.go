@@ -105,7 +105,8 @@ func (m *Matcher) Select(
 	return rowset.MatchByRead(ctx, set, rows, projection, func(row *table.Exchange) bool {
 		score, _ := ParseRow(row)
 		isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && HasSameTenant(row, x) }
-		return m.isTargeted(score, isOwner) || m.IsNamed(score) && len(m.targets) == 0
+		isSelectedByName := len(m.targets) == 0 && m.IsNamed(score)
+		return m.isTargeted(score, isOwner) || isSelectedByName
 	})
 }
 

@@ -96,7 +96,8 @@ func coversNumber(text string, match, number Range) bool {
 	hasOnlyZerosAfter := strings.Contains(matched+after, ".") && strings.Trim(strings.TrimPrefix(after, "."), "0") == ""
 	isWhole := (before == "" || before == "-") && (after == "" || hasOnlyZerosAfter)
 	isInIntegerPart := !strings.ContainsAny(before, ".eE") && !strings.ContainsAny(matched, ".eE")
-	return isWhole || isInIntegerPart && len(matched) >= MinDistinctiveChars
+	isDistinctive := isInIntegerPart && len(matched) >= MinDistinctiveChars
+	return isWhole || isDistinctive
 }
 
 // jsonCursor moves forward through a text that may be JSON, JSON lines or server-sent events, and may be truncated.

@@ -100,7 +100,8 @@ func isEscapeAt(text string, position int) bool {
 		return false
 	}
 	name, isAmpersand := strings.CutPrefix(ahead, escapedAmpersand[1:])
-	return strings.HasSuffix(text[:position+1], deepEscape) || isAmpersand && unescape.Index("&"+name) == 0
+	isEscapedEntity := isAmpersand && unescape.Index("&"+name) == 0
+	return strings.HasSuffix(text[:position+1], deepEscape) || isEscapedEntity
 }
 
 // visitValue calls visit for each base64 blob in an unescaped value, and for nested blobs down to depth.

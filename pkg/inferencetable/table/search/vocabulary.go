@@ -178,7 +178,8 @@ func (v *Vocabulary) addEscapeTail(text string, maxBytes int) bool {
 	position := 0
 	for range escapeTailBytes + maxHeadBytes {
 		char, next := readWordChar(text, position)
-		if char == 0 || char >= utf8.RuneSelf && expansions()[char] == nil {
+		isOutsideASCII := char >= utf8.RuneSelf && expansions()[char] == nil
+		if char == 0 || isOutsideASCII {
 			break
 		}
 		v.tail = utf8.AppendRune(v.tail, char)

@@ -29,7 +29,8 @@ const (
 
 // IsHalf reports whether a row is a request without its response, or a response without its request.
 func IsHalf(x *table.Exchange) bool {
-	return IsRequest(x) || x.RequestSequence == 0 && x.RequestBytes == nil && x.RequestOmitted == ""
+	lacksRequest := x.RequestSequence == 0 && x.RequestBytes == nil && x.RequestOmitted == ""
+	return IsRequest(x) || lacksRequest
 }
 
 // IsRequest reports whether an unpaired row is a request. Only a response or a failure sets Failed.
@@ -102,7 +103,8 @@ func (s *Set) Contains(x *table.Exchange) bool {
 	// x holds both a request and a response. Look for its request in the set, which has the same time as x. If our
 	// sidecar logged x, the correlation ID is unique, so a request or response with that ID matches at any time.
 	key.isRequest = true
-	return s.rows[key] != nil || x.Agent != "" && s.exchanges[key.exchangeKey]
+	hasUniqueMatch := x.Agent != "" && s.exchanges[key.exchangeKey]
+	return s.rows[key] != nil || hasUniqueMatch
 }
 
 // Rows returns the elements, the oldest first.

@@ -140,7 +140,8 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		text, _ := value.(string)
 		return haveAll([]string{fold(text)}, wordPatterns(table.Filter{Text: operand}))
 	case field == "tool":
-		return r.CalledTools != "" && operand == table.AnyValue || strings.Contains(","+r.CalledTools+",", ","+operand+",")
+		matchesAnyTool := r.CalledTools != "" && operand == table.AnyValue
+		return matchesAnyTool || strings.Contains(","+r.CalledTools+",", ","+operand+",")
 	case field == "id":
 		return slices.Contains([]string{r.CorrelationID, r.RequestID, r.ClientRequestID, r.ResponseID, r.TraceID}, operand)
 	case operand == table.AnyValue:
@@ -266,7 +267,8 @@ func (m model) selected(query table.Query) model {
 	return m.matching(query.Filter).keep(func(r *row) bool {
 		// Use the product's Key.Hash here, because that hash defines which rows are in a sample.
 		hash := r.Key().Hash(0)
-		isSampled := query.Sample == table.Sample{} || query.Sample.From <= hash && hash < query.Sample.To
+		isInRange := query.Sample.From <= hash && hash < query.Sample.To
+		isSampled := query.Sample == table.Sample{} || isInRange
 		return isSampled && !(query.SkipPending && r.isPending)
 	})
 }

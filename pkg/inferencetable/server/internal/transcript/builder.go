@@ -130,7 +130,8 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	// A side request, such as one to generate a title, may repeat a chat's first messages under another system prompt.
 	// Start a new thread for such a request.
 	hasAnswers := diff.lastInput > 0
-	isAlike := turn.Relation == Edited || turn.Relation == Repeats && !slices.Equal(parent.tools, next.tools)
+	repeatsWithOtherTools := turn.Relation == Repeats && !slices.Equal(parent.tools, next.tools)
+	isAlike := turn.Relation == Edited || repeatsWithOtherTools
 	if isAlike && !hasAnswers && !parent.hasInstructions(next.instructions) {
 		parent, diff = &thread{}, difference{relation: Starts}
 		turn.Relation, turn.Dropped = Starts, 0
@@ -148,7 +149,8 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	// Keep the parent thread if it can still be continued: after an edit, if the server stores its response, or if this
 	// may be a side request with other instructions or tools.
 	mayBranch := next.isStateful || turn.HasNewInstructions || turn.HasNewTools
-	isReplaced := diff.relation == Repeats || diff.relation == Continues && !mayBranch
+	onlyContinues := diff.relation == Continues && !mayBranch
+	isReplaced := diff.relation == Repeats || onlyContinues
 	parent.isContinued = parent.isContinued || diff.relation == Continues
 	if isReplaced {
 		b.threads = slices.DeleteFunc(b.threads, func(t *thread) bool { return t == parent })

@@ -103,9 +103,10 @@ func separateInserted(input []Message) []Message {
 
 // splitInserted applies [llm.SplitInserted] to a text-only user or client message. Otherwise it returns empty strings.
 func (m Message) splitInserted() (own, results, context string) {
+	isInput := m.Role == llm.RoleUser || m.Role == RoleClient
 	var texts []string
 	for _, part := range m.Parts {
-		if part.Kind != Text || m.Role != llm.RoleUser && m.Role != RoleClient {
+		if part.Kind != Text || !isInput {
 			return "", "", ""
 		}
 		texts = append(texts, part.Text)

@@ -135,7 +135,8 @@ type bodyView struct {
 func newBodyView(b body, isFormatted bool) bodyView {
 	text := b.text
 	if isFormatted {
-		if b.IsBinary() || b.isProtobuf && b.readable != "" {
+		isDecodedProtobuf := b.isProtobuf && b.readable != ""
+		if b.IsBinary() || isDecodedProtobuf {
 			text = b.readable
 		}
 		text = markup.IndentJSON(text)

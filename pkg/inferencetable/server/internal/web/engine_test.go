@@ -25,7 +25,7 @@ type trinoStore struct {
 
 func (s *trinoStore) choose(filter table.Filter) table.Engine {
 	isLong := filter.Until.Sub(filter.Since) > 7*24*time.Hour
-	if filter.Engine == table.EngineTrino || filter.Engine == table.EngineAuto && isLong {
+	if filter.Engine == table.EngineTrino || (filter.Engine == table.EngineAuto && isLong) {
 		return table.EngineTrino
 	}
 	s.embeddedAggregations++

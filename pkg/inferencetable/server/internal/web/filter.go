@@ -70,7 +70,8 @@ func filterParameters(query url.Values) url.Values {
 	hasTypedRange := len(rangeParameters(typed)) > 0
 	query = maps.Clone(query)
 	maps.DeleteFunc(query, func(name string, _ []string) bool {
-		return hasTypedRange && isRangeParameter(name) || strings.HasPrefix(name, "_")
+		isOverridden := hasTypedRange && isRangeParameter(name)
+		return isOverridden || strings.HasPrefix(name, "_")
 	})
 
 	parameters := make(url.Values)
@@ -91,7 +92,8 @@ func filterParameters(query url.Values) url.Values {
 
 // isEmpty reports whether the filter selects everything in its range.
 func (f urlFilter) isEmpty() bool {
-	return len(f.parameters) == 0 || len(f.parameters) == 1 && f.isSorted()
+	onlySorts := len(f.parameters) == 1 && f.isSorted()
+	return len(f.parameters) == 0 || onlySorts
 }
 
 func (f urlFilter) isSorted() bool {

@@ -44,7 +44,8 @@ func newMessage(role, text string, markdown *markup.MarkdownBudget, marker *mark
 
 // HasMatch reports whether a word of the search is marked in the message.
 func (m message) HasMatch() bool {
-	return hasMark(m.HTML) || hasMark(m.Marked) || m.Reasoning != nil && m.Reasoning.HasMatch()
+	hasMatchInReasoning := m.Reasoning != nil && m.Reasoning.HasMatch()
+	return hasMark(m.HTML) || hasMark(m.Marked) || hasMatchInReasoning
 }
 
 func hasMark(rendered template.HTML) bool {

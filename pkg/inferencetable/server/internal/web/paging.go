@@ -51,7 +51,8 @@ func (h listHits) readPage(hits iter.Seq2[table.Hit, error], limit int) (table.C
 		x := hit.Exchange
 		isFull := len(page.Conversations) >= limit
 		hasOverflowed := len(page.Conversations)-limit == maxPageOverflow
-		if isFull && x.Key() != lastKey || hasOverflowed {
+		startsNextPage := isFull && x.Key() != lastKey
+		if startsNextPage || hasOverflowed {
 			page.Next = &lastKey
 			break
 		}

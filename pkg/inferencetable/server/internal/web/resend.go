@@ -77,7 +77,9 @@ func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
 func editableRequest(x *table.Exchange) string {
 	text := markup.IndentJSON(x.Request)
 	crlfs := strings.Count(text, "\r\n")
-	hasMixedBreaks := strings.Count(text, "\r") != crlfs || crlfs > 0 && strings.Count(text, "\n") != crlfs
+	hasLoneCR := strings.Count(text, "\r") != crlfs
+	hasBothEndings := crlfs > 0 && strings.Count(text, "\n") != crlfs
+	hasMixedBreaks := hasLoneCR || hasBothEndings
 	if len(text) > markup.MaxTextBytes || hasMixedBreaks || strings.Contains(text, "\x00") {
 		return ""
 	}

@@ -87,7 +87,9 @@ func formatBound(bound time.Time, written []string, now time.Time) string {
 		parsed, _ := table.ParseFilter(url.Values{table.SinceParameter: {text}}, now)
 		// Allow a difference of one microsecond, because the exclusive bound time>24h starts that much later.
 		isSame := bound.Sub(parsed.Since).Abs() <= time.Microsecond
-		if relativeTime.MatchString(text) && isSame || offsetErr == nil && bound.Equal(parsed.Since) {
+		isSameRelative := relativeTime.MatchString(text) && isSame
+		isSameAbsolute := offsetErr == nil && bound.Equal(parsed.Since)
+		if isSameRelative || isSameAbsolute {
 			return text
 		}
 	}

@@ -237,7 +237,7 @@ func TestGapsAreCountedAcrossPagesAndCheckpoints(t *testing.T) {
 	h := openHead(t, head.Options{})
 	missing := 0
 	for n := 1; n <= 1000; n++ {
-		if n%100 == 7 || n == 127 || n == 128 || 500 <= n && n < 800 {
+		if n%100 == 7 || n == 127 || n == 128 || (500 <= n && n < 800) {
 			missing++
 			continue
 		}

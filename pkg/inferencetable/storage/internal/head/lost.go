@@ -92,7 +92,9 @@ func (c *corruption) supersede(s *segment, r *record) {
 	switch {
 	case earlier == nil, r.kind == recordReceipt:
 	case r.replaces > 0:
-		earlier.isSuperseded = earlier.isSuperseded || earlier.segment == s && earlier.offset == r.replaces
+		if earlier.segment == s && earlier.offset == r.replaces {
+			earlier.isSuperseded = true
+		}
 	case earlier.record.kind == recordPending:
 		earlier.isSuperseded = true
 	}

@@ -57,8 +57,8 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 		segments := slices.Clone(h.segments)
 		for _, s := range segments {
 			s.references.Add(1)
-			isOpen := s == h.openSegment()
-			if s.needsFlush() || isOpen && !s.isFlushed {
+			isOpenAndUnflushed := s == h.openSegment() && !s.isFlushed
+			if s.needsFlush() || isOpenAndUnflushed {
 				snapshot.Segments = append(snapshot.Segments, &RowSet{
 					ID: s.flushID(), TimeRange: s.times, HasDiscards: s.hasDiscards,
 					head: h, rows: s.rows, segment: s, notes: s.notes,

@@ -320,7 +320,8 @@ func (s *Set) TakeNew() []*Entry {
 // also returns the entries that it has returned before.
 func (s *Set) TakeDue(now time.Time, includeIdle bool) []*Entry {
 	return s.take(func(e *entryState) bool {
-		if e.dueAt.After(now) || e.dueAt.IsZero() && !includeIdle {
+		skipsAsIdle := e.dueAt.IsZero() && !includeIdle
+		if e.dueAt.After(now) || skipsAsIdle {
 			return false
 		}
 		e.dueAt = time.Time{}

@@ -203,13 +203,14 @@ func (p wordDelimiterParser) Parse(parent ast.Node, reader text.Reader, context 
 		// These scripts have no spaces around a word.
 		isUnspaced := unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai)
 		isForeignPunctuation := r > unicode.MaxASCII && unicode.IsPunct(r)
-		return unicode.IsSpace(r) || strings.ContainsRune(punctuation, r) || isForeignPunctuation ||
-			isUnspaced && delimiter.Length > 1
+		needsNoSpace := isUnspaced && delimiter.Length > 1
+		return unicode.IsSpace(r) || strings.ContainsRune(punctuation, r) || isForeignPunctuation || needsNoSpace
 	}
 	isInside := func(r rune, punctuation string) bool {
 		return isAlphanumeric(r) || r > unicode.MaxASCII || strings.ContainsRune(punctuation, r)
 	}
-	isMarkup := delimiter.Char == '*' || delimiter.Char == '~' && delimiter.Length == 2
+	isStrikethrough := delimiter.Char == '~' && delimiter.Length == 2
+	isMarkup := delimiter.Char == '*' || isStrikethrough
 	isQuoted := before == after && !isAlphanumeric(before)
 	isRedacted := string(line[:delimiter.Length]) == table.RedactedValue && !isAlphanumeric(after)
 

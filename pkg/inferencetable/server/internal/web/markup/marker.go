@@ -76,7 +76,8 @@ func (m *Marker) HoldAnchor(isHeld bool) {
 
 // MarkText escapes a plain text, and marks the words in it.
 func (m *Marker) MarkText(text string) template.HTML {
-	if m == nil || m.marks >= maxMarks && (m.hasAnchor || m.holdsAnchor) {
+	isExhausted := m != nil && m.marks >= maxMarks && (m.hasAnchor || m.holdsAnchor)
+	if m == nil || isExhausted {
 		return MarkRanges(text, nil, false)
 	}
 	ranges := m.search.Find(text)

@@ -69,13 +69,14 @@ func isCard(text string, start, end int) bool {
 	if isLabelled(text, start, 6, cardLabels) {
 		return true
 	}
-	if continuesLeft(text, start) || text[start+4] == ' ' && inVector(text, start) {
+	if continuesLeft(text, start) || (text[start+4] == ' ' && inVector(text, start)) {
 		return false
 	}
 	prefix, isGrouped := text[start:start+4], end-start > length
 	for _, issuer := range issuers {
 		if issuer.from <= prefix && prefix <= issuer.to {
-			return length == issuer.length || isGrouped && length == 19
+			isLongCard := isGrouped && length == 19
+			return length == issuer.length || isLongCard
 		}
 	}
 	return false
@@ -124,7 +125,8 @@ func findIBAN(text string, i int) (start, end int) {
 		}
 		end++
 	}
-	inUUID := at(text, i+8) == '-' || at(text, i-1) == '-' && isHex(at(text, i-2))
+	followsHexGroup := at(text, i-1) == '-' && isHex(at(text, i-2))
+	inUUID := at(text, i+8) == '-' || followsHexGroup
 	if inUUID || isAlnum(at(text, end)) || mod97(mod97(0, text[i+4:end]), text[i:i+4]) != 1 {
 		return 0, 0
 	}

@@ -29,7 +29,8 @@ func findEmail(text string, i int) (start, end int) {
 	dot := skip(release, 0, isDigit)
 	isVersion := dot > 0 && at(release, dot) == '.' && isDigit(at(release, dot+1))
 	isFile := isLabel(domain[strings.LastIndexByte(domain, '.')+1:], fileExtensions)
-	isRemote := text[start:i] == "git" || at(text, end) == ':' && isOneOf(at(text, end+1), "/~")
+	precedesPath := at(text, end) == ':' && isOneOf(at(text, end+1), "/~")
+	isRemote := text[start:i] == "git" || precedesPath
 	user := start
 	if at(text, start-1) == ':' {
 		user = skipBack(text, start-1, isBase64URL)
@@ -105,7 +106,8 @@ func findIPv4(text string, i int) (start, end int) {
 	for n := range octets {
 		first := end + 1
 		end = skip(text, first, isDigit)
-		if end == first || end-first > 3 || n < 3 && at(text, end) != '.' {
+		lacksDot := n < 3 && at(text, end) != '.'
+		if end == first || end-first > 3 || lacksDot {
 			return 0, 0
 		}
 		if octets[n], _ = strconv.Atoi(text[first:end]); octets[n] > 255 {
@@ -113,7 +115,9 @@ func findIPv4(text string, i int) (start, end int) {
 		}
 	}
 	before, after := at(text, i-1), at(text, end)
-	isLonger := before == '.' && isDigit(at(text, i-2)) || after == '.' && isDigit(at(text, end+1)) || isAlnum(after)
+	hasNumberBefore := before == '.' && isDigit(at(text, i-2))
+	hasNumberAfter := after == '.' && isDigit(at(text, end+1))
+	isLonger := hasNumberBefore || hasNumberAfter || isAlnum(after)
 	if isLonger || octets[0] == 0 || octets[0] == 127 || octets[0] == 255 {
 		return 0, 0
 	}
@@ -123,8 +127,8 @@ func findIPv4(text string, i int) (start, end int) {
 	isProduct := before == '/' && isUpper(at(text, skipBack(text, i-1, isLetter)))
 	isPinned := before == '=' && isOneOf(at(text, i-2), "=<>~")
 	hasPortOrPrefix := isOneOf(after, ":/") && isDigit(at(text, end+1))
-	isVersion := (isSmall || isMajor || isProduct || isPinned) && !isLabelled(text, i, 2, ipLabels) ||
-		isLabelled(text, i, 1, versionLabels)
+	looksLikeVersion := (isSmall || isMajor || isProduct || isPinned) && !isLabelled(text, i, 2, ipLabels)
+	isVersion := looksLikeVersion || isLabelled(text, i, 1, versionLabels)
 	if isVersion && !hasPortOrPrefix {
 		return 0, 0
 	}
@@ -156,7 +160,8 @@ func findIPv6(text string, i int) (start, end int) {
 	}
 	// A short address needs an assigned prefix (2000::/3, fc00::/7, fe80::/10), to rule out abc::def and x[100::2].
 	hasPrefix := first == 4 && isOneOf(text[i], "23fF") && groups > 1 && strings.ContainsAny(text[i:end], digits)
-	if groups == 8 || compressed && (groups >= 4 || hasPrefix) {
+	isShortAddress := compressed && (groups >= 4 || hasPrefix)
+	if groups == 8 || isShortAddress {
 		return i, end
 	}
 	return 0, 0

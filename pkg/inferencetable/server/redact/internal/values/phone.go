@@ -57,7 +57,8 @@ func findPhone(text string, i int) (start, end int) {
 func (n *phoneNumber) readGroup(text string) bool {
 	i := n.end
 	b, size := separator(text, i)
-	isComplete := n.separator == '.' || n.separator == '-' && n.digits >= 10
+	isCompleteWithDashes := n.separator == '-' && n.digits >= 10
+	isComplete := n.separator == '.' || isCompleteWithDashes
 	if b == ' ' && isComplete {
 		return false
 	}
@@ -76,7 +77,8 @@ func (n *phoneNumber) readGroup(text string) bool {
 	}
 	end := skip(text, i, isDigit)
 	length := end - i
-	if length == 0 || n.digits+length > maxPhoneDigits || inParentheses && at(text, end) != ')' {
+	isUnclosed := inParentheses && at(text, end) != ')'
+	if length == 0 || n.digits+length > maxPhoneDigits || isUnclosed {
 		return false
 	}
 	if inParentheses {
@@ -115,7 +117,8 @@ func (n *phoneNumber) isPhone(text string) bool {
 		return isLabelled(text, n.start, 3, phoneLabels) && !isUnixTime(number)
 	}
 	isRange := matchShape(number, 0, "9999-9999") == len(number)
-	if isLabelled(text, n.start, 5, phoneLabels) || isLabelled(text, n.start, 4, phoneHints) && !isRange {
+	isHinted := !isRange && isLabelled(text, n.start, 4, phoneHints)
+	if isHinted || isLabelled(text, n.start, 5, phoneLabels) {
 		return true
 	}
 	// Also accept a label after the number, as in an email signature: "555 0100 (office)".
@@ -131,10 +134,12 @@ func (n *phoneNumber) hasPhoneForm(text string) bool {
 	case strings.HasPrefix(number, "+1"):
 		return n.digits == 11 && n.dots != 1
 	case number[0] == '+':
-		return number[1] != '0' && n.dots != 1 && (n.digits >= 10 || n.groups > 2 && n.firstGroup <= 3)
+		hasCountryGroup := n.groups > 2 && n.firstGroup <= 3
+		return number[1] != '0' && n.dots != 1 && (n.digits >= 10 || hasCountryGroup)
 	case text[n.start] == '(':
 		// Accept an area code in parentheses, but not a citation's year such as "(2019)".
-		isAreaCode := n.firstGroup == 2 || n.firstGroup == 3 || n.firstGroup > 3 && number[0] == '0'
+		isLongAreaCode := n.firstGroup > 3 && number[0] == '0'
+		isAreaCode := n.firstGroup == 2 || n.firstGroup == 3 || isLongAreaCode
 		return isAreaCode && n.digits >= 9 && n.digits <= 11
 	}
 	for _, shape := range northAmericanShapes {
@@ -145,8 +150,9 @@ func (n *phoneNumber) hasPhoneForm(text string) bool {
 	// Most countries dial 0 before an area code, and 00 before a country code.
 	isNational := number[0] == '0' && number[1] != '0' && n.digits >= 10 && n.digits <= 11
 	isInternational := strings.HasPrefix(number, "00") && number[2] > '0' && n.digits >= 12 && n.digits != 4*n.groups
-	inTable := at(text, n.start-1) == ' ' && isDigit(at(text, n.start-2)) ||
-		at(text, n.end) == ' ' && isDigit(at(text, n.end+1)) || at(text, n.end) == ':'
+	followsNumber := at(text, n.start-1) == ' ' && isDigit(at(text, n.start-2))
+	precedesNumber := at(text, n.end) == ' ' && isDigit(at(text, n.end+1))
+	inTable := followsNumber || precedesNumber || at(text, n.end) == ':'
 	return (isNational || isInternational) && n.firstGroup >= 2 && n.firstGroup <= 5 && !inTable
 }
 

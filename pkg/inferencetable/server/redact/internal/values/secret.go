@@ -78,7 +78,8 @@ func tokenEnd(text string, i int, class func(byte) bool, minLength int) int {
 			wordLength = 0
 		}
 		hasLongWord = hasLongWord || wordLength > longestWord
-		if isDigit(b) || isUpper(b) && isLower(at(sample, n-1)) {
+		changesCase := isUpper(b) && isLower(at(sample, n-1))
+		if isDigit(b) || changesCase {
 			oddBytes++
 		}
 	}

@@ -23,7 +23,7 @@ func isLower(b byte) bool     { return 'a' <= b && b <= 'z' }
 func isUpper(b byte) bool     { return 'A' <= b && b <= 'Z' }
 func isLetter(b byte) bool    { return isLower(b) || isUpper(b) }
 func isAlnum(b byte) bool     { return isLetter(b) || isDigit(b) }
-func isHex(b byte) bool       { return isDigit(b) || 'a' <= b && b <= 'f' || 'A' <= b && b <= 'F' }
+func isHex(b byte) bool       { return isDigit(b) || ('a' <= b && b <= 'f') || ('A' <= b && b <= 'F') }
 func isBase64URL(b byte) bool { return isAlnum(b) || b == '-' || b == '_' }
 
 func isOneOf(b byte, set string) bool { return strings.IndexByte(set, b) >= 0 }
@@ -100,7 +100,9 @@ func matchShape(text string, i int, shape string) int {
 // continuesLeft reports whether the number at start is the tail of a fraction, a version or an identifier.
 func continuesLeft(text string, start int) bool {
 	joiner, before := at(text, start-1), at(text, start-2)
-	return joiner == '.' && isDigit(before) || isOneOf(joiner, "-_") && isBase64URL(before) && before != '-'
+	continuesNumber := joiner == '.' && isDigit(before)
+	continuesIdentifier := isOneOf(joiner, "-_") && isBase64URL(before) && before != '-'
+	return continuesNumber || continuesIdentifier
 }
 
 // continuesRight reports whether the number before end is the head of a fraction, a version or an identifier. A plain
