@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -253,46 +254,63 @@ func (c *comparison) compareValues(field string, a, b any) {
 	if c.skipRedacted(a, b) {
 		return
 	}
-	if strings.HasPrefix(field, "embedding") && compareAs(a, b, asEmbedding, c.compareEmbeddings) {
-		return
+	if strings.HasPrefix(field, "embedding") {
+		if a, b, ok := convertBoth(a, b, asEmbedding); ok {
+			c.compareEmbeddings(a, b)
+			return
+		}
 	}
 	_, isListA := a.([]any)
 	_, isListB := b.([]any)
-	isCompared := isListA == isListB && compareAs(a, b, asNumbers, c.compareNumbers) ||
-		compareAs(a, b, c.asIntactLabels, c.compareRankedLabels) ||
-		field == "outputs" && compareAs(a, b, asNamedOutputs, c.compareNamedOutputs) ||
-		compareAs(a, b, asType[[]any], func(a, b []any) { c.compareLists(field, a, b) }) ||
-		compareAs(a, b, asType[map[string]any], c.compareObjects) ||
-		compareAs(a, b, asType[string], c.compareTexts) ||
-		compareAs(a, b, asType[binaryBody], c.compareBinaryBodies)
-	if isCompared {
+	if isListA == isListB {
+		if a, b, ok := convertBoth(a, b, asNumbers); ok {
+			c.compareNumbers(a, b)
+			return
+		}
+	}
+	if a, b, ok := convertBoth(a, b, c.asIntactLabels); ok {
+		c.compareRankedLabels(a, b)
 		return
 	}
-	// The values have different types, or are booleans or nil.
-	if a == b {
-		c.recordSame()
-	} else {
+	if field == "outputs" {
+		if a, b, ok := convertBoth(a, b, asNamedOutputs); ok {
+			c.compareNamedOutputs(a, b)
+			return
+		}
+	}
+	c.compareByType(field, a, b)
+}
+
+// compareByType is compareValues for values that are not numbers, ranked labels or named outputs.
+func (c *comparison) compareByType(field string, a, b any) {
+	if reflect.TypeOf(a) != reflect.TypeOf(b) {
 		c.recordChange(1, SeverityLabel, a, b)
+		return
+	}
+	switch typed := a.(type) {
+	case []any:
+		c.compareLists(field, typed, b.([]any))
+	case map[string]any:
+		c.compareObjects(typed, b.(map[string]any))
+	case string:
+		c.compareTexts(typed, b.(string))
+	case binaryBody:
+		c.compareBinaryBodies(typed, b.(binaryBody))
+	default: // Booleans or nil.
+		if a == b {
+			c.recordSame()
+		} else {
+			c.recordChange(1, SeverityLabel, a, b)
+		}
 	}
 }
 
-// compareAs calls compare if both values can be converted, and reports whether it did.
-func compareAs[T any](a, b any, convert func(any) (T, bool), compare func(a, b T)) bool {
-	convertedA, ok := convert(a)
-	if !ok {
-		return false
+// convertBoth converts two values, and reports whether both could be converted.
+func convertBoth[T any](a, b any, convert func(any) (T, bool)) (convertedA, convertedB T, ok bool) {
+	if convertedA, ok = convert(a); ok {
+		convertedB, ok = convert(b)
 	}
-	convertedB, ok := convert(b)
-	if !ok {
-		return false
-	}
-	compare(convertedA, convertedB)
-	return true
-}
-
-func asType[T any](value any) (T, bool) {
-	converted, ok := value.(T)
-	return converted, ok
+	return convertedA, convertedB, ok
 }
 
 func (c *comparison) compareObjects(a, b map[string]any) {
@@ -308,7 +326,8 @@ func (c *comparison) compareObjects(a, b map[string]any) {
 				c.recordChange(1, SeverityLabel, absent{}, valueB)
 			case !isInB:
 				c.recordChange(1, SeverityLabel, valueA, absent{})
-			case field == "data" && c.compareTensorData(a, b):
+			case field == "data":
+				c.compareData(a, b)
 			default:
 				c.compareValues(field, valueA, valueB)
 			}
@@ -379,7 +398,8 @@ func asKeyedList(value any, nameOf func(element any) (string, bool)) (keyedList,
 
 func stringField(object any, field string) (string, bool) {
 	fields, _ := object.(map[string]any)
-	return asType[string](fields[field])
+	text, isString := fields[field].(string)
+	return text, isString
 }
 
 func (c *comparison) compareRankedLabels(a, b keyedList) {

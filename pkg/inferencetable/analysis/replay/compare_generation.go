@@ -116,8 +116,9 @@ func (c *comparison) isSameArgument(recorded, replayed any) bool {
 		fields, isObject := replayed.(map[string]any)
 		return isObject && maps.EqualFunc(recorded, fields, c.isSameArgument)
 	}
-	var exact comparison
-	if compareAs(recorded, replayed, asNumber, exact.compareNumber) {
+	if a, b, ok := convertBoth(recorded, replayed, asNumber); ok {
+		var exact comparison
+		exact.compareNumber(a, b)
 		return exact.changed == 0
 	}
 	return recorded == replayed

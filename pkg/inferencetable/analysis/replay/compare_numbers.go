@@ -88,18 +88,27 @@ func (c *comparison) compareNumbers(a, b []number) {
 	c.compareRows(a, b, len(a))
 }
 
-// compareTensorData compares two tensors whose data is a batch in one flat list. It returns false for other tensors.
-func (c *comparison) compareTensorData(a, b map[string]any) bool {
-	shape, hasShape := asNumbers(a["shape"])
-	data, _ := a["data"].([]any)
+// compareData compares the field "data" of two objects. A tensor whose data is a batch in one flat list is compared
+// instance by instance.
+func (c *comparison) compareData(a, b map[string]any) {
+	if rowLength, isBatch := flatRowLength(a); isBatch {
+		if a, b, ok := convertBoth(a["data"], b["data"], asNumbers); ok {
+			c.compareRows(a, b, rowLength)
+			return
+		}
+	}
+	c.compareValues("data", a["data"], b["data"])
+}
+
+// flatRowLength returns the last dimension of a tensor whose data is a batch in one flat list.
+func flatRowLength(tensor map[string]any) (rowLength int, isBatch bool) {
+	shape, hasShape := asNumbers(tensor["shape"])
+	data, _ := tensor["data"].([]any)
 	if !hasShape || len(shape) < 2 {
-		return false
+		return 0, false
 	}
 	rowLength, err := strconv.Atoi(shape[len(shape)-1].String())
-	if err != nil || rowLength <= 0 || len(data)%rowLength != 0 {
-		return false
-	}
-	return compareAs(a["data"], b["data"], asNumbers, func(a, b []number) { c.compareRows(a, b, rowLength) })
+	return rowLength, err == nil && rowLength > 0 && len(data)%rowLength == 0
 }
 
 // compareRows compares flat lists with rowLength numbers per instance. len(a) must be a multiple of rowLength.
