@@ -14,11 +14,27 @@ import (
 // These lists register the decoders, in the order in which they are tried. Add a new decoder to exactly one list. The
 // list's element type determines which methods the decoder must implement.
 var (
-	chatProtocols   = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
-	llmProtocols    = extend(chatProtocols, []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}, kserveForecast{}})
-	nonLLMProtocols = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
-	protocols       = extend(llmProtocols, extend(nonLLMProtocols, []protocol(nil)))
+	chatProtocols     = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
+	otherLLMProtocols = []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}, kserveForecast{}}
+	nonLLMProtocols   = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
 )
+
+// llmProtocols has the decoders of the first two lists, and protocols has all decoders.
+var llmProtocols, protocols = combineProtocols()
+
+func combineProtocols() (llms []llmProtocol, all []protocol) {
+	for _, p := range chatProtocols {
+		llms = append(llms, p)
+	}
+	llms = append(llms, otherLLMProtocols...)
+	for _, p := range llms {
+		all = append(all, p)
+	}
+	for _, p := range nonLLMProtocols {
+		all = append(all, p)
+	}
+	return llms, all
+}
 
 // protocol is the decoder of one protocol. Implementations are stateless.
 //
@@ -159,13 +175,4 @@ func (baseProtocol) observe(frame gjson.Result, s *summary) {
 	if value := frame.Get("error"); value.Type != gjson.Number {
 		s.observeError(value)
 	}
-}
-
-// extend concatenates two lists of decoders with different interface types. Specific must implement General.
-func extend[Specific, General any](list []Specific, more []General) []General {
-	var all []General
-	for _, p := range list {
-		all = append(all, any(p).(General))
-	}
-	return append(all, more...)
 }
