@@ -125,9 +125,12 @@ func (s sides) hasReference() bool {
 // period, including those with outputs but no readable features.
 func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
 	withoutFeatures := rowCount - features.current.Rows()
-	onlyCurrentLacks := withoutFeatures == rowCount && features.hasReference()
-	onlyReferenceLacks := withoutFeatures < rowCount && !features.hasReference() && outputs.hasReference()
-	if withoutFeatures < rowCount && !onlyReferenceLacks || outputs.current.Rows() == 0 {
+	hasFeatures := withoutFeatures < rowCount
+	hasOutputs := outputs.current.Rows() > 0
+	onlyCurrentLacks := !hasFeatures && features.hasReference()
+	onlyReferenceLacks := hasFeatures && !features.hasReference() && outputs.hasReference()
+	canCompareFeatures := hasFeatures && !onlyReferenceLacks
+	if canCompareFeatures || !hasOutputs {
 		r.Report = *Compare(features.current, features.reference)
 	} else {
 		// The outputs alone decide the verdict. addOutputs adds their findings later.
@@ -140,7 +143,7 @@ func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
 	case rowCount == 0:
 	case onlyCurrentLacks, onlyReferenceLacks:
 		r.skip("Features were not compared, because one side has none.")
-	case withoutFeatures == rowCount:
+	case !hasFeatures:
 		r.Notes = append(r.Notes, "Only outputs were compared, because the requests have no readable features.")
 	case float64(withoutFeatures) > minChange*float64(rowCount):
 		r.skip(fmt.Sprintf("No feature could be read for %s rows.", format.Part(withoutFeatures, rowCount)))
