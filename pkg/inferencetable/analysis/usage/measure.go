@@ -25,6 +25,8 @@ type Measure struct {
 	// isExpected reports whether these requests should have a value. If so, or if isExpected is nil, a missing value is
 	// shown as "unknown" instead of as a dash.
 	isExpected func(Totals) bool
+	// isOptional is true if any request may lack the value, which is then always shown as a dash.
+	isOptional bool
 }
 
 // Describe writes the value, "unknown", or a dash if none applies, as for the tokens of a predictive model. It marks a
@@ -32,7 +34,7 @@ type Measure struct {
 func (m Measure) Describe(totals Totals) string {
 	value, isKnown := m.Value(totals)
 	switch {
-	case !isKnown && m.isExpected != nil && !m.isExpected(totals):
+	case !isKnown && !m.expectsValue(totals):
 		return "–"
 	case !isKnown:
 		return "unknown"
@@ -41,6 +43,13 @@ func (m Measure) Describe(totals Totals) string {
 	default:
 		return m.Format(value)
 	}
+}
+
+func (m Measure) expectsValue(totals Totals) bool {
+	if m.isOptional {
+		return false
+	}
+	return m.isExpected == nil || m.isExpected(totals)
 }
 
 // These are the predefined measures. [Cost] and [Score] build the measures that depend on an argument.
@@ -87,9 +96,9 @@ var (
 	WithoutTokens = newGap("Without tokens", func(t Totals) int64 { return t.WithoutTokens })
 	WithoutPrice  = newGap("Without price", func(t Totals) int64 { return t.WithoutPrice })
 
-	MedianLatency = newLatency("duration_p50_ms", "Median latency", 0.5, durations, hasNotFailed)
-	TailLatency   = newLatency("", "p95 latency", 0.95, durations, hasNotFailed)
-	FirstToken    = newLatency("first_token_p50_ms", "First token", 0.5, firstTokens, isOptional)
+	MedianLatency = newLatency("duration_p50_ms", "Median latency", 0.5, durations)
+	TailLatency   = newLatency("", "p95 latency", 0.95, durations)
+	FirstToken    = newLatency("first_token_p50_ms", "First token", 0.5, firstTokens).asOptional()
 )
 
 // Cost returns the Measure for costs. Amounts are followed by currency, which may be empty. To align a table column,
@@ -121,7 +130,7 @@ func Score(name string) (mean, count Measure) {
 	count = newCount("", "Votes on "+name, func(t Totals) table.Sum {
 		return table.Sum{Total: t.Scores[name].Count, Count: 1}
 	})
-	return Measure{Label: "Mean " + name, Value: value, Format: format.Mean, isExpected: isOptional}, count
+	return Measure{Label: "Mean " + name, Value: value, Format: format.Mean, isOptional: true}, count
 }
 
 // newCount returns a measure that shows a sum, such as of tokens. It is unknown if no request reported a value.
@@ -144,18 +153,20 @@ func newGap(label string, count func(Totals) int64) Measure {
 	return Measure{Label: label, Value: value, Format: format.Count[float64]}
 }
 
-func newLatency(
-	name, label string, quantile float64, histogram func(Totals) table.Histogram, isExpected func(Totals) bool,
-) Measure {
+func (m Measure) asOptional() Measure {
+	m.isOptional = true
+	return m
+}
+
+func newLatency(name, label string, quantile float64, histogram func(Totals) table.Histogram) Measure {
 	value := func(t Totals) (float64, bool) { return float64(histogram(t).Quantile(quantile)), len(histogram(t)) > 0 }
 	return Measure{
-		Name: name, Label: label, Value: value, Format: format.Milliseconds[float64], Unit: "ms", isExpected: isExpected,
+		Name: name, Label: label, Value: value, Format: format.Milliseconds[float64], Unit: "ms", isExpected: hasNotFailed,
 	}
 }
 
 func lacksTokens(t Totals) bool  { return t.WithoutTokens > 0 }
 func hasNotFailed(t Totals) bool { return t.chargeable() > 0 }
-func isOptional(Totals) bool     { return false }
 
 func durations(t Totals) table.Histogram   { return t.Duration }
 func firstTokens(t Totals) table.Histogram { return t.FirstToken }
