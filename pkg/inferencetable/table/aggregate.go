@@ -49,8 +49,6 @@ type AggregateQuery struct {
 	// Limit bounds the number of groups, and the rest go to [Aggregation.Others]. Zero means [DefaultGroups]. Long values
 	// count as one extra group per 256 bytes, including 2 bytes of overhead for each value.
 	Limit int
-	// IsDryRun skips the query, and only reports in [Aggregation.Engine] which engine would run it.
-	IsDryRun bool
 }
 
 const maxSums, maxHistograms = 16, 4

@@ -53,6 +53,5 @@ func ChooseEngine(ctx context.Context, querier Querier, filter Filter) (Engine, 
 	if filter.Engine != EngineAuto {
 		return filter.Engine, nil
 	}
-	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter, IsDryRun: true})
-	return result.Engine, err
+	return querier.PreferredEngine(ctx, filter)
 }

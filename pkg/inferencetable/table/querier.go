@@ -30,6 +30,8 @@ type Querier interface {
 	Conversations(ctx context.Context, query ConversationQuery) (ConversationPage, error)
 	// MetadataKeys returns the sorted names of the metadata attributes of the matching exchanges.
 	MetadataKeys(ctx context.Context, filter Filter) ([]string, error)
+	// PreferredEngine returns the engine that [EngineAuto] selects for the filter. It reads no rows.
+	PreferredEngine(ctx context.Context, filter Filter) (Engine, error)
 }
 
 // Query is the argument of [Querier.Select].

@@ -75,6 +75,11 @@ func (s scopedQuerier) MetadataKeys(ctx context.Context, filter Filter) ([]strin
 	return keys, hideDetails(err)
 }
 
+func (s scopedQuerier) PreferredEngine(ctx context.Context, filter Filter) (Engine, error) {
+	engine, err := s.inner.PreferredEngine(ctx, s.restrict(filter))
+	return engine, hideDetails(err)
+}
+
 // Removals reports only retention, which applies to all teams. It hides erasures, which may concern another team.
 func (s scopedQuerier) Removals(ctx context.Context) (Removals, error) {
 	lister, isLister := s.inner.(RemovalLister)

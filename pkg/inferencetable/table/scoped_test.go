@@ -48,7 +48,8 @@ func callAll(t *testing.T, querier table.Querier, filter table.Filter) (map[stri
 	keys, err := querier.MetadataKeys(ctx, filter)
 	record("MetadataKeys", nil, err, keys)
 
-	if len(results) != reflect.TypeFor[table.Querier]().NumMethod() {
+	// PreferredEngine returns nothing about the rows.
+	if len(results) != reflect.TypeFor[table.Querier]().NumMethod()-1 {
 		t.Fatal("a method of Querier is not tested")
 	}
 	return results, errs

@@ -195,3 +195,11 @@ func (q namespaceQuerier) MetadataKeys(ctx context.Context, filter table.Filter)
 	}
 	return q.inner.MetadataKeys(ctx, filter)
 }
+
+func (q namespaceQuerier) PreferredEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
+	filter, err := q.table.Restrict(filter)
+	if err != nil {
+		return 0, err
+	}
+	return q.inner.PreferredEngine(ctx, filter)
+}

@@ -30,6 +30,7 @@ func TestOneServerAsksTrinoForItsGroup(t *testing.T) {
 		for i := range 2 {
 			responses := map[string]any{
 				"/api/v1/server":    table.ServerInfo{ID: fmt.Sprint(i), Shard: i % test.groupSize, Servers: test.groupSize},
+				"/api/v1/engine":    map[string]table.Engine{"engine": test.engine},
 				"/api/v1/aggregate": table.Aggregation{Engine: test.engine},
 			}
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

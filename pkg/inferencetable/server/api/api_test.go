@@ -151,6 +151,10 @@ func (f *fakeStore) MetadataKeys(_ context.Context, filter table.Filter) ([]stri
 	return []string{"team"}, f.record(filter)
 }
 
+func (f *fakeStore) PreferredEngine(_ context.Context, filter table.Filter) (table.Engine, error) {
+	return table.EngineTrino, f.record(filter)
+}
+
 func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]completeness.Summary, error) {
 	return []completeness.Summary{{
 		Day: noon, Namespace: "default", Service: "my-model", Missing: 1, MissingAtStart: 2, Conflicts: 3,
@@ -246,6 +250,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 		})
 	},
 	"MetadataKeys": func(ctx context.Context, s fullStore) (any, error) { return s.MetadataKeys(ctx, sampleFilter) },
+	"PreferredEngine": func(ctx context.Context, s fullStore) (any, error) {
+		return s.PreferredEngine(ctx, sampleFilter)
+	},
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
 		return s.Erase(ctx, erasure.Request{

@@ -135,6 +135,12 @@ func (c *Client) MetadataKeys(ctx context.Context, filter table.Filter) ([]strin
 	return response.Keys, err
 }
 
+// PreferredEngine implements [table.Querier].
+func (c *Client) PreferredEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
+	response, err := callJSON[engineResponse](ctx, c, request{path: "/engine", filter: filter})
+	return response.Engine, err
+}
+
 // Completeness implements [store.Store].
 func (c *Client) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	// In a filter, the zero time means "unset", so send the earliest plausible time instead.

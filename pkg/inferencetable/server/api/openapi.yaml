@@ -125,10 +125,6 @@ paths:
       parameters:
         - $ref: '#/components/parameters/Filter'
         - $ref: '#/components/parameters/Engine'
-        - name: _dry_run
-          in: query
-          description: Read no rows, and only say which `engine` would answer.
-          schema: {type: boolean, default: false}
         - name: _group_by
           in: query
           description: Up to 9 columns or attributes, named as in a filter and separated by commas. Not `id`.
@@ -265,6 +261,25 @@ paths:
                 required: [keys]
                 properties:
                   keys: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /engine:
+    get:
+      operationId: getPreferredEngine
+      summary: Name the engine that `_engine=auto` selects for a filter, without running the query.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+      responses:
+        '200':
+          description: The engine.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [engine]
+                properties:
+                  engine: {type: string, enum: [embedded, trino]}
         default: {$ref: '#/components/responses/Error'}
 
   /completeness:

@@ -185,13 +185,12 @@ func (p parameters) query() (table.Query, error) {
 var searchOptions = append([]string{includeResentParameter}, queryOptions...)
 
 var aggregateOptions = []string{
-	dryRunParameter, engineParameter, groupByParameter, histogramsParameter, limitParameter, stepParameter,
-	sumsParameter, timeZoneParameter, weightedParameter,
+	engineParameter, groupByParameter, histogramsParameter, limitParameter, stepParameter, sumsParameter,
+	timeZoneParameter, weightedParameter,
 }
 
 func encodeAggregateOptions(query table.AggregateQuery) url.Values {
 	values := url.Values{
-		dryRunParameter:     {strconv.FormatBool(query.IsDryRun)},
 		engineParameter:     {query.Filter.Engine.String()},
 		groupByParameter:    {strings.Join(query.GroupBy, ",")},
 		stepParameter:       {string(query.Step)},
@@ -216,9 +215,6 @@ func (p parameters) aggregateQuery() (table.AggregateQuery, error) {
 	}
 	var err error
 	if query.Filter.Engine, err = p.engine(); err != nil {
-		return table.AggregateQuery{}, err
-	}
-	if query.IsDryRun, err = p.flag(dryRunParameter); err != nil {
 		return table.AggregateQuery{}, err
 	}
 	if query.IsWeighted, err = p.flag(weightedParameter); err != nil {

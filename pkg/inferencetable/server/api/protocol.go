@@ -36,7 +36,6 @@ const (
 	allowUnknownParameter      = "_allow_unknown_fields"
 	asOfParameter              = "_as_of"
 	beforeParameter            = "_before"
-	dryRunParameter            = "_dry_run"
 	engineParameter            = "_engine"
 	groupByParameter           = "_group_by"
 	histogramsParameter        = "_histograms"
@@ -70,6 +69,9 @@ const (
 type (
 	metadataKeysResponse struct {
 		Keys []string `json:"keys"`
+	}
+	engineResponse struct {
+		Engine table.Engine `json:"engine"`
 	}
 	completenessResponse struct {
 		Summaries []completeness.Summary `json:"verdicts"`

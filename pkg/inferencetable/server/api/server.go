@@ -138,6 +138,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/count", nil, s.admit(s.count)},
 		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
 		{http.MethodGet, "/metadata-keys", []string{engineParameter}, s.admit(s.metadataKeys)},
+		{http.MethodGet, "/engine", nil, s.admit(s.engine)},
 		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
 		{http.MethodGet, "/removals", nil, s.admit(s.removals)},
 		{http.MethodPost, "/scores", nil, s.admit(s.addScores)},
@@ -253,6 +254,14 @@ func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params par
 		return err
 	}
 	return writeJSON(w, http.StatusOK, metadataKeysResponse{Keys: keys})
+}
+
+func (s *Server) engine(w http.ResponseWriter, r *http.Request, params parameters) error {
+	engine, err := s.store.PreferredEngine(r.Context(), params.filter)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, engineResponse{Engine: engine})
 }
 
 func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params parameters) error {

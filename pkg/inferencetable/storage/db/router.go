@@ -45,10 +45,10 @@ type router struct {
 // Aggregate implements [table.Querier].
 func (r *router) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	engine, err := r.chooseEngine(ctx, query.Filter)
-	switch {
-	case err != nil || query.IsDryRun:
-		return table.Aggregation{Engine: engine}, err
-	case engine == table.EngineEmbedded:
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	if engine == table.EngineEmbedded {
 		return r.Querier.Aggregate(ctx, query)
 	}
 	if _, err := groupby.NewAggregator(query); err != nil {
@@ -82,15 +82,17 @@ func (r *router) MetadataKeys(ctx context.Context, filter table.Filter) (keys []
 	return keys, err
 }
 
-// chooseEngine resolves [table.EngineAuto]: Trino answers if the files are large, and the filter searches no words.
+// chooseEngine is like [table.ChooseEngine], but refuses [table.EngineTrino] if Trino is not configured.
 func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
-	hasTrino := r.options.Trino != nil
-	switch {
-	case filter.Engine == table.EngineTrino && !hasTrino:
+	if filter.Engine == table.EngineTrino && r.options.Trino == nil {
 		return 0, table.ErrNoTrino
-	case filter.Engine != table.EngineAuto:
-		return filter.Engine, nil
-	case !hasTrino || filter.ReadsTexts():
+	}
+	return table.ChooseEngine(ctx, r, filter)
+}
+
+// PreferredEngine implements [table.Querier]. Trino answers if the files are large, and the filter searches no words.
+func (r *router) PreferredEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
+	if r.options.Trino == nil || filter.ReadsTexts() {
 		return table.EngineEmbedded, nil
 	}
 	_, bytes, err := r.findTables(ctx, r.exchangeFiles, filter)

@@ -210,10 +210,15 @@ func filterKey(matcher *rowfilter.Matcher) string {
 	return key
 }
 
+// PreferredEngine implements [table.Querier].
+func (e *Executor) PreferredEngine(context.Context, table.Filter) (table.Engine, error) {
+	return table.EngineEmbedded, nil
+}
+
 // Aggregate implements [table.Querier].
 func (e *Executor) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	aggregator, err := groupby.NewAggregator(query)
-	if err != nil || query.IsDryRun {
+	if err != nil {
 		return table.Aggregation{}, err
 	}
 	total, unreadable, err := aggregation[*groupby.Partial]{

@@ -63,7 +63,7 @@ func (q querier) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 		return table.Aggregation{}, table.ErrNoTrino
 	}
 	aggregator, err := groupby.NewAggregator(query)
-	if err != nil || query.IsDryRun {
+	if err != nil {
 		return table.Aggregation{}, err
 	}
 	total := aggregator.NewPartial()
@@ -110,6 +110,10 @@ func (q querier) MetadataKeys(ctx context.Context, filter table.Filter) ([]strin
 	}
 	slices.Sort(all)
 	return slices.Compact(all), nil
+}
+
+func (querier) PreferredEngine(context.Context, table.Filter) (table.Engine, error) {
+	return table.EngineEmbedded, nil
 }
 
 func (querier) Conversations(context.Context, table.ConversationQuery) (table.ConversationPage, error) {
@@ -267,10 +271,15 @@ func (g serverGroup) MetadataKeys(ctx context.Context, filter table.Filter) ([]s
 	return querier.MetadataKeys(ctx, filter)
 }
 
+func (g serverGroup) PreferredEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
+	return g.first.PreferredEngine(ctx, filter)
+}
+
 // choose picks the query engine, stores it in filter.Engine, and returns the querier to use. A Trino query goes to the
 // first server only. Any other query goes to all servers.
 func (g serverGroup) choose(ctx context.Context, filter *table.Filter) (_ table.Querier, err error) {
-	if filter.Engine, err = table.ChooseEngine(ctx, g.first, *filter); filter.Engine == table.EngineTrino {
+	filter.Engine, err = table.ChooseEngine(ctx, g.first, *filter)
+	if filter.Engine == table.EngineTrino {
 		return g.first, err
 	}
 	return g.Querier, err

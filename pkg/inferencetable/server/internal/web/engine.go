@@ -21,8 +21,8 @@ func (r *request) chooseEngine(
 	filter *table.Filter, timeout time.Duration,
 ) (ctx context.Context, cancel context.CancelFunc, err error) {
 	ctx, cancel = context.WithTimeout(r.Context(), timeout)
-	filter.Engine = table.EngineAuto
-	if filter.Engine, err = table.ChooseEngine(ctx, r.querier, *filter); filter.Engine == table.EngineTrino {
+	filter.Engine, err = r.querier.PreferredEngine(ctx, *filter)
+	if filter.Engine == table.EngineTrino {
 		cancel()
 		ctx, cancel = context.WithTimeout(r.Context(), trinoTimeout)
 	}

@@ -40,6 +40,11 @@ func (s *trinoStore) Aggregate(ctx context.Context, query table.AggregateQuery) 
 	return result, err
 }
 
+func (s *trinoStore) PreferredEngine(_ context.Context, filter table.Filter) (table.Engine, error) {
+	filter.Engine = table.EngineAuto
+	return s.choose(filter), nil
+}
+
 func (s *trinoStore) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
 	s.choose(filter)
 	return s.memoryStore.MetadataKeys(ctx, filter)
