@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -172,11 +173,11 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return err
 	}
 	defer source.Close()
-	file, err := createAtomicFile(o.output)
+	file, err := createOutput(o.output)
 	if err != nil {
 		return fmt.Errorf("invalid --output: %w", err)
 	}
-	defer file.discard()
+	defer file.Discard()
 	// Ignore an error from Ctrl-C here. It is reported below, with a better message.
 	if err := tableclient.WarnOfMixedHops(ctx, stderr, source, filter); err != nil && ctx.Err() == nil {
 		return err
@@ -200,14 +201,29 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		printExportDetails(stderr, summary)
 		return errors.Join(o.explainEmpty(source, filter, summary), tableclient.UnreadableFilesError(summary.Unreadable))
 	}
-	if err := file.commit(); err != nil {
-		return err
+	if err := file.Commit(); err != nil {
+		return fmt.Errorf("write %s: %w", o.output, err)
 	}
 	fmt.Fprintf(stderr, "Wrote %s from %s to %s\n",
 		strutil.Count(summary.Records, noun), strutil.Count(summary.Exchanges, "request"), o.output)
 	printExportDetails(stderr, summary)
 	return errors.Join(reportLabels(stderr, summary.Labels), tableclient.UnreadableFilesError(summary.Unreadable))
 }
+
+// createOutput accepts only a regular file. The final rename would replace a link or a device, such as /dev/stdout.
+func createOutput(path string) (*fsync.AtomicFile, error) {
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s exists and is not a regular file: choose another --output", path)
+	}
+	return fsync.CreateAtomic(fileSyncer{}, path)
+}
+
+// fileSyncer syncs only files. The user may write to a directory that cannot be synced, such as a drop box that is not
+// readable, and the export must not fail after it has replaced the file.
+type fileSyncer struct{ fsync.Disk }
+
+// SyncDir implements [fsync.Syncer].
+func (fileSyncer) SyncDir(string) error { return nil }
 
 // explainEmpty returns the error of an export without records. An empty file would only fail later, in another tool.
 func (o *exportOptions) explainEmpty(source *tableclient.Table, filter table.Filter, summary *export.Summary) error {

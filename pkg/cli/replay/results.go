@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -31,8 +30,7 @@ var errUploadTimeout = errors.New("the table server did not respond in time")
 
 // resultFile writes the results of a replay to a temporary file, which replaces the previous results on commit.
 type resultFile struct {
-	dir    string
-	temp   *os.File
+	*fsync.AtomicFile
 	writer *block.Writer
 }
 
@@ -41,11 +39,11 @@ func createResultFile(dir string) (*resultFile, error) {
 	if err := fsync.MkdirAll(fsync.Disk{}, dir); err != nil {
 		return nil, fmt.Errorf("cannot use --save: %w", err)
 	}
-	temp, err := os.CreateTemp(dir, ".results-*.tmp")
+	file, err := fsync.CreateAtomic(fsync.Disk{}, filepath.Join(dir, resultFileName))
 	if err != nil {
 		return nil, fmt.Errorf("cannot use --save: %w", err)
 	}
-	return &resultFile{dir: dir, temp: temp, writer: block.NewWriter(temp, table.ReplayFile)}, nil
+	return &resultFile{AtomicFile: file, writer: block.NewWriter(file, table.ReplayFile)}, nil
 }
 
 // add appends a result. After an error, the file can only be discarded.
@@ -56,24 +54,16 @@ func (f *resultFile) add(result *table.Exchange) error {
 	return nil
 }
 
-func (f *resultFile) commit(summary []byte) error {
+// finish adds the report, and commits the file.
+func (f *resultFile) finish(summary []byte) error {
 	f.writer.SetProperty(block.ReportProperty, string(summary))
-	if err := errors.Join(f.writer.Close(), f.temp.Sync(), f.temp.Close()); err != nil {
+	if err := f.writer.Close(); err != nil {
 		return fmt.Errorf("save the results: %w", err)
 	}
-	if err := os.Rename(f.temp.Name(), filepath.Join(f.dir, resultFileName)); err != nil {
-		return fmt.Errorf("save the results: %w", err)
-	}
-	if err := (fsync.Disk{}).SyncDir(f.dir); err != nil {
+	if err := f.Commit(); err != nil {
 		return fmt.Errorf("save the results: %w", err)
 	}
 	return nil
-}
-
-// discard removes the temporary file. It does nothing after a successful commit.
-func (f *resultFile) discard() {
-	f.temp.Close()
-	os.Remove(f.temp.Name())
 }
 
 // resultUpload streams the results of a replay to a table server. If that fails or stalls, it drops the remaining

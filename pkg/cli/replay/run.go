@@ -51,7 +51,7 @@ func (r *replayRun) execute(ctx context.Context) (*replay.Report, error) {
 		if r.file, err = createResultFile(r.config.saveDir); err != nil {
 			return r.report.Report(), err
 		}
-		defer r.file.discard()
+		defer r.file.Discard()
 	}
 	if r.source.Replays != nil {
 		r.upload = startResultUpload(ctx, r.source.Replays)
@@ -154,7 +154,7 @@ func (r *replayRun) keepResults(report *replay.Report) error {
 		return fmt.Errorf("encode the report: %w", err)
 	}
 	if r.file != nil {
-		err = r.file.commit(summary)
+		err = r.file.finish(summary)
 	}
 	if r.upload == nil {
 		return err

@@ -74,28 +74,61 @@ func MkdirAll(syncer Syncer, path string) error {
 	return nil
 }
 
-// WriteFile durably creates or replaces a file that only its owner can read. After a crash, the file has either its old
-// or its new content. The content is first written to tempPath, which must be on the same file system. A crash can
-// leave that file behind, and the next call with the same tempPath replaces it.
+// WriteFile durably creates or replaces a file that only its owner can read. The content is first written to tempPath,
+// which must be on the same file system. A crash can leave that file behind, and the next call with the same tempPath
+// replaces it.
 func WriteFile(syncer Syncer, path, tempPath string, write func(io.Writer) error) error {
 	temp, err := os.OpenFile(tempPath, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	err = write(temp)
-	if err == nil {
-		err = syncer.SyncFile(temp)
+	file := &AtomicFile{File: temp, syncer: syncer, path: path}
+	if err := write(temp); err != nil {
+		file.Discard()
+		return err
 	}
-	err = errors.Join(err, temp.Close())
+	return file.Commit()
+}
+
+// AtomicFile is a temporary file that gets its final name only when it is complete. After a crash, the file with that
+// name has either its old or its new content. End the writing with Commit or Discard.
+type AtomicFile struct {
+	*os.File
+	syncer Syncer
+	path   string
+}
+
+// CreateAtomic starts a file that only its owner can read. The temporary file is beside path, and has a random name, so
+// that several processes can write at the same time. A crash leaves the temporary file behind.
+func CreateAtomic(syncer Syncer, path string) (*AtomicFile, error) {
+	temp, err := os.CreateTemp(filepath.Dir(path), ".sidenote-*.tmp")
+	if err != nil {
+		// Remove the temporary file's name from the error, because that name means nothing to the user.
+		if pathErr, isPathErr := errors.AsType[*os.PathError](err); isPathErr {
+			err = pathErr.Err
+		}
+		return nil, fmt.Errorf("create %s: %w", path, err)
+	}
+	return &AtomicFile{File: temp, syncer: syncer, path: path}, nil
+}
+
+// Commit durably creates or replaces the file. The temporary file is gone afterwards, even after an error.
+func (f *AtomicFile) Commit() error {
+	err := errors.Join(f.syncer.SyncFile(f.File), f.Close())
 	if err == nil {
-		err = os.Rename(tempPath, path)
+		err = os.Rename(f.Name(), f.path)
 	}
 	if err != nil {
-		return errors.Join(err, os.Remove(tempPath))
+		return errors.Join(err, os.Remove(f.Name()))
 	}
-
-	if err := syncer.SyncDir(filepath.Dir(path)); err != nil {
-		return fmt.Errorf("sync the directory of %s: %w", path, err)
+	if err := f.syncer.SyncDir(filepath.Dir(f.path)); err != nil {
+		return fmt.Errorf("sync the directory of %s: %w", f.path, err)
 	}
 	return nil
+}
+
+// Discard removes the temporary file. That file is gone after Commit, so Discard can be deferred.
+func (f *AtomicFile) Discard() {
+	f.Close()
+	os.Remove(f.Name())
 }
