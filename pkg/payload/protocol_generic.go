@@ -59,7 +59,8 @@ func (generic) describe() traits {
 
 // observe records metadata only for streams that resemble an LLM API. ReportsError detects errors in other bodies.
 func (generic) observe(frame gjson.Result, s *summary) {
-	if !observeLLMFrame(frame, s) && s.hasLLMFrame {
+	isLLMFrame := observeLLMFrame(frame, s)
+	if !isLLMFrame && s.hasLLMFrame {
 		s.observeError(frame.Get("error"))
 	}
 }

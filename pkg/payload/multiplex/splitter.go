@@ -138,7 +138,10 @@ type Splitter struct {
 
 func newSplitter(observer Observer, reservation Reservation) (*Splitter, error) {
 	memory := &memoryAccount{reservation: reservation, retain: observer.Retain}
-	if !memory.retain(minReservedBytes) || !memory.add(idleBytes) {
+	if !memory.retain(minReservedBytes) {
+		return nil, ErrMemoryLimit
+	}
+	if !memory.add(idleBytes) {
 		return nil, ErrMemoryLimit
 	}
 	return &Splitter{observer: observer, memory: memory, lanes: newLaneSet(observer, memory)}, nil

@@ -117,7 +117,10 @@ func (r *webSocketReader) readFrames() error {
 // readCompressedMessage inflates a message in full, whether or not it is kept, because the next one can refer to it.
 func (r *webSocketReader) readCompressedMessage() error {
 	memory := r.messages.memory
-	if !r.window.allocate(memory) || !memory.add(inflaterBytes) {
+	if !r.window.allocate(memory) {
+		return ErrMemoryLimit
+	}
+	if !memory.add(inflaterBytes) {
 		return ErrMemoryLimit
 	}
 	defer memory.release(inflaterBytes)
@@ -149,7 +152,10 @@ func (w *slidingWindow) allocate(memory *memoryAccount) bool {
 		return true
 	}
 	capacity := w.size + w.size/4 // The spare capacity saves moving the data at each write.
-	if !memory.retain(capacity) || !memory.add(capacity) {
+	if !memory.retain(capacity) {
+		return false
+	}
+	if !memory.add(capacity) {
 		return false
 	}
 	w.data = make([]byte, 0, capacity)

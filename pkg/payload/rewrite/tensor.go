@@ -186,7 +186,11 @@ func (p *pass) rewriteGRPC(data []byte) []byte {
 	// Redact streamed text in two passes: collect the pieces to redact them as one text, and then write them back.
 	texts := map[element][]string{}
 	p.rewriteFrames(data, func(at element, text string) string {
-		if text != "" && p.spend(pieceBytes) && (texts[at] != nil || p.spend(elementBytes)) {
+		cost := pieceBytes
+		if texts[at] == nil {
+			cost += elementBytes
+		}
+		if text != "" && p.spend(cost) {
 			texts[at] = append(texts[at], text)
 		}
 		return text

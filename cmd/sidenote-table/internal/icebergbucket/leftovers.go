@@ -41,12 +41,17 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 	}
 
 	// A table gets a second try after all others, because another server may have been about to commit an upload.
-	isClean := func(team *teamTable) bool {
-		return isIgnored(team.name) || b.finishTablePurge(ctx, team.name, mayMatch) == nil
-	}
-	tables = slices.DeleteFunc(tables, isClean)
-	slices.SortFunc(tables, func(a, b *teamTable) int { return strings.Compare(a.name, b.name) })
+	var unclean []*teamTable
 	for _, team := range tables {
+		if isIgnored(team.name) {
+			continue
+		}
+		if err := b.finishTablePurge(ctx, team.name, mayMatch); err != nil {
+			unclean = append(unclean, team)
+		}
+	}
+	slices.SortFunc(unclean, func(a, b *teamTable) int { return strings.Compare(a.name, b.name) })
+	for _, team := range unclean {
 		switch err := b.finishTablePurge(ctx, team.name, mayMatch); {
 		case errors.Is(err, errors.ErrUnsupported):
 			errs = append(errs, err) // It is the same for all tables, and so is reported once.

@@ -42,7 +42,10 @@ func newHeaderDecoder() headerDecoder {
 func (d headerDecoder) decode(block []byte, list *headerList) error {
 	d.hpack.SetEmitFunc(list.add)
 	_, err := d.hpack.Write(d.applySizeUpdates(block))
-	if err != nil || d.hpack.Close() != nil || list.size > maxHeaderListBytes {
+	if err == nil {
+		err = d.hpack.Close()
+	}
+	if err != nil || list.size > maxHeaderListBytes {
 		return ErrUndecodable
 	}
 

@@ -177,8 +177,11 @@ func (ix *index) read(ctx context.Context, filter table.Filter, ofItems bool, vi
 			return err
 		}
 		for _, e := range newEntries(x, ofItems) {
-			if err := ix.memory.ReserveAtLeast(ctx, ix.bytes+e.sizeBytes()); err != nil || !visit(e) {
+			if err := ix.memory.ReserveAtLeast(ctx, ix.bytes+e.sizeBytes()); err != nil {
 				return err
+			}
+			if !visit(e) {
+				return nil
 			}
 		}
 	}

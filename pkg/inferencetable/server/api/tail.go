@@ -77,7 +77,10 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	send := func(w http.ResponseWriter, next record) (isSent bool) {
 		_ = connection.SetWriteDeadline(time.Now().Add(writeTimeout))
 		next.Dropped = subscriber.dropped.Swap(0)
-		return startStream(w, r).Encode(next) == nil && connection.Flush() == nil
+		if err := startStream(w, r).Encode(next); err != nil {
+			return false
+		}
+		return connection.Flush() == nil
 	}
 	// Reserve memory per row, while it is matched and sent, so that an idle client uses none of the memory budget.
 	sendRow := func(x *table.Exchange) (isOpen bool) {
@@ -85,11 +88,17 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 		defer cancel()
 		w, r, lease, err := admission.Admit(s.budget, w, r.WithContext(ctx), membudget.Read, "")
 		defer lease.Close()
-		if err != nil || membudget.Reserve(r.Context(), membudget.RowCopies*x.SizeBytes()) != nil {
+		if err == nil {
+			err = membudget.Reserve(r.Context(), membudget.RowCopies*x.SizeBytes())
+		}
+		if err != nil {
 			subscriber.dropped.Add(1)
 			return send(w, record{Heartbeat: true})
 		}
-		return !matcher.Matches(x) || send(w, newRecord(newTailHit(x, search, query.Projection), nil))
+		if !matcher.Matches(x) {
+			return true
+		}
+		return send(w, newRecord(newTailHit(x, search, query.Projection), nil))
 	}
 	heartbeat := time.NewTicker(heartbeatInterval)
 	defer heartbeat.Stop()

@@ -210,7 +210,9 @@ func (c *content) addToolDefinitions(tools []llm.Tool) {
 		definition := toolDefinition{Type: tool.Type, Name: tool.Name}
 		names.add(definition)
 		definition.Description, definition.Parameters = tool.Description, json.RawMessage(tool.Schema)
-		isWhole = isWhole && whole.add(definition)
+		if isWhole {
+			isWhole = whole.add(definition)
+		}
 	}
 	if isWhole {
 		c.addList(toolDefinitionsName, whole.elements)

@@ -90,7 +90,11 @@ func (w *indexWriter) addWords(x *table.Exchange) bool {
 
 	isComplete := true
 	add := func(value table.Value) {
-		isComplete = isComplete && v.Add(value.Key, maxBytes) && v.Add(value.Text, maxBytes)
+		for _, text := range [...]string{value.Key, value.Text} {
+			if isComplete {
+				isComplete = v.Add(text, maxBytes)
+			}
+		}
 	}
 	for _, column := range table.SearchedColumns {
 		column.Values(x, add)

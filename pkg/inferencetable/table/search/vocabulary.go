@@ -79,7 +79,8 @@ func (v *Vocabulary) Add(value string, maxBytes int) bool {
 func (v *Vocabulary) addText(text string, maxBytes int) bool {
 	for text != "" {
 		piece := firstPiece(text)
-		if v.seenPieces.add(maphash.String(hashSeed, piece)) && !v.addPiece(piece, maxBytes) {
+		isNew := v.seenPieces.add(maphash.String(hashSeed, piece))
+		if isNew && !v.addPiece(piece, maxBytes) {
 			return false
 		}
 		text = text[len(piece):]

@@ -44,8 +44,10 @@ func (m *Monitor) modelAttributes(
 	names := append([]string{m.options.TeamBy}, slices.Sorted(maps.Keys(latest.Metadata))...)
 	for _, name := range names {
 		value := latest.Metadata[name]
-		isValid := value != "" && attributes.Add(name, value) == nil
-		if !isValid {
+		if value == "" {
+			continue
+		}
+		if err := attributes.Add(name, value); err != nil {
 			continue
 		}
 		belongs := !slices.Contains(personalAttributes, name)

@@ -220,7 +220,10 @@ func compare(old, next *thread) difference {
 	for d.lastInput > 0 && items[d.lastInput-1].role != llm.RoleAssistant {
 		d.lastInput--
 	}
-	isExtension := d.prefix == len(old.items) || d.skipGap(old, next)
+	isExtension := d.prefix == len(old.items)
+	if !isExtension {
+		isExtension = d.skipGap(old, next)
+	}
 
 	switch {
 	case !isExtension && next.hasGap:

@@ -163,7 +163,9 @@ func (c *conversationReader) eachTurn(ctx context.Context, from position, visit 
 	wantsMore := true
 	visitAll := func(turns []*transcript.Turn) bool {
 		for _, turn := range turns {
-			wantsMore = wantsMore && visit(turn)
+			if wantsMore {
+				wantsMore = visit(turn)
+			}
 		}
 		return wantsMore
 	}
@@ -171,7 +173,10 @@ func (c *conversationReader) eachTurn(ctx context.Context, from position, visit 
 	var resolveErr error
 	err := c.each(ctx, query, func(x *table.Exchange) bool {
 		x, resolveErr = resolver.Resolve(ctx, x)
-		return resolveErr == nil && visitAll(builder.Add(x))
+		if resolveErr != nil {
+			return false
+		}
+		return visitAll(builder.Add(x))
 	})
 	if err := cmp.Or(err, resolveErr); err != nil {
 		return err
