@@ -128,7 +128,7 @@ func TestFlagValuesAreCompleted(t *testing.T) {
 	for args, want := range map[string]string{
 		"dev -o j":                  "text\njson\n:4\n",
 		"find -o j":                 "text\ncsv\njson\n:4\n",
-		"export -o r":               "rows\nchats\n:4\n",
+		"export -o r":               ":0\n",
 		"export --output j":         ":0\n",
 		"export --format r":         "rows\nchats\n:4\n",
 		"find --sort d":             "\nduration_ms\n",

@@ -75,7 +75,7 @@ The exit status is 1 if files of the table were unreadable, or if nothing in the
   sidenote export --where service=my-model --labels labels.csv --output rows.parquet
 
   # Write the conversations with an LLM as a training set:
-  sidenote export --where model=llama --output chats.jsonl
+  sidenote export --where model=llama --format chats -o train.jsonl
 
   # Write the answers that got a thumbs-down as test cases:
   sidenote export --where 'score.helpful<1' --format evals --output bad.jsonl`,
@@ -85,9 +85,9 @@ The exit status is 1 if files of the table were unreadable, or if nothing in the
 	}
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
-	command.Flags().StringVarP(&options.format, "format", "o", "",
+	command.Flags().StringVar(&options.format, "format", "",
 		"`format` of the file: rows, chats or evals. The default is chats for a name such as NAME.jsonl, and otherwise rows")
-	command.Flags().StringVar(&options.output, "output", "", "`file` to write. An existing file is replaced")
+	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
 	command.Flags().StringVar(&options.labelsPath, "labels", "",
 		"CSV `file` of ground truth to add to the rows. It needs one or more label columns and key columns (request_id, "+
 			"response_id, correlation_id or features). For batch requests, add the column row")
@@ -118,7 +118,8 @@ func (o *exportOptions) validate(command *cobra.Command) error {
 		return errors.New("set --output to the name of the file to write")
 	}
 	// Catch a likely mistake: in other commands, --output selects a format.
-	if o.output == "json" || o.output == "csv" {
+	_, isFormat := recordNouns[o.output]
+	if isFormat || o.output == "json" || o.output == "csv" {
 		return fmt.Errorf("invalid --output %s: must be the name of a file. To choose a format, use --format", o.output)
 	}
 	for _, name := range []string{"labels", "feature-names"} {

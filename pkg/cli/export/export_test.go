@@ -295,7 +295,7 @@ func TestExportLeavesTheOldFileAfterAnError(t *testing.T) {
 		{"--output chats.jsonl", "", "can be exported with --format chats. For a predictive model, use --format rows"},
 		{"--output=", "", "set --output"},
 		{"--output json", "", "use --format"},
-		{"-o csv", "", "To name the file, use --output"},
+		{"-o chats", "", "use --format"},
 		{"--output .", "", "not a regular file"},
 		{"--output no/rows.parquet", "", "create no/rows.parquet: no such file"},
 		{"--where service=other", "", "no request matches"},
