@@ -6,10 +6,19 @@ SPDX-License-Identifier: Apache-2.0
 package cli
 
 import (
+	"encoding"
 	"io"
+	"reflect"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/compare"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 )
 
 func TestShorthandOAlwaysMeansOutput(t *testing.T) {
@@ -26,5 +35,43 @@ func TestShorthandOAlwaysMeansOutput(t *testing.T) {
 	}
 	if commands < 9 {
 		t.Errorf("got %d commands with --output, want at least 9", commands)
+	}
+}
+
+// A key is its field's name in snake case. As in the columns, a boolean omits the prefix Is.
+func TestJSONKeysAreTheFieldNamesInSnakeCase(t *testing.T) {
+	wordStart := regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	keys := 0
+	var visit func(reflect.Type)
+	visit = func(typ reflect.Type) {
+		if typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+			return
+		}
+		switch typ.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Map:
+			visit(typ.Elem())
+		case reflect.Struct:
+			for field := range typ.Fields() {
+				got, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+				if !field.IsExported() || got == "-" {
+					continue
+				}
+				visit(field.Type)
+				if field.Anonymous {
+					continue
+				}
+				keys++
+				want := strings.TrimPrefix(strings.ToLower(wordStart.ReplaceAllString(field.Name, "${1}_$2")), "is_")
+				if got != want {
+					t.Errorf("%s.%s has the key %q, want %q", typ, field.Name, got, want)
+				}
+			}
+		}
+	}
+	for _, output := range []any{check.Report{}, compare.Pair{}, drift.Result{}, replay.Report{}} {
+		visit(reflect.TypeOf(output))
+	}
+	if keys < 80 {
+		t.Errorf("got %d keys, want at least 80", keys)
 	}
 }

@@ -66,7 +66,7 @@ type Result struct {
 	// Link is the URL of the step's documentation. It is set for a failure and a warning.
 	Link string `json:"link,omitempty"`
 	// BlockedBy is the failed step because of which this one was skipped.
-	BlockedBy Step `json:"blockedBy,omitempty"`
+	BlockedBy Step `json:"blocked_by,omitempty"`
 
 	models []*Model
 	// isConclusion ends the model's check, so that its later steps are omitted.

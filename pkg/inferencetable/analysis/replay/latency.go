@@ -25,8 +25,8 @@ type LatencyChange struct {
 	Now    *Quantiles `json:"now,omitempty"`
 	// ConcurrencyBefore and ConcurrencyNow are how many of the replayed requests were in flight on average, when recorded
 	// and when replayed. Idle time is excluded, so they are at least 1, or 0 if no durations are known.
-	ConcurrencyBefore float64 `json:"concurrencyBefore,omitempty"`
-	ConcurrencyNow    float64 `json:"concurrencyNow,omitempty"`
+	ConcurrencyBefore float64 `json:"concurrency_before,omitempty"`
+	ConcurrencyNow    float64 `json:"concurrency_now,omitempty"`
 	// IsIncomparable is true if the concurrencies differ enough to explain a change of the latency.
 	IsIncomparable bool `json:"incomparable,omitempty"`
 }

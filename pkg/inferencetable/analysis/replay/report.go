@@ -27,36 +27,36 @@ type Report struct {
 	// fields are removed. ConstantRoutes lists the sorted [RouteID] of each such path. The report counts these responses
 	// as [OutcomeNew], although their individual results say [OutcomeSame].
 	Constant       int      `json:"constant,omitempty"`
-	ConstantRoutes []string `json:"constantRoutes,omitempty"`
+	ConstantRoutes []string `json:"constant_routes,omitempty"`
 	// BaselineNoise is how many of the changed responses the original model's own variation explains.
-	BaselineNoise int `json:"byChance,omitempty"`
+	BaselineNoise int `json:"baseline_noise,omitempty"`
 	// SignTests tell real changes from chance, for each API in which the baseline's responses vary. They are sorted.
-	SignTests []SignTest `json:"signTests,omitempty"`
+	SignTests []SignTest `json:"sign_tests,omitempty"`
 	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
 	Failures map[string]int `json:"failures,omitempty"`
 	Skipped  map[string]int `json:"skipped,omitempty"`
 	// UnknownPaths counts the requests that were skipped with [ReasonUnknownPath] by their path. After 100 paths, the
 	// rest is counted as "other".
-	UnknownPaths map[string]int `json:"unknownPaths,omitempty"`
+	UnknownPaths map[string]int `json:"unknown_paths,omitempty"`
 	// Retries counts the attempts that the target refused with status 429 or 503, and that were repeated.
 	Retries int `json:"retries,omitempty"`
 	// Problems counts the failures of the baseline by reason.
 	Problems map[string]int `json:"problems,omitempty"`
 	// ChangedFields counts the responses in which each JSON field changed.
-	ChangedFields map[string]int `json:"where,omitempty"`
+	ChangedFields map[string]int `json:"changed_fields,omitempty"`
 	// ChangeKinds counts the changed responses by the name of their [Severity].
-	ChangeKinds map[string]int `json:"kinds,omitempty"`
+	ChangeKinds map[string]int `json:"change_kinds,omitempty"`
 	// RelativeErrors describes Difference.MaxRelativeError over the responses where it is not 0.
-	RelativeErrors *Quantiles `json:"numbers,omitempty"`
+	RelativeErrors *Quantiles `json:"relative_errors,omitempty"`
 	// CosineDistances describes Difference.MaxCosineDistance over the responses where it is not 0.
-	CosineDistances *Quantiles `json:"cosineDistances,omitempty"`
+	CosineDistances *Quantiles `json:"cosine_distances,omitempty"`
 	// LatencyMS compares the recorded and the new durations of the requests that succeeded both times.
-	LatencyMS LatencyChange `json:"latencyMs"`
+	LatencyMS LatencyChange `json:"latency_ms"`
 	Tokens    TokenChange   `json:"tokens"`
 	// WebURL is where the web UI shows the results. It is empty if they were not uploaded.
-	WebURL string `json:"page,omitempty"`
+	WebURL string `json:"web_url,omitempty"`
 	// TopFindings has at most 10 results that failed or changed, in the order of [CompareRanks].
-	TopFindings []Finding `json:"worst,omitempty"`
+	TopFindings []Finding `json:"top_findings,omitempty"`
 	// Interrupted is the error that ended the replay early. It is empty for a complete replay.
 	Interrupted string `json:"interrupted,omitempty"`
 }
@@ -69,7 +69,7 @@ type TokenChange struct {
 
 // Quantiles describes a set of values by the nearest-rank method.
 type Quantiles struct {
-	Count int     `json:"values"`
+	Count int     `json:"count"`
 	P50   float64 `json:"p50"`
 	P99   float64 `json:"p99"`
 	Max   float64 `json:"max"`
@@ -83,11 +83,11 @@ type Tokens struct {
 
 // Finding is a result that needs attention.
 type Finding struct {
-	CorrelationID string `json:"id"`
+	CorrelationID string `json:"correlation_id"`
 	Outcome       string `json:"outcome"`
 	// Severity and ChangedShare are copies of Difference.Severity and Difference.Share.
-	Severity     Severity `json:"kind,omitempty"`
-	ChangedShare float64  `json:"changed,omitempty"`
+	Severity     Severity `json:"severity,omitempty"`
+	ChangedShare float64  `json:"changed_share,omitempty"`
 	// Input, Before and Now are excerpts of the request, the recorded response, and the new response or the failure.
 	Input  string `json:"input"`
 	Before string `json:"before"`

@@ -117,16 +117,16 @@ func TestReportFormats(t *testing.T) {
 	report.WebURL = "http://table"
 
 	const (
-		counts = `{"requests":3,"outcomes":{"changed":1,"failed before":2},"byChance":1,` +
-			`"signTests":[{"api":"shop chat","outputs":1,"targetOutliers":1,"baselineOutliers":1,"margin":0}],`
-		figures = `"kinds":{"number":1},"numbers":{"values":1,"p50":0.025,"p99":0.025,"max":0.025},` +
-			`"latencyMs":{"before":{"values":1,"p50":10,"p99":10,"max":10},"now":{"values":1,"p50":20,"p99":20,"max":20},` +
-			`"concurrencyBefore":1,"concurrencyNow":1},` +
+		counts = `{"requests":3,"outcomes":{"changed":1,"failed before":2},"baseline_noise":1,` +
+			`"sign_tests":[{"api":"shop chat","outputs":1,"target_outliers":1,"baseline_outliers":1,"margin":0}],`
+		figures = `"change_kinds":{"number":1},"relative_errors":{"count":1,"p50":0.025,"p99":0.025,"max":0.025},` +
+			`"latency_ms":{"before":{"count":1,"p50":10,"p99":10,"max":10},"now":{"count":1,"p50":20,"p99":20,"max":20},` +
+			`"concurrency_before":1,"concurrency_now":1},` +
 			`"tokens":{"before":{"input":5,"output":0},"now":{"input":0,"output":7}},`
 		wantSummary = counts + `"failures":{"500":2},"skipped":{"gRPC":1},` + figures + `"interrupted":"stopped"}`
 		wantReport  = counts + `"failures":{"500, for example: first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +
-			`"where":{"score":1},` + figures + `"page":"http://table",` +
-			`"worst":[{"id":"id","outcome":"changed","kind":"number","changed":0.5,` +
+			`"changed_fields":{"score":1},` + figures + `"web_url":"http://table",` +
+			`"top_findings":[{"correlation_id":"id","outcome":"changed","severity":"number","changed_share":0.5,` +
 			`"input":"in","before":"old","now":"new"}],` +
 			`"interrupted":"stopped"}`
 		wantText = `requests   3, 0 new failures (2 also failed before)

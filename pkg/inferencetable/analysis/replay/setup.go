@@ -21,8 +21,8 @@ type Setup struct {
 	Model string `json:"model,omitempty"`
 
 	Tolerance         float64  `json:"tolerance"`
-	AbsoluteTolerance float64  `json:"absoluteTolerance"`
-	IgnoredFields     []string `json:"ignoredFields,omitempty"`
+	AbsoluteTolerance float64  `json:"absolute_tolerance"`
+	IgnoredFields     []string `json:"ignored_fields,omitempty"`
 }
 
 // NewSetup describes a replay with these options.

@@ -29,8 +29,8 @@ type SignTest struct {
 	API string `json:"api"`
 	// Outputs counts the compared responses.
 	Outputs          int `json:"outputs"`
-	TargetOutliers   int `json:"targetOutliers"`
-	BaselineOutliers int `json:"baselineOutliers"`
+	TargetOutliers   int `json:"target_outliers"`
+	BaselineOutliers int `json:"baseline_outliers"`
 	// Margin is how many more outliers than the baseline the target may have by chance.
 	Margin int `json:"margin"`
 

@@ -159,17 +159,17 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		}
 	}
 	report := struct {
-		Since         time.Time        `json:"since,omitzero"`
-		Until         time.Time        `json:"until,omitzero"`
-		Engine        table.Engine     `json:"engine"`
-		CompleteUntil time.Time        `json:"complete_until,omitzero"`
-		Currency      string           `json:"currency,omitempty"`
-		Rows          []map[string]any `json:"rows"`
-		Total         map[string]any   `json:"total"`
-		LostEvents    *uint64          `json:"lost_events"`
-		CountedUntil  time.Time        `json:"lost_events_counted_until,omitzero"`
-		RemovedDays   table.Removals   `json:"removed_days,omitempty"`
-		Warnings      []string         `json:"warnings"`
+		Since                  time.Time        `json:"since,omitzero"`
+		Until                  time.Time        `json:"until,omitzero"`
+		Engine                 table.Engine     `json:"engine"`
+		CompleteUntil          time.Time        `json:"complete_until,omitzero"`
+		Currency               string           `json:"currency,omitempty"`
+		Rows                   []map[string]any `json:"rows"`
+		Total                  map[string]any   `json:"total"`
+		LostEvents             *uint64          `json:"lost_events"`
+		LostEventsCountedUntil time.Time        `json:"lost_events_counted_until,omitzero"`
+		RemovedDays            table.Removals   `json:"removed_days,omitempty"`
+		Warnings               []string         `json:"warnings"`
 	}{
 		Since:         r.Filter.Since,
 		Until:         r.Filter.Until,
@@ -183,7 +183,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 	}
 	if count, isKnown := r.LostEvents(); isKnown {
 		report.LostEvents = &count
-		report.CountedUntil = r.CountedUntil()
+		report.LostEventsCountedUntil = r.CountedUntil()
 	}
 	return json.NewEncoder(w).Encode(report)
 }
