@@ -235,6 +235,7 @@ func (m *kserveModel) resolve(s *Snapshot) {
 	m.Settings = m.config.SettingsFor(nil)
 	m.Logger = "the InferenceService"
 	m.formatRemedy = "End " + m.urlSource() + " in #sidenote, without profile: kserve."
+	m.kserveFormatRemedy = "Add profile: kserve to " + m.urlSource() + ", as in #sidenote={profile: kserve}."
 	m.rules = []rule{
 		{step: StepLogger, run: m.checkLogger},
 		{step: StepAgent, run: m.checkAgent},

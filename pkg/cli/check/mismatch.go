@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package check
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -13,7 +14,9 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // maxQuotedRunes is how much of a filter or of an attribute's value a message shows.
@@ -25,6 +28,9 @@ func describeMismatch(s *Snapshot, m *Model, match *triggerMatch, isRequired boo
 	switch {
 	case isRequired:
 		return failMismatch(s, m, match)
+	case match.needsKServeFormat:
+		warning := warningf("Trigger %s matches only KServe's format: it has the filter %s", name, match.formatFilter())
+		return adviseKServeFormat(warning, m)
 	case len(s.Models) > maxDetailedModels:
 		return infof("Trigger %s does not match: it has the filter %s", name, match.formatFilter())
 	default:
@@ -36,6 +42,9 @@ func describeMismatch(s *Snapshot, m *Model, match *triggerMatch, isRequired boo
 func failMismatch(s *Snapshot, m *Model, match *triggerMatch) Result {
 	name := s.qualify(match.Namespace, match.Name)
 	failure := failuref("Trigger %s has %s", name, match.describeDifference()).about(name)
+	if match.needsKServeFormat {
+		return adviseKServeFormat(failure, m)
+	}
 	if match.class == classRabbitMQ {
 		return failure.withRemedy("Recreate the Trigger with other values in spec.filter.attributes, none of them empty, "+
 			"or change the attributes that the model gets from %s.", m.Logger).editing(&match.ObjectMeta)
@@ -43,6 +52,17 @@ func failMismatch(s *Snapshot, m *Model, match *triggerMatch) Result {
 	return failure.withRemedy(
 		"Change the filter, or the attributes that the model gets from %s:\nkubectl -n %s edit trigger %s",
 		m.Logger, match.Namespace, match.Name).editing(&match.ObjectMeta)
+}
+
+// adviseKServeFormat adds the remedy for a Trigger that was written for the events of KServe's logger.
+func adviseKServeFormat(result Result, m *Model) Result {
+	const adapt = "the Trigger and its subscriber to Sidenote's format, with types such as " +
+		cloudevent.TypePrefix + cloudevent.KindRequest
+	if m.Settings.Payload == agentconfig.PayloadNone {
+		return result.withRemedy("Adapt %s. With payload: None, profile: kserve would send nothing.", adapt)
+	}
+	remedy := cmp.Or(m.kserveFormatRemedy, "Set profile: kserve in "+m.Logger+".")
+	return result.withRemedy("%s Every subscriber of the sink then gets KServe's format. Or adapt %s.", remedy, adapt)
 }
 
 // failIgnoredFilters is the failure for a Trigger of a RabbitMQ Broker that has spec.filters. The Trigger must be

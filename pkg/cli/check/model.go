@@ -53,6 +53,8 @@ type Model struct {
 	rules []rule
 	// formatRemedy tells the user how to switch to Sidenote's event format. If it is empty, a default text is used.
 	formatRemedy string
+	// kserveFormatRemedy is like formatRemedy, for the switch to KServe's format.
+	kserveFormatRemedy string
 	// controller is the Deployment of the control plane that serves the model, if there is one.
 	controller string
 	// problems are those that the controller reports for this model.

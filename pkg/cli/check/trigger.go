@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/exchangeevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
@@ -144,9 +145,11 @@ type eventSet struct {
 	triggerfilter.Events
 }
 
-// eventSets predicts a model's events: the sidecar's events for exchanges, and others such as reports and drift.
-func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
+// eventSets predicts a model's events with a profile: the sidecar's events for exchanges, and others such as reports
+// and drift.
+func (s *Snapshot) eventSets(m *Model, profile agentconfig.Profile) (exchanges, others []eventSet) {
 	settings := m.Settings
+	settings.Profile = profile
 	// A sidecar can report attributes that appear in no readable object, for example from a settings file.
 	var unknown []string
 	for _, reported := range m.reportedSettings() {
@@ -224,6 +227,8 @@ type triggerMatch struct {
 	// otherKinds lists the other kinds of events that the Trigger receives, such as "report" or "drift". It is set only
 	// if the filter rejects request, response and failure events because of their type.
 	otherKinds []string
+	// needsKServeFormat is true if the Trigger receives nothing, but would receive the model's events in KServe's format.
+	needsKServeFormat bool
 }
 
 func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) *triggerMatch {
@@ -275,13 +280,31 @@ func (t *triggerMatch) getsEvents() bool { return t.getsExchanges() || len(t.oth
 // matchTriggers evaluates the Triggers of the model's Broker. Several steps need the result, so the model keeps it.
 func (s *Snapshot) matchTriggers(m *Model) []*triggerMatch {
 	if m.matches == nil {
-		exchanges, others := s.eventSets(m)
+		exchanges, others := s.eventSets(m, m.Settings.Profile)
+		kserveExchanges, _ := s.eventSets(m, agentconfig.ProfileKServe)
 		sink := s.sinkDestination(m)
+		class := s.findBroker(sink).class()
 		for _, trigger := range s.triggersFor(sink) {
-			m.matches = append(m.matches, matchTrigger(trigger, s.findBroker(sink).class(), exchanges, others))
+			match := matchTrigger(trigger, class, exchanges, others)
+			if !match.getsEvents() {
+				match.needsKServeFormat = asksForTypes(trigger, class, kserveExchanges)
+			}
+			m.matches = append(m.matches, match)
 		}
 	}
 	return m.matches
+}
+
+// asksForTypes reports whether a Trigger receives these events because of their types. That is false for a catch-all,
+// such as a Trigger for every type but Sidenote's.
+func asksForTypes(trigger *Trigger, class string, sets []eventSet) bool {
+	unrelated := slices.Clone(sets)
+	for i := range unrelated {
+		unrelated[i].Fixed = maps.Clone(sets[i].Fixed)
+		unrelated[i].Fixed["type"] = "com.example.unrelated"
+	}
+	isCatchAll := matchTrigger(trigger, class, unrelated, nil).getsExchanges()
+	return !isCatchAll && matchTrigger(trigger, class, sets, nil).getsExchanges()
 }
 
 // checkTriggers decides for each Trigger whether it receives the model's events.
