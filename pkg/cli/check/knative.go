@@ -111,7 +111,7 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 
 	var routes []selection.Route
 	for _, target := range service.Status.Traffic {
-		routes = selection.AddTarget(routes, target.RevisionName, target.Percent, target.Tag, target.LatestRevision)
+		routes = selection.AddTarget(routes, service, target.RevisionName, target.Percent, target.Tag, target.LatestRevision)
 	}
 	for _, r := range routes {
 		m.routes = append(m.routes, route{Route: r})

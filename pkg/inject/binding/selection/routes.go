@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 )
 
@@ -20,17 +22,25 @@ type Route struct {
 	Tags         []string
 	// IsPinned is true if a traffic target names the Revision, so that a new Revision would not take its place.
 	IsPinned bool
+	// isOfInferenceService is true if an InferenceService owns the Knative Service. The user then sets the traffic only
+	// through canaryTrafficPercent.
+	isOfInferenceService bool
 }
 
-// AddTarget merges a target of status.traffic into the Route of its Revision, if the target has a share or a tag.
-func AddTarget(routes []Route, revisionName string, percent int64, tag string, followsLatest bool) []Route {
+// AddTarget merges a target of a Knative Service's status.traffic into the Route of its Revision, if the target has a
+// share or a tag.
+func AddTarget(
+	routes []Route, service metav1.Object, revisionName string, percent int64, tag string, followsLatest bool,
+) []Route {
 	if percent == 0 && tag == "" {
 		return routes
 	}
 	i := slices.IndexFunc(routes, func(r Route) bool { return r.RevisionName == revisionName })
 	if i < 0 {
 		i = len(routes)
-		routes = append(routes, Route{RevisionName: revisionName})
+		owner := metav1.GetControllerOfNoCopy(service)
+		isOfInferenceService := owner != nil && owner.Kind == "InferenceService"
+		routes = append(routes, Route{RevisionName: revisionName, isOfInferenceService: isOfInferenceService})
 	}
 	routes[i].Percent += percent
 	routes[i].IsPinned = routes[i].IsPinned || !followsLatest
@@ -50,8 +60,15 @@ func (r Route) Source() string {
 
 // Remedy says how to replace the sidecar of an older Revision, without moving a request to another version of the model.
 func (r Route) Remedy() string {
-	if r.Percent > 0 {
+	switch {
+	case r.isOfInferenceService && r.IsPinned:
+		return bindings.CanaryRedeployRemedy
+	case r.isOfInferenceService:
+		// This Revision is the canary, which may be held at 0% on purpose.
+		return "deploy that version of the model again by digest, and keep canaryTrafficPercent"
+	case r.Percent > 0:
 		return bindings.RedeployRemedy
+	default:
+		return "remove " + r.Source() + ", or else " + bindings.RedeployRemedy
 	}
-	return "remove " + r.Source() + ", or else " + bindings.RedeployRemedy
 }
