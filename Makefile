@@ -107,8 +107,8 @@ table: ## Query the inference table with DuckDB, and test its web UI. Needs a C+
 	CGO_ENABLED=1 $(call go-test,test/integration/table) -count=1 -timeout=20m -skip='^TestScreenshots$$'
 
 .PHONY: screenshots
-screenshots: ## Regenerate the screenshots in docs/images. Needs the tools of make table, and the font Inter.
-	CGO_ENABLED=1 go -C test/integration/table test -count=1 -run TestScreenshots . -screenshots=$(CURDIR)/docs/images
+screenshots: ## Regenerate the screenshots in docs/table/images. Needs the tools of make table, and the font Inter.
+	CGO_ENABLED=1 go -C test/integration/table test -count=1 -run TestScreenshots . -screenshots=$(CURDIR)/docs/table/images
 
 .PHONY: control-plane
 control-plane: ## Test the webhook and controller on a real API server without nodes.

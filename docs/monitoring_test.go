@@ -25,7 +25,7 @@ func TestReferencedMetricsExist(t *testing.T) {
 		"config/monitoring/rules.yaml",
 		"config/monitoring/dashboards/sidenote.json",
 		"docs/guides/monitoring.md",
-		"docs/install/inference-table.md",
+		"docs/table/install.md",
 		"docs/reference/events.md",
 	} {
 		names := metricName.FindAllString(readFile(t, path), -1)

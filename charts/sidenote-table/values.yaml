@@ -21,7 +21,7 @@ teamBy: ""
 tables: 1
 
 # The number of further table servers that keep running without a Trigger, so that they can flush
-# all their events before they are removed (docs/guides/operate.md).
+# all their events before they are removed (docs/table/operate.md).
 drainingTables: 0
 
 # The retention period, such as 30d. Data is deleted a day at a time. By default, it is kept
@@ -73,7 +73,7 @@ delivery:
   # exclusive with retry and deadLetterSink.
   inheritFromBroker: false
 
-# The content of a price file (docs/guides/usage.md), for the costs in the web UI and in "sidenote usage":
+# The content of a price file (docs/table/usage.md), for the costs in the web UI and in "sidenote usage":
 #   currency: USD
 #   models:
 #     - {model: llama, input: 0.20, output: 0.60}
@@ -85,7 +85,7 @@ prices: {}
 sink: ""
 
 # Send each exchange to the sink as one event, with its request and response, for a judge
-# (docs/guides/judge.md). Requires sink, or a SinkBinding.
+# (docs/table/judge.md). Requires sink, or a SinkBinding.
 exchangeEvents: false
 
 # The table server checks the features of predictive models for drift, and counts them in a metric.
@@ -112,7 +112,7 @@ serviceAccount:
   # If false, a service account of this name must exist.
   create: true
   name: sidenote-table
-  # For workload identity (docs/guides/company-cluster.md).
+  # For workload identity (docs/table/company-cluster.md).
   annotations: {}
 
 # Each table server's volume. It holds the data that has not yet been written to the bucket or

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestOperateGuide takes one table through docs/guides/operate.md, with the guide's own commands. Delivering all events
+// TestOperateGuide takes one table through docs/table/operate.md, with the guide's own commands. Delivering all events
 // again stands for a rewind of the Broker.
 func TestOperateGuide(t *testing.T) {
 	o := newOperator(t)
@@ -107,7 +107,7 @@ func newOperator(t *testing.T) *operator {
 			t.Skipf("needs %s, and is slow", tool)
 		}
 	}
-	guide, err := os.ReadFile("../../docs/guides/operate.md")
+	guide, err := os.ReadFile("../../docs/table/operate.md")
 	must(t, err)
 	o := &operator{t: t, guide: string(guide), dir: t.TempDir(), s3: s3test.Start(t), sentAt: time.Now()}
 	for _, name := range []string{"my-bucket", "new-bucket", "restored-bucket"} {

@@ -3,7 +3,7 @@
 
 # A table server for one namespace. It stores requests and responses, and
 # serves a web UI. It believes the namespace that an event claims. Before tenants
-# share it, give each a route: see docs/install/inference-table.md.
+# share it, give each a route: see docs/table/install.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -50,7 +50,7 @@ spec:
           image: ko://github.com/sidenote-dev/sidenote/cmd/sidenote-table
           # The web UI needs no token: it listens on localhost, so only port forwarding reaches it.
           # To send drift events, add --sink=http://broker-ingress.knative-eventing.svc/{namespace}/default in quotes.
-          # For costs, mount a ConfigMap with a price file, and add --prices=FILE. See docs/guides/usage.md.
+          # For costs, mount a ConfigMap with a price file, and add --prices=FILE. See docs/table/usage.md.
           args: [table, --dir=/data, --ui-token=false]
           ports: [{name: events, containerPort: 8080}]
           readinessProbe:
@@ -77,7 +77,7 @@ spec:
   ports: [{port: 80, targetPort: events}]
 ---
 # Only Knative's Brokers may send events. Each other namespace needs its own
-# policy, see docs/install/inference-table.md. Egress, such as to a bucket or to
+# policy, see docs/table/install.md. Egress, such as to a bucket or to
 # the sink of drift events, is not restricted.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -16,7 +16,7 @@ spec:
   filters: # The RabbitMQ Broker ignores this, and delivers every event.
   - cesql: EXISTS type
   # Retry for over 7 minutes, with pauses of up to 30 s, to outlast a restart of the table server. This replaces the
-  # Broker's whole delivery, including its dead letter sink: see docs/install/inference-table.md.
+  # Broker's whole delivery, including its dead letter sink: see docs/table/install.md.
   delivery:
     retry: 30
     backoffPolicy: linear

@@ -32,7 +32,7 @@ var sqlTypes = map[table.Type]string{
 func renderTableColumns(out *bytes.Buffer) error {
 	out.WriteString("# Inference table columns\n\n" +
 		"Each row is one exchange. The Parquet files, the Iceberg tables and `sidenote find -o json` " +
-		"all use these names. See the guide for [example queries](../guides/sql.md). " +
+		"all use these names. See the guide for [example queries](sql.md). " +
 		"The ID is the column's Iceberg field ID.\n\n")
 
 	comments, err := exchangeFieldComments()

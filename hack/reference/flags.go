@@ -45,8 +45,8 @@ func renderCLI(out *bytes.Buffer) error {
 		"The table server's image contains `sidenote-table`, which has the same commands except " +
 		"`check`, `dev` and `ui`, and none of kubectl's flags. " +
 		"It adds `--bucket`, `--catalog` and `--trino` to `table`, and accepts a bucket URL in `--from`: " +
-		"see [buckets](../install/inference-table.md#store-the-files-in-a-bucket) " +
-		"and [Iceberg catalogs](../guides/iceberg-catalog.md).\n\n")
+		"see [buckets](../table/install.md#store-the-files-in-a-bucket) " +
+		"and [Iceberg catalogs](../table/iceberg-catalog.md).\n\n")
 
 	commands := cli.NewCommand("", out, out).Commands()
 	index := markdownTable{{"Command", "Description"}}

@@ -433,7 +433,7 @@ var tryItPattern = regexp.MustCompile(
 	`(?s)\nsidenote dev (.*?)\n.*?\ncurl http://localhost:\d+(\S+) .*? -d '(.*?)'\n.*?jq -r \.input\n.*?text\n(.*?)\n`)
 
 func TestRedactionGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/guides/redaction.md")
+	guide, err := os.ReadFile("../../docs/table/redaction.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,7 @@
 
 # Sends one team the drift events of its own models, and nothing else. It extends samples/quickstart:
 #   sidenote dev -f samples/quickstart -f samples/drift --save my-table
-# On a cluster, the table server needs --sink: see docs/guides/drift.md.
+# On a cluster, the table server needs --sink: see docs/table/drift.md.
 apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata:

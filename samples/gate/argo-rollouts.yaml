@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The Job of job.yaml as an analysis of Argo Rollouts: see docs/guides/canary.md.
+# The Job of job.yaml as an analysis of Argo Rollouts: see docs/table/canary.md.
 apiVersion: argoproj.io/v1alpha1
 kind: AnalysisTemplate
 metadata:

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Compares a canary with the old Revision: see docs/guides/canary.md.
+# Compares a canary with the old Revision: see docs/table/canary.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -31,8 +31,8 @@ func TestRelease(t *testing.T) {
 	cluster.preserveConfig(kserveNamespace, "inferenceservice-config", "agent")
 	withManifests := shell.follow("docs/install/kserve.md")
 	withCharts := shell.follow("docs/install/loggerbinding.md",
-		"kubectl apply -f release.yaml", findCommand(t, "loggerbinding.md", "helm install sidenote "),
-		"kubectl -n team-a apply -f table.yaml", findCommand(t, "loggerbinding.md", "helm install table "))
+		"kubectl apply -f release.yaml", findCommand(t, "docs/install/loggerbinding.md", "helm install sidenote "),
+		"kubectl -n team-a apply -f table.yaml", findCommand(t, "docs/install/loggerbinding.md", "helm install table "))
 	models := []*testModel{
 		{t: t, ns: withManifests, gvr: knativeServiceGVR, name: "iris-predictor", serviceName: "iris-predictor"},
 		{t: t, ns: withCharts, gvr: knativeServiceGVR, name: "my-model", serviceName: "my-model"},
@@ -48,8 +48,8 @@ func TestRelease(t *testing.T) {
 
 	sent := underLoad(models, func() {
 		next := newPageShell(t, upgradeDir)
-		next.mustRun(findCommand(t, "control-plane.md", "helm upgrade sidenote "))
-		upgradeTable := findCommand(t, "inference-table.md", "helm upgrade table ")
+		next.mustRun(findCommand(t, "docs/install/control-plane.md", "helm upgrade sidenote "))
+		upgradeTable := findCommand(t, "docs/table/install.md", "helm upgrade table ")
 		next.mustRun(strings.ReplaceAll(upgradeTable, "team-a", withCharts.name))
 		next.mustRun("kubectl apply -f table.yaml -n " + withManifests.name)
 		for _, step := range parsePage(readPage(t, "docs/install/kserve.md")) {
@@ -70,10 +70,10 @@ func TestRelease(t *testing.T) {
 	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.1", "webhook v0.1.1")
 
 	underLoad(models, func() {
-		shell.mustRun(findCommand(t, "control-plane.md", "kubectl delete loggerbindings"))
+		shell.mustRun(findCommand(t, "docs/install/control-plane.md", "kubectl delete loggerbindings"))
 		shell.mustRun("kubectl delete -f table.yaml -n " + withManifests.name)
 		shell.mustRun("helm uninstall table -n " + withCharts.name)
-		shell.mustRun(findCommand(t, "control-plane.md", "helm uninstall sidenote "))
+		shell.mustRun(findCommand(t, "docs/install/control-plane.md", "helm uninstall sidenote "))
 		withCharts.waitForNoPods(systemNamespace, "")
 	})
 	if got := shell.mustRun(listRevisions); got != revisions {
@@ -110,10 +110,10 @@ func checkReleaseFiles(shell *pageShell) {
 	}
 }
 
-// findCommand returns the first command with a prefix in a page of docs/install.
+// findCommand returns the first command with a prefix in a page.
 func findCommand(t *testing.T, page, prefix string) string {
 	t.Helper()
-	_, rest, isFound := strings.Cut(readPage(t, "docs/install/"+page), prefix)
+	_, rest, isFound := strings.Cut(readPage(t, page), prefix)
 	if !isFound {
 		t.Fatalf("%s has no command that starts with %q", page, prefix)
 	}

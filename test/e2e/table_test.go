@@ -212,7 +212,7 @@ func (ns *testNamespace) installTable(subscriberPatch, deploymentPatch string) {
 	ns.patchTable(deploymentPatch)
 }
 
-// installTableWithRoute takes the steps of docs/install/inference-table.md, with the same result as the chart. It adds
+// installTableWithRoute takes the steps of docs/table/install.md, with the same result as the chart. It adds
 // arguments to the table server, and returns the path of the route.
 func (ns *testNamespace) installTableWithRoute(args ...string) (route string) {
 	ns.t.Helper()

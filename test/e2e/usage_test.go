@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// TestCanaryGate runs the Jobs of docs/guides/canary.md with a good and a bad canary of a Knative Service. The good
+// TestCanaryGate runs the Jobs of docs/table/canary.md with a good and a bad canary of a Knative Service. The good
 // canary is faster than the old Revision, so that a busy node cannot make it worse.
 func TestCanaryGate(t *testing.T) {
 	t.Parallel()

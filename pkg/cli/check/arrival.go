@@ -84,7 +84,7 @@ func checkArrivals(s *Snapshot, m *Model) []Result {
 			result := warningf("%s lacks %s of today and yesterday", name, strutil.Count(missing, "event"))
 			results = append(results, result.about(name).withRemedy(
 				"The page Models shows which of them the sidecar has lost. The others are in the Broker's backlog, or the "+
-					"Broker has dropped them. On Kafka, a rewind recovers those (docs/guides/operate.md).\nsidenote ui -n %s", namespace))
+					"Broker has dropped them. On Kafka, a rewind recovers those (docs/table/operate.md).\nsidenote ui -n %s", namespace))
 		}
 	}
 	return results

@@ -17,7 +17,7 @@ import (
 )
 
 func TestCompare(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/guides/canary.md")
+	guide, err := os.ReadFile("../../../docs/table/canary.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,7 @@ const (
 )
 
 func TestGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/guides/usage.md")
+	guide, err := os.ReadFile("../../../docs/table/usage.md")
 	if err != nil {
 		t.Fatal(err)
 	}

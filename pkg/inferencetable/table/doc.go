@@ -18,5 +18,5 @@ SPDX-License-Identifier: Apache-2.0
 //   - store joins the interfaces into a whole table, and storetest tests their implementations.
 //
 // None of them knows a backend. Of the neighboring folders, storage implements the interfaces, server serves them over
-// HTTP, and analysis reads them. See docs/architecture/inference-table.md.
+// HTTP, and analysis reads them. See docs/table/architecture.md.
 package table

@@ -24,7 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const chatsGuide = "../../../docs/guides/export.md"
+const chatsGuide = "../../../docs/table/export.md"
 
 var trainingExample = regexp.MustCompile("```python\n([^`]*SFTTrainer[^`]*)```")
 

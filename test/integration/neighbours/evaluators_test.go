@@ -81,7 +81,7 @@ func TestEvaluators(t *testing.T) {
 
 // TestScoresGuide runs the commands of the guide, and then the evaluators on its file.
 func TestScoresGuide(t *testing.T) {
-	const guide = "../../../docs/guides/scores.md"
+	const guide = "../../../docs/table/scores.md"
 	e := newEvaluation(t)
 	model := agenttest.Serve(t, &scriptedModel{steps: []step{
 		{text: "Order 1042 is on its way."},

@@ -33,7 +33,7 @@ import (
 )
 
 const (
-	gatewayGuide = "../../../docs/guides/gateways.md"
+	gatewayGuide = "../../../docs/table/gateways.md"
 	// gatewayKey is the header for the master_key of the guide.
 	gatewayKey = "Authorization: Bearer sk-example"
 

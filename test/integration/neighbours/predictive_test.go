@@ -29,7 +29,7 @@ import (
 )
 
 const (
-	predictiveGuide   = "../../../docs/guides/predictive-models.md"
+	predictiveGuide   = "../../../docs/table/predictive-models.md"
 	predictiveSamples = "../../../samples/predictive"
 
 	// Each run of send.py sends this many.
@@ -50,7 +50,7 @@ var brokenFeatures = map[string]drift.Reason{
 
 var pythonCodeBlock = regexp.MustCompile("(?s)```python\n(.*?)```")
 
-// TestPredictiveGuide follows docs/guides/predictive-models.md with the files in samples/predictive, for each server
+// TestPredictiveGuide follows docs/table/predictive-models.md with the files in samples/predictive, for each server
 // and protocol.
 func TestPredictiveGuide(t *testing.T) {
 	requireInstallDir(t)

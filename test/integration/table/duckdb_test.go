@@ -25,7 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
-const inferenceTableGuide = "../../../docs/guides/sql.md"
+const inferenceTableGuide = "../../../docs/table/sql.md"
 
 var sqlCodeBlock = regexp.MustCompile("(?s)```sql\n(.*?)```")
 

@@ -43,7 +43,7 @@ func TestExportedRows(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	guide, err := os.ReadFile("../../../docs/guides/export.md")
+	guide, err := os.ReadFile("../../../docs/table/export.md")
 	if err != nil {
 		t.Fatal(err)
 	}

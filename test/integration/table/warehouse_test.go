@@ -27,7 +27,7 @@ func TestWarehouseEqualsTable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	guide, err := os.ReadFile("../../../docs/guides/warehouse.md")
+	guide, err := os.ReadFile("../../../docs/table/warehouse.md")
 	check(err)
 	ctx := t.Context()
 	now := time.Date(2026, 12, 31, 12, 0, 0, 0, time.UTC)

@@ -229,7 +229,7 @@ func TestReportSurvivesKills(t *testing.T) {
 // searchAsInGuide runs the guide's statements for a search across all teams, and counts the rows with the person.
 func searchAsInGuide(t *testing.T, namespace string) (count int) {
 	t.Helper()
-	guide, err := os.ReadFile("../../../../docs/guides/scale-out.md")
+	guide, err := os.ReadFile("../../../../docs/table/scale-out.md")
 	check(t, err)
 	statement := regexp.MustCompile("(?s)```sql\n(.*?);\n```").FindSubmatch(guide)[1]
 	names := strings.NewReplacer("'sidenote'", "'"+namespace+"'", "invoice", strings.ToUpper(person))

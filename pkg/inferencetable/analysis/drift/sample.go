@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 // Package drift finds the features and outputs of a predictive model whose values are unusual.
 //
 // Rows go into a Sample, which is reduced to a Summary. Compare evaluates one summary against the summaries of earlier
-// days, and returns a Report. See docs/guides/drift.md for the rule.
+// days, and returns a Report. See docs/table/drift.md for the rule.
 package drift
 
 import (

@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// Prices is a price list, as docs/guides/usage.md describes it. Nil is a list without prices. Its JSON form is valid
+// Prices is a price list, as docs/table/usage.md describes it. Nil is a list without prices. Its JSON form is valid
 // input for [ParsePrices].
 type Prices struct {
 	// Currency labels the amounts, and can be empty.

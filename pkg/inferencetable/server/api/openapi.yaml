@@ -596,7 +596,7 @@ components:
     Exchange:
       type: object
       description: |
-        One row. Its properties are the columns in docs/reference/table-columns.md. NULL is omitted, and binary bodies
+        One row. Its properties are the columns in docs/table/columns.md. NULL is omitted, and binary bodies
         are in Base64.
       required: [time]
       properties:

@@ -69,7 +69,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Erasure and retention
 //
-// docs/architecture/inference-table.md describes the steps of an erasure. Retention (retention.go) removes and purges
+// docs/table/architecture.md describes the steps of an erasure. Retention (retention.go) removes and purges
 // whole days in the same way, by a time that is guarded against clock jumps (clock.go). It rewrites a file that also
 // spans later days.
 //

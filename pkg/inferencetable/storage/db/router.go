@@ -21,7 +21,7 @@ import (
 )
 
 // DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about 80 million short chats, the size from
-// which Trino pays off according to docs/guides/scale-out.md.
+// which Trino pays off according to docs/table/scale-out.md.
 const DefaultTrinoMinBytes = 40 << 30
 
 // Trino answers queries over tables of an [objstore.Catalog], as [table.Querier] does over their rows. exchanges and

@@ -13,8 +13,8 @@ import (
 )
 
 func TestGuideStatesTheThresholdForTrino(t *testing.T) {
-	const bytesPerChat = 539 // From docs/reference/benchmarks.md.
-	guide, err := os.ReadFile("../../../../docs/guides/scale-out.md")
+	const bytesPerChat = 539 // From docs/table/benchmarks.md.
+	guide, err := os.ReadFile("../../../../docs/table/scale-out.md")
 	check(t, err)
 	specification, err := os.ReadFile("../../server/api/openapi.yaml")
 	check(t, err)
