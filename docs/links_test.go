@@ -53,12 +53,21 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
-func TestIndexListsEveryPage(t *testing.T) {
-	index := readFile(t, "docs/README.md")
+func TestEachIndexListsItsPages(t *testing.T) {
+	loggerIndex := readFile(t, "docs/README.md")
+	tableIndex := readFile(t, "docs/table/README.md")
 	for path := range readMarkdownFiles(t) {
 		page, isDocsPage := strings.CutPrefix(filepath.ToSlash(path), "../docs/")
-		if isDocsPage && page != "README.md" && !strings.Contains(index, "]("+page+")") {
-			t.Errorf("docs/README.md does not link to %s", page)
+		if !isDocsPage || page == "README.md" {
+			continue
+		}
+		tablePage, isTablePage := strings.CutPrefix(page, "table/")
+		wantInTableIndex := isTablePage && tablePage != "README.md"
+		if wantInTableIndex && !strings.Contains(tableIndex, "]("+tablePage+")") {
+			t.Errorf("docs/table/README.md does not link to %s", tablePage)
+		}
+		if got := strings.Contains(loggerIndex, "]("+page+")"); got == wantInTableIndex {
+			t.Errorf("docs/README.md links to %s: got %t, want %t", page, got, !got)
 		}
 	}
 }

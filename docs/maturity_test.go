@@ -18,22 +18,23 @@ import (
 // maturityRow captures the first page that a row of the table of maturity links to, and the row's mark.
 var maturityRow = regexp.MustCompile(`(?m)^\|[^|]*?\]\(([^)#]+)[^|]*\| (Stable|Beta|Alpha) \|`)
 
-func TestIndexAgreesWithTheTableOfMaturity(t *testing.T) {
+func TestIndexesAgreeWithTheTableOfMaturity(t *testing.T) {
 	rows := maturityRow.FindAllStringSubmatch(readFile(t, "docs/reference/stability.md"), -1)
 	if len(rows) < 10 {
 		t.Fatalf("got %d rows, want at least 10", len(rows))
 	}
 	marks := make(map[string]string)
 	for _, row := range rows {
-		marks[path.Join("reference", row[1])] = strings.ToLower(row[2])
+		marks[path.Join("docs/reference", row[1])] = strings.ToLower(row[2])
 	}
 
-	entry := regexp.MustCompile(`(?m)^ *- \[.*?\]\(([^)]+)\).*?(?: \((alpha|beta)\))?$`)
-	for _, match := range entry.FindAllStringSubmatch(readFile(t, "docs/README.md"), -1) {
-		page, got := match[1], match[2]
-		want := strings.TrimPrefix(marks[page], "stable")
-		if got != want && (got == "alpha" || want != "") {
-			t.Errorf("the index marks %s as %q, want %q", page, got, want)
+	entry := regexp.MustCompile(`\]\(([^)]+)\)(?: \((alpha|beta)\))?`)
+	for _, directory := range []string{"docs", "docs/table"} {
+		for _, match := range entry.FindAllStringSubmatch(readFile(t, directory+"/README.md"), -1) {
+			page, got := path.Join(directory, match[1]), match[2]
+			if want := strings.TrimPrefix(marks[page], "stable"); got != want {
+				t.Errorf("the index of %s marks %s as %q, want %q", directory, page, got, want)
+			}
 		}
 	}
 }

@@ -20,12 +20,13 @@ var (
 
 // A query for an unknown metric returns no data and no error, so a stale name would silently disable an alert.
 func TestReferencedMetricsExist(t *testing.T) {
-	reference := readFile(t, "docs/reference/metrics.md")
+	reference := readFile(t, "docs/reference/metrics.md") + readFile(t, "docs/table/metrics.md")
 	for _, path := range []string{
 		"config/monitoring/rules.yaml",
 		"config/monitoring/dashboards/sidenote.json",
 		"docs/guides/monitoring.md",
 		"docs/table/install.md",
+		"docs/table/monitoring.md",
 		"docs/reference/events.md",
 	} {
 		names := metricName.FindAllString(readFile(t, path), -1)
@@ -42,8 +43,6 @@ func TestReferencedMetricsExist(t *testing.T) {
 }
 
 func TestEveryAlertHasRunbook(t *testing.T) {
-	const runbookPage = "docs/guides/monitoring.md"
-	anchors := headingAnchors(readFile(t, runbookPage))
 	rules := readFile(t, "config/monitoring/rules.yaml")
 
 	alerts := alertName.FindAllStringSubmatch(rules, -1)
@@ -52,11 +51,13 @@ func TestEveryAlertHasRunbook(t *testing.T) {
 	}
 	for _, alert := range alerts {
 		anchor := strings.ToLower(alert[1])
-		if !slices.Contains(anchors, anchor) {
-			t.Errorf("%s has no heading for the alert %s", runbookPage, alert[1])
+		runbookURL := regexp.MustCompile(`/(docs/\S+)#` + anchor + `\n`).FindStringSubmatch(rules)
+		if runbookURL == nil {
+			t.Errorf("the alert %s has no runbook_url that ends in #%s", alert[1], anchor)
+			continue
 		}
-		if !strings.Contains(rules, runbookPage+"#"+anchor+"\n") {
-			t.Errorf("the alert %s has no runbook_url that ends in %s#%s", alert[1], runbookPage, anchor)
+		if page := runbookURL[1]; !slices.Contains(headingAnchors(readFile(t, page)), anchor) {
+			t.Errorf("%s has no heading for the alert %s", page, alert[1])
 		}
 	}
 }

@@ -15,7 +15,7 @@ data:
     {
       "uid": "sidenote",
       "title": "Sidenote",
-      "description": "Event delivery by Sidenote's sidecars, the health of its controllers and table servers, and the usage of models. The metrics are described in docs/reference/metrics.md.",
+      "description": "Event delivery by Sidenote's sidecars, the health of its controllers and table servers, and the usage of models. The metrics are described in docs/reference/metrics.md and docs/table/metrics.md.",
       "tags": ["sidenote"],
       "annotations": {"list": []},
       "schemaVersion": 39,

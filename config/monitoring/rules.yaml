@@ -196,7 +196,7 @@ spec:
         description: >-
           It is down or gone, or a NetworkPolicy blocks Prometheus. If it is down, the Broker drops events when its
           retries run out.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetabledown
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetabledown
     # Servers that share a table count the same events, each below its own watermark. A watermark steps back when a late
     # event reaches another server, and hides known losses until that server flushes. So only the count at the latest
     # watermark of the last hours is recorded. While no server has reached it, the alerts keep the last recorded count.
@@ -238,7 +238,7 @@ spec:
         summary: The inference table lacks events of {{ $labels.model_namespace }}/{{ $labels.service }}.
         description: >-
           {{ $value | printf "%.0f" }} events were found missing in the last hour. Retries have not brought them.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsmissing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenoteeventsmissing
     - alert: SidenoteEventsStopped
       # If no event arrives at all, there is no gap to count. The comparison is the same as in SidenoteEventsMissing.
       expr: |
@@ -258,7 +258,7 @@ spec:
         description: >-
           {{ $value | printf "%.0f" }} sidecars were found silent in the last hour, without a final report. They were
           killed, or none of their events reaches the table.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsstopped
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenoteeventsstopped
     - alert: SidenoteTableCountFailing
       expr: max by (namespace, server) (sidenote_table_missing_events_unknown) > 0
       for: 15m
@@ -266,7 +266,7 @@ spec:
       annotations:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot count the missing events.
         description: SidenoteEventsMissing and SidenoteEventsStopped cannot fire until it can.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablecountfailing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablecountfailing
     - alert: SidenoteTableWatermarkStalled
       # In health, another server holds the watermark back by its flush interval, a tenth of that to publish it, and the
       # join timeout of an unpaired event, which is two hours with restarts. A step back is no stall.
@@ -281,7 +281,7 @@ spec:
         description: >-
           Another server is down or does not flush, or the journal cannot be read. Events that are lost after the
           watermark are not counted, and raise no alert.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablewatermarkstalled
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablewatermarkstalled
     - alert: SidenoteTableRefusingEvents
       # Each of these events may be lost. Some can be refused before the first scrape, so a new counter counts in full.
       expr: |
@@ -308,7 +308,7 @@ spec:
         description: >-
           About {{ $value | printf "%.0f" }} events were refused in the last 10 minutes (reason: {{ $labels.reason }}).
           They are not retried.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablerefusingevents
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablerefusingevents
     - alert: SidenoteTableRejectingEvents
       # Senders retry, so a few rejections among many accepted events lose nothing.
       expr: |
@@ -322,7 +322,7 @@ spec:
         description: >-
           About {{ $value | printf "%.0f" }} deliveries were rejected in the last 5 minutes. The Broker drops events
           when its retries run out.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablerejectingevents
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablerejectingevents
     - alert: SidenoteTableFlushFailing
       # A failed flush is retried at least once a minute, but an attempt can take minutes to time out.
       expr: sum by (namespace, server) (increase(sidenote_table_flush_failures_total[5m])) > 0
@@ -332,7 +332,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} is failing to flush.
         description: >-
           Rows stay in the head, which grows until the volume is full. No event is lost until then.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableflushfailing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableflushfailing
     - alert: SidenoteTableBlocksDiverted
       # By default a table server flushes once an hour.
       expr: sum by (namespace, server) (increase(sidenote_table_diverted_blocks_total[2h])) > 0
@@ -341,7 +341,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot write to one Iceberg table.
         description: >-
           That team's files are stored outside the catalog. The web UI shows them, but other engines do not.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableblocksdiverted
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableblocksdiverted
     - alert: SidenoteTableFlushOverdue
       expr: |
         max by (namespace, server) (
@@ -354,7 +354,7 @@ spec:
         description: >-
           A row has waited {{ $value | humanizeDuration }} for its flush. The web UI shows it, but readers of the
           files do not see it.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableflushoverdue
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableflushoverdue
     - alert: SidenoteTableRetentionDelayed
       expr: max by (namespace, server) (sidenote_table_retention_delay_seconds) > 0
       for: 10m
@@ -364,7 +364,7 @@ spec:
         description: >-
           The clock is {{ $value | humanizeDuration }} ahead of the server's own record, so retention is held back. If
           the clock is wrong, correct it before the server believes it and deletes data early.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentiondelayed
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableretentiondelayed
     - alert: SidenoteTableRetentionBlocked
       expr: max by (namespace, server) (sidenote_table_retention_blocked_files) > 0
       for: 15m
@@ -373,7 +373,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} keeps expired data.
         description: >-
           Retention fails on {{ $value }} files, so their expired rows or bodies remain. The server's log says why.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentionblocked
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableretentionblocked
     - alert: SidenoteTableDataCorrupt
       # What is found at startup is counted before the first scrape, so a new counter counts in full.
       expr: |
@@ -391,7 +391,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} has found corrupt data in its head.
         description: >-
           Acknowledged events may be lost. The Models page counts them as lost in storage.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetabledatacorrupt
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetabledatacorrupt
     - alert: SidenoteTableHeadLarge
       # The limit is a fifth of the default volume.
       expr: max by (namespace, server) (sidenote_table_head_bytes) > 2 * 1024 ^ 3
@@ -401,7 +401,7 @@ spec:
         summary: The head of the table server {{ $labels.namespace }}/{{ $labels.server }} is large.
         description: >-
           It takes {{ $value | humanize1024 }}B. When the volume is full, the table server rejects events.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableheadlarge
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableheadlarge
     - alert: SidenoteTableVolumeFilling
       # Without a bucket, the Parquet files fill the volume while the head stays small.
       expr: |
@@ -416,7 +416,7 @@ spec:
         summary: The volume {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is almost full.
         description: >-
           {{ $value | humanizePercentage }} of it is free. When it is full, the table server rejects events.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablevolumefilling
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablevolumefilling
     - alert: SidenoteModelDrifting
       # The gauge is absent after a restart and after midnight, which must not resolve the alert at once.
       expr: |
@@ -432,7 +432,7 @@ spec:
         summary: The features of {{ $labels.model_namespace }}/{{ $labels.service }} are drifting.
         description: >-
           Features and outputs that differ from the days before: {{ $value }}. "sidenote drift" names them.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotemodeldrifting
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotemodeldrifting
     - alert: SidenoteDriftCheckFailing
       # This outlasts two rounds at the default interval. Some models never have rows, or always have a redacted
       # column, so these results count only if they are new since yesterday.
@@ -454,7 +454,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot check some models for drift.
         description: >-
           Their drift would go unnoticed.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotedriftcheckfailing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotedriftcheckfailing
     - alert: SidenoteDriftEventsUndelivered
       expr: max by (namespace, server) (sidenote_table_drift_events_pending) > 0
       for: 30m
@@ -463,4 +463,4 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot deliver drift events.
         description: >-
           Events that wait for the sink: {{ $value }}. They are retried.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotedrifteventsundelivered
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotedrifteventsundelivered

@@ -34,6 +34,7 @@ var pages = []page{
 	{path: "reference/loggerbinding.md", render: renderBindingFields},
 	{path: "reference/metrics.md", render: renderMetrics},
 	{path: "table/columns.md", render: renderTableColumns},
+	{path: "table/metrics.md", render: renderTableMetrics},
 }
 
 func main() {

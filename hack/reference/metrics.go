@@ -31,7 +31,8 @@ import (
 func renderMetrics(out *bytes.Buffer) error {
 	out.WriteString("# Metrics\n\n" +
 		"[Monitoring and alerts](../guides/monitoring.md) explains how to scrape these metrics, " +
-		"and when to act on them. Counters restart at 0 with each container.\n\n")
+		"and when to act on them. Counters restart at 0 with each container. " +
+		"The table server has [its own metrics](../table/metrics.md).\n\n")
 
 	out.WriteString("## Sidecar\n\n" +
 		"The sidecar serves these at `:9082/metrics`. " +
@@ -49,8 +50,32 @@ func renderMetrics(out *bytes.Buffer) error {
 	}
 	agentRows.writeTo(out)
 
-	out.WriteString("\n## Table server\n\nThe table server serves these at `:8080/metrics`, together with the standard " +
-		"metrics of a Go process.\n\n" +
+	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.
+	out.WriteString("\n## Controllers and webhook\n\n" +
+		"These serve Knative's standard metrics at `:9090/metrics`. These are the ones to watch:\n\n")
+	markdownTable{
+		{"Metric", "Type", "Description"},
+		{code("sidenote_binding_unlogged_services"), "gauge",
+			"Number of Knative Services that a binding selects and that serve without a sidecar, by `binding_namespace`, " +
+				"`binding` and [`reason`](../guides/monitoring.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
+				"itself, services that another binding governs, and rollouts in progress. Only the leader reports it, " +
+				"and only above 0."},
+		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
+		{code("sidenote_settings_connections_dropped_total"), "counter",
+			"Number of connections that the settings port closed because too many were open."},
+		{code("sidenote_settings_frozen_services"), "gauge",
+			"Number of Knative Services whose sidecars reject new settings because their root key was lost."},
+		{code("sidenote_settings_withheld_total"), "counter",
+			"Number of polls refused because the API server did not confirm the cached settings."},
+		{code("kn_workqueue_depth"), "gauge", "Number of objects waiting to be reconciled."},
+		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
+	}.writeTo(out)
+	return nil
+}
+
+func renderTableMetrics(out *bytes.Buffer) error {
+	out.WriteString("# Metrics of the table server\n\n" +
+		"The table server serves these at `:8080/metrics`, together with the standard metrics of a Go process.\n\n" +
 		"Clients choose model names, so the server limits the cardinality of `sidenote_table_model_*`. " +
 		"It still counts every request, but under the label value `_OTHER` in these cases:\n\n" +
 		"- The real value is longer than 128 bytes.\n" +
@@ -74,27 +99,6 @@ func renderMetrics(out *bytes.Buffer) error {
 	}
 	slices.SortFunc(tableRows[1:], slices.Compare)
 	tableRows.writeTo(out)
-
-	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.
-	out.WriteString("\n## Controllers and webhook\n\n" +
-		"These serve Knative's standard metrics at `:9090/metrics`. These are the ones to watch:\n\n")
-	markdownTable{
-		{"Metric", "Type", "Description"},
-		{code("sidenote_binding_unlogged_services"), "gauge",
-			"Number of Knative Services that a binding selects and that serve without a sidecar, by `binding_namespace`, " +
-				"`binding` and [`reason`](../guides/monitoring.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
-				"itself, services that another binding governs, and rollouts in progress. Only the leader reports it, " +
-				"and only above 0."},
-		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
-		{code("sidenote_settings_connections_dropped_total"), "counter",
-			"Number of connections that the settings port closed because too many were open."},
-		{code("sidenote_settings_frozen_services"), "gauge",
-			"Number of Knative Services whose sidecars reject new settings because their root key was lost."},
-		{code("sidenote_settings_withheld_total"), "counter",
-			"Number of polls refused because the API server did not confirm the cached settings."},
-		{code("kn_workqueue_depth"), "gauge", "Number of objects waiting to be reconciled."},
-		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
-	}.writeTo(out)
 	return nil
 }
 

@@ -222,7 +222,7 @@ tests:
       exp_annotations:
         summary: The inference table lacks events of team-a/chat.
         description: 76 events were found missing in the last hour. Retries have not brought them.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsmissing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenoteeventsmissing
   - {alertname: SidenoteEventsMissing, eval_time: 100m, exp_alerts: *oneLoss}
   - {alertname: SidenoteEventsMissing, eval_time: 125m, exp_alerts: []}
 

@@ -25,7 +25,10 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const pythonGuide = "../../../docs/guides/python.md"
+const (
+	pythonGuide      = "../../../docs/guides/python.md"
+	pythonTableGuide = "../../../docs/table/python.md"
+)
 
 // pythonReader runs the examples of the Python guide in a directory of its own.
 type pythonReader struct {
@@ -84,7 +87,10 @@ func TestPythonGuidePinsTheTestedPackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := strings.Replace(guideExample(t, pythonGuide, "pip install"), "pip install", "install_venv python", 1)
+	want := "install_venv python"
+	for _, guide := range []string{pythonGuide, pythonTableGuide} {
+		want += strings.TrimPrefix(strings.TrimSpace(guideExample(t, guide, "pip install")), "pip install")
+	}
 	if !strings.Contains(string(script), want) {
 		t.Errorf("install.sh lacks %q", want)
 	}
@@ -110,7 +116,7 @@ func TestPythonGuideScores(t *testing.T) {
 	})
 
 	t.Setenv("BROKER_URL", r.dev.brokerURL)
-	r.run(t, 0, r.python, "-c", example("def send_score"))
+	r.run(t, 0, r.python, "-c", guideExample(t, pythonTableGuide, "def send_score"))
 	for filter, want := range map[string]string{"score.complete=0": "everything", "score.helpful=0": "Hello"} {
 		// find refuses the name of a score until the first one is attached.
 		agenttest.Eventually(t, "a request with "+filter, func() bool {
@@ -162,7 +168,7 @@ func TestPythonGuideAgreesWithUsage(t *testing.T) {
 	// A merge writes its file before it deletes the old ones.
 	r.run(t, 0, "sh", "-ec", `for file in my-table/requests/month=*/*.parquet; do cp "$file" "$file.merged.parquet"; done`)
 	for _, library := range []string{"import pandas", "import duckdb"} {
-		got := parseTotals(t, r.run(t, 0, r.python, "-c", guideExample(t, pythonGuide, library)))
+		got := parseTotals(t, r.run(t, 0, r.python, "-c", guideExample(t, pythonTableGuide, library)))
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s differs from sidenote usage (-want +got):\n%s", library, diff)
 		}
@@ -172,14 +178,14 @@ func TestPythonGuideAgreesWithUsage(t *testing.T) {
 func TestPythonGuideReadsTheDemo(t *testing.T) {
 	r := newPythonReader(t)
 	sidenote := buildBinary(t, "sidenote")
-	command := strings.Replace(guideExample(t, pythonGuide, "--demo"), "sidenote", `cd "$0" && exec "$1"`, 1)
+	command := strings.Replace(guideExample(t, pythonTableGuide, "--demo"), "sidenote", `cd "$0" && exec "$1"`, 1)
 	dev := startProcess(t, "sh", "-c", command, r.dir, sidenote)
 	dev.waitForOutput(t, `(keeps its files) in`)
 	dev.stop()
 
 	report := r.run(t, 0, sidenote, strings.Fields("usage --from my-table --by team --where service!=gateway -o csv")...)
 	for _, library := range []string{"import pandas", "import duckdb"} {
-		got := parseTotals(t, r.run(t, 0, r.python, "-c", guideExample(t, pythonGuide, library)))
+		got := parseTotals(t, r.run(t, 0, r.python, "-c", guideExample(t, pythonTableGuide, library)))
 		if diff := cmp.Diff(parseTotals(t, report), got); diff != "" || len(got) == 0 {
 			t.Errorf("%s differs from sidenote usage, or is empty (-want +got):\n%s", library, diff)
 		}
