@@ -30,12 +30,12 @@ quickstart: ## Send one prediction and print its events. Needs only Go.
 	@GOGC=400 go build -o bin/sidenote ./cmd/sidenote
 	@bin/sidenote dev -f samples/quickstart --once
 	@echo
-	@echo 'Next, explore the web UI with a week of made-up traffic:'
-	@echo '  bin/sidenote dev --demo'
-	@echo
-	@echo 'Or log your own model server, or run the same example on Kubernetes with Knative:'
+	@echo 'Next, log your own model server, or run the same example on Kubernetes with Knative:'
 	@echo '  bin/sidenote dev --target http://localhost:11434 --metadata team=ai-platform'
 	@echo '  make quickstart-cluster'
+	@echo
+	@echo 'Or explore the optional inference table, with a week of made-up traffic:'
+	@echo '  bin/sidenote dev --demo'
 
 .PHONY: quickstart-cluster
 quickstart-cluster: ## Run the same example on a cluster, such as kind.
