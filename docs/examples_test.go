@@ -92,6 +92,8 @@ func validateExample(t *testing.T, example string) error {
 		return err
 	case strings.HasPrefix(example, "model_list:"):
 		return nil // "make neighbours" gives it to LiteLLM.
+	case strings.HasPrefix(example, "input:"):
+		return nil // "make neighbours" gives it to Benthos.
 	default:
 		return validateChartValues(t, example)
 	}

@@ -155,7 +155,7 @@ build_go_program() {
     return 0
   fi
 
-  echo "neighbours: building ${binary}, which takes about ten minutes the first time"
+  echo "neighbours: building ${binary}, which takes up to ten minutes the first time"
   local module_dir
   module_dir=$(go mod download -json "${module}" | sed -n 's/.*"Dir": "\(.*\)".*/\1/p') || return
   go -C "${module_dir}/${package_dir}" build -gcflags='all=-N -l -dwarf=false' -ldflags=-w \
@@ -236,6 +236,9 @@ build_go_program jaeger github.com/jaegertracing/jaeger@v1.75.0 cmd/jaeger || re
 
 # The dashboard's data source, which also evaluates the alerts.
 install_conda_package prometheus prometheus=2.34.0
+
+# A pipeline as a subscriber.
+build_go_program benthos github.com/redpanda-data/benthos/v4@v4.60.0 cmd/benthos || record_failure Benthos
 
 # The Iceberg catalog.
 build_go_program weed github.com/seaweedfs/seaweedfs@v0.0.0-20261109003541-7506e5f91cd6 weed || record_failure SeaweedFS
