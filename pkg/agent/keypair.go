@@ -15,8 +15,9 @@ import (
 	"go.uber.org/zap"
 )
 
-// keyPairInterval is how often the certificate is reloaded, in addition to each TLS handshake. Otherwise an agent
-// without new clients could fall back to a certificate that is several rotations old.
+// keyPairInterval is how often the certificate is reloaded, in addition to each TLS handshake. A handshake that finds
+// invalid files uses the last valid certificate. Without this timer, that certificate could be as old as the previous
+// handshake, and so have expired.
 const keyPairInterval = time.Minute
 
 // keyPair holds the last valid certificate and key of a directory. The two files cannot be replaced or read in one

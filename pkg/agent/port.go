@@ -94,7 +94,8 @@ func (p *mirroredPort) isRefusing() bool {
 	return p.isSuspended && p.ctx.Err() == nil
 }
 
-// Close closes the port for good. It returns no error for a suspended port, which would abort a graceful shutdown.
+// Close closes the port for good. It returns nil even if suspend has already closed the listener, because the caller
+// treats an error from http.Server.Shutdown as a timeout and aborts the in-flight requests.
 func (p *mirroredPort) Close() error {
 	p.cancel()
 	p.suspend()

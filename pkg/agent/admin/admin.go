@@ -33,7 +33,7 @@ const (
 	idleTimeout  = time.Minute
 )
 
-// EventStats counts the events of an agent. Its reports and its last log line have the same fields.
+// EventStats counts the events of an agent. The agent's report events and its last log line have the same fields.
 type EventStats = delivery.Stats
 
 // Status is a snapshot of the agent's state. It is the JSON body of /status and the source of /metrics.

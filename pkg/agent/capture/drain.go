@@ -34,9 +34,10 @@ type pendingEvents struct {
 	wasAdmitted bool
 }
 
-// drainPolicy decides when a shutdown stops waiting for the sink. Waiting may tie up a GPU, so the deadline is extended
-// only if the sink has admitted this sidecar, and only while pending events are neither reports nor excluded.
-// The policy does not read the clock.
+// drainPolicy decides when a shutdown stops waiting for the sink. A terminating pod may tie up a GPU, so the deadline
+// is extended only while delivery can still succeed: the sink has answered with a status other than 401, 403 and 404,
+// and a request or response event is pending that does not count as excluded (see pendingEvents). The policy does not
+// read the clock.
 type drainPolicy struct {
 	deadline    time.Time
 	maxDeadline time.Time

@@ -37,7 +37,8 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 		return e
 	}
 	attributes, omitted := splitAttributes(e)
-	// Extend the bodyattributes that name the configured fields.
+	// The attribute bodyattributes maps each attribute that was read from the body to its JSON field, in the format of
+	// a URL query. It may already list the configured fields, so add the user and session to that list.
 	configured, _ := extensions(e)[cloudevent.BodyAttributes].(string)
 	fields, _ := url.ParseQuery(configured) // This package has encoded it.
 	attributes = slices.DeleteFunc(attributes, func(a Attribute) bool { return a.Name == cloudevent.BodyAttributes })

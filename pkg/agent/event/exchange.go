@@ -300,7 +300,7 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 		extensions++
 	}
 	if body.Unsplit != "" {
-		extensions += 2 // With unpaired.
+		extensions += 2 // The attributes unsplit and unpaired.
 	}
 	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions

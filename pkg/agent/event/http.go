@@ -41,7 +41,8 @@ const (
 //
 // It chooses binary mode, unless there is such a value or the attributes are too large for headers. Values are not
 // percent-encoded as the HTTP binding (section 3.1.3.2) asks: Brokers do not decode them, so no Trigger would match.
-// The kserve profile always uses binary mode, as KServe's logger does.
+// See https://github.com/cloudevents/sdk-go/issues/1331 and https://github.com/cloudevents/sdk-java/issues/748. The
+// kserve profile always uses binary mode, as KServe's logger does.
 func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[string]string) {
 	totalBytes := 0
 	for name, value := range Attributes(e) {

@@ -73,7 +73,7 @@ const (
 	// base64Data uses the data_base64 field, which every receiver passes on byte for byte.
 	base64Data dataFormat = iota
 	// readableData uses the data field if the data is JSON. It must not be sent to a Broker, which may parse the JSON
-	// and write it again: Knative's Kafka Broker turns 1.10 into 1.1, and drops duplicate keys.
+	// and write it again: Knative's Kafka Broker 1.23 turns 1.10 into 1.1, and drops duplicate keys.
 	readableData
 )
 

@@ -28,8 +28,8 @@ func Admit(ctx context.Context, stored, incoming *Template, desiredAgent func(*T
 
 	if stored != nil {
 		if TemplatesEqual(ctx, StoredUserTemplate(ctx, stored), userTemplate) {
-			// Check the injection record annotation rather than the agent container, because a client may have
-			// removed the container while the webhook was down.
+			// Keep the stored template if it has an injection record, even if it has no agent container. A client may
+			// have removed the container while the webhook was down, and adding it back would create a Revision.
 			if _, hasRecord := stored.Annotations[bindings.RecordAnnotationKey]; hasRecord {
 				return stored.DeepCopy()
 			}

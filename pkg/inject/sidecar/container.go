@@ -88,7 +88,8 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 
 	flags := a.baseFlags()
 	flags.Injected = true
-	// Knative names the serving container's port user-port, and PodMonitors reach the model by that name.
+	// Listen on all interfaces, not only on loopback. A PodMonitor scrapes the model at the pod IP and the port named
+	// user-port. Knative gives that name to the port of the serving container, which is now the agent.
 	flags.Listen = ""
 	modelAddress := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(modelPort.ContainerPort)))
 	flags.Target = &url.URL{Scheme: "http", Host: modelAddress}
@@ -180,8 +181,9 @@ func runtimeEnv(resources corev1.ResourceRequirements) []corev1.EnvVar {
 }
 
 // restrictedSecurityContext satisfies the "restricted" Pod Security Standard, regardless of the user's containers. It
-// leaves the UID to the pod, the image or the platform, because OpenShift rejects UIDs outside the namespace's range.
-// The exception is a pod that runs as root, in which the kubelet would not start the container. pod may be nil.
+// normally sets no UID, because OpenShift rejects UIDs outside the namespace's range. It sets one only if the pod has
+// runAsUser: 0. The agent would inherit that UID, and the kubelet does not start a runAsNonRoot container as root. pod
+// may be nil.
 func restrictedSecurityContext(pod *corev1.PodSecurityContext) *corev1.SecurityContext {
 	var runAsUser *int64
 	if pod != nil && pod.RunAsUser != nil && *pod.RunAsUser == 0 {

@@ -13,10 +13,11 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 )
 
-// RepinImage corrects an image that the kn CLI has pinned in incoming, which is an edit of stored. kn overwrites the
-// first container's image with the digest of the serving container, and after injection that container is the agent.
-// RepinImage sets the first container's own digest instead. getRevision returns the Revision of stored, and is called
-// only if the first container gets a new digest.
+// RepinImage undoes a mistake of the kn CLI in incoming, which is an edit of stored. On an update without --image, kn
+// keeps the running image by writing the serving container's digest into the first container (--lock-to-digest). After
+// injection, the serving container is the agent, so kn replaces the model's image with the agent's. RepinImage writes
+// the first container's own digest instead. getRevision returns the Revision of stored, and is called only if the first
+// container gets a new digest.
 //
 // If the right digest is unknown, RepinImage restores the stored image and returns a warning for the user.
 func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revision, error)) (warning string) {
@@ -28,7 +29,7 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 	storedFirst := &stored.Spec.Containers[0]
 	updatedAt := incoming.Annotations[knUpdateAnnotationKey]
 	if first.Image == storedFirst.Image && updatedAt != "" && updatedAt != stored.Annotations[knUpdateAnnotationKey] {
-		releaseFirstPin(incoming) // "kn --image" has named the digest that runs.
+		releaseFirstPin(incoming) // The user passed the running digest to "kn --image", so keep that digest.
 	}
 	if first.Image == storedFirst.Image || !hasDigest(first.Image) || isAgentContainer(*first) {
 		return ""
@@ -60,7 +61,8 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 		"give the image by its digest", first.Image, reason)
 }
 
-// releaseFirstPin makes the digest of the first container the user's own, so that the next change keeps it.
+// releaseFirstPin deletes the imagePin of the first container. The container's digest then counts as the user's choice,
+// and the next change of the template does not turn it back into a tag.
 func releaseFirstPin(template *Template) {
 	if pins := getPins(template); len(pins) > 0 {
 		pins[0] = imagePin{}

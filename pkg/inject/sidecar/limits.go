@@ -96,15 +96,17 @@ func (l NamespaceLimits) limitRangeOverrides(resources corev1.ResourceRequiremen
 	return overrides
 }
 
-// restrictsMemoryLimit reports whether the agent's memory limit has a cost in the namespace: a ResourceQuota counts the
-// limit, or a LimitRange refuses the limit or raises the request. Elsewhere, the unused part of a limit is free.
+// restrictsMemoryLimit reports whether the namespace penalizes a high memory limit on the agent. That is the case if a
+// ResourceQuota counts limits.memory, or if a LimitRange would reject the limit or require a higher request for it. In
+// any other namespace a high limit is harmless, because the scheduler reserves only the request.
 func (l NamespaceLimits) restrictsMemoryLimit(
 	userContainers []corev1.Container, agent corev1.ResourceRequirements,
 ) bool {
 	const memory = corev1.ResourceMemory
 
 	for _, quota := range l.Quotas {
-		// Unlike appliesToModelPods, assume that an unknown scope applies. A refused pod is the greater harm.
+		// Unlike appliesToModelPods, assume that a quota applies unless its scope is Terminating. A needlessly small
+		// memory limit does less harm than a pod that the quota rejects.
 		_, countsLimits := quota.Spec.Hard[corev1.ResourceLimitsMemory]
 		if countsLimits && !slices.Contains(quota.Spec.Scopes, corev1.ResourceQuotaScopeTerminating) {
 			return true

@@ -148,8 +148,9 @@ func isRefWithoutNamespace(destination *duckv1.Destination) bool {
 	return destination != nil && destination.Ref != nil && destination.Ref.Namespace == ""
 }
 
-// tokenAudience returns the OIDC audience that a sink advertises, or "" if it has none. A token requires a volume, so a
-// sink without an audience gets no token, even though Knative Eventing's authentication could be enabled later.
+// tokenAudience returns the OIDC audience that a sink advertises, or "" if it has none. Without an audience, no token
+// is mounted. If Knative Eventing's authentication is enabled later, the agent gets its token only with the next
+// Revision, because the token requires a new volume.
 func tokenAudience(address *duckv1.Addressable) string {
 	if address == nil || address.Audience == nil {
 		return ""

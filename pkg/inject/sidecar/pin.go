@@ -16,16 +16,20 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 )
 
-// imagePin says that Sidenote has replaced an image's tag by a digest. The annotation bindings.PinsAnnotationKey has
-// one for each of userContainers, which is empty if the image is the user's own.
+// imagePin records that Sidenote has replaced an image's tag with a digest. The annotation bindings.PinsAnnotationKey
+// holds a list with one imagePin per container, in the order of userContainers. The imagePin is empty if Sidenote has
+// not changed that container's image.
 type imagePin struct {
 	Tag    string `json:"tag,omitempty"`
 	Digest string `json:"digest,omitempty"`
 }
 
-// PinImages makes template, for a Revision that Sidenote causes, run the images that stored runs. Otherwise Knative
-// Serving would resolve the tags again, and a tag that has moved would release another model. A mutating webhook may
-// have added containers to stored. revision is the Revision of stored, or nil. Without a digest, a tag stays.
+// PinImages replaces the image tags in template with the digests that stored runs. Call it when Sidenote, not the user,
+// creates a Revision. Otherwise Knative Serving would resolve the tags again, and would deploy a different model if
+// someone has pushed to a tag since.
+//
+// Containers are matched by name, because a mutating webhook may have added containers to stored. revision is the
+// Revision of stored, or nil. An image whose digest is unknown keeps its tag.
 //
 // The injection record keeps the tags, so the user's next change resolves them again.
 func PinImages(template, stored *Template, revision *servingv1.Revision) {
@@ -51,7 +55,8 @@ func PinImages(template, stored *Template, revision *servingv1.Revision) {
 	setPins(template, pins)
 }
 
-// withoutPins returns a copy of template in which each image that is still as pinned has its tag again.
+// withoutPins returns a copy of template with the pinned digests turned back into their tags. It skips an image that a
+// client has changed since it was pinned.
 func withoutPins(template *Template, pins []imagePin) *Template {
 	template = template.DeepCopy()
 	for i, container := range userContainers(template) {

@@ -64,8 +64,10 @@ func moveProbes(
 	case readiness.Exec == nil:
 		model.ReadinessProbe = nil
 	case multiContainerProbing:
-		// Knative's activator waits for the kubelet only if the serving container has an exec probe, or any container has
-		// a startup probe (getOrCreateRevisionWatcher in Knative 1.23). Otherwise it sends requests once the model listens.
+		// The exec probe stays on the model, where only the kubelet can run it. But Knative's activator waits for the
+		// kubelet only if the serving container has an exec probe, or any container has a startup probe
+		// (getOrCreateRevisionWatcher in Knative 1.23). Give the agent a startup probe, so that the model gets no
+		// requests before its exec probe has passed. See https://github.com/knative/serving/issues/11693.
 		startup = &corev1.Probe{
 			ProbeHandler:     adminProbeHandler("/healthz"),
 			PeriodSeconds:    1,
@@ -85,9 +87,10 @@ func moveProbes(
 	return readiness, startup
 }
 
-// redirectToAgent makes a probe of the model's port cover the agent too. HTTP and gRPC probes pass through the agent.
-// For any other, queue-proxy would only connect to the agent's port, which stays open while the model restarts. Such a
-// probe requests /readyz instead, for which the agent connects to the model.
+// redirectToAgent changes a probe of the model's port so that it checks both the agent and the model. An HTTP or gRPC
+// probe goes to the agent's port, and the agent forwards it. A TCP probe of that port would succeed even while the
+// model restarts. So a TCP probe, or a probe without a handler, becomes an HTTP probe of the agent's /readyz, which
+// succeeds only if the agent can connect to the model.
 func redirectToAgent(probe *corev1.Probe, modelPort corev1.ContainerPort) {
 	switch {
 	case probe.HTTPGet != nil:
@@ -112,7 +115,8 @@ func redirectToModel(agentProbe, original *corev1.Probe) *corev1.Probe {
 	}
 	original = cmp.Or(original.DeepCopy(), new(corev1.Probe))
 
-	// Knative gives a probe without a port the model's port, also after that port has changed.
+	// If the original probe had no port, leave the port unset. Knative then probes the model's port, even if the user
+	// changes that port later.
 	var modelPort intstr.IntOrString
 	if port := httpOrTCPPort(original); port != nil {
 		modelPort = *port

@@ -43,7 +43,9 @@ func (a *Agent) FitsQueueProxy() bool {
 	return a.QueueProxyAvailable && !needsContainer
 }
 
-// CanRun reports whether an injected agent, which may be nil, runs in the cluster for which a is desired.
+// CanRun reports whether an already injected agent runs in the current cluster, which the receiver describes. It
+// returns false if injected is nil, or if injected needs Sidenote's queue-proxy and Knative Serving does not run that
+// image.
 func (a *Agent) CanRun(injected *ContainerOptions) bool {
 	return injected != nil && (!injected.InQueueProxy || a.QueueProxyAvailable)
 }

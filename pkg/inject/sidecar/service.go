@@ -20,8 +20,8 @@ func LatestRevision(service *servingv1.Service) string {
 	// Knative Serving updates the Service's observedGeneration before its Configuration has caught up, so check both.
 	condition := service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady)
 	isConfigurationStale := condition != nil && condition.IsUnknown() && condition.Reason == "OutOfDate"
-	// If Knative Serving could not create the Revision, the status still names the previous one. Only the message tells
-	// that from a Revision that has failed.
+	// If Knative Serving 1.23 fails to create the Revision, the status still names the previous one. The condition is
+	// the same as for a Revision that was created and then failed, except for its message.
 	isUncreated := condition.IsFalse() && strings.HasPrefix(condition.Message, "Revision creation failed")
 	// If Knative Serving fails to update the Configuration, it raises observedGeneration all the same.
 	hasFailedToObserve := service.Status.GetCondition(servingv1.ServiceConditionReady).GetReason() == "NewObservedGenFailure"

@@ -17,10 +17,14 @@ import (
 // terraformFieldManager is the default field manager of the resource kubernetes_manifest, in OpenTofu too.
 const terraformFieldManager = "Terraform"
 
-// errTerraformOwnsContainers protects a service from Terraform, which fails if it reads back more containers than it
-// applied. After a failed creation, each further apply deletes the service and creates it again.
+// errTerraformOwnsContainers explains why no container is injected into a Knative Service that Terraform manages. The
+// resource kubernetes_manifest (Kubernetes provider 3.1.0) fails if it reads back more containers than it applied.
+// After a failed creation, each further apply deletes the Service and creates it again. For the same failure with
+// another list, see https://github.com/hashicorp/terraform-provider-kubernetes/issues/2281.
 //
-// The remedy names the whole template, because Terraform lets a computed field change only when its configuration does.
+// The remedy puts all of spec.template into computed_fields, not only its annotations. Terraform accepts a new value in
+// a computed field only if the user has changed that field, and Sidenote's annotations change with any part of the
+// template.
 var errTerraformOwnsContainers = errors.New("the containers are managed by Terraform, which rejects an extra one; " +
 	"to fix: add spec.template to computed_fields, then use Sidenote's queue-proxy image " +
 	"with a logger that needs no resources, spool or sink token")

@@ -200,9 +200,12 @@ func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Se
 	return subjects, nil
 }
 
-// resolveSinks resolves the sinks of a binding, sets them on the subjects that it governs, and adds any failure to
-// problems. The status shows the addresses only if they are the same in every namespace. subjects must be sorted by
-// namespace. It returns the failures that all subjects share. A subject gets the failures of its own namespace.
+// resolveSinks resolves the sinks of a binding, and sets them on the subjects for which the binding takes precedence.
+// subjects must be sorted by namespace. Every failure is added to problems.
+//
+// If all namespaces share the same sinks, resolveSinks writes the addresses to the status and returns the failures. If
+// each namespace has its own sinks, the status has no addresses, and each subject gets the failures of its namespace in
+// sinkProblems.
 func (r *Reconciler) resolveSinks(
 	ctx context.Context, b bindingView, subjects []*subject, problems v1beta1.Problems,
 ) v1beta1.Problems {
@@ -300,7 +303,8 @@ func (r *Reconciler) injectAgent(ctx context.Context, s *subject) error {
 	service.Spec.Template = *sidecar.Inject(userTemplate, s.desiredAgent)
 	sidecar.RecordRolloutAttempt(service, s.match.Binding.UID)
 
-	// An update would drop the fields that the Go types do not know, which also counts as writing them.
+	// Use a patch. An update would drop the fields that the Go types do not know, and the API server would count that
+	// as a write to those fields by the controller.
 	record := service.Spec.Template.Annotations[bindings.RecordAnnotationKey]
 	attempts := service.Annotations[bindings.AttemptsAnnotationKey]
 	type object = map[string]any

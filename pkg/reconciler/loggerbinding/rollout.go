@@ -86,7 +86,8 @@ func planRollout(
 		}
 
 		reason := results[i].reason
-		// Report NotBound while an agent cannot apply the binding, even during a rollout: it may send forbidden data.
+		// Report NotBound while an agent cannot apply the binding, even during a rollout. That agent may still run with
+		// its old settings, and send data that the binding now forbids.
 		if mismatch := results[i].mismatch; mismatch != nil {
 			status.State = bindingsv1beta1.SubjectNotBound
 			status.Message = strings.TrimSuffix(mismatch.Message+"; "+status.Message, "; ")

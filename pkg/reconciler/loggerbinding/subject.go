@@ -39,7 +39,8 @@ type subject struct {
 	// desiredAgent is the agent to inject into the next template. It is set by evaluate.
 	desiredAgent *sidecar.Agent
 	problems     v1beta1.Problems
-	// sinkProblems are the errors from resolving this namespace's sinks. They are kept apart to be reported only once.
+	// sinkProblems are the errors from resolving the sinks of this namespace. They are separate from problems, because
+	// resolveSinks has already added them to the binding's conditions, which would otherwise repeat them per subject.
 	sinkProblems v1beta1.Problems
 }
 
@@ -107,7 +108,8 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 			continue
 		}
 		result.mismatch = mismatch
-		// Other traffic moves once the latest Revision is ready.
+		// The user must act only if spec.traffic names the older Revision. Otherwise its traffic moves to the latest
+		// Revision once that is ready.
 		if revision.IsPinned {
 			result.message = "spec.traffic names the old Revision, so " + revision.Remedy()
 		}

@@ -21,8 +21,9 @@ func isWebSocketConnect(request *http.Request) bool {
 	return request.Method == http.MethodConnect && strings.EqualFold(request.Header.Get(":protocol"), "websocket")
 }
 
-// relayedWebSocket is the h2relay.Observer of such a stream. The client's frames wait in the connection's queue until
-// the server has decided. If the server refuses, they are discarded, and the handshake is an ordinary exchange.
+// relayedWebSocket is the h2relay.Observer of a WebSocket within an HTTP/2 stream. The client's frames wait in the
+// connection's queue until the server has answered the handshake. If the server refuses the handshake, the frames are
+// discarded, and the handshake is logged as an ordinary exchange.
 type relayedWebSocket struct {
 	connection *connection
 	decision   sync.Once

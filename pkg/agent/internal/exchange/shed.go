@@ -20,14 +20,16 @@ import (
 // During an outage, ever fewer exchanges are logged, so the sample spans its whole duration.
 const shedExponent = 4
 
-// admittedShare returns the share of new exchanges to record. It falls from 1 at a full buffer to 0 at a backlog of 1.
+// admittedShare returns the share of new exchanges to record. It is 1 up to a backlog of memory.FullBacklog (0.8), 1/16
+// at a backlog of 0.9, and 0 at a backlog of 1.
 func admittedShare(backlog float64) float64 {
 	remainingRoom := (1 - backlog) / (1 - memory.FullBacklog)
 	return math.Pow(min(max(remainingRoom, 0), 1), shedExponent)
 }
 
-// shedWeights passes the weight of shed exchanges on to admitted ones, so that sums of sampledrate stay right. It is
-// safe for concurrent use.
+// shedWeights keeps totals right while exchanges are shed. An event's weight, the attribute sampledrate, is the number
+// of exchanges that it represents. The weight of a shed exchange is added to the next exchange that is admitted, that
+// is, not shed. It is safe for concurrent use.
 //
 // Failures bypass sampling, so there are two weights. With a sampling rate of 10, suppose that 29 exchanges are shed,
 // of which 3 were sampled. The next admitted exchange represents 30 if it fails. The next one that is also sampled

@@ -78,15 +78,16 @@ func (c *connection) run(fromClient io.Reader) error {
 	close(clientEnded)
 	err := errors.Join(clientErr, <-modelErr)
 
-	c.abortAbove(modelPeer, 0) // These requests have crossed the model server's close.
+	c.abortAbove(modelPeer, 0) // The client sent these requests before it saw the model server's close.
 	if errors.Is(err, ErrUndecodable) {
 		return ErrUndecodable
 	}
 	return nil
 }
 
-// waitForClient ends the connection once the client is stalled. Until then, the client may be downloading the model
-// server's last frames. Its WINDOW_UPDATE would make a closed socket discard them.
+// waitForClient runs after the model server's direction has ended. It returns when the client closes too, and ends the
+// connection if the client is stalled. The socket must stay open while the client still downloads the last frames: the
+// kernel would answer a WINDOW_UPDATE on a closed socket with a reset, and discard the unsent data.
 func (c *connection) waitForClient(clientEnded <-chan struct{}) {
 	for delay := lingerPeriod; ; delay = progress.CheckInterval {
 		select {
@@ -109,7 +110,9 @@ func (c *connection) copyFrames(sender peer, from io.Reader, to net.Conn) error 
 	frames := &frameReader{forwarder: forwarder{from: from, to: to}, connection: c, sender: sender}
 	err := frames.run()
 
-	// A failed write means that the receiver has left. A connection that we cannot decode is no cancellation.
+	// Decide which peer ended the connection, because streams that the client ends are logged as canceled. A failed
+	// read means that the sender has left, and a failed write that the receiver has. ErrUndecodable is never attributed
+	// to the client, because the relay itself closes the connection.
 	endedBy := modelPeer
 	clientReadFailed := sender == clientPeer && !errors.Is(err, errWrite) && !errors.Is(err, ErrUndecodable)
 	clientWriteFailed := sender == modelPeer && errors.Is(err, errWrite)
@@ -144,7 +147,8 @@ func (c *connection) onHeader(sender peer, id uint32, list *headerList) {
 	var trailer http.Header
 	switch s := c.find(id); {
 	case id == 0:
-		// This ID names the connection, and abortAbove would never end a stream with it. The receiver judges the frame.
+		// Stream 0 is the connection itself, so this frame is a protocol error, which the receiver handles. Do not open
+		// a stream for it, because abortAbove ends only streams with an ID above 0.
 	case sender == clientPeer && s == nil && list.isRequest():
 		c.open(id, list)
 	case sender == clientPeer || s == nil:
@@ -211,7 +215,8 @@ func (c *connection) onGoAway(lastAcceptedID uint32) {
 	c.abortAbove(modelPeer, lastAcceptedID)
 }
 
-// isRefused reports whether a stream has crossed the model server's GOAWAY, and so will get no frame.
+// isRefused reports whether a stream's ID is above the last one that the model server's GOAWAY accepts. The model
+// server ignores such a stream, so no response will arrive.
 func (c *connection) isRefused(id uint32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -49,7 +49,8 @@ func (d headerDecoder) decode(block []byte, list *headerList) error {
 		return ErrUndecodable
 	}
 
-	// hpack.Decoder refers to its last input until it gets another.
+	// hpack.Decoder (x/net v0.65) keeps a reference to its last input and to the emit function. Replace both, so that
+	// an idle connection does not keep up to 1 MiB of headers in memory.
 	d.hpack.SetEmitFunc(nil)
 	_, _ = d.hpack.DecodeFull(staticBlock)
 	return nil

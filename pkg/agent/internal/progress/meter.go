@@ -20,11 +20,11 @@ const (
 	CheckInterval = 250 * time.Millisecond
 )
 
-// Meter follows a client's connection. The client makes progress while it takes our data: its TCP acknowledges bytes
-// of the socket's send queue, or it returns HTTP/2's flow control window. A ping is no progress.
+// Meter measures for how long a client has read nothing. The client makes progress when its TCP stack acknowledges
+// bytes from the socket's send queue, or when it sends an HTTP/2 WINDOW_UPDATE. A PING does not count.
 //
-// A blocked write proves nothing, because the kernel resumes it only after a third of the send queue has gone. That can
-// be more than a megabyte. A Meter is safe for concurrent use.
+// A blocked write does not show that the client has stopped reading. The kernel resumes the write only after a third of
+// the send queue has drained, which can be more than a megabyte. A Meter is safe for concurrent use.
 type Meter struct {
 	socket net.Conn
 
@@ -39,7 +39,8 @@ func NewMeter(socket net.Conn) *Meter {
 	return &Meter{socket: socket, progressAt: time.Now()}
 }
 
-// Reset records progress: the client has returned a window, or has got the end of a response to read.
+// Reset restarts the measurement. Call it when the client sends a WINDOW_UPDATE, and when a response ends, so that the
+// client has the whole StallTimeout to read the rest.
 func (m *Meter) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

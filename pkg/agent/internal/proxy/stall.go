@@ -69,7 +69,8 @@ func otherEnd(conn net.Conn) socketPorts {
 
 // readOpenSockets returns the set of the pod's socketPorts whose owner can still write. It fails outside Linux.
 //
-// Our own socket cannot tell, because the model server's FIN waits behind the data that a stalled client has not taken.
+// The proxy's own socket does not show that the model server has closed its end. The FIN is queued behind response
+// data, which the proxy does not read while the client is stalled.
 func readOpenSockets() (map[socketPorts]bool, error) {
 	const established, closeWait = "01", "08"
 	table, err := os.ReadFile("/proc/net/tcp")

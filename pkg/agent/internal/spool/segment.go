@@ -23,7 +23,8 @@ const blockBytes = 4 << 10
 
 var errChecksumMismatch = errors.New("corrupt segment: checksum mismatch")
 
-// refusedSuffix ends the file name of a segment of refused events, so that they still give way after a restart.
+// refusedSuffix ends the file name of a segment whose events the sink has refused with 403. Such segments are dropped
+// first when the spool is full, and the suffix identifies them after a restart.
 const refusedSuffix = ".refused.events"
 
 // Segment is a handle to one file of a Spool.

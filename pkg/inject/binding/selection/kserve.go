@@ -22,9 +22,11 @@ func IsOwnedByKServe(service metav1.Object) bool {
 // KServeRemedy says which change makes KServe create a Revision of a Knative Service that it owns, such as "change
 // spec.predictor.annotations of KServe's InferenceService iris". It returns "" if KServe does not own the service.
 //
-// KServe copies the Knative Service's observedGeneration to the InferenceService's status, so the two generations
-// must advance together. Any other write to the template, even through the InferenceService's metadata.annotations,
-// makes an old status look current, and "helm upgrade --wait" then passes a crashing model.
+// Only a change to the InferenceService's spec is safe. KServe 0.20 copies the Knative Service's observedGeneration to
+// the InferenceService's status (https://github.com/kserve/kserve/issues/6081). Any other write to the template, even
+// through the InferenceService's metadata.annotations, puts the Knative Service one generation ahead. After the next
+// change to the spec, the old Ready status then looks current, and "helm upgrade --wait" succeeds even if the new model
+// crashes.
 func KServeRemedy(service metav1.Object) string {
 	if !IsOwnedByKServe(service) {
 		return ""

@@ -58,7 +58,8 @@ func (r Route) Source() string {
 	return "the tag " + strings.Join(r.Tags, " with the tag ")
 }
 
-// Remedy says how to replace the sidecar of an older Revision, without moving a request to another version of the model.
+// Remedy returns the advice for a user whose older Revision has a missing or outdated sidecar. It never advises moving
+// the traffic to the latest Revision, which may run a version of the model that the user has rejected.
 func (r Route) Remedy() string {
 	switch {
 	case r.isOfInferenceService && r.IsPinned:

@@ -21,8 +21,9 @@ import (
 )
 
 const (
-	// confirmationLifetime is how long polls share the result of one API server read, counted from its start. It must
-	// be shorter than the pause between an agent's polls, so that the read is newer than that agent's settings.
+	// confirmationLifetime is how long polls share the result of one API server read, counted from the start of the
+	// read. It must be shorter than the pause between an agent's polls. Otherwise a read from before the agent's
+	// previous poll could confirm settings that are older than the ones that the agent got from that poll.
 	confirmationLifetime = time.Second
 	// confirmTimeout limits one read from the API server, including the wait for the client's rate limit.
 	confirmTimeout = 2 * time.Second
@@ -70,9 +71,10 @@ func newListFunc(config *rest.Config) (ListFunc, error) {
 
 // Confirmer keeps a replica with a lagging cache from replacing an agent's settings with older ones.
 //
-// An agent's ETag lists the versions of the inputs of its settings. Where a replica has cached another version, it
-// cannot tell which one is newer, so it asks the API server whether its own is current. No clocks are compared, and a
-// replica that cannot reach the API server changes nothing.
+// The inputs of settings are the Kubernetes objects that they are built from, and an agent's ETag lists a hash of each
+// input as its version. Hashes have no order, so a replica that has cached a different version cannot tell which one is
+// newer. The replica therefore serves its version only after the API server has confirmed that it is current. If the
+// API server is unreachable, the agent keeps its settings. No clocks are compared.
 type Confirmer struct {
 	// List reads the current objects from the API server. It is required.
 	List ListFunc

@@ -55,7 +55,8 @@ func (s *Server) serve(ctx context.Context, listener net.Listener) error {
 		SecureErrorLogMessage: true,
 		ReadTimeout:           ioTimeout,
 		WriteTimeout:          ioTimeout,
-		// At this limit fasthttp rejects every client alike, so it must be well above maxConnections.
+		// Keep this well above maxConnections. At its own limit, fasthttp rejects all new connections, so one client
+		// could lock out the others. The listener instead evicts connections to make room.
 		Concurrency: 4 * maxConnections,
 	}
 
