@@ -167,6 +167,7 @@ verify: lint ## Run the linters, and check formatting and generated files.
 .PHONY: lint
 lint: MODULES := $(SHIPPED_MODULES) hack/cluster
 lint: ## Run golangci-lint in the Go modules, or only in MODULES, and actionlint.
+	@./hack/verify-precedence.sh
 	@golangci=$$(go -C hack/tools tool -n golangci-lint) || exit; \
 	for module in $(MODULES); do \
 	  echo "golangci-lint in $$module" && (cd $$module && GOOS=linux $$golangci run ./...) || exit; \
