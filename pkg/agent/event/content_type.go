@@ -27,8 +27,8 @@ func parseMediaType(contentType string) string {
 }
 
 // normalizeContentType turns a body's Content-Type into a datacontenttype that every receiver can parse, and that none
-// mistakes for a structured event. Parameters are separated by "; ", because the JavaScript SDK does not recognize
-// JSON otherwise.
+// mistakes for a structured event. Parameters are separated by "; ", because the JavaScript SDK (10.0.0) does not
+// recognize JSON otherwise.
 func normalizeContentType(contentType string) string {
 	// Skip parsing for the most common values.
 	switch contentType {

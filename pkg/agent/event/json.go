@@ -80,8 +80,9 @@ const (
 // encodeStructured encodes e in the CloudEvents JSON format.
 //
 // The SDK encodes the event with a placeholder for its data, and the real data is written in the placeholder's
-// position. Given the real data, the SDK would remove white space from JSON and escape <, > and &, so subscribers
-// would not get the original bytes. It would also make several copies that the memory limiter does not know about.
+// position. Given the real data, the SDK (v2.16.2) would remove white space from JSON and escape <, > and &, so
+// subscribers would not get the original bytes. It would also make several copies that the memory limiter does not know
+// about.
 func encodeStructured(ctx context.Context, e *Event, dataFormat dataFormat) (wireData, error) {
 	result := wireData{data: e.Data()}
 	envelope := Event{Context: e.Context}

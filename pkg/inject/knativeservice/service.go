@@ -40,7 +40,7 @@ func MakeTemplate(component Component) *sidecar.Template {
 	pod := *spec.PodSpec.DeepCopy()
 	component.addPredictorHost(&pod)
 	if pod.EnableServiceLinks == nil {
-		// Knative Serving only defaults this field on creation, so an update would otherwise clear it.
+		// Knative Serving 1.23 only defaults this field on creation, so an update would otherwise clear it.
 		pod.EnableServiceLinks = ptr.Bool(false)
 	}
 

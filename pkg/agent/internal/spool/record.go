@@ -40,7 +40,7 @@ func (r Record) Bytes() int64 {
 // fields by name, so renaming a field changes the format.
 //
 // The CloudEvents JSON format is not used because it would enlarge binary data by a third, and because the SDK
-// normalizes some attributes when it decodes them.
+// (v2.16.2) normalizes some attributes when it decodes them.
 type storedRecord struct {
 	Sequence        uint64
 	CreatedAt       time.Time
