@@ -266,6 +266,13 @@ func (l *Linker) findPredecessor(scope table.Digest, link link) (id table.Digest
 			return entry.conversation, true
 		}
 	}
+	// A client that moves its window can open with the same question, calls and results as a stranger's chat. The
+	// answers tell the two apart.
+	if link.history.mayBeRenumbered {
+		if id, exists := l.index.agree(l.index.findOffered(scope, link.history.answers)); exists {
+			return id, true
+		}
+	}
 	for _, resent := range slices.Concat(link.history.opening, link.history.answeredPrefixes()) {
 		if entry := l.index.get(combine(scope, resent)); entry.state == evidenceOffered {
 			return entry.conversation, true
@@ -279,9 +286,11 @@ func (l *Linker) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 	for _, offer := range slices.Concat(t.offers, t.asked, t.answered) {
 		entry := l.index.get(combine(t.scope, offer))
 		// If the same answer was in another request's history before this turn began, it is a stock answer. It does not
-		// show that the other request continues this turn.
-		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
-		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer) && !t.history.mayBeRenumbered
+		// show that the other request continues this turn. The same holds for renumbered calls with their results.
+		isAsked := slices.Contains(t.asked, offer)
+		canRecur := slices.Contains(t.answered, offer) || (isAsked && t.history.mayBeRenumbered)
+		isCanned := canRecur && entry.time < t.Time
+		isRepeated := entry.state == evidenceOffered && isAsked && !canRecur
 		isAwaited := entry.state == evidenceAwaited && !isCanned
 		if isRepeated || isAwaited {
 			return entry.conversation, true

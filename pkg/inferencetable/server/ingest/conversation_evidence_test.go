@@ -308,6 +308,24 @@ func TestRenumberedCallsJoinNoStrangers(t *testing.T) {
 			}
 		}
 
+		// Bo's client has moved its window, which now opens with the question, the call and the result of Ada's chat.
+		boAnswer := assistant(strings.Repeat("It is on the second shelf. ", 20))
+		boSecond := []string{question, toolCalls(lookUp(counter, 1)), message("tool", "Ada"), boAnswer}
+		bo := []turn{
+			chat(append([]string{user("Hello."), assistant("Hi.")}, boSecond...)...),
+			chat(append(boSecond, user("Is it?"), assistant("Yes."))...),
+		}
+		for want, turns := range map[string][]turn{"abcc": slices.Concat(ada[:2], bo), "aabc": slices.Concat(bo, ada[:2])} {
+			pipeline := newFixture(t, PipelineOptions{}).pipeline
+			var ids []string
+			for i, tn := range turns {
+				ids = append(ids, finalize(pipeline, tn, i, time.Duration(i)*time.Second))
+			}
+			if got := letterPattern(t, ids); got != want {
+				t.Errorf("ID %q, moved window: conversations = %s, want %s", counter, got, want)
+			}
+		}
+
 		before := finalize(newFixture(t, PipelineOptions{}).pipeline, ada[1], 1, 0)
 		if finalize(newFixture(t, PipelineOptions{}).pipeline, run(2, "Bo", "Shelf 2.")[1], 2, 0) == before {
 			t.Errorf("ID %q: two runs share a conversation across a restart", counter)
