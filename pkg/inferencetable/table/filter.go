@@ -289,6 +289,12 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
 		return now.Add(-age), nil
 	}
+	// Accept a time as the commands print it. Go would read an abbreviation that the local zone lacks as UTC.
+	printed, err := time.ParseInLocation(time.DateTime+" MST", text, now.Location())
+	hasKnownZone := printed.Location() == now.Location() || printed.Location() == time.UTC
+	if err == nil && hasKnownZone && printed.After(time.Time{}) {
+		return printed, nil
+	}
 	for _, layout := range timeLayouts {
 		// Accept the zero time only as the start of a period. As its end, a filter would read it as "no upper limit".
 		parsed, err := time.ParseInLocation(layout, resolveDay(text, now), now.Location())

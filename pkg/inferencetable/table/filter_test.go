@@ -142,6 +142,26 @@ func TestMetadataFieldNamesAnyAttribute(t *testing.T) {
 	}
 }
 
+func TestPrintedTimeIsABound(t *testing.T) {
+	berlin, _ := time.LoadLocation("Europe/Berlin")
+	now := time.Date(2025, 12, 30, 12, 0, 0, 0, berlin)
+	for printed, want := range map[string]string{
+		"2025-12-28 14:05:31 CET":    "2025-12-28T13:05:31Z",
+		"2025-07-28 14:05:31.5 CEST": "2025-07-28T12:05:31.5Z",
+		"2025-12-28 14:05:31 UTC":    "2025-12-28T14:05:31Z",
+		"2025-12-28 14:05:31 PST":    "an error",
+	} {
+		filter, err := table.ParseBounds(printed, "", now)
+		got := filter.Since.UTC().Format(time.RFC3339Nano)
+		if errors.Is(err, table.ErrInvalid) {
+			got = "an error"
+		}
+		if got != want {
+			t.Errorf("%s: got %s, want %s", printed, got, want)
+		}
+	}
+}
+
 func TestRangeIncludesItsLastDay(t *testing.T) {
 	now := time.Date(2026, 12, 30, 12, 0, 0, 0, time.UTC)
 	for period, want := range map[string]string{
