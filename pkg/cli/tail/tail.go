@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -335,13 +336,13 @@ func (f *follower) resume(ctx context.Context, querier table.Querier) error {
 	case err != nil:
 		fmt.Fprintf(f.stderr, "Reconnected to %s, but cannot catch up: %v\n"+
 			"Requests that completed since about %s may be missing. Use sidenote find to see them\n",
-			f.name, err, f.gapStart.Format(time.DateTime))
+			f.name, err, format.Time(f.gapStart))
 	default:
 		f.gapStart = time.Time{}
 		// Round the printed time up to the next second, so that the message never understates what may be missing.
 		fmt.Fprintf(f.stderr, "Reconnected to %s, and caught up on %s\n"+
 			"Only requests that began before %s can have been lost with the connection\n",
-			f.name, strutil.Count(printed, "request"), since.Add(time.Second).Local().Format(time.DateTime))
+			f.name, strutil.Count(printed, "request"), format.Time(since.Add(time.Second).Local()))
 	}
 	return nil
 }
