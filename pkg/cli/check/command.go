@@ -24,7 +24,7 @@ import (
 )
 
 const checkLong = `Troubleshoot missing events. The command checks each step from the installation to
-the inference table. Start with the first failure, which comes with a fix.
+the subscribers. Start with the first failure, which comes with a fix.
 
 NAME is a model: an InferenceService, a Knative Service or a Deployment. The
 default is all models of the namespace. The command is read-only, and never wakes
