@@ -359,7 +359,7 @@ func TestCheckFilters(t *testing.T) {
 		{filter: "{exact: {team: risk, source: churn}}", want: differs},
 		{filter: "{exact: {team: risk}}, {exact: {component: transformer}}", want: differs},
 		{filter: "{exact: {type: io.kubeflow.serving.inference.response}}", want: matches},
-		{filter: "{exact: {type: org.kubeflow.serving.inference.response}}", want: differs},
+		{filter: "{exact: {type: com.example.inference.response}}", want: differs},
 		{filter: "{prefix: {namespace: e2e-}}, {suffix: {team: isk}}", want: matches},
 		{filter: "{prefix: {team: isk}}", want: differs},
 		{filter: "{any: [{exact: {team: ads}}, {exact: {team: risk}}]}", want: matches},
