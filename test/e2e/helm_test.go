@@ -25,6 +25,7 @@ func TestHelmUpgradeAndRollback(t *testing.T) {
 	plain := &testModel{t: t, ns: ns, gvr: knativeServiceGVR, name: "plain", serviceName: "plain"}
 
 	helmPath := buildHelm(t, t.TempDir())
+	wantKinds := []string{"request", "response"}
 	helm := func(command, wantVersion string, wantGeneration int64) {
 		t.Helper()
 		t.Log("helm", command)
@@ -35,7 +36,7 @@ func TestHelmUpgradeAndRollback(t *testing.T) {
 		plain.waitForVersion(wantVersion, wantGeneration)
 		// The one extra generation is the controller's injection after the installation.
 		logged.waitForVersion(wantVersion, wantGeneration+1)
-		logged.predictUntilReceived("all", "response")
+		logged.predictUntilReceived("all", wantKinds...)
 	}
 	release := "model test/e2e/testdata/model-chart --set=image=" + ns.imageRef("model")
 
@@ -49,6 +50,7 @@ func TestHelmUpgradeAndRollback(t *testing.T) {
 	helm("upgrade "+release+" --set=version=v4,nameRevision=true", "v4", 5)
 	ns.kubectl("patch", "loggerbinding", "payloads", "--type=merge", `--patch={"spec": {"logger": {"mode": "response"}}}`)
 	ns.kubectl("wait", "loggerbinding/payloads", "--for=jsonpath={.status.observedGeneration}=2", "--timeout=4m")
+	wantKinds = []string{"response"}
 	helm("rollback model 5", "v3", 6)
 
 	// The injection replaced the first Revision, and the last rollback reused one.
