@@ -412,3 +412,35 @@ func TestEventLoopTerminates(t *testing.T) {
 		})
 	}
 }
+
+// Each request has a neighbour that differs in one respect, and is logged.
+func TestRequestsThatAreNotInference(t *testing.T) {
+	tests := []struct {
+		method, path, body string
+		isLogged           bool
+	}{
+		{method: "GET", path: "/metrics"},
+		{method: "GET", path: "/metrics/"},
+		{method: "GET", path: "/v1/metrics"},
+		{method: "GET", path: "/v1/metrics/"},
+		{method: "GET", path: "/v1/metrics", body: "{}", isLogged: true},
+		{method: "POST", path: "/metrics/", body: "{}", isLogged: true},
+		{method: "GET", path: "/metrics/customer-7", isLogged: true},
+		{method: "GET", path: "/"},
+		{method: "GET", path: "/ping/"},
+		{method: "GET", path: "/v2/"},
+		{method: "GET", path: "/v1/models/"},
+		{method: "GET", path: "/predict/", isLogged: true},
+	}
+	h := newHarness(t, agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, "{}")))
+	for _, test := range tests {
+		before := h.Status().Events.Filtered["path"]
+		h.Do(test.method, test.path, nil, strings.NewReader(test.body))
+		h.WaitIdle()
+
+		if isLogged := h.Status().Events.Filtered["path"] == before; isLogged != test.isLogged {
+			t.Errorf("%s %s with the body %q: got logged %t, want %t",
+				test.method, test.path, test.body, isLogged, test.isLogged)
+		}
+	}
+}

@@ -67,6 +67,8 @@ func TestProbesPassAtRequestLimit(t *testing.T) {
 		{name: "KServe", path: "/", header: "K-Network-Probe", value: "queue"},
 		{name: "scrape", path: "/metrics", header: "User-Agent", value: "Prometheus/3.5.0"},
 		{name: "redirected scrape", path: "/metrics/", header: "User-Agent", value: "Prometheus/3.5.0"},
+		{name: "scrape of a NIM", path: "/v1/metrics", header: "User-Agent", value: "Prometheus/3.5.0"},
+		{name: "redirected probe", probePath: "/up", path: "/up/", header: "User-Agent", value: kubelet},
 		{name: "gRPC", path: "/grpc.health.v1.Health/Check", header: "Content-Type", value: "application/grpc"},
 	}
 	for _, test := range tests {

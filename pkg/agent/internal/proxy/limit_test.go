@@ -46,6 +46,7 @@ func startProxy(
 		OnRefused:     func() {},
 		IsPortClosed:  func() bool { return false },
 		IsProbe:       func(*http.Request) bool { return false },
+		IsScrape:      func(*http.Request) bool { return false },
 	}
 	for _, option := range options {
 		option(&config)
