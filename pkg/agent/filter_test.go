@@ -413,7 +413,6 @@ func TestEventLoopTerminates(t *testing.T) {
 	}
 }
 
-// Each request has a neighbour that differs in one respect, and is logged.
 func TestRequestsThatAreNotInference(t *testing.T) {
 	tests := []struct {
 		method, path, body string
@@ -431,6 +430,23 @@ func TestRequestsThatAreNotInference(t *testing.T) {
 		{method: "GET", path: "/v2/"},
 		{method: "GET", path: "/v1/models/"},
 		{method: "GET", path: "/predict/", isLogged: true},
+
+		// Xinference 4.1 serves its logins and API keys on the inference port.
+		{method: "POST", path: "/token", body: "{}"},
+		{method: "POST", path: "/token/", body: "{}"}, // FastAPI redirects it, so the login works.
+		{method: "POST", path: "/v1/auth/refresh", body: "{}"},
+		{method: "POST", path: "/v1/admin/keys", body: "{}"},
+		{method: "GET", path: "/v1/admin/keys/1/reveal"},
+		{method: "PUT", path: "/v1/admin/users/1/password", body: "{}"},
+		{method: "DELETE", path: "/v1/admin/keys/1"},
+		{method: "GET", path: "/api/oidc/callback?code=1"},
+		{method: "POST", path: "/token-classification", body: "{}", isLogged: true},
+		{method: "POST", path: "/v1/authorship", body: "{}", isLogged: true},
+
+		// The polls of vLLM 0.33.
+		{method: "GET", path: "/is_paused"},
+		{method: "GET", path: "/kv_event_sources"},
+		{method: "POST", path: "/is_scaling_elastic_ep"},
 	}
 	h := newHarness(t, agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, "{}")))
 	for _, test := range tests {

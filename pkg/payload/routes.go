@@ -45,7 +45,15 @@ var serverRoutes = []Route{
 		"/v1/load_lora_adapter", "/v1/unload_lora_adapter", "/sleep", "/wake_up", "/reset_prefix_cache",
 		"/start_profile", "/stop_profile",
 	}},
-	{"vLLM", RouteDiscovery, http.MethodGet, []string{"/load", "/is_sleeping", "/server_info", "/tokenizer_info"}},
+	{"vLLM", RouteDiscovery, http.MethodGet, []string{
+		"/load", "/is_sleeping", "/is_paused", "/kv_event_sources", "/server_info", "/tokenizer_info",
+	}},
+	{"vLLM", RouteDiscovery, http.MethodPost, []string{"/is_scaling_elastic_ep"}},
+	{"Transformers", RouteManagement, http.MethodPost, []string{"/load_model"}},
+	{"Xinference", RouteManagement, http.MethodPost, []string{"/token", "/v1/auth/**", "/v1/admin/**"}},
+	{"Xinference", RouteManagement, http.MethodGet, []string{"/v1/auth/**", "/v1/admin/**", "/api/oidc/**"}},
+	{"Xinference", RouteManagement, http.MethodPut, []string{"/v1/admin/**"}},
+	{"Xinference", RouteManagement, http.MethodDelete, []string{"/v1/admin/**"}},
 	{"LiteLLM", RouteManagement, http.MethodPost, []string{
 		"/key/**", "/v2/key/**", "/team/key/**", "/jwt/key/**", "/keys/**", "/config/**", "/config_overrides/**",
 		"/login", "/v2/login", "/v3/login", "/v3/login/exchange", "/model/new", "/model/update", "/model/delete",
