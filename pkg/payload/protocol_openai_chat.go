@@ -110,6 +110,9 @@ func (openAIChat) observe(frame gjson.Result, s *summary) {
 	}
 }
 
+// finishReasonStop is the finish reason of a choice that the model has ended.
+const finishReasonStop = "stop"
+
 // observeChoices records the choices' finish reasons and usage in s, and reports whether any choice is unfinished.
 func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
 	for i, choice := range jsonview.Elements(choices) {
@@ -130,7 +133,11 @@ func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
 		if s.hasFinishReason(index) && (choice.Get("delta.content").Str != "" || choice.Get("text").Str != "") {
 			s.hasTextAfterFinish = true
 		}
-		s.observeChoice(index, reason)
+		// Xinference 4.1 follows "length" with a frame that has no text and the reason "stop".
+		isEmptyStop := reason == finishReasonStop && s.hasFinishReason(index) && !s.hasTextAfterFinish
+		if !isEmptyStop {
+			s.observeChoice(index, reason)
+		}
 		isRunning = isRunning || reason == ""
 	}
 	return isRunning
@@ -166,6 +173,11 @@ func (openAIChat) finishMerge(m *merger, s *summary) {
 	choices := root.field("choices").sortedObjects()
 	for _, choice := range choices {
 		finishChoice(m, choice)
+		// The merger keeps the last finish reason, which observeChoices may have ignored.
+		index := max(choice.index, 0)
+		if choice.field("finish_reason").text() == finishReasonStop && s.hasFinishReason(index) {
+			m.set(choice, "finish_reason", nodeString, s.finishReasons[index])
+		}
 	}
 	for _, holder := range append(choices, root.field("x_groq")) {
 		if usage := holder.field("usage"); usage != nil {

@@ -80,6 +80,36 @@ func TestMergedFormSaysTheSame(t *testing.T) {
 	}
 }
 
+func TestLaterFinishReason(t *testing.T) {
+	frame := func(text, reason string) string {
+		return fmt.Sprintf(`{"choices":[{"index":0,"delta":{"content":%q},"finish_reason":%q}]}`, text, reason)
+	}
+	for name, test := range map[string]struct {
+		frames []string
+		want   string
+	}{
+		"empty stop after a cut-off, as in Xinference 4.1": {[]string{frame("a", "length"), frame("", "stop")}, "length"},
+		"empty stop after a tool call":                     {[]string{frame("", "tool_calls"), frame("", "stop")}, "tool_calls"},
+		"empty stop alone":                                 {[]string{frame("a", ""), frame("", "stop")}, "stop"},
+		"cut-off after a stop":                             {[]string{frame("a", "stop"), frame("", "length")}, "length"},
+		"stop with new text":                               {[]string{frame("a", "length"), frame("b", "stop")}, "stop"},
+		"a reason in every frame, as in KServe's Hugging Face runtime": {
+			[]string{frame("a", "length"), frame("b", "length"), frame("", "stop")}, "stop",
+		},
+	} {
+		decoder, stream := payload.ForPath(chatPath), textBody(events(append(test.frames, "[DONE]")...))
+		merged, err := decoder.Merge(stream)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		for _, body := range []payload.Body{stream, {Data: merged}} {
+			if got := decoder.DecodeResponse(body).FinishReasons; !slices.Equal(got, []string{test.want}) {
+				t.Errorf("%s: got the reasons %q from %s, want %q", name, got, body.Data, test.want)
+			}
+		}
+	}
+}
+
 // TestSourcesSurviveMerging has the ways in which servers stream search results and cited pages.
 func TestSourcesSurviveMerging(t *testing.T) {
 	const stop = `{"choices":[{"delta":{"content":"Eels."},"finish_reason":"stop"}]}`
