@@ -23,11 +23,11 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
+	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/network/clusterdns"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -75,8 +75,9 @@ func main() {
 	// net/http writes unsolicited responses from the model server to the standard logger, which could leak payloads.
 	log.SetOutput(io.Discard)
 
+	logger := newLogger(config.LogLevel)
 	sidecar := agent.New(config, configErrs, agent.Environment{
-		Logger:       newLogger(config.LogLevel),
+		Logger:       logger,
 		MaxOpenFiles: maxOpenFiles(),
 		// The kubelet sets this variable in every container, even with enableServiceLinks: false.
 		InPod: os.Getenv("KUBERNETES_SERVICE_HOST") != "",
@@ -94,6 +95,17 @@ func main() {
 		cancel()
 	}()
 
+	if os.Getenv("GOMEMLIMIT") == "" {
+		capture.FollowContainerLimit(ctx, logger, func(containerLimit int64) {
+			if config.NextHop != nil {
+				containerLimit /= 2 // KServe's agent shares the container.
+			}
+			runtimeLimit := agentconfig.RuntimeMemoryLimit(containerLimit)
+			debug.SetMemoryLimit(runtimeLimit)
+			sidecar.SetMemoryLimit(runtimeLimit)
+		})
+	}
+
 	if config.NextHop != nil {
 		exitOnError(runWithNextHop(ctx, sidecar, nextHopArguments))
 		return
@@ -108,16 +120,9 @@ func exitOnError(err error) {
 	}
 }
 
-// tuneRuntime sets GOMEMLIMIT, GOGC, GOMAXPROCS and the timer slack for a small sidecar container. For the first three,
-// the environment variables take precedence.
+// tuneRuntime sets GOGC, GOMAXPROCS and the timer slack for a small sidecar container. For the first two, the
+// environment variables take precedence.
 func tuneRuntime(config agentconfig.Config) {
-	// FromCgroup fails if there is no cgroup, in which case there is no limit to apply.
-	if containerLimit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
-		if config.NextHop != nil {
-			containerLimit /= 2 // KServe's agent shares the container.
-		}
-		debug.SetMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(containerLimit, math.MaxInt64))))
-	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 		ballast = make([]byte, ballastBytes)

@@ -17,7 +17,6 @@ func TestEnvironmentOverridesGCPercent(t *testing.T) {
 	// The runtime reads GOGC only at its start, so the test sets the value itself.
 	const fromEnvironment = 200
 	defer debug.SetGCPercent(debug.SetGCPercent(fromEnvironment))
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 
 	for variable, want := range map[string]int{"": 50, "200": fromEnvironment} {

@@ -9,10 +9,14 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
@@ -130,4 +134,105 @@ func TestEventReservesOnlyItsActualSize(t *testing.T) {
 			}
 		}
 	}
+}
+
+// newResizableHarness also returns the agent, whose memory limit the test can change.
+func newResizableHarness(t *testing.T, opts ...agenttest.Option) (h *agenttest.Harness, sidecar *agent.Agent) {
+	launcher := agenttest.InProcess(func(args []string, proxy, admin net.Listener, logs io.Writer) agenttest.Instance {
+		config, configErrs := loggerspec.ParseArguments(args)
+		sidecar = agent.New(config, configErrs, agent.Environment{
+			Logger:        newJSONLogger(logs, config.LogLevel),
+			Listener:      proxy,
+			AdminListener: admin,
+		})
+		return sidecar
+	})
+	h = agenttest.NewHarness(t, launcher, opts...)
+	return h, sidecar
+}
+
+func TestLowerMemoryLimitLosesOnlyTheEventsThatExceedIt(t *testing.T) {
+	const exchanges = 100
+	for name, test := range map[string]struct {
+		args        []string
+		bufferBytes int64
+		wantLoss    bool
+	}{
+		"the events still fit":   {bufferBytes: 16 << 20},
+		"the events exceed it":   {bufferBytes: 4 << 20, wantLoss: true},
+		"a spool takes them":     {bufferBytes: 4 << 20, args: []string{"--spool-dir=" + t.TempDir()}},
+		"the buffer size is set": {bufferBytes: 4 << 20, args: []string{"--buffer-bytes=33554432"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, sidecar := newResizableHarness(t, agenttest.WithArgs(test.args...))
+			var isUp atomic.Bool
+			h.Sink.SetResponder(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+				if !isUp.Load() {
+					w.WriteHeader(http.StatusServiceUnavailable)
+				}
+			})
+			for range exchanges {
+				h.Post("/", jsonString(100_000))
+			}
+			agenttest.Eventually(t, "all events wait", func() bool { return h.Status().Events.Pending == 2*exchanges })
+
+			sidecar.SetMemoryLimit(3 * test.bufferBytes)
+			agenttest.Eventually(t, "the events fit", func() bool {
+				status := sidecar.Status()
+				return status.MemoryUsed <= status.MemoryLimit
+			})
+			isUp.Store(true)
+
+			events := h.WaitIdle().Events
+			lost := events.Lost["memory"]
+			if (lost > 0) != test.wantLoss || events.Sent+lost != 2*exchanges || events.Sent < exchanges/2 {
+				t.Errorf("got %d sent events and the losses %v, want a loss: %t", events.Sent, events.Lost, test.wantLoss)
+			}
+		})
+	}
+}
+
+func TestRequestLimitFollowsMemoryLimit(t *testing.T) {
+	// These limits afford 64 requests, which is the minimum, and 204.
+	const lowLimit, highLimit = 16 << 20, 48 << 20
+	var open atomic.Int64
+	finish := make(chan struct{})
+	model := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		open.Add(1)
+		select {
+		case <-finish:
+		case <-r.Context().Done():
+		}
+	})
+	h, sidecar := newResizableHarness(t, agenttest.WithModel(model))
+	waitFor := func(forwarded, inFlight int64, delayed uint64) {
+		t.Helper()
+		description := fmt.Sprintf("%d requests were forwarded, %d are open, and %d waited", forwarded, inFlight, delayed)
+		agenttest.Eventually(t, description, func() bool {
+			status := sidecar.Status()
+			return open.Load() == forwarded && status.OpenRequests == inFlight && status.DelayedRequests == delayed
+		})
+	}
+	finishRequests := func(count int) {
+		for range count {
+			finish <- struct{}{}
+		}
+	}
+
+	sidecar.SetMemoryLimit(lowLimit)
+	startHangingRequests(t, h, 70, "client")
+	waitFor(64, 64, 6)
+
+	sidecar.SetMemoryLimit(highLimit)
+	waitFor(70, 70, 6)
+
+	// Open requests go on, and a new one waits until they are fewer than the limit.
+	sidecar.SetMemoryLimit(lowLimit)
+	startHangingRequests(t, h, 1, "client")
+	finishRequests(6)
+	waitFor(70, 64, 7)
+	finishRequests(1)
+	waitFor(71, 64, 7)
+	finishRequests(64)
+	waitFor(71, 0, 7)
 }

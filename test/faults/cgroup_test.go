@@ -131,18 +131,18 @@ func findOwnV1Cgroup() (string, error) {
 	return "", errors.New("no memory cgroup is mounted")
 }
 
+// setLimit changes the limit, also while the cgroup has processes, as an in-place resize does.
 func (c *memoryCgroup) setLimit(limitBytes int64) error {
-	if err := c.writeInt(c.files.memoryLimit, limitBytes); err != nil {
-		return err
-	}
-
-	var swapLimit int64
-	if c.files.swapLimitIncludesMemory {
-		swapLimit = limitBytes
-	}
 	// The file does not exist on a kernel without swap accounting.
-	_ = c.writeInt(c.files.swapLimit, swapLimit)
-	return nil
+	setSwapLimit := func(limit int64) { _ = c.writeInt(c.files.swapLimit, limit) }
+	if c.files.swapLimitIncludesMemory {
+		// The memory limit must never exceed this limit.
+		setSwapLimit(-1)
+		defer setSwapLimit(limitBytes)
+	} else {
+		setSwapLimit(0)
+	}
+	return c.writeInt(c.files.memoryLimit, limitBytes)
 }
 
 // withCgroup runs the agent in the cgroup.

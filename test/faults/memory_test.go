@@ -16,6 +16,8 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -103,6 +105,89 @@ func testMemoryScenario(t *testing.T, rng *rand.Rand, scenario memoryScenario, l
 	h.verifyDeliveryWorks()
 	checkInvariants(t, h.observeWhenIdle(), idleInvariants...)
 	checkNoLeaks(h, baseOpenFiles, baseGoroutines)
+}
+
+// TestMemoryResize lowers and raises the memory of a running agent while its sink hangs.
+func TestMemoryResize(t *testing.T) {
+	cgroup := newMemoryCgroup(t, 512*mebibyte)
+	h := newHarness(t, withCgroup(cgroup))
+	h.verifyDeliveryWorks()
+	h.network.setMode(networkBlackhole)
+	large := unary(500_000, 1000)
+
+	// resize waits until the buffer has followed, and then sends more than the smaller containers could hold.
+	resize := func(limitBytes, wantBufferBytes, wantRequestLimit int64) {
+		if err := cgroup.setLimit(limitBytes); err != nil {
+			t.Fatal("failed to resize the cgroup:", err)
+		}
+		agenttest.Eventually(t, "the budget follows the limit", func() bool {
+			status := h.fullStatus()
+			hasFollowed := status.MemoryLimit == wantBufferBytes && status.RequestLimit == wantRequestLimit
+			return hasFollowed && status.MemoryUsed <= wantBufferBytes
+		})
+		h.clients.sendBatch(4, 75, large)
+		if kills := cgroup.oomKills(); kills != 0 || h.Exited() {
+			t.Fatalf("got %d OOM kills (agent exited: %t), want a running agent and no kills", kills, h.Exited())
+		}
+		if used := h.fullStatus().MemoryUsed; used < wantBufferBytes/2 || used > wantBufferBytes {
+			t.Errorf("got %d bytes of events, want most of the buffer's %d", used, wantBufferBytes)
+		}
+	}
+
+	// These events fit into the smaller container, but not into its buffer.
+	h.clients.sendBatch(1, 70, large)
+	resize(96*mebibyte, 24*mebibyte, 409)
+	if lost := h.fullStatus().Events.Lost; lost["memory"] == 0 {
+		t.Errorf("got the losses %v, want some for the lower limit", lost)
+	}
+	// This is a row of the table in docs/guides/sizing.md.
+	resize(256*mebibyte, 64*mebibyte, 1433)
+
+	h.network.setMode(networkHealthy)
+	checkInvariants(t, h.observeWhenIdle(), idleInvariants...)
+}
+
+// TestSharedContainerResize covers the hosts that leave a part of their container to other code.
+func TestSharedContainerResize(t *testing.T) {
+	// A second agent plays KServe's, which the image runs behind the sidecar for a batcher.
+	kserveAgent := filepath.Join(t.TempDir(), "agent")
+	script := fmt.Sprintf("#!/bin/sh\nexec env -u KSERVE_AGENT %s $1 --target=http://127.0.0.1:${2#*=} --admin-port=0 "+
+		">/dev/null 2>&1", agentBinary)
+	if err := os.WriteFile(kserveAgent, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	kserveImage := agenttest.Process(func([]string) *exec.Cmd {
+		cmd := exec.Command(agentBinary, "--port=0", "--enable-batcher",
+			"--log-url="+agenttest.NewSink(t).URL+"#sidenote",
+			"--component-port="+agenttest.Serve(t, agenttest.Predictor()).Port())
+		cmd.Env = []string{"KSERVE_AGENT=" + kserveAgent}
+		return cmd
+	})
+
+	for name, test := range map[string]struct {
+		launcher agenttest.Launcher
+		// wantBuffers are the sizes of the event buffer, in MiB, for the limits 96 MiB and 512 MiB.
+		wantBuffers [2]int64
+	}{
+		"KServe's image with a batcher": {kserveImage, [2]int64{10, 64}},
+		"queue-proxy":                   {(&harnessConfig{useQueueProxy: true}).launcher(), [2]int64{24, 32}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cgroup := newMemoryCgroup(t, 512*mebibyte)
+			h := agenttest.NewHarness(t, test.launcher)
+			if err := cgroup.writeInt("cgroup.procs", int64(h.PID)); err != nil {
+				t.Fatal(err)
+			}
+			for i, limit := range []int64{96, 512} {
+				if err := cgroup.setLimit(limit * mebibyte); err != nil {
+					t.Fatal("failed to resize the cgroup:", err)
+				}
+				agenttest.Eventually(t, fmt.Sprintf("the buffer follows the limit of %d MiB", limit), func() bool {
+					return h.Status().MemoryLimit/mebibyte == test.wantBuffers[i]
+				})
+			}
+		})
+	}
 }
 
 // checkNoLeaks closes all connections to and from the agent, and compares its resources with the baseline.

@@ -14,7 +14,6 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.opentelemetry.io/otel"
 	"go.uber.org/zap"
 	"knative.dev/serving/pkg/queue/sharedmain"
@@ -40,8 +39,8 @@ const (
 //	extension.Drain()
 type Extension struct {
 	capture *capture.Capture
-	// stopStatusServer stops the /status endpoint. It is nil if capture is nil.
-	stopStatusServer context.CancelFunc
+	// stopBackground stops the /status endpoint and the reads of the memory limit. It is nil if capture is nil.
+	stopBackground context.CancelFunc
 	// ballast makes the garbage collector run less often on queue-proxy's small heap. It is never accessed, so it uses
 	// no physical memory. Raising GOGC instead would also multiply the memory used by events.
 	ballast []byte
@@ -70,9 +69,6 @@ func (e *Extension) extend(defaults *sharedmain.Defaults, annotationsPath string
 	if annotationErr != nil {
 		configErrs = append(configErrs, annotationErr)
 	}
-	if config.BufferBytes == 0 {
-		config.BufferBytes = defaultBufferBytes()
-	}
 
 	meter := otel.Meter("sidenote")
 	recordDelivery, err := registerDeliveryDuration(meter)
@@ -89,17 +85,20 @@ func (e *Extension) extend(defaults *sharedmain.Defaults, annotationsPath string
 	if err := registerMetrics(meter, eventCapture.Status); err != nil {
 		logger.Error("failed to register metrics", zap.Error(err))
 	}
+	backgroundCtx, stopBackground := context.WithCancel(context.Background())
+	capture.FollowContainerLimit(backgroundCtx, logger, func(containerLimit int64) {
+		eventCapture.SetBufferBytes(bufferBytes(containerLimit))
+	})
 	go eventCapture.Run(context.Background())
 
-	statusCtx, stopStatusServer := context.WithCancel(context.Background())
-	e.stopStatusServer = stopStatusServer
+	e.stopBackground = stopBackground
 	e.capture = eventCapture
 	e.ballast = make([]byte, min(maxBallastBytes, eventCapture.Status().MemoryLimit/8))
 	defaults.Transport = waitForSettingsTransport{
 		next:           eventCapture.Transport(defaults.Transport),
 		settingsSynced: eventCapture.SettingsSynced(),
 	}
-	startStatusServer(statusCtx, statusPort, eventCapture.Status, logger)
+	startStatusServer(backgroundCtx, statusPort, eventCapture.Status, logger)
 }
 
 // Drain delivers the remaining events, as capture.Capture.Drain does. Call it after sharedmain.Main has returned, when
@@ -107,21 +106,14 @@ func (e *Extension) extend(defaults *sharedmain.Defaults, annotationsPath string
 func (e *Extension) Drain() {
 	if e.capture != nil {
 		e.capture.Drain()
-		e.stopStatusServer()
+		e.stopBackground()
 	}
 }
 
-// defaultBufferBytes returns the memory limit for events, or 0 to let package capture choose it.
-//
-// Package capture derives the limit from GOMEMLIMIT, but queue-proxy does not set that, so this function reads the
-// cgroup's limit. The result is capped at the default that applies without GOMEMLIMIT, because queue-proxy needs the
-// rest of the memory.
-func defaultBufferBytes() int64 {
-	containerLimit, err := memlimit.FromCgroup()
-	if err != nil {
-		return 0
-	}
-	runtimeLimit := agentconfig.RuntimeMemoryLimit(int64(min(containerLimit, math.MaxInt64)))
+// bufferBytes returns the memory limit for events in a container with the given limit. The result is capped at the
+// default that applies without a limit, because queue-proxy needs the rest of the memory.
+func bufferBytes(containerLimit int64) int64 {
+	runtimeLimit := agentconfig.RuntimeMemoryLimit(containerLimit)
 	return min(agentconfig.EventMemoryLimit(runtimeLimit), agentconfig.EventMemoryLimit(math.MaxInt64))
 }
 

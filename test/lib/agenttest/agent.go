@@ -58,6 +58,7 @@ type Status struct {
 	Omitted        map[string]uint64
 	Unsplit        map[string]uint64
 	MemoryUsed     int64
+	MemoryLimit    int64
 	OpenRequests   int64
 	SettingsErrors uint64
 }

@@ -110,6 +110,7 @@ func (a *Agent) statusFromMetrics() string {
 		Omitted:        byReason("sidenote_events_without_body_total"),
 		Unsplit:        byReason("sidenote_connections_unsplit_total"),
 		MemoryUsed:     int64(value("sidenote_memory_used_bytes")),
+		MemoryLimit:    int64(value("sidenote_memory_limit_bytes")),
 		OpenRequests:   int64(value("sidenote_requests_in_flight")),
 		SettingsErrors: value("sidenote_settings_errors_total"),
 	}

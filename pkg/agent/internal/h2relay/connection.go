@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/progress"
 )
 
@@ -59,7 +60,7 @@ type stream struct {
 	Observer
 	method      string
 	cancel      context.CancelFunc
-	memoryBytes int64
+	reservation *memory.Reservation
 	// hasResponse belongs to the goroutine that reads the model server.
 	hasResponse bool
 }
@@ -166,8 +167,8 @@ func (c *connection) onHeader(sender peer, id uint32, list *headerList) {
 
 func (c *connection) open(id uint32, list *headerList) {
 	c.relay.totalStreams.Add(1)
-	memoryBytes := max(list.size, minStreamBytes)
-	if !c.relay.streamMemory.TryAcquire(memoryBytes) {
+	reservation := c.relay.streamMemory.Reserve(max(list.size, minStreamBytes))
+	if reservation == nil {
 		c.relay.recorder.Shed(list.request(c.ctx))
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -180,7 +181,7 @@ func (c *connection) open(id uint32, list *headerList) {
 	observer := c.relay.recorder.Observe(list.request(ctx))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.streams[id] = &stream{Observer: observer, method: list.method, cancel: cancel, memoryBytes: memoryBytes}
+	c.streams[id] = &stream{Observer: observer, method: list.method, cancel: cancel, reservation: reservation}
 }
 
 func (c *connection) onData(sender peer, id uint32, chunk []byte) {
@@ -251,7 +252,7 @@ func (c *connection) finish(endedBy peer, id uint32, trailer http.Header, err er
 	c.meter.Reset()
 	s.OnEnd(trailer, err)
 	s.cancel()
-	c.relay.streamMemory.Release(s.memoryBytes)
+	s.reservation.Release()
 	c.relay.openStreams.Add(-1)
 }
 

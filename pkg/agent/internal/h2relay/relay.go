@@ -21,8 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/progress"
 )
 
@@ -58,16 +57,16 @@ type Observer interface {
 type Relay struct {
 	recorder Recorder
 	// streamMemory counts the bytes of the observed streams of all connections.
-	streamMemory *semaphore.Weighted
+	streamMemory *memory.Limiter
 	openStreams  atomic.Int64
 	totalStreams atomic.Uint64
 	// connections has each open *connection as a key.
 	connections sync.Map
 }
 
-// New returns a Relay that observes as many streams at a time as fit into streamBytes, at 10 KiB or more for each.
-func New(recorder Recorder, streamBytes int64) *Relay {
-	return &Relay{recorder: recorder, streamMemory: semaphore.NewWeighted(streamBytes)}
+// New returns a Relay that observes as many streams at a time as fit into streamMemory, at 10 KiB or more for each.
+func New(recorder Recorder, streamMemory *memory.Limiter) *Relay {
+	return &Relay{recorder: recorder, streamMemory: streamMemory}
 }
 
 // Serve relays until either peer closes its connection or ctx is done. fromClient reads client from its preface on.

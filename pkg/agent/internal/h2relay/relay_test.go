@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/h2relay"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/progress"
 )
 
@@ -78,7 +79,7 @@ func play(t *testing.T, requests, responses string, split func(io.Reader) io.Rea
 		onCloseWrite: startModel,
 	}
 	var seen transcript
-	relay := h2relay.New(&seen, 20<<10)
+	relay := h2relay.New(&seen, memory.NewLimiter(20<<10))
 	err := relay.Serve(t.Context(), client, model, client, progress.NewMeter(client))
 
 	for conn, sent := range map[*scriptedConn]string{model: requests, client: responses} {

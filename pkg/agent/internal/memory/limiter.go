@@ -22,7 +22,7 @@ const (
 // are waiting for delivery. It never blocks: a reservation that would exceed the limit fails. It is safe for
 // concurrent use.
 type Limiter struct {
-	limit int64
+	limit atomic.Int64
 	used  atomic.Int64
 	// undelivered is the part of used that is marked with MarkUndelivered.
 	undelivered atomic.Int64
@@ -34,7 +34,15 @@ type Limiter struct {
 
 // NewLimiter returns a Limiter that allows up to limit bytes to be reserved.
 func NewLimiter(limit int64) *Limiter {
-	return &Limiter{limit: limit}
+	l := new(Limiter)
+	l.SetLimit(limit)
+	return l
+}
+
+// SetLimit changes the limit. Existing reservations stay, so they may exceed a lower limit. Until enough of them are
+// released, no reservation can grow.
+func (l *Limiter) SetLimit(limit int64) {
+	l.limit.Store(limit)
 }
 
 // Used returns the number of bytes that are currently reserved.
@@ -62,18 +70,19 @@ func (l *Limiter) OnShortage(reclaim func(tryReserve func() bool) bool) {
 
 // Limit returns the maximum number of bytes that can be reserved.
 func (l *Limiter) Limit() int64 {
-	return l.limit
+	return l.limit.Load()
 }
 
 // IsUnderPressure reports whether more than three quarters of the limit are reserved.
 func (l *Limiter) IsUnderPressure() bool {
-	return l.Committed() > l.limit/4*3
+	return l.Committed() > l.Limit()/4*3
 }
 
 // FreeWithHeadroom returns by how many bytes ResizeWithHeadroom could grow a reservation. It is negative while the
 // headroom is in use.
 func (l *Limiter) FreeWithHeadroom() int64 {
-	return l.limit - l.limit/headroomDivisor - l.Committed()
+	limit := l.Limit()
+	return limit - limit/headroomDivisor - l.Committed()
 }
 
 // Backlog returns the memory that undelivered events use, divided by the memory available to them. It is 1 or more when
@@ -82,7 +91,7 @@ func (l *Limiter) FreeWithHeadroom() int64 {
 // The available memory is what open streams, connections and delivery attempts leave, but at least 1/8 of the limit.
 func (l *Limiter) Backlog() float64 {
 	undelivered := l.undelivered.Load()
-	room := max(undelivered+l.FreeWithHeadroom(), l.limit/minBacklogRoomDivisor, 1)
+	room := max(undelivered+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
 	return float64(undelivered) / float64(room)
 }
 
@@ -107,17 +116,18 @@ type Reservation struct {
 // Resize changes the reservation to size bytes and reports whether it succeeded. If that would exceed the limit, the
 // reservation is unchanged. Shrinking always succeeds.
 func (r *Reservation) Resize(size int64) bool {
-	return r.resize(size, r.limiter.limit)
+	return r.resize(size, r.limiter.Limit())
 }
 
 // ResizeWithHeadroom is like Resize, but leaves 1/16 of the limit free. With that headroom, events can still be sent
 // without their bodies when memory is low.
 func (r *Reservation) ResizeWithHeadroom(size int64) bool {
-	headroom := r.limiter.limit / headroomDivisor
+	limit := r.limiter.Limit()
+	headroom := limit / headroomDivisor
 	if r.isSpare {
-		headroom = r.limiter.limit / 2
+		headroom = limit / 2
 	}
-	return r.resize(size, r.limiter.limit-headroom)
+	return r.resize(size, limit-headroom)
 }
 
 func (r *Reservation) resize(size, limit int64) bool {
