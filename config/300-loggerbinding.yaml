@@ -487,9 +487,10 @@ spec:
                 description: 'Subject selects Knative Services in the binding''s namespace,
                   by name or by label selector. The namespace must have the label
                   bindings.sidenote.dev/include=true. If several bindings select the
-                  same Knative Service, only one applies: a ClusterLoggerBinding takes
-                  precedence over a LoggerBinding, and an older binding over a newer
-                  one. Required.'
+                  same Knative Service, only one applies: a ClusterLoggerBinding comes
+                  first, then a subject by name before a selector, and then the binding
+                  whose name sorts first. But payload: None in any of them holds.
+                  Required.'
                 properties:
                   apiVersion:
                     description: APIVersion must be serving.knative.dev/v1. Required.

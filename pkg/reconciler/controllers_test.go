@@ -231,21 +231,21 @@ func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 		h.apply(
 			NewNamespace(testNamespace),
 			NewKnativeService("iris"),
-			NewClusterBinding("older", withSinkURL, createdEarlier),
-			NewClusterBinding("newer", withSinkURL),
+			NewClusterBinding("first", withSinkURL),
+			NewClusterBinding("second", withSinkURL),
 		)
 		h.start(loggerbinding.NewClusterController(h.ctx, h.configWatcher))
-		h.waitForSubject("newer", bindingsv1beta1.SubjectNotBound, `"older"`)
+		h.waitForSubject("second", bindingsv1beta1.SubjectNotBound, `"first"`)
 		// Advance the fake clock past the delayed enqueues from startup.
 		time.Sleep(time.Hour)
 
-		h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "older", metav1.DeleteOptions{}))
-		h.waitForSubject("newer", bindingsv1beta1.SubjectWaiting, "")
+		h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "first", metav1.DeleteOptions{}))
+		h.waitForSubject("second", bindingsv1beta1.SubjectWaiting, "")
 
 		h.apply(smallQuota)
-		h.waitForSubject("newer", bindingsv1beta1.SubjectNotBound, "ResourceQuota")
+		h.waitForSubject("second", bindingsv1beta1.SubjectNotBound, "ResourceQuota")
 		h.apply(largeQuota)
-		h.waitForSubject("newer", bindingsv1beta1.SubjectWaiting, "")
+		h.waitForSubject("second", bindingsv1beta1.SubjectWaiting, "")
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -56,6 +57,10 @@ func (b *Binding) String() string {
 	return "LoggerBinding " + b.Name
 }
 
+func (b *Binding) rank() selection.Rank {
+	return selection.Rank{Namespace: b.Namespace, Name: b.Name, SubjectName: b.Spec.Subject.Name}
+}
+
 // selects reports whether the binding selects a Knative Service, regardless of the namespace's opt-in.
 func (b *Binding) selects(s *Snapshot, service *KnativeService) bool {
 	if b.DeletionTimestamp != nil {
@@ -74,7 +79,7 @@ func (b *Binding) selects(s *Snapshot, service *KnativeService) bool {
 // findKnativeServices adds a model for each Knative Service that a binding could select, even if KServe owns it.
 func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 	candidates := slices.Concat(s.ClusterBindings.Items, s.Bindings.Items)
-	slices.SortFunc(candidates, func(a, b Binding) int { return selection.ComparePrecedence(&a, &b) })
+	slices.SortFunc(candidates, func(a, b Binding) int { return a.rank().Compare(b.rank()) })
 	if s.hasOptedOut() {
 		// The namespace has not opted in, so no binding applies. Prefer to report a LoggerBinding over a
 		// ClusterLoggerBinding, because it shows that someone expects events from this particular namespace.
@@ -89,6 +94,12 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 		m := boundModel{
 			managedModel: newManagedModel(s, describeService(service), service),
 			binding:      findFunc(candidates, func(b *Binding) bool { return b.selects(s, service) }),
+		}
+		ban := findFunc(candidates, func(b *Binding) bool {
+			return b.Spec.Logger.Payload == agentconfig.PayloadNone && b.selects(s, service)
+		})
+		if ban != nil {
+			m.banningBinding = ban.String()
 		}
 		m.resolve(s)
 		models = append(models, m.Model)
@@ -148,7 +159,11 @@ func (m *boundModel) resolve(s *Snapshot) {
 	default:
 		m.Logger = m.binding.String()
 		m.readBindingStatus(s)
-		m.setSettings(s, &m.binding.Spec.Logger, m.binding.Status.Sink)
+		logger := m.binding.Spec.Logger
+		if m.banningBinding != "" {
+			logger.Payload = agentconfig.PayloadNone
+		}
+		m.setSettings(s, &logger, m.binding.Status.Sink)
 		checkLogger = rule{step: StepLogger, run: m.checkBinding}
 	}
 
@@ -254,6 +269,9 @@ func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
 	}
 	if problem := findProblem(m.binding.Status.Problems, "SubjectsBound"); problem != nil {
 		return []Result{problem.result(Failure)}
+	}
+	if m.banningBinding != "" && m.banningBinding != m.Logger {
+		return []Result{okf("%s, with payload: None from %s", m.binding, m.banningBinding)}
 	}
 	return []Result{okf("%s", m.binding)}
 }

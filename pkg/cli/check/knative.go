@@ -463,7 +463,7 @@ func (m *Model) findIgnoredBan(s *Snapshot, settings admin.SettingsStatus) strin
 	case m.controller == "" || settings.Off || settings.Payload == agentconfig.PayloadNone:
 		return ""
 	case m.eventSpec.Payload == agentconfig.PayloadNone:
-		return "payload: None in " + m.Logger
+		return "payload: None in " + cmp.Or(m.banningBinding, m.Logger)
 	case slices.ContainsFunc(s.LoggerConfigs.Items, bansBodies):
 		return "payload: None in ConfigMap config-logger"
 	case mode != agentconfig.ModeAll && mode != settings.Mode:

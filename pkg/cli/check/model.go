@@ -49,6 +49,8 @@ type Model struct {
 	eventSpec loggerspec.EventSpec
 	// deploysAgent is true if a Revision or a pod that gets traffic contains an agent, even if no logger asks for one.
 	deploysAgent bool
+	// banningBinding names a binding with payload: None that selects the model, or is empty. It may differ from Logger.
+	banningBinding string
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
 	rules []rule
 	// formatRemedy tells the user how to switch to Sidenote's event format. If it is empty, a default text is used.

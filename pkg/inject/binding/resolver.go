@@ -90,7 +90,7 @@ func (r Resolver) ForNamespace(name string) (NamespaceResolver, error) {
 	if len(candidates) == 0 {
 		return NamespaceResolver{}, nil
 	}
-	slices.SortFunc(candidates, func(a, b candidate) int { return selection.ComparePrecedence(a.meta, b.meta) })
+	slices.SortFunc(candidates, func(a, b candidate) int { return a.rank.Compare(b.rank) })
 
 	limits, err := r.NamespaceLimits(name)
 	if err != nil {
@@ -161,7 +161,7 @@ func (r Resolver) listNamespacedCandidates(namespace string) ([]candidate, error
 
 // NamespaceResolver resolves the Knative Services of one namespace. The zero value matches nothing.
 type NamespaceResolver struct {
-	// candidates is sorted by selection.ComparePrecedence.
+	// candidates is sorted by rank.
 	candidates []candidate
 	limits     sidecar.NamespaceLimits
 }

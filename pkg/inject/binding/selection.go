@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package binding
 
 import (
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -38,6 +40,7 @@ type candidate struct {
 	status *bindingsv1beta1.LoggerBindingStatus
 
 	selector selection.Selector
+	rank     selection.Rank
 }
 
 // newNamespacedCandidate converts a LoggerBinding. applies is false if the binding is being deleted or its subject is
@@ -51,6 +54,7 @@ func newNamespacedCandidate(binding *bindingsv1beta1.LoggerBinding) (c candidate
 		spec:     &binding.Spec.CommonSpec,
 		status:   &binding.Status,
 		selector: selection.ForSubject(binding.Spec.Subject.Name, binding.Spec.Subject.Selector),
+		rank:     selection.Rank{Namespace: binding.Namespace, Name: binding.Name, SubjectName: binding.Spec.Subject.Name},
 	}, true
 }
 
@@ -72,23 +76,14 @@ func newClusterCandidate(
 		spec:     &binding.Spec.CommonSpec,
 		status:   &binding.Status,
 		selector: selector,
+		rank:     selection.Rank{Name: binding.Name},
 	}, true
 }
 
-func (c *candidate) isClusterScoped() bool {
-	return c.meta.Namespace == ""
-}
-
-// forbidsPayload reports whether any ClusterLoggerBinding that selects object has "payload: None". That restriction
-// applies even if another binding takes precedence. ClusterLoggerBindings must come first in candidates.
+// forbidsPayload reports whether any binding that selects object has "payload: None". That restriction applies even if
+// another binding takes precedence.
 func forbidsPayload(candidates []candidate, object metav1.Object) bool {
-	for _, c := range candidates {
-		if !c.isClusterScoped() {
-			break
-		}
-		if c.spec.Logger != nil && c.spec.Logger.Payload == agentconfig.PayloadNone && c.selector.Selects(object) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(candidates, func(c candidate) bool {
+		return c.spec.Logger != nil && c.spec.Logger.Payload == agentconfig.PayloadNone && c.selector.Selects(object)
+	})
 }

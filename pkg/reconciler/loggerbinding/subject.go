@@ -233,10 +233,11 @@ func superseded(winner metav1.ObjectMeta, b bindingView) evaluation {
 	winnerIsNamespaced := winner.Namespace != ""
 	switch {
 	case winnerIsNamespaced:
-		return notBound("OlderBindingApplies", fmt.Sprintf("the older LoggerBinding %q takes precedence; to fix: "+
-			"change spec.subject in one of the two bindings", winner.Name))
+		return notBound("OtherBindingApplies", fmt.Sprintf("the LoggerBinding %q takes precedence, "+
+			"but payload: None in either binding applies; to fix: change spec.subject in one of the two bindings",
+			winner.Name))
 	case b.isClusterScoped():
-		return notBound("OlderBindingApplies", fmt.Sprintf("the older ClusterLoggerBinding %q takes precedence, "+
+		return notBound("OtherBindingApplies", fmt.Sprintf("the ClusterLoggerBinding %q takes precedence, "+
 			"but payload: None in either binding applies; to fix: change the selectors in one of the two bindings",
 			winner.Name))
 	default:

@@ -60,7 +60,6 @@ func TestUnloggedServicesGauge(t *testing.T) {
 		service.Spec.Template.Annotations[bindings.RecordAnnotationKey] = string(encoded)
 		service.Spec.Template.Annotations[bindings.AgentAnnotationKey] = "[]"
 	}
-	olderBinding := NewLoggerBinding("older", "metadata: {creationTimestamp: 2020-01-01T00:00:00Z}")
 	other := Apply(NewKnativeService("other"), WithReadyRevision(1))
 
 	type objects = []runtime.Object
@@ -87,7 +86,7 @@ func TestUnloggedServicesGauge(t *testing.T) {
 			objects: objects{Patched(iris(), `metadata: {labels: {bindings.knative.dev/exclude: "true"}}`)},
 		},
 		"the sink itself":          {binding: "spec: {logger: {url: http://iris.models}}", objects: objects{iris()}},
-		"another binding governs":  {objects: objects{iris(), olderBinding}},
+		"another binding governs":  {objects: objects{iris(), NewLoggerBinding("all")}},
 		"not serving yet":          {objects: objects{NewKnativeService("iris", kserve)}},
 		"queued for a rollout":     {binding: "spec: {rollout: Now}", objects: objects{iris()}},
 		"new Revision is starting": {objects: objects{Patched(boundIris, oldTraffic, starting)}},

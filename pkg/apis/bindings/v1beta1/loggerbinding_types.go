@@ -66,8 +66,8 @@ type LoggerBindingList struct {
 type LoggerBindingSpec struct {
 	// Subject selects Knative Services in the binding's namespace, by name or by label selector. The namespace must
 	// have the label bindings.sidenote.dev/include=true. If several bindings select the same Knative Service, only one
-	// applies: a ClusterLoggerBinding takes precedence over a LoggerBinding, and an older binding over a newer one.
-	// Required.
+	// applies: a ClusterLoggerBinding comes first, then a subject by name before a selector, and then the binding whose
+	// name sorts first. But payload: None in any of them holds. Required.
 	Subject tracker.Reference `json:"subject"`
 
 	CommonSpec `json:",inline"`

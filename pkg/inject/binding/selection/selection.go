@@ -77,16 +77,31 @@ func IsOptedIn(namespace metav1.Object) bool {
 	return namespace.GetLabels()[bindings.IncludeLabelKey] == "true"
 }
 
-// ComparePrecedence orders two bindings that apply in the same namespace. It returns a negative number if a takes
-// precedence over b. ClusterLoggerBindings come first, so that a tenant cannot override audit logging. Within each
-// kind, the older binding wins, and ties are broken by name.
-func ComparePrecedence(a, b metav1.Object) int {
-	return cmp.Or(
-		// The namespace of a ClusterLoggerBinding is empty, which sorts first.
-		cmp.Compare(a.GetNamespace(), b.GetNamespace()),
-		a.GetCreationTimestamp().Compare(b.GetCreationTimestamp().Time),
-		cmp.Compare(a.GetName(), b.GetName()),
-	)
+// Rank holds all that decides the precedence of a binding. A backup holds each field, whereas a restore resets the ages
+// of the bindings.
+type Rank struct {
+	// Namespace is empty for a ClusterLoggerBinding.
+	Namespace, Name string
+	// SubjectName is empty if the binding selects by label.
+	SubjectName string
+}
+
+// Compare orders two bindings that select the same Knative Service. It returns a negative number if r takes precedence.
+// ClusterLoggerBindings come first, so that a tenant cannot redirect audit logging. A subject by name comes before a
+// selector, and then the binding's name decides.
+func (r Rank) Compare(other Rank) int {
+	return cmp.Or(cmp.Compare(r.class(), other.class()), cmp.Compare(r.Name, other.Name))
+}
+
+func (r Rank) class() int {
+	switch {
+	case r.Namespace == "":
+		return 0
+	case r.SubjectName != "":
+		return 1
+	default:
+		return 2
+	}
 }
 
 // toSelector converts a label selector. A nil or invalid selector matches nothing.
