@@ -114,6 +114,9 @@ func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, ru
 	}
 
 	if patch, isPatch := action.(clienttesting.PatchAction); isPatch {
+		if err := c.refusals[patch.GetName()]; err != nil {
+			return true, nil, err
+		}
 		c.writes = append(c.writes, "update "+patch.GetName())
 		if c.serviceWriteErr != nil {
 			return true, nil, c.serviceWriteErr

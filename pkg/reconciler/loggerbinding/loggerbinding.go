@@ -49,6 +49,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
+// refusalRetryInterval is how soon a refused write is tried again. The controller cannot watch a cluster's policies.
+const refusalRetryInterval = time.Minute
+
 // Reconciler holds the dependencies and logic that both kinds of binding share.
 type Reconciler struct {
 	ServingClient   servingclientset.Interface
@@ -143,9 +146,21 @@ func (r *Reconciler) reconcile(
 		sharedProblems.Add(bindingsv1beta1.SubjectsBound, "NothingSelected", selectionProblem)
 	}
 	b.status.Problems = sharedProblems.Statuses()
-	plan := planRollout(ctx, b, subjects, time.Now(), problems)
-	r.unlogged.Store(b.meta.UID, plan.unlogged)
+	plan := planRollout(ctx, b, subjects, time.Now())
 
+	// The webhook performs the injection and reads the sink addresses from the stored status. For a new generation,
+	// wait until the status has been stored. That update triggers another reconcile.
+	var injectErr error
+	if oldStatus.ObservedGeneration == b.meta.Generation {
+		candidates, freeSlots := plan.nextBatch()
+		injectErr = errors.Join(
+			r.injectAgents(ctx, b, plan.newSubjects, len(plan.newSubjects)),
+			r.injectAgents(ctx, b, candidates, freeSlots))
+	}
+	deleteErr := r.deleteFirstRevisions(ctx, plan.injectedBeforeServing)
+
+	plan.completeStatuses(b, problems)
+	r.unlogged.Store(b.meta.UID, plan.unlogged)
 	b.status.MarkLogger(problems)
 	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionProblem)
 	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.status.Status,
@@ -153,16 +168,11 @@ func (r *Reconciler) reconcile(
 	// The sink addresses in the status now belong to this generation.
 	b.status.ObservedGeneration = b.meta.Generation
 
-	// The webhook performs the injection and reads the sink addresses from the stored status. For a new generation,
-	// wait until the status has been stored. That update triggers another reconcile.
-	var injectErr error
-	if oldStatus.ObservedGeneration == b.meta.Generation {
-		injectErr = r.injectAgents(ctx, b, plan.nextBatch())
-	}
-	deleteErr := r.deleteFirstRevisions(ctx, plan.injectedBeforeServing)
-
 	if err := errors.Join(injectErr, deleteErr); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(subjects, func(s *subject) bool { return s.refusal != "" }) {
+		return controller.NewRequeueAfter(refusalRetryInterval)
 	}
 	return settingsserver.RequeueIfUnresolved(problems)
 }
@@ -269,12 +279,23 @@ func requiresToken(sink *duckv1.Addressable) bool {
 	return sink != nil && sink.Audience != nil
 }
 
-// injectAgents injects the agent into a batch of Knative Services, continuing after errors. No requeue is needed for
-// the next batch: the Services' status changes when they become ready, which triggers a reconcile.
-func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, batch []*subject) error {
+// injectAgents injects the agent into up to freeSlots Knative Services, continuing after errors. A refused write takes
+// no slot, so that one team's policy does not hold up the others. No requeue is needed for the next batch: the Services'
+// status changes when they become ready, which triggers a reconcile.
+func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, candidates []*subject, freeSlots int) error {
 	var errs []error
-	for _, s := range batch {
-		if err := r.injectAgent(ctx, s); err != nil {
+	for _, s := range candidates {
+		if freeSlots <= 0 {
+			break
+		}
+		err := r.injectAgent(ctx, s)
+		if isRefusal(err) {
+			s.refusal = explainRefusal(err)
+			continue
+		}
+		s.refusal = ""
+		freeSlots--
+		if err != nil {
 			errs = append(errs, fmt.Errorf("inject the sidecar into Knative Service %q: %w", s.service.Name, err))
 			continue
 		}
@@ -282,6 +303,13 @@ func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, batch []*s
 			"Injected the sidecar into Knative Service %s/%s", s.service.Namespace, s.service.Name)
 	}
 	return errors.Join(errs...)
+}
+
+// isRefusal reports whether admission has denied a write. A ValidatingAdmissionPolicy chooses among the last four
+// reasons, and a webhook's denial is a bad request unless it sets another code.
+func isRefusal(err error) bool {
+	return apierrors.IsBadRequest(err) || apierrors.IsInvalid(err) || apierrors.IsForbidden(err) ||
+		apierrors.IsUnauthorized(err) || apierrors.IsRequestEntityTooLargeError(err)
 }
 
 // injectAgent asks the webhook to inject the agent into one Knative Service, by submitting the injection record. If the

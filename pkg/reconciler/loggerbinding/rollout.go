@@ -30,12 +30,17 @@ const (
 	boundServicesPerUpdate = 10
 )
 
+const reasonWriteRefused = "WriteRefused"
+
 // rolloutPlan holds the status of each Knative Service that a binding selects, and determines which ones are updated
 // next. Each update creates a Revision.
 type rolloutPlan struct {
 	// rolloutNow is true if the binding has rollout: Now.
 	rolloutNow bool
-	statuses   []bindingsv1beta1.SubjectStatus
+	// subjects, results and statuses are parallel.
+	subjects []*subject
+	results  []evaluation
+	statuses []bindingsv1beta1.SubjectStatus
 
 	// newSubjects are the Knative Services that were just created and are not serving yet. They are injected at once.
 	newSubjects []*subject
@@ -64,31 +69,42 @@ type pendingSubject struct {
 
 // planRollout evaluates every subject of a binding. It does no I/O. ctx must carry the configuration of Knative Serving
 // and of Sidenote.
-func planRollout(
-	ctx context.Context, b bindingView, subjects []*subject, now time.Time, problems v1beta1.Problems,
-) *rolloutPlan {
-	plan := &rolloutPlan{rolloutNow: b.spec.Rollout == bindingsv1beta1.RolloutNow, unlogged: make(map[string]int64)}
-	results := make([]evaluation, len(subjects))
-	for i, s := range subjects {
-		results[i] = plan.addSubject(ctx, b, s, now)
+func planRollout(ctx context.Context, b bindingView, subjects []*subject, now time.Time) *rolloutPlan {
+	plan := &rolloutPlan{
+		rolloutNow: b.spec.Rollout == bindingsv1beta1.RolloutNow,
+		subjects:   subjects,
+		unlogged:   make(map[string]int64),
+	}
+	for _, s := range subjects {
+		plan.results = append(plan.results, plan.addSubject(ctx, b, s, now))
 	}
 	if plan.rolloutNow {
 		plan.markPendingRollingOut()
+		plan.recallRefusals(b.status.Subjects)
 	}
+	return plan
+}
 
-	for i, s := range subjects {
-		status := &plan.statuses[i]
-		isRollingOut := status.State == bindingsv1beta1.SubjectRollingOut && plan.failedService == ""
+// completeStatuses adds the problems of each subject to its status and to problems. It must be called after the
+// subjects have been written, because their statuses quote a refusal.
+func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems) {
+	for i, s := range p.subjects {
+		status := &p.statuses[i]
+		reason := p.results[i].reason
+		if s.refusal != "" {
+			status.State, status.Message, reason = bindingsv1beta1.SubjectNotBound, s.refusal, reasonWriteRefused
+		}
+
+		isRollingOut := status.State == bindingsv1beta1.SubjectRollingOut && p.failedService == ""
 		if s.isGovernedBy(b) && !isRollingOut {
 			if reason := s.unloggedReason(status.State); reason != "" {
-				plan.unlogged[reason]++
+				p.unlogged[reason]++
 			}
 		}
 
-		reason := results[i].reason
 		// Report NotBound while an agent cannot apply the binding, even during a rollout. That agent may still run with
 		// its old settings, and send data that the binding now forbids.
-		if mismatch := results[i].mismatch; mismatch != nil {
+		if mismatch := p.results[i].mismatch; mismatch != nil {
 			status.State = bindingsv1beta1.SubjectNotBound
 			status.Message = strings.TrimSuffix(mismatch.Message+"; "+status.Message, "; ")
 			reason = mismatch.Reason
@@ -101,7 +117,6 @@ func planRollout(
 		s.problems.Merge("", s.sinkProblems)
 		status.Problems = s.problems.Statuses()
 	}
-	return plan
 }
 
 // addSubject evaluates one subject, appends its status and assigns it to a stage of the rollout.
@@ -165,6 +180,20 @@ func (p *rolloutPlan) markPendingRollingOut() {
 	}
 }
 
+// recallRefusals keeps the refusal of each pending subject until its next attempt, which may have to wait for a slot.
+func (p *rolloutPlan) recallRefusals(previous []bindingsv1beta1.SubjectStatus) {
+	refusals := make(map[string]string)
+	isRefusal := func(problem v1beta1.ProblemStatus) bool { return problem.Reason == reasonWriteRefused }
+	for _, status := range previous {
+		if slices.ContainsFunc(status.Problems, isRefusal) {
+			refusals[status.FullName()] = status.Message
+		}
+	}
+	for _, pending := range p.pending {
+		pending.subject.refusal = refusals[p.statuses[pending.statusIndex].FullName()]
+	}
+}
+
 // pendingNames returns the names of the Knative Services for which rollout: Now creates a Revision.
 func (p *rolloutPlan) pendingNames() []string {
 	var names []string
@@ -174,18 +203,15 @@ func (p *rolloutPlan) pendingNames() []string {
 	return names
 }
 
-// nextBatch returns the subjects to inject in this reconcile.
-func (p *rolloutPlan) nextBatch() []*subject {
-	batch := slices.Clone(p.newSubjects)
+// nextBatch returns the pending subjects that the rollout may try in this reconcile, and how many it may update.
+func (p *rolloutPlan) nextBatch() (candidates []*subject, freeSlots int) {
 	if !p.rolloutNow || p.failedService != "" {
-		return batch
+		return nil, 0
 	}
-
-	freeSlots := max(0, p.concurrency()-p.inProgressCount)
-	for _, pending := range p.pending[:min(len(p.pending), freeSlots)] {
-		batch = append(batch, pending.subject)
+	for _, pending := range p.pending[:min(len(p.pending), maxConcurrentUpdates)] {
+		candidates = append(candidates, pending.subject)
 	}
-	return batch
+	return candidates, p.concurrency() - p.inProgressCount
 }
 
 // concurrency returns how many updates may be in progress at the same time.

@@ -8,6 +8,7 @@ package loggerbinding
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -42,6 +43,8 @@ type subject struct {
 	// sinkProblems are the errors from resolving the sinks of this namespace. They are separate from problems, because
 	// resolveSinks has already added them to the binding's conditions, which would otherwise repeat them per subject.
 	sinkProblems v1beta1.Problems
+	// refusal explains why the API server has refused the latest attempt to inject the sidecar, or is empty.
+	refusal string
 }
 
 // isGovernedBy reports whether b is the binding that takes precedence for the subject.
@@ -226,6 +229,13 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 
 	message := onNextChange + "; to create a Revision now, set rollout: Now in the binding"
 	return evaluation{state: bindingsv1beta1.SubjectWaiting, message: message, canInject: true}
+}
+
+// explainRefusal quotes an error of the API server in one line. Kyverno's errors span several.
+func explainRefusal(refusal error) string {
+	return fmt.Sprintf("the API server refuses the sidecar: %s; to fix: "+
+		"meet the policy with the logger's resources or the ConfigMap config-agent, or exempt the container %s",
+		strings.Join(strings.Fields(refusal.Error()), " "), v1beta1.AgentContainerName)
 }
 
 // superseded explains that the given winner takes precedence over binding b for a Knative Service that both select.
