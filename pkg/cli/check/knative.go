@@ -100,6 +100,8 @@ type route struct {
 	// container names the Revision's container that runs the agent, or is empty. args are the agent's arguments.
 	container string
 	args      []string
+	// hasForeignAgent is true if the Revision's agent belongs to another service. container is then empty.
+	hasForeignAgent bool
 }
 
 // newManagedModel completes a model with the Revisions and pods of its Knative Service, which may be nil.
@@ -123,6 +125,9 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 		r.revision = findNamed(s.Revisions.Items, r.RevisionName)
 		if r.revision != nil {
 			r.container, r.args = findAgent(r.revision)
+		}
+		if config, _ := agentconfig.Parse(r.args); config.BelongsToAnotherService(s.Namespace + "/" + service.Name) {
+			r.container, r.args, r.hasForeignAgent = "", nil, true
 		}
 		if r.container != "" || hasKServeLogger(r.revision) {
 			m.deploysAgent = true
@@ -317,6 +322,10 @@ func (m *managedModel) checkTraffic(s *Snapshot) (results []Result) {
 		switch {
 		case r.container != "":
 			continue
+		case r.hasForeignAgent:
+			result = failuref("%s goes to a Revision whose sidecar belongs to another service, and logs nothing: %s",
+				r.Source(), r.RevisionName)
+			result.Remedy = sentence(r.Remedy())
 		case r.IsPinned || r.Percent == 0:
 			result.Remedy = sentence(r.Remedy())
 			if templateContainer == "" && m.agentDelay != "" {

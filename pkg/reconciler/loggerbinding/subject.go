@@ -128,6 +128,10 @@ func (s *subject) evaluateTemplate(ctx context.Context, isNew bool) evaluation {
 	if record == nil || record.Agent == nil {
 		return s.evaluateInjection(ctx, sidecar.ExtractUserTemplate(ctx, nil, template), isNew)
 	}
+	if sidecar.HasForeignAgent(template, s.service) {
+		return notBound("NoAgent", "the template's sidecar belongs to another service and logs nothing; to fix: "+
+			"create a new Revision")
+	}
 	sidecar.ReportProblems(template, s.desiredAgent, s.problems)
 
 	// Take the user's template from the injection record, because the informer cache drops the spec of a template that

@@ -29,7 +29,8 @@ import (
 func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 	service := s.service
 	var templateAgent *sidecar.ContainerOptions
-	if record := sidecar.GetInjectionRecord(&service.Spec.Template); record != nil {
+	record := sidecar.GetInjectionRecord(&service.Spec.Template)
+	if record != nil && !sidecar.HasForeignAgent(&service.Spec.Template, service) {
 		templateAgent = record.Agent
 	}
 

@@ -34,6 +34,7 @@ type SettingsStore struct {
 // the sink of the original. NewSettingsStore detects this from config.SettingsURL. It then returns an error together
 // with a usable store that has logging turned off.
 func NewSettingsStore(config Config, service string) (*SettingsStore, error) {
+	isForeign := config.BelongsToAnotherService(service)
 	if config.HasController() && strings.HasSuffix(config.SettingsURL, "/") {
 		// The Knative Service uses generateName, so its name was not known when the agent was injected.
 		name := service[strings.LastIndex(service, "/")+1:]
@@ -43,7 +44,7 @@ func NewSettingsStore(config Config, service string) (*SettingsStore, error) {
 	}
 
 	store := &SettingsStore{config: config, current: config.SettingsFor(nil)}
-	if config.HasController() && !isSettingsURLForService(config.SettingsURL, service) {
+	if isForeign {
 		store.current.Off = true
 		store.config.SettingsURL = ""
 		return store, fmt.Errorf("logging is disabled because --settings-url does not belong to Knative Service %q: "+
@@ -52,10 +53,20 @@ func NewSettingsStore(config Config, service string) (*SettingsStore, error) {
 	return store, nil
 }
 
-func isSettingsURLForService(settingsURL, service string) bool {
+// BelongsToAnotherService reports whether the control plane has written these arguments for another Knative Service than
+// service, which is "<namespace>/<name>" or "<name>". Such an agent logs nothing. For example, "kn service import"
+// copies Revisions together with their sidecars.
+func (c Config) BelongsToAnotherService(service string) bool {
+	if !c.HasController() {
+		return false
+	}
 	// The name is empty in a pod of a standalone Configuration, which has no Knative Service.
-	hasName := !strings.HasSuffix(settingsURL, "/")
-	return hasName && strings.HasSuffix(settingsURL, "/"+service)
+	name := service[strings.LastIndex(service, "/")+1:]
+	settingsURL := c.SettingsURL
+	if strings.HasSuffix(settingsURL, "/") {
+		settingsURL += name // See NewSettingsStore.
+	}
+	return name == "" || !strings.HasSuffix(settingsURL, "/"+service)
 }
 
 // URL returns the URL to poll for dynamic settings, or "" if polling is disabled.
