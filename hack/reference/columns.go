@@ -33,7 +33,8 @@ func renderTableColumns(out *bytes.Buffer) error {
 	out.WriteString("# Inference table columns\n\n" +
 		"Each row is one exchange. The Parquet files, the Iceberg tables and `sidenote find -o json` " +
 		"all use these names. See the guide for [example queries](sql.md). " +
-		"The ID is the column's Iceberg field ID.\n\n")
+		"The ID is the column's Iceberg field ID. A [text search](search.md#search), and so an erasure by text, " +
+		"reads the columns that are marked as searched.\n\n")
 
 	comments, err := exchangeFieldComments()
 	if err != nil {
@@ -41,7 +42,7 @@ func renderTableColumns(out *bytes.Buffer) error {
 	}
 	fields := reflect.VisibleFields(reflect.TypeFor[table.Exchange]())
 
-	header := []string{"Column", "ID", "Type", "Description"}
+	header := []string{"Column", "ID", "Type", "Searched", "Description"}
 	requests, scores, replays := markdownTable{header}, markdownTable{header}, markdownTable{header}
 	for i, column := range table.Columns {
 		name := fields[i].Name
@@ -56,7 +57,11 @@ func renderTableColumns(out *bytes.Buffer) error {
 		if !ok {
 			return fmt.Errorf("the type of column %s is missing from sqlTypes", column.Name)
 		}
-		row := []string{code(column.Name), strconv.Itoa(column.ID), sqlType, escapeMarkup(description)}
+		searched := "no"
+		if column.IsSearched {
+			searched = "yes"
+		}
+		row := []string{code(column.Name), strconv.Itoa(column.ID), sqlType, searched, escapeMarkup(description)}
 		switch {
 		case table.RequestFile.Has(column):
 			requests = append(requests, row)

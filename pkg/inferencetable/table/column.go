@@ -7,6 +7,7 @@ package table
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -21,6 +22,7 @@ import (
 //
 //	json:"NAME,omitempty"   the name of the column
 //	column:"ID,CLASS"       its ID, and one of the values of Class
+//	search:"yes" or "no"    for strings, bytes and maps: whether a text search reads it; see [SearchedColumns]
 //	attribute:"NAME"        optional: the metadata attribute that fills the column
 //	files:"KIND,..."        optional: each [FileKind] that has the column; the default is requests,replays
 type Column struct {
@@ -31,6 +33,8 @@ type Column struct {
 	Class Class
 	// Attribute is the metadata attribute that fills the column, such as userid for user_id, or empty.
 	Attribute string
+	// IsSearched means that the column is one of [SearchedColumns].
+	IsSearched bool
 
 	files []FileKind
 	// fieldOffset is the field's byte offset in an Exchange. toPointer converts its address to a typed pointer.
@@ -112,19 +116,16 @@ var (
 	ParentConversationIDColumn = MustColumn("parent_conversation_id")
 )
 
-// SearchedColumns lists the columns that a text search reads: all strings but those that the table generates. Bodies
-// come last, because they are large and a shorter column often matches first. The list must not be modified.
+// SearchedColumns lists the columns that a text search reads, and so those by which an erasure selects rows. They hold
+// what a person, a model or an application can have written. The words of a protocol and of Sidenote are not searched:
+// erasing the surname "Post" must not delete every POST request.
+//
+// Bodies come last, because they are large and a shorter column often matches first. The list must not be modified.
 var SearchedColumns = func() []*Column {
 	var columns []*Column
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
 		for _, column := range Columns {
-			hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
-			// Conversation IDs are generated, so a search word such as "ada" would match them by chance.
-			isGenerated := column == ConversationIDColumn || column == ParentConversationIDColumn
-			// A search for "expired" must not find, nor an erasure delete, every row whose bodies have expired.
-			isReason := column.Name == "request_omitted" || column.Name == "response_omitted" ||
-				column.Name == "cancelled" || column == InferenceStatusColumn
-			if hasStrings && !isGenerated && !isReason && column.Class == class {
+			if column.IsSearched && column.Class == class {
 				columns = append(columns, column)
 			}
 		}
@@ -353,6 +354,14 @@ func parseColumn(field reflect.StructField) (*Column, error) {
 		column.Type, column.toPointer = TypeMap, toPointer[map[string]string]
 	default:
 		return nil, fmt.Errorf("type %s cannot be stored", field.Type)
+	}
+
+	search := field.Tag.Get("search")
+	column.IsSearched = search == "yes"
+	hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
+	if isDeclared := search == "yes" || search == "no"; isDeclared != hasStrings {
+		return nil, errors.New(`a column of strings, and no other, needs the tag search:"yes" or search:"no": ` +
+			`say yes if a person, a model or an application can have written its values, so that an erasure finds them`)
 	}
 	return column, nil
 }

@@ -93,7 +93,7 @@ func TestMatcherAppliesTheScope(t *testing.T) {
 	}
 }
 
-func TestTextIsFoundInEveryStringColumnThatIsNotGenerated(t *testing.T) {
+func TestTextIsFoundInTheColumnsThatSaySo(t *testing.T) {
 	rows := map[string]*table.Exchange{"metadata key": {Metadata: map[string]string{"zürich": "a"}}}
 	for _, column := range table.Columns {
 		if column.Type == table.TypeString || column.Type == table.TypeBytes || column.Type == table.TypeMap {
@@ -105,10 +105,43 @@ func TestTextIsFoundInEveryStringColumnThatIsNotGenerated(t *testing.T) {
 		t.Fatalf("got %d columns", len(rows))
 	}
 	for name, x := range rows {
-		isGenerated := name == "conversation_id" || name == "parent_conversation_id" || name == "inference_status" ||
-			name == "cancelled" || strings.HasSuffix(name, "_omitted")
-		if matches(t, table.Filter{Text: "ZÜRICH"}, x) == isGenerated || matches(t, table.Filter{Text: "Bern"}, x) {
+		isSearched := name == "metadata key" || table.MustColumn(name).IsSearched
+		if matches(t, table.Filter{Text: "ZÜRICH"}, x) != isSearched || matches(t, table.Filter{Text: "Bern"}, x) {
 			t.Errorf("wrong result for %s", name)
+		}
+	}
+}
+
+// An erasure deletes what a search finds, and many of these words contain a surname.
+func TestWordsOfTheProtocolAreNotSearched(t *testing.T) {
+	for word, x := range map[string]table.Exchange{
+		"Post":    {Method: "POST"},
+		"Son":     {RequestType: "application/json", ResponseType: "application/json"},
+		"Plain":   {Component: "explainer"},
+		"Call":    {FinishReason: "tool_calls"},
+		"Finish":  {InferenceStatus: "finished"},
+		"Ring":    {Cancelled: "during_output", Unsplit: "pairing"},
+		"expired": {RequestOmitted: "expired", ResponseOmitted: "expired"},
+		"Ada":     {Agent: "ada1", ConversationID: "ada2", ParentConversationID: "ada3"},
+		"Chang":   {Outcome: "changed"},
+		"Ording":  {ChangeKind: "wording"},
+		"Human":   {ScoreSource: "human"},
+	} {
+		if matches(t, table.Filter{Text: word}, &x) {
+			t.Errorf("%q matches %+v", word, x)
+		}
+	}
+}
+
+func TestNameIsFoundWhereverItCanBeWritten(t *testing.T) {
+	for _, name := range strings.Fields(`path query namespace service source revision user_id session_id model
+		response_model called_tools error_type input output reasoning search_text request request_binary response
+		response_binary request_id client_request_id correlation_id response_id derived_from score_name score_label
+		score_explanation score_id metadata`) {
+		var x table.Exchange
+		table.MustColumn(name).Set(&x, table.Value{Key: "key", Text: "ms-post"})
+		if !matches(t, table.Filter{Text: "Post"}, &x) {
+			t.Errorf("a name in %s is not found", name)
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 var (
 	randomIDColumns = []*table.Column{
-		table.CorrelationIDColumn, table.MustColumn("agent"), table.MustColumn("trace_id"), table.MustColumn("span_id"),
+		table.CorrelationIDColumn, table.MustColumn("trace_id"), table.MustColumn("span_id"),
 	}
 	// randomIDPattern matches UUIDs and the IDs of W3C Trace Context, and not what a client of KServe might choose.
 	randomIDPattern = regexp.MustCompile(`^[0-9a-f-]{16,}$`)

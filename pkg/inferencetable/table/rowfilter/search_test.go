@@ -124,7 +124,6 @@ func TestShortWordsDoNotMatchRandomIDs(t *testing.T) {
 		wantMatch bool
 	}{
 		{"4990", table.Exchange{CorrelationID: uuid}, false},
-		{"ada", table.Exchange{Agent: uuid}, false},
 		{"4736", table.Exchange{TraceID: "4bf92f3577b34da6a3ce929d0e0e4736"}, false},
 		{"2b7", table.Exchange{SpanID: "00f067aa0ba902b7"}, false},
 		{"3f2a4990", table.Exchange{CorrelationID: uuid}, true},

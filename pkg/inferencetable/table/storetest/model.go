@@ -56,8 +56,8 @@ func (r *row) collectTexts(newMessages string) {
 	for name, value := range r.columns {
 		text, isString := value.(string)
 		// Skip the request's columns, which are added below, and the IDs that a search for short words ignores.
-		isSkipped := slices.Contains([]string{"conversation_id", "trace_id", "input", "request", "request_binary"}, name)
-		if isString && !isSkipped {
+		isSkipped := slices.Contains([]string{"trace_id", "input", "request", "request_binary"}, name)
+		if isString && !isSkipped && table.MustColumn(name).IsSearched {
 			r.newTexts = append(r.newTexts, fold(unescape(text)))
 		}
 	}
