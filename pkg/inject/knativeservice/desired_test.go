@@ -266,7 +266,7 @@ func TestExternalChangesAreReverted(t *testing.T) {
 			}
 
 			got := problems[test.wantCondition]
-			if len(got) == 0 || !strings.Contains(got[0].Message, `"mirror"`) {
+			if len(got) == 0 || !strings.Contains(got[0].Err.Message, `"mirror"`) {
 				t.Errorf("got problems %v, want one for %s that names the client", problems, test.wantCondition)
 			}
 		})

@@ -27,6 +27,7 @@ import (
 	"knative.dev/pkg/logging"
 	"knative.dev/pkg/system"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -42,8 +43,8 @@ const (
 
 var (
 	errUnreadable = errors.New("the Secret " + SecretName + " cannot be read: see the controller's log")
-	errMissing    = errors.New("the Secret " + SecretName + " is missing or invalid; to fix: " +
-		"restore it from a backup, or delete it and apply Sidenote's manifests again")
+	errMissing    = fixable.Errorf("the Secret %s is missing or invalid", SecretName).
+			WithRemedy("restore it from a backup, or delete it and apply Sidenote's manifests again")
 )
 
 // Root is a snapshot of the root key.

@@ -6,11 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // RepinImage undoes a mistake of the kn CLI in incoming, which is an edit of stored. On an update without --image, kn
@@ -57,8 +58,8 @@ func RepinImage(stored, incoming *Template, getRevision func() (*servingv1.Revis
 	if err != nil {
 		reason = err.Error()
 	}
-	return fmt.Sprintf("the image %s is not pinned, so the new Revision may run another model: %s; to fix: "+
-		"give the image by its digest", first.Image, reason)
+	return fixable.Errorf("the image %s is not pinned, so the new Revision may run another model: %s",
+		first.Image, reason).WithRemedy("give the image by its digest").Error()
 }
 
 // releaseFirstPin deletes the imagePin of the first container. The container's digest then counts as the user's choice,

@@ -6,8 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar
 
 import (
-	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -17,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"knative.dev/serving/pkg/apis/autoscaling"
 	"knative.dev/serving/pkg/deployment"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // The prefixes of resource names in a ResourceQuota, as in "requests.cpu".
@@ -167,6 +169,7 @@ func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template)
 	check := capacityCheck{
 		withoutAgent: l.podUsage(userTemplate.Spec.Containers),
 		withAgent:    l.podUsage(injectedTemplate.Spec.Containers),
+		violations:   make(map[string]string),
 	}
 
 	for _, item := range l.limitRangeItems(corev1.LimitTypePod) {
@@ -182,8 +185,7 @@ func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template)
 		constraint := "ResourceQuota " + quota.Name
 		for name, hardLimit := range quota.Spec.Hard {
 			if name == corev1.ResourceLimitsCPU && !agentHasCPULimit {
-				check.violations = append(check.violations,
-					constraint+" requires limits.cpu on every container; to fix: set it in the logger's resources")
+				check.violations[constraint+" requires limits.cpu on every container"] = "set it in the logger's resources"
 			}
 
 			available := hardLimit.DeepCopy()
@@ -209,7 +211,8 @@ type capacityCheck struct {
 	withoutAgent corev1.ResourceList
 	withAgent    corev1.ResourceList
 
-	violations []string
+	// violations maps each message to its remedy.
+	violations map[string]string
 }
 
 // requireFit records a violation if the given number of pods fit into available without the agent, but not with it.
@@ -222,9 +225,8 @@ func (c *capacityCheck) requireFit(
 		return total.Cmp(available) <= 0
 	}
 	if fits(c.withoutAgent) && !fits(c.withAgent) {
-		c.violations = append(c.violations, fmt.Sprintf(
-			"injecting the sidecar would exceed %s (%s); to fix: raise it, or lower the logger's resources",
-			constraint, name))
+		message := fmt.Sprintf("injecting the sidecar would exceed %s (%s)", constraint, name)
+		c.violations[message] = "raise it, or lower the logger's resources"
 	}
 }
 
@@ -233,8 +235,12 @@ func (c *capacityCheck) err() error {
 	if len(c.violations) == 0 {
 		return nil
 	}
-	slices.Sort(c.violations)
-	return errors.New(strings.Join(slices.Compact(c.violations), "; "))
+	messages := slices.Sorted(maps.Keys(c.violations))
+	var remedies []string
+	for _, message := range messages {
+		remedies = append(remedies, c.violations[message])
+	}
+	return fixable.Error{Message: strings.Join(messages, "; "), Remedy: strings.Join(slices.Compact(remedies), "; ")}
 }
 
 // minReplicas returns the min-scale annotation of a template, but at least 1.

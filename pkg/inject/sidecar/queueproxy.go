@@ -8,13 +8,13 @@ package sidecar
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 
 	servingconfig "knative.dev/serving/pkg/apis/config"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // This annotation makes Knative Serving mount the pod's annotations into queue-proxy, which is how an agent in
@@ -85,9 +85,9 @@ func DescribePlacement(template *Template, desired *Agent) (string, error) {
 	inQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
 	switch {
 	case inQueueProxy && !desired.QueueProxyAvailable:
-		return "", fmt.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy; to fix: "+
-			"set queue-sidecar-image: %s in its ConfigMap config-deployment, "+
-			"and queueproxy.mount-podinfo: allowed in config-features", desired.ClusterDefaults.QueueProxyImage)
+		return "", fixable.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy").
+			WithRemedy("set queue-sidecar-image: %s in its ConfigMap config-deployment, "+
+				"and queueproxy.mount-podinfo: allowed in config-features", desired.ClusterDefaults.QueueProxyImage)
 	case inQueueProxy:
 		return "in queue-proxy, because Knative Serving runs Sidenote's queue-proxy image", nil
 	case !desired.QueueProxyAvailable:

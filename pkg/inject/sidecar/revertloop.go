@@ -17,6 +17,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // maxRolloutAttempts limits how often the controller writes the same template when another client keeps reverting it.
@@ -48,9 +49,9 @@ func CheckRevertLoop(service *servingv1.Service, desired *Template, requester ty
 	if rolloutAttempts(service, desired, requester) < maxRolloutAttempts {
 		return nil
 	}
-	return fmt.Errorf("%s has reverted the template %d times; to fix: configure it to ignore the Knative Service %s, "+
-		"then remove the annotation %s from the Service",
-		describeLastWriter(service), maxRolloutAttempts, service.Name, bindings.AttemptsAnnotationKey)
+	return fixable.Errorf("%s has reverted the template %d times", describeLastWriter(service), maxRolloutAttempts).
+		WithRemedy("configure it to ignore the Knative Service %s, then remove the annotation %s from the Service",
+			service.Name, bindings.AttemptsAnnotationKey)
 }
 
 // describeLastWriter names the field manager that most recently wrote the Knative Service, ignoring subresources.

@@ -7,11 +7,12 @@ package sidecar
 
 import (
 	"encoding/json"
-	"errors"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // terraformFieldManager is the default field manager of the resource kubernetes_manifest, in OpenTofu too.
@@ -25,9 +26,9 @@ const terraformFieldManager = "Terraform"
 // The remedy puts all of spec.template into computed_fields, not only its annotations. Terraform accepts a new value in
 // a computed field only if the user has changed that field, and Sidenote's annotations change with any part of the
 // template.
-var errTerraformOwnsContainers = errors.New("the containers are managed by Terraform, which rejects an extra one; " +
-	"to fix: add spec.template to computed_fields, then use Sidenote's queue-proxy image " +
-	"with a logger that needs no resources, spool or sink token")
+var errTerraformOwnsContainers = fixable.Errorf("the containers are managed by Terraform, which rejects an extra one").
+	WithRemedy("add spec.template to computed_fields, then use Sidenote's queue-proxy image " +
+		"with a logger that needs no resources, spool or sink token")
 
 // CheckFieldManagers returns an error if the agent needs a container that the Knative Service's owner would reject.
 // managedFields comes from the Knative Service. The error is meant for the user and includes the remedy.

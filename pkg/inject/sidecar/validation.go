@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // kserveAgentAnnotations are the annotations that make KServe inject its own agent, which uses the same port as ours.
@@ -84,8 +85,8 @@ func ValidateInjected(ctx context.Context, template *Template) error {
 func CheckPortConflict(containers []corev1.Container) error {
 	_, port := ServingContainer(containers)
 	if isAgentPort(port.ContainerPort) {
-		return fmt.Errorf("the model listens on port %d, which is reserved for the sidecar; to fix: use a different port",
-			port.ContainerPort)
+		return fixable.Errorf("the model listens on port %d, which is reserved for the sidecar", port.ContainerPort).
+			WithRemedy("use a different port")
 	}
 	return nil
 }
@@ -100,8 +101,8 @@ func checkAnnotationSize(template *Template) error {
 		size += len(key) + len(value)
 	}
 	if size > maxAnnotationBytes {
-		return fmt.Errorf("the template is too large: with the injection record, its annotations total %d KiB, "+
-			"and the limit is %d KiB; to fix: move long values to a ConfigMap", size/1024, maxAnnotationBytes/1024)
+		return fixable.Errorf("the template is too large: with the injection record, its annotations total %d KiB, "+
+			"and the limit is %d KiB", size/1024, maxAnnotationBytes/1024).WithRemedy("move long values to a ConfigMap")
 	}
 	return nil
 }
@@ -109,9 +110,9 @@ func checkAnnotationSize(template *Template) error {
 func checkKServeAgentConflict(userTemplate *Template) error {
 	for _, key := range kserveAgentAnnotations {
 		if _, found := userTemplate.Annotations[key]; found {
-			return fmt.Errorf("KServe injects its own agent, which uses the same port (annotation %s); to fix: "+
-				"remove logger, batcher and multi-model serving (a model without storage) "+
-				"from the KServe InferenceService", key)
+			return fixable.Errorf("KServe injects its own agent, which uses the same port (annotation %s)", key).
+				WithRemedy("remove logger, batcher and multi-model serving (a model without storage) " +
+					"from the KServe InferenceService")
 		}
 	}
 	return nil
@@ -119,8 +120,8 @@ func checkKServeAgentConflict(userTemplate *Template) error {
 
 func checkNameConflict(userTemplate *Template) error {
 	if HasAgent(userTemplate) || slices.ContainsFunc(userTemplate.Spec.Volumes, isAgentVolume) {
-		return fmt.Errorf("a container or volume name is reserved for the sidecar; to fix: "+
-			"rename those that start with %s", v1beta1.ReservedNamePrefix)
+		return fixable.Errorf("a container or volume name is reserved for the sidecar").
+			WithRemedy("rename those that start with %s", v1beta1.ReservedNamePrefix)
 	}
 	return nil
 }
@@ -131,10 +132,10 @@ func CheckProbes(template *Template) error {
 	if len(probes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("with the sidecar injected, Knative Serving rejects the %s; to fix: "+
-		"set multi-container-probing: enabled in its ConfigMap config-features, which restarts all Knative pods, "+
-		`or add the annotation %s: "true" to the template or InferenceService to run without these probes`,
-		strings.Join(probes, " and the "), bindings.WithoutProbesAnnotationKey)
+	return fixable.Errorf("with the sidecar injected, Knative Serving rejects the %s", strings.Join(probes, " and the ")).
+		WithRemedy("set multi-container-probing: enabled in its ConfigMap config-features, which restarts all Knative "+
+			`pods, or add the annotation %s: "true" to the template or InferenceService to run without these probes`,
+			bindings.WithoutProbesAnnotationKey)
 }
 
 // singleLine collapses each run of whitespace into one space. Knative's field errors span several lines.

@@ -44,6 +44,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
@@ -80,21 +81,22 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *bindingsv1be
 	})
 
 	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
-	return r.reconcile(ctx, view, services, r.describeSelectionProblem(b, services))
+	return r.reconcile(ctx, view, services, r.checkSelection(b, services))
 }
 
-// describeSelectionProblem explains what prevents a LoggerBinding from binding any Knative Service. It returns "" if
+// checkSelection explains what prevents a LoggerBinding from binding any Knative Service. It returns nil if
 // nothing does. A selector that currently matches nothing is not a problem.
-func (r *Reconciler) describeSelectionProblem(b *bindingsv1beta1.LoggerBinding, services []*servingv1.Service) string {
+func (r *Reconciler) checkSelection(b *bindingsv1beta1.LoggerBinding, services []*servingv1.Service) error {
 	namespace, err := r.BindingResolver.Namespaces.Get(b.Namespace)
 	if err == nil && !selection.IsOptedIn(namespace) {
-		return "the namespace has not opted in to bindings; to fix: add the label " + bindings.IncludeLabelKey + "=true"
+		return fixable.Errorf("the namespace has not opted in to bindings").
+			WithRemedy("add the label %s=true", bindings.IncludeLabelKey)
 	}
 	if b.Spec.Subject.Name != "" && len(services) == 0 {
-		return fmt.Sprintf("Knative Service %q does not exist or cannot be bound; to fix: "+
-			"create it or change spec.subject.name", b.Spec.Subject.Name)
+		return fixable.Errorf("Knative Service %q does not exist or cannot be bound", b.Spec.Subject.Name).
+			WithRemedy("create it or change spec.subject.name")
 	}
-	return ""
+	return nil
 }
 
 // ClusterReconciler reconciles ClusterLoggerBindings.
@@ -114,7 +116,7 @@ func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *bindingsv1beta1
 	})
 
 	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
-	return r.reconcile(ctx, view, services, "")
+	return r.reconcile(ctx, view, services, nil)
 }
 
 // bindingView gives uniform access to a LoggerBinding or a ClusterLoggerBinding.
@@ -130,9 +132,9 @@ func (b bindingView) isClusterScoped() bool {
 }
 
 // reconcile updates the status of a binding and advances its rollout. services are the Knative Services that the
-// binding selects. selectionProblem explains why the binding cannot apply to any Service, and is empty if it can.
+// binding selects. selectionErr explains why the binding cannot apply to any Service, and is nil if it can.
 func (r *Reconciler) reconcile(
-	ctx context.Context, b bindingView, services []*servingv1.Service, selectionProblem string,
+	ctx context.Context, b bindingView, services []*servingv1.Service, selectionErr error,
 ) error {
 	oldStatus := b.status.DeepCopy()
 	problems := make(v1beta1.Problems)
@@ -142,8 +144,8 @@ func (r *Reconciler) reconcile(
 		return err
 	}
 	sharedProblems := r.resolveSinks(ctx, b, subjects, problems)
-	if selectionProblem != "" {
-		sharedProblems.Add(bindingsv1beta1.SubjectsBound, "NothingSelected", selectionProblem)
+	if selectionErr != nil {
+		sharedProblems.Add(bindingsv1beta1.SubjectsBound, "NothingSelected", selectionErr)
 	}
 	b.status.Problems = sharedProblems.Statuses()
 	plan := planRollout(ctx, b, subjects, time.Now())
@@ -162,7 +164,7 @@ func (r *Reconciler) reconcile(
 	plan.completeStatuses(b, problems)
 	r.unlogged.Store(b.meta.UID, plan.unlogged)
 	b.status.MarkLogger(problems)
-	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionProblem)
+	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionErr)
 	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.status.Status,
 		v1beta1.SinkResolved, bindingsv1beta1.SubjectsBound)
 	// The sink addresses in the status now belong to this generation.
@@ -171,7 +173,7 @@ func (r *Reconciler) reconcile(
 	if err := errors.Join(injectErr, deleteErr); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(subjects, func(s *subject) bool { return s.refusal != "" }) {
+	if slices.ContainsFunc(subjects, func(s *subject) bool { return s.refusal != nil }) {
 		return controller.NewRequeueAfter(refusalRetryInterval)
 	}
 	return settingsserver.RequeueIfUnresolved(problems)
@@ -293,7 +295,7 @@ func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, candidates
 			s.refusal = explainRefusal(err)
 			continue
 		}
-		s.refusal = ""
+		s.refusal = nil
 		freeSlots--
 		if err != nil {
 			errs = append(errs, fmt.Errorf("inject the sidecar into Knative Service %q: %w", s.service.Name, err))

@@ -9,7 +9,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -17,6 +16,7 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // A rollout starts slowly, so that a bad change breaks only a few Knative Services. It speeds up as updates succeed, so
@@ -90,9 +90,10 @@ func planRollout(ctx context.Context, b bindingView, subjects []*subject, now ti
 func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems) {
 	for i, s := range p.subjects {
 		status := &p.statuses[i]
-		reason := p.results[i].reason
-		if s.refusal != "" {
-			status.State, status.Message, reason = bindingsv1beta1.SubjectNotBound, s.refusal, reasonWriteRefused
+		problem := p.results[i].problem
+		if s.refusal != nil {
+			refused := notBound(reasonWriteRefused, s.refusal)
+			status.State, status.Message, problem = refused.state, refused.message, refused.problem
 		}
 
 		isRollingOut := status.State == bindingsv1beta1.SubjectRollingOut && p.failedService == ""
@@ -106,11 +107,11 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 		// its old settings, and send data that the binding now forbids.
 		if mismatch := p.results[i].mismatch; mismatch != nil {
 			status.State = bindingsv1beta1.SubjectNotBound
-			status.Message = strings.TrimSuffix(mismatch.Message+"; "+status.Message, "; ")
-			reason = mismatch.Reason
+			problem = v1beta1.Problem{Reason: mismatch.Reason, Err: mismatch.Err.AndThen(status.Message)}
+			status.Message = problem.Err.Error()
 		}
 		if status.State == bindingsv1beta1.SubjectNotBound {
-			s.problems.Add(bindingsv1beta1.SubjectsBound, reason, status.Message)
+			s.problems.Add(bindingsv1beta1.SubjectsBound, problem.Reason, problem.Err)
 		}
 
 		problems.Merge(status.FullName()+": ", s.problems)
@@ -182,11 +183,11 @@ func (p *rolloutPlan) markPendingRollingOut() {
 
 // recallRefusals keeps the refusal of each pending subject until its next attempt, which may have to wait for a slot.
 func (p *rolloutPlan) recallRefusals(previous []bindingsv1beta1.SubjectStatus) {
-	refusals := make(map[string]string)
+	refusals := make(map[string]error)
 	isRefusal := func(problem v1beta1.ProblemStatus) bool { return problem.Reason == reasonWriteRefused }
 	for _, status := range previous {
-		if slices.ContainsFunc(status.Problems, isRefusal) {
-			refusals[status.FullName()] = status.Message
+		if i := slices.IndexFunc(status.Problems, isRefusal); i >= 0 {
+			refusals[status.FullName()] = fixable.Error{Message: status.Problems[i].Message, Remedy: status.Problems[i].Remedy}
 		}
 	}
 	for _, pending := range p.pending {

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
 
@@ -43,8 +44,8 @@ type subject struct {
 	// sinkProblems are the errors from resolving the sinks of this namespace. They are separate from problems, because
 	// resolveSinks has already added them to the binding's conditions, which would otherwise repeat them per subject.
 	sinkProblems v1beta1.Problems
-	// refusal explains why the API server has refused the latest attempt to inject the sidecar, or is empty.
-	refusal string
+	// refusal explains why the API server has refused the latest attempt to inject the sidecar, or is nil.
+	refusal error
 }
 
 // isGovernedBy reports whether b is the binding that takes precedence for the subject.
@@ -56,8 +57,8 @@ func (s *subject) isGovernedBy(b bindingView) bool {
 type evaluation struct {
 	state   bindingsv1beta1.SubjectState
 	message string
-	// reason is the CamelCase cause of the state NotBound.
-	reason string
+	// problem is the cause of the state NotBound.
+	problem v1beta1.Problem
 	// canInject is true if the template needs the desired agent and the controller could inject it now.
 	canInject bool
 	// mismatch says why a deployed agent cannot apply the binding, or is nil. If it is set, state and message describe
@@ -65,8 +66,9 @@ type evaluation struct {
 	mismatch *v1beta1.Problem
 }
 
-func notBound(reason, message string) evaluation {
-	return evaluation{state: bindingsv1beta1.SubjectNotBound, reason: reason, message: message}
+func notBound(reason string, err error) evaluation {
+	problem := v1beta1.Problem{Reason: reason, Err: fixable.From(err)}
+	return evaluation{state: bindingsv1beta1.SubjectNotBound, problem: problem, message: err.Error()}
 }
 
 func waiting(message string) evaluation {
@@ -83,10 +85,10 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 	s.problems.AddLoggerProblems(s.desiredAgent.Problems)
 
 	if s.match.IsOwnSink(service) {
-		return notBound("SinkIsSelf", "the sink "+v1beta1.SinkLoopMessage)
+		return notBound("SinkIsSelf", v1beta1.SinkLoopError("the sink"))
 	}
 	if s.match.DeadLetterSink != nil && targetsService(s.match.DeadLetterSink.URL, service) {
-		s.problems.Add(v1beta1.LoggerValid, "SinkIsSelf", "the dead letter sink "+v1beta1.SinkLoopMessage)
+		s.problems.Add(v1beta1.LoggerValid, "SinkIsSelf", v1beta1.SinkLoopError("the dead letter sink"))
 	}
 
 	for _, revision := range s.olderRevisions {
@@ -129,8 +131,8 @@ func (s *subject) evaluateTemplate(ctx context.Context, isNew bool) evaluation {
 		return s.evaluateInjection(ctx, sidecar.ExtractUserTemplate(ctx, nil, template), isNew)
 	}
 	if sidecar.HasForeignAgent(template, s.service) {
-		return notBound("NoAgent", "the template's sidecar belongs to another service and logs nothing; to fix: "+
-			"create a new Revision")
+		return notBound("NoAgent", fixable.Errorf("the template's sidecar belongs to another service and logs nothing").
+			WithRemedy("create a new Revision"))
 	}
 	sidecar.ReportProblems(template, s.desiredAgent, s.problems)
 
@@ -151,7 +153,7 @@ func (s *subject) evaluateMismatch(
 ) evaluation {
 	wouldReplacementHelp := sidecar.FindMismatch("", &s.desiredAgent.ContainerOptions, s.desiredAgent) == nil
 	if !wouldReplacementHelp {
-		return notBound(mismatch.Reason, mismatch.Message)
+		return notBound(mismatch.Reason, mismatch.Err)
 	}
 	// Treat the Service as not new, so that only rollout: Now makes the controller replace the agent.
 	result := s.evaluateInjection(ctx, userTemplate, false)
@@ -166,7 +168,7 @@ func (s *subject) evaluateServing() evaluation {
 
 	placement, err := sidecar.DescribePlacement(&service.Spec.Template, s.desiredAgent)
 	if err != nil {
-		return notBound("NoAgent", err.Error())
+		return notBound("NoAgent", err)
 	}
 
 	if !hasLatestRevisionBeenReady(service) {
@@ -178,8 +180,8 @@ func (s *subject) evaluateServing() evaluation {
 	}
 
 	for _, revision := range s.olderRevisions {
-		if message := revision.ExplainUnlogged(s.desiredAgent); message != "" {
-			return waiting(message)
+		if err := revision.CheckLogged(s.desiredAgent); err != nil {
+			return waiting(err.Error())
 		}
 	}
 	return evaluation{state: bindingsv1beta1.SubjectBound, message: placement}
@@ -191,18 +193,18 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	service := s.service
 
 	if err := sidecar.CheckFieldManagers(service.ManagedFields, s.desiredAgent); err != nil {
-		return notBound("NoAgent", err.Error())
+		return notBound("NoAgent", err)
 	}
 	if revisionName := service.Spec.Template.Name; revisionName != "" {
-		return waiting(fmt.Sprintf("spec.template.metadata.name is %q, and Knative Serving rejects a template change "+
-			"that keeps the same name; to fix: change or remove the name, and deploy by digest", revisionName))
+		return waiting(fixable.Errorf("spec.template.metadata.name is %q, and Knative Serving rejects a template change "+
+			"that keeps the same name", revisionName).WithRemedy("change or remove the name, and deploy by digest").Error())
 	}
 	if err := sidecar.CheckInjectable(ctx, userTemplate, s.desiredAgent); err != nil {
-		return notBound("NoAgent", err.Error())
+		return notBound("NoAgent", err)
 	}
 	injectedTemplate := sidecar.Inject(userTemplate, s.desiredAgent)
 	if err := sidecar.CheckRevertLoop(service, injectedTemplate, s.match.Binding.UID); err != nil {
-		return notBound("NoAgent", err.Error())
+		return notBound("NoAgent", err)
 	}
 
 	action := "the sidecar will be injected"
@@ -236,10 +238,10 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 }
 
 // explainRefusal quotes an error of the API server in one line. Kyverno's errors span several.
-func explainRefusal(refusal error) string {
-	return fmt.Sprintf("the API server refuses the sidecar: %s; to fix: "+
-		"meet the policy with the logger's resources or the ConfigMap config-agent, or exempt the container %s",
-		strings.Join(strings.Fields(refusal.Error()), " "), v1beta1.AgentContainerName)
+func explainRefusal(refusal error) error {
+	return fixable.Errorf("the API server refuses the sidecar: %s", strings.Join(strings.Fields(refusal.Error()), " ")).
+		WithRemedy("meet the policy with the logger's resources or the ConfigMap config-agent, or exempt the container %s",
+			v1beta1.AgentContainerName)
 }
 
 // superseded explains that the given winner takes precedence over binding b for a Knative Service that both select.
@@ -247,16 +249,16 @@ func superseded(winner metav1.ObjectMeta, b bindingView) evaluation {
 	winnerIsNamespaced := winner.Namespace != ""
 	switch {
 	case winnerIsNamespaced:
-		return notBound("OtherBindingApplies", fmt.Sprintf("the LoggerBinding %q takes precedence, "+
-			"but payload: None in either binding applies; to fix: change spec.subject in one of the two bindings",
-			winner.Name))
+		return notBound("OtherBindingApplies", fixable.Errorf("the LoggerBinding %q takes precedence, "+
+			"but payload: None in either binding applies", winner.Name).
+			WithRemedy("change spec.subject in one of the two bindings"))
 	case b.isClusterScoped():
-		return notBound("OtherBindingApplies", fmt.Sprintf("the ClusterLoggerBinding %q takes precedence, "+
-			"but payload: None in either binding applies; to fix: change the selectors in one of the two bindings",
-			winner.Name))
+		return notBound("OtherBindingApplies", fixable.Errorf("the ClusterLoggerBinding %q takes precedence, "+
+			"but payload: None in either binding applies", winner.Name).
+			WithRemedy("change the selectors in one of the two bindings"))
 	default:
-		return notBound("ClusterBindingApplies", fmt.Sprintf("the ClusterLoggerBinding %q takes precedence; to fix: "+
-			"add a Trigger to its Broker to receive its events", winner.Name))
+		return notBound("ClusterBindingApplies", fixable.Errorf("the ClusterLoggerBinding %q takes precedence", winner.Name).
+			WithRemedy("add a Trigger to its Broker to receive its events"))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/settings/wildcard"
 )
@@ -241,8 +242,8 @@ func (s Settings) Validate() error {
 }
 
 // ErrFieldWithoutRequest means that an attribute comes from a field of the request, which ModeResponse does not read.
-var ErrFieldWithoutRequest = errors.New(
-	"the mode response does not read requests; to fix: use the mode all, or take the attribute from a header")
+var ErrFieldWithoutRequest = fixable.Errorf("the mode response does not read requests").
+	WithRemedy("use the mode all, or take the attribute from a header")
 
 // RequestAttribute is an attribute whose value comes from each request. Either Header or Field is set.
 type RequestAttribute struct {
@@ -287,7 +288,7 @@ func (s Settings) validateRequestAttributes() error {
 		switch _, isHeader := s.Headers[attribute.Name]; {
 		case isHeader && attribute.Field != "":
 			errs = append(errs,
-				fmt.Errorf("fields: attribute %q is also in headers; to fix: remove one of the two", attribute.Name))
+				fixable.Errorf("fields: attribute %q is also in headers", attribute.Name).WithRemedy("remove one of the two"))
 		case isHeader:
 			errs = append(errs, metadata.ValidateHeader(attribute.Header))
 		case s.Mode == ModeResponse:

@@ -239,7 +239,7 @@ func (r *resolver) validateNames(entry metadataEntry) bool {
 		err = metadata.ValidateField(entry.Field)
 	}
 	if err != nil {
-		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), "", entry.position)
+		r.rejectError(AttributeMissing, fmt.Errorf("%s: %w", entry, err), entry.position)
 		return false
 	}
 	return true

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -55,17 +56,11 @@ type Problem struct {
 	Blocking bool
 }
 
-// RemedySeparator separates the cause from the remedy in a problem, and in the messages of the controllers' conditions.
-// The controllers report what follows it as the remedy in a status.
-const RemedySeparator = "; to fix: "
+// Unwrap returns the message and the remedy.
+func (p Problem) Unwrap() error { return fixable.Error{Message: p.Message, Remedy: p.Remedy} }
 
 // String returns the message, followed by the remedy if there is one.
-func (p Problem) String() string {
-	if p.Remedy == "" {
-		return p.Message
-	}
-	return p.Message + RemedySeparator + p.Remedy
-}
+func (p Problem) String() string { return p.Unwrap().Error() }
 
 // Error returns the same text as String.
 func (p Problem) Error() string { return p.String() }
@@ -116,7 +111,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 
 	// The agent's own validation covers the remaining fields, such as the enums.
 	if err := r.settings.Validate(); err != nil {
-		r.rejectInvalid("", err.Error(), "")
+		r.rejectError(Invalid, err, "")
 		return nil, r.problems
 	}
 	return r.settings, r.problems
@@ -158,7 +153,7 @@ func (r *resolver) resolveOptOutHeader() {
 		return
 	}
 	if err := metadata.ValidateHeader(header); err != nil {
-		r.rejectInvalid("payloadOptOutHeader", err.Error(), "")
+		r.rejectError(Invalid, err, "payloadOptOutHeader")
 		return
 	}
 	r.settings.PayloadOptOutHeader = header
@@ -191,7 +186,7 @@ func (r *resolver) resolveSampling() {
 
 func (r *resolver) validatePaths() {
 	if err := r.settings.Paths.Validate(); err != nil {
-		r.rejectInvalid("paths", err.Error(), "")
+		r.rejectError(Invalid, err, "paths")
 	}
 }
 
@@ -202,6 +197,12 @@ func (r *resolver) reject(reason Reason, message, remedy string, fields ...strin
 		problem.Fields = append(problem.Fields, r.fieldPath(field))
 	}
 	r.problems = append(r.problems, problem)
+}
+
+// rejectError is like reject, with the message and the remedy of an error.
+func (r *resolver) rejectError(reason Reason, err error, field string) {
+	problem := fixable.From(err)
+	r.reject(reason, problem.Message, problem.Remedy, field)
 }
 
 // rejectInvalid records a blocking problem that invalidates the whole logger.

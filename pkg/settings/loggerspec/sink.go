@@ -59,7 +59,7 @@ func (r *resolver) validateDestination(field string, destination *Destination) {
 // URI is resolved against the address of the referenced object.
 func (r *resolver) validateSinkURL(field, rawURL string, allowRelative bool) {
 	if err := ValidateURL(rawURL); err != nil {
-		r.reject(SinkUnusable, err.Error(), "", field)
+		r.rejectError(SinkUnusable, err, field)
 		return
 	}
 

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // Limits on the metadata attributes of an event.
@@ -80,8 +82,8 @@ func ValidateName(name string) error {
 // separated by dots, and consist of ASCII letters, digits, underscores and hyphens.
 func ValidateField(path string) error {
 	if len(path) > maxFieldBytes || !fieldPattern.MatchString(path) {
-		return fmt.Errorf("invalid field %q; to fix: join the names of JSON objects and of their field with dots, "+
-			"as in metadata.feature, in at most %d bytes", path, maxFieldBytes)
+		return fixable.Errorf("invalid field %q", path).WithRemedy("join the names of JSON objects and of their field "+
+			"with dots, as in metadata.feature, in at most %d bytes", maxFieldBytes)
 	}
 	return nil
 }

@@ -6,11 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package metadata
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 const (
@@ -57,10 +57,10 @@ func BuiltInHeaders(attribute string) []string {
 // an HTTP token of at most 256 bytes, or the header carries credentials.
 func ValidateHeader(name string) error {
 	if len(name) > maxHeaderNameBytes || !isToken(name) {
-		return fmt.Errorf("invalid header name %q; to fix: use letters, digits and hyphens, as in X-Tenant", name)
+		return fixable.Errorf("invalid header name %q", name).WithRemedy("use letters, digits and hyphens, as in X-Tenant")
 	}
 	if credentialHeaders[strings.ToLower(name)] {
-		return fmt.Errorf("header %q carries credentials and must not be logged; to fix: use another header", name)
+		return fixable.Errorf("header %q carries credentials and must not be logged", name).WithRemedy("use another header")
 	}
 	return nil
 }

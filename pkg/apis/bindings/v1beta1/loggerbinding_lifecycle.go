@@ -64,10 +64,10 @@ func (s SubjectStatus) FullName() string {
 
 // MarkSubjects records the state of the selected Knative Services and sets the SubjectsBound condition. newRevisions
 // names the Services for which a rollout creates a Revision. If the binding cannot select anything, for example because
-// its namespace has not opted in, selectionProblem is the message for the user. Otherwise it is empty.
+// its namespace has not opted in, selectionErr tells the user so. Otherwise it is nil.
 //
 // Subjects that wait for their next template change do not block Ready, because deployment tools wait for Ready.
-func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionProblem string) {
+func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionErr error) {
 	messagesByState := make(map[SubjectState][]string)
 	for _, subject := range subjects {
 		message := subject.FullName() + ": " + subject.Message
@@ -85,8 +85,8 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 
 	manager := conditionSet.Manage(s)
 	switch {
-	case selectionProblem != "":
-		manager.MarkFalse(SubjectsBound, "NothingSelected", "%s", selectionProblem)
+	case selectionErr != nil:
+		manager.MarkFalse(SubjectsBound, "NothingSelected", "%v", selectionErr)
 	case len(notBoundMessages) > 0:
 		manager.MarkFalse(SubjectsBound, "NotBound", "%d of %d Knative Services cannot be bound: %s",
 			len(notBoundMessages), len(subjects), v1beta1.JoinTruncated(notBoundMessages))

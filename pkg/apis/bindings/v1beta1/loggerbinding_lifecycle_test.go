@@ -7,6 +7,7 @@ package v1beta1
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,10 +27,10 @@ func TestMarkSubjects(t *testing.T) {
 
 	type subjectCounts struct{ bound, waiting, notBound int32 }
 	tests := map[string]struct {
-		subjects         []SubjectStatus
-		selectionProblem string
-		wantStatus       corev1.ConditionStatus
-		wantCounts       subjectCounts
+		subjects     []SubjectStatus
+		selectionErr error
+		wantStatus   corev1.ConditionStatus
+		wantCounts   subjectCounts
 	}{
 		"all bound": {
 			subjects:   []SubjectStatus{boundSubject},
@@ -55,15 +56,15 @@ func TestMarkSubjects(t *testing.T) {
 			wantStatus: corev1.ConditionTrue,
 		},
 		"selection problem": {
-			selectionProblem: "label the namespace",
-			wantStatus:       corev1.ConditionFalse,
+			selectionErr: errors.New("label the namespace"),
+			wantStatus:   corev1.ConditionFalse,
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			var status LoggerBindingStatus
 			status.MarkLogger(nil)
-			status.MarkSubjects(test.subjects, nil, test.selectionProblem)
+			status.MarkSubjects(test.subjects, nil, test.selectionErr)
 
 			for _, conditionType := range []apis.ConditionType{SubjectsBound, apis.ConditionReady} {
 				if got := status.GetCondition(conditionType); got.Status != test.wantStatus {
@@ -93,7 +94,7 @@ func TestMarkSubjectsTruncatesLists(t *testing.T) {
 	}
 
 	var status LoggerBindingStatus
-	status.MarkSubjects(subjects, names, "")
+	status.MarkSubjects(subjects, names, nil)
 
 	if got := len(status.Subjects); got != 100 {
 		t.Fatalf("got %d subjects, want 100", got)
@@ -127,18 +128,18 @@ func TestMarkSubjectsPrefersProblems(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			problems := make(v1beta1.Problems)
-			problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonBehind, "outdated")
+			problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonBehind, errors.New("outdated"))
 			healthy := SubjectStatus{Name: "healthy", State: SubjectWaiting, Problems: problems.Statuses()}
 			for range 50 {
-				problems.Add(v1beta1.MetadataReady, "AttributeMissing", test.message)
+				problems.Add(v1beta1.MetadataReady, "AttributeMissing", errors.New(test.message))
 			}
-			problems.Add(v1beta1.SinkResolved, v1beta1.ReasonNotResolved, test.message)
+			problems.Add(v1beta1.SinkResolved, v1beta1.ReasonNotResolved, errors.New(test.message))
 			broken := SubjectStatus{Name: "broken", State: SubjectBound, Problems: problems.Statuses()}
 			subjects := slices.Concat(slices.Repeat([]SubjectStatus{healthy}, test.healthy),
 				slices.Repeat([]SubjectStatus{broken}, 300-test.healthy))
 
 			var status LoggerBindingStatus
-			status.MarkSubjects(subjects, nil, "")
+			status.MarkSubjects(subjects, nil, nil)
 
 			if len(status.Subjects) == 0 || status.Subjects[0].Name != "broken" {
 				t.Fatal("the subjects do not start with a broken one")
@@ -173,10 +174,10 @@ func TestIsReadyWithLoggerProblems(t *testing.T) {
 	for conditionType, wantReady := range wantReadyWithProblem {
 		t.Run(string(conditionType), func(t *testing.T) {
 			binding := &LoggerBinding{}
-			binding.Status.MarkSubjects([]SubjectStatus{{Name: "a", State: SubjectBound}}, nil, "")
+			binding.Status.MarkSubjects([]SubjectStatus{{Name: "a", State: SubjectBound}}, nil, nil)
 
 			problems := make(v1beta1.Problems)
-			problems.Add(conditionType, "TestReason", "test message")
+			problems.Add(conditionType, "TestReason", errors.New("test message"))
 			binding.Status.MarkLogger(problems)
 			if got := binding.IsReady(); got != wantReady {
 				t.Errorf("with a problem: IsReady() = %t, want %t", got, wantReady)

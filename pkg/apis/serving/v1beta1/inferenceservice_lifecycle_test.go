@@ -89,9 +89,9 @@ func TestPropagateServiceReadiness(t *testing.T) {
 
 func TestMarkLoggersTruncatesMessage(t *testing.T) {
 	problems := make(v1beta1.Problems)
-	problems.Add(v1beta1.LoggerValid, "Ignored", strings.Repeat("東", 10_000))
+	problems.Add(v1beta1.LoggerValid, "Ignored", errors.New(strings.Repeat("東", 10_000)))
 	for range 1000 {
-		problems.Add(v1beta1.LoggerValid, "Ignored", "100% invalid")
+		problems.Add(v1beta1.LoggerValid, "Ignored", errors.New("100% invalid"))
 	}
 
 	var status v1beta1.InferenceServiceStatus
@@ -123,7 +123,7 @@ func TestReadyIgnoresLoggerConditions(t *testing.T) {
 	// A broken logger leaves the InferenceService ready.
 	problems := make(v1beta1.Problems)
 	for _, conditionType := range loggerConditions {
-		problems.Add(conditionType, "TestReason", "100% broken")
+		problems.Add(conditionType, "TestReason", errors.New("100% broken"))
 	}
 	status.MarkLoggers(problems)
 	for _, conditionType := range loggerConditions {

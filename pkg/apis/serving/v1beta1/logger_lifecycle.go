@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"knative.dev/pkg/apis"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
@@ -44,9 +45,11 @@ const ReasonSinkNotAllowed = "SinkNotAllowed"
 // ReasonBehind is the condition reason for a sidecar that works, but differs from a newly injected one.
 const ReasonBehind = "Behind"
 
-// SinkLoopMessage completes a condition message about a sink that points to the logged service itself. The caller
-// prepends a description of the sink, such as "the sink ".
-const SinkLoopMessage = "is this service itself, which would cause an infinite loop; to fix: use another sink"
+// SinkLoopError explains that a sink points to the logged service itself. sink starts the message, as in "the sink".
+func SinkLoopError(sink string) error {
+	return fixable.Errorf("%s is this service itself, which would cause an infinite loop", sink).
+		WithRemedy("use another sink")
+}
 
 // Limits on a condition message and on a ProblemStatus. An object can have any number of problems, of any length.
 const (
@@ -71,21 +74,22 @@ type Problems map[apis.ConditionType][]Problem
 type Problem struct {
 	// Reason is the CamelCase reason of the condition.
 	Reason string
-	// Message describes the problem on one line. A remedy follows loggerspec.RemedySeparator.
-	Message string
+	// Err describes the problem, and may carry a remedy.
+	Err fixable.Error
 }
 
-// Add records a problem for a condition. It collapses whitespace in message, including newlines.
-func (p Problems) Add(conditionType apis.ConditionType, reason, message string) {
-	message = strings.Join(strings.Fields(message), " ")
-	p[conditionType] = append(p[conditionType], Problem{Reason: reason, Message: message})
+// Add records a problem for a condition, with the remedy that err carries. It puts the message on one line.
+func (p Problems) Add(conditionType apis.ConditionType, reason string, err error) {
+	problem := Problem{Reason: reason, Err: fixable.From(err)}
+	problem.Err.Message = strings.Join(strings.Fields(problem.Err.Message), " ")
+	p[conditionType] = append(p[conditionType], problem)
 }
 
 // Merge adds the problems of one subject or component, starting each message with prefix.
 func (p Problems) Merge(prefix string, other Problems) {
 	for conditionType, problems := range other {
 		for _, problem := range problems {
-			p.Add(conditionType, problem.Reason, prefix+problem.Message)
+			p.Add(conditionType, problem.Reason, fmt.Errorf("%s%w", prefix, problem.Err))
 		}
 	}
 }
@@ -97,17 +101,16 @@ func (p Problems) Statuses() []ProblemStatus {
 	for _, conditionType := range slices.Sorted(maps.Keys(p)) {
 		problems := p[conditionType]
 		if omitted := len(problems) - maxJoinedMessages; omitted > 0 {
-			message := fmt.Sprintf("the status omits %s of %s", strutil.Count(omitted, "more problem"), conditionType)
-			summary := Problem{Reason: "TooManyProblems", Message: message}
+			err := fixable.Errorf("the status omits %s of %s", strutil.Count(omitted, "more problem"), conditionType)
+			summary := Problem{Reason: "TooManyProblems", Err: err}
 			problems = append(slices.Clone(problems[:maxJoinedMessages]), summary)
 		}
 		for _, problem := range problems {
-			cause, remedy, _ := strings.Cut(problem.Message, loggerspec.RemedySeparator)
 			statuses = append(statuses, ProblemStatus{
 				Type:    conditionType,
 				Reason:  problem.Reason,
-				Message: strutil.Truncate(cause, maxProblemBytes),
-				Remedy:  strutil.Truncate(remedy, maxProblemBytes),
+				Message: strutil.Truncate(problem.Err.Message, maxProblemBytes),
+				Remedy:  strutil.Truncate(problem.Err.Remedy, maxProblemBytes),
 			})
 		}
 	}
@@ -118,14 +121,13 @@ func (p Problems) Statuses() []ProblemStatus {
 // in more detail when the sink's address is resolved.
 func (p Problems) AddLoggerProblems(problems []loggerspec.Problem) {
 	for _, problem := range problems {
-		message := problem.String()
 		switch problem.Reason {
 		case loggerspec.AttributeMissing:
-			p.Add(MetadataReady, string(problem.Reason), "an attribute is omitted from events: "+message)
+			p.Add(MetadataReady, string(problem.Reason), fmt.Errorf("an attribute is omitted from events: %w", problem))
 		case loggerspec.Invalid:
-			p.Add(LoggerValid, string(loggerspec.Ignored), "sidecars keep their last settings: "+message)
+			p.Add(LoggerValid, string(loggerspec.Ignored), fmt.Errorf("sidecars keep their last settings: %w", problem))
 		case loggerspec.Ignored:
-			p.Add(LoggerValid, string(problem.Reason), message)
+			p.Add(LoggerValid, string(problem.Reason), problem)
 		}
 	}
 }
@@ -155,7 +157,7 @@ func (p Problems) Mark(manager apis.ConditionManager, conditionTypes ...apis.Con
 
 		messages := make([]string, 0, len(problems))
 		for _, problem := range problems {
-			messages = append(messages, problem.Message)
+			messages = append(messages, problem.Err.Error())
 		}
 		if conditionType == SinkShareable {
 			// MarkFalse cannot set this severity.

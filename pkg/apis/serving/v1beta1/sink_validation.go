@@ -14,6 +14,7 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // SinkReview authorizes a reference to a sink in another namespace. It returns an error if the user who made the
@@ -109,8 +110,8 @@ func ValidateAddressable(ref *duckv1.KReference) error {
 	isCoreGroup := groupVersion.Group == ""
 	isV1Service := groupVersion.Version == "v1" && ref.Kind == "Service"
 	if isCoreGroup && !isV1Service {
-		return fmt.Errorf("kind %s in %s is not addressable; to fix: use a Broker, a Knative Service, "+
-			"a Kubernetes Service or another Addressable", ref.Kind, ref.APIVersion)
+		return fixable.Errorf("kind %s in %s is not addressable", ref.Kind, ref.APIVersion).
+			WithRemedy("use a Broker, a Knative Service, a Kubernetes Service or another Addressable")
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
@@ -70,12 +71,13 @@ func QueryWarning(sink string) apis.Condition {
 		Status:   corev1.ConditionFalse,
 		Severity: apis.ConditionSeverityWarning,
 		Reason:   "QueryString",
-		Message: sink + " has a query string in its URL, which any pod can read from the controller; to fix: " +
-			"if it holds a secret, revoke that and authenticate with OIDC instead",
+		Message: fixable.Errorf("%s has a query string in its URL, which any pod can read from the controller", sink).
+			WithRemedy("if it holds a secret, revoke that and authenticate with OIDC instead").Error(),
 	}
 }
 
-// NewProblem returns the ProblemStatus that corresponds to a condition with the message "CAUSE; to fix: REMEDY".
+// NewProblem returns the ProblemStatus that a test expects beside a condition with the printed message. It reads the
+// text as a user does, so the test fails if a controller has left a remedy in the problem's message.
 func NewProblem(conditionType apis.ConditionType, reason, message string) v1beta1.ProblemStatus {
 	cause, remedy, _ := strings.Cut(message, "; to fix: ")
 	return v1beta1.ProblemStatus{Type: conditionType, Reason: reason, Message: cause, Remedy: remedy}

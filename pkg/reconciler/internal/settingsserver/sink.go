@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
@@ -119,9 +120,9 @@ func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) (address *d
 	address, isRefused = r.findAddress(ctx, sink)
 	// Warn about a query string, which may hold a secret. A URL with a password has already been rejected.
 	if address != nil && address.URL != nil && address.URL.RawQuery != "" {
-		r.problems.Add(v1beta1.SinkShareable, "QueryString", sink.description()+
-			" has a query string in its URL, which any pod can read from the controller; to fix: "+
-			"if it holds a secret, revoke that and authenticate with OIDC instead")
+		r.problems.Add(v1beta1.SinkShareable, "QueryString",
+			fixable.Errorf("%s has a query string in its URL, which any pod can read from the controller", sink.description()).
+				WithRemedy("if it holds a secret, revoke that and authenticate with OIDC instead"))
 	}
 	return address, isRefused
 }
@@ -134,15 +135,15 @@ func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) (addres
 	address, err := r.uriResolver.AddressableFromDestinationV1(ctx, sink.destination, r.parent)
 	if err != nil || address == nil {
 		r.addProblem(sink, v1beta1.ReasonNotResolved,
-			"could not be resolved (%v); to fix: create it or specify a different sink", err)
+			fixable.Errorf("could not be resolved (%w)", err).WithRemedy("create it or specify a different sink"))
 		return sink.lastAddress, false
 	}
 	if r.isSinkLoop(address.URL) {
-		r.addProblem(sink, "SinkIsSelf", "%s", v1beta1.SinkLoopMessage)
+		r.problems.Add(sink.conditionType, "SinkIsSelf", v1beta1.SinkLoopError(sink.description()))
 		return nil, true
 	}
 	if err := validateAddress(address); err != nil {
-		r.addProblem(sink, "SinkUnusable", "resolved to an invalid address: %v", err)
+		r.addProblem(sink, "SinkUnusable", fmt.Errorf("resolved to an invalid address: %w", err))
 		return sink.lastAddress, false
 	}
 
@@ -156,18 +157,18 @@ func (r *sinkResolver) checkDestination(sink sinkTarget) bool {
 	violation := r.loggerConfig.CheckSink(sink.destination, r.namespace)
 	if violation != nil && !sink.isClusterDefault {
 		r.addProblem(sink, v1beta1.ReasonSinkNotAllowed,
-			"is not allowed and receives no events: %s; to fix: %s", violation.Message, violation.Remedy)
+			fixable.Errorf("is not allowed and receives no events: %s", violation.Message).WithRemedy("%s", violation.Remedy))
 		return false
 	}
 
 	// Resolving a reference starts an informer that lists every object of its kind, so check the kind first.
 	if err := v1beta1.ValidateAddressable(sink.destination.Ref); err != nil {
-		r.addProblem(sink, "SinkNotAddressable", "is invalid: %v", err)
+		r.addProblem(sink, "SinkNotAddressable", fmt.Errorf("is invalid: %w", err))
 		return false
 	}
 
 	if err := loggerspec.ValidateURL(sink.destination.URI.String()); err != nil {
-		r.addProblem(sink, "SinkUnusable", "has an invalid URL: %v", err)
+		r.addProblem(sink, "SinkUnusable", fmt.Errorf("has an invalid URL: %w", err))
 		return false
 	}
 	return true
@@ -180,17 +181,16 @@ func (r *sinkResolver) permittedAudience(sink sinkTarget, audience *string) *str
 	}
 	if *audience != "" {
 		r.addProblem(sink, "AudienceRefused",
-			"requests a token for audience %q, which is not its own: events are sent without a token, "+
-				"and a sink that requires one responds with 401; to fix: "+
-				"correct the audience or add it to allowed-audiences in ConfigMap %s",
-			*audience, config.LoggerConfigName)
+			fixable.Errorf("requests a token for audience %q, which is not its own: events are sent without a token, "+
+				"and a sink that requires one responds with 401", *audience).
+				WithRemedy("correct the audience or add it to allowed-audiences in ConfigMap %s", config.LoggerConfigName))
 	}
 	return nil
 }
 
 // addProblem records a problem whose message starts with the description of the sink.
-func (r *sinkResolver) addProblem(sink sinkTarget, reason, format string, args ...any) {
-	r.problems.Add(sink.conditionType, reason, sink.description()+" "+fmt.Sprintf(format, args...))
+func (r *sinkResolver) addProblem(sink sinkTarget, reason string, predicate error) {
+	r.problems.Add(sink.conditionType, reason, fmt.Errorf("%s %w", sink.description(), predicate))
 }
 
 // validateAddress returns an error if an agent could not use the address.
