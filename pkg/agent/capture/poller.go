@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/paniclog"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -45,6 +46,7 @@ func (e statusError) Error() string {
 // use.
 type settingsPoller struct {
 	client *http.Client
+	panics *paniclog.Logger
 	url    string
 	// root is the public key with which the signed settings are verified.
 	root string
@@ -60,7 +62,7 @@ type fetchResult struct {
 	err          error
 }
 
-func newSettingsPoller(url, root string) *settingsPoller {
+func newSettingsPoller(url, root string, panics *paniclog.Logger) *settingsPoller {
 	transport := &http.Transport{
 		DialContext: egress.Dial,
 		// An idle connection for every agent in the cluster would dominate the memory usage of the settings server.
@@ -71,8 +73,9 @@ func newSettingsPoller(url, root string) *settingsPoller {
 	transport.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 
 	return &settingsPoller{
-		url:  url,
-		root: root,
+		url:    url,
+		root:   root,
+		panics: panics,
 		client: &http.Client{
 			Timeout:       requestTimeout,
 			Transport:     transport,
@@ -107,6 +110,7 @@ func (p *settingsPoller) startFetch(ctx context.Context) chan fetchResult {
 	go func() {
 		defer func() {
 			if recover() != nil {
+				p.panics.Log("recovered from a panic while fetching the settings")
 				results <- fetchResult{err: errors.New("recovered from a panic while fetching the settings")}
 			}
 		}()

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -45,7 +47,7 @@ func BenchmarkPredictiveExchange(b *testing.B) {
 		b.Run(test.name, func(b *testing.B) {
 			settings := agentconfig.Default().SettingsFor(nil)
 			settings.Off, settings.Payload = false, test.payload
-			recorder := exchange.NewRecorder(&discardingSender{}, memory.NewLimiter(1<<20), time.Now)
+			recorder := exchange.NewRecorder(&discardingSender{}, memory.NewLimiter(1<<20), time.Now, zap.NewNop())
 			recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))
 			transport := recorder.Transport(roundTripperFunc(echo))
 			b.ReportAllocs()

@@ -153,7 +153,7 @@ func (c *connection) run(newSplitter newSplitterFunc) {
 
 	splitter, err := newSplitter(c, reservation)
 	if err == nil {
-		err = withRecovery(func() error { return c.split(splitter) })
+		err = c.withRecovery(func() error { return c.split(splitter) })
 	}
 	c.queue.discard()
 	if err == nil {
@@ -162,7 +162,7 @@ func (c *connection) run(newSplitter newSplitterFunc) {
 
 	c.end = connectionEnd{err: err}
 	if splitter != nil {
-		_ = withRecovery(func() error {
+		_ = c.withRecovery(func() error {
 			splitter.Abandon()
 			return nil
 		})
@@ -205,10 +205,11 @@ func (c *connection) split(splitter *multiplex.Splitter) error {
 	}
 }
 
-// withRecovery returns errPanic if fn panics. The panic value may contain a payload.
-func withRecovery(fn func() error) (err error) {
+// withRecovery returns errPanic if fn panics.
+func (c *connection) withRecovery(fn func() error) (err error) {
 	defer func() {
 		if recover() != nil {
+			c.recorder.panics.Log("recovered from a panic while splitting a connection; its further messages are not logged")
 			err = errPanic
 		}
 	}()

@@ -8,6 +8,7 @@ package exchange_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -20,6 +21,9 @@ import (
 	"time"
 	"unsafe"
 	"weak"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
@@ -81,11 +85,29 @@ func echo(r *http.Request) (*http.Response, error) {
 
 // newRecorder returns a Recorder with the default settings and logging enabled.
 func newRecorder(sender exchange.Sender, limiter *memory.Limiter, now func() time.Time) *exchange.Recorder {
+	recorder, _ := newLoggingRecorder(sender, limiter, now)
+	return recorder
+}
+
+// newLoggingRecorder is like newRecorder, and also returns the Recorder's log.
+func newLoggingRecorder(
+	sender exchange.Sender, limiter *memory.Limiter, now func() time.Time,
+) (*exchange.Recorder, *observer.ObservedLogs) {
+	core, logs := observer.New(zap.ErrorLevel)
 	settings := agentconfig.Default().SettingsFor(nil)
 	settings.Off = false
-	recorder := exchange.NewRecorder(sender, limiter, now)
+	recorder := exchange.NewRecorder(sender, limiter, now, zap.New(core))
 	recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))
-	return recorder
+	return recorder, logs
+}
+
+// assertStackIsLogged checks that the log has one entry, which shows where a panic began, and not its value.
+func assertStackIsLogged(t *testing.T, logs *observer.ObservedLogs) {
+	t.Helper()
+	text := fmt.Sprint(logs.All())
+	if logs.Len() != 1 || !strings.Contains(text, "runtime.gopanic") || strings.Contains(text, "injected panic") {
+		t.Errorf("got the log %s, want one stack without the panic's value", text)
+	}
 }
 
 // post sends a request through the recorder to model.
@@ -169,7 +191,7 @@ func TestPanicLosesOnlyEvents(t *testing.T) {
 			}
 			sender := &fakeSender{panicOnce: test.panicInSender}
 			limiter := memory.NewLimiter(1 << 20)
-			recorder := newRecorder(sender, limiter, clock)
+			recorder, logs := newLoggingRecorder(sender, limiter, clock)
 			if test.panicInBuilder {
 				recorder.Configure(agentconfig.Settings{}, nil)
 			}
@@ -181,6 +203,7 @@ func TestPanicLosesOnlyEvents(t *testing.T) {
 			response.Body.Close()
 			buildQueuedEvents(recorder)
 
+			assertStackIsLogged(t, logs)
 			wantSent := 2 - test.wantLost
 			if sender.sent != wantSent || sender.lostToPanic != test.wantLost {
 				t.Errorf("got %d sent and %d lost events, want %d and %d",
@@ -267,7 +290,7 @@ func TestPanicInRelayedStreamIsCounted(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				clockCalls := 0
 				sender, limiter := new(fakeSender), memory.NewLimiter(1<<20)
-				recorder := newRecorder(sender, limiter, func() time.Time {
+				recorder, logs := newLoggingRecorder(sender, limiter, func() time.Time {
 					clockCalls++
 					if clockCalls == panicOnClockCall {
 						panic("injected panic")
@@ -277,14 +300,15 @@ func TestPanicInRelayedStreamIsCounted(t *testing.T) {
 				request := httptest.NewRequest(http.MethodPost, path, strings.NewReader("\x00"))
 				request.Header.Set("Content-Type", "application/grpc")
 
-				observer := recorder.Observe(request)
-				observer.OnRequestData([]byte{0}, io.EOF)
-				observer.OnResponseHeader(&http.Response{StatusCode: http.StatusOK, Header: request.Header})
-				observer.OnResponseData([]byte{0})
-				observer.OnEnd(nil, nil)
+				stream := recorder.Observe(request)
+				stream.OnRequestData([]byte{0}, io.EOF)
+				stream.OnResponseHeader(&http.Response{StatusCode: http.StatusOK, Header: request.Header})
+				stream.OnResponseData([]byte{0})
+				stream.OnEnd(nil, nil)
 				synctest.Wait()
 				buildQueuedEvents(recorder)
 
+				assertStackIsLogged(t, logs)
 				if sender.lostToPanic == 0 || limiter.Used() != 0 || recorder.InFlight() != 0 {
 					t.Errorf("%s, call %d: got %d lost events, %d bytes and %d exchanges, want a loss and nothing left",
 						path, panicOnClockCall, sender.lostToPanic, limiter.Used(), recorder.InFlight())

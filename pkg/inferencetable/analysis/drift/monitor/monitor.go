@@ -29,6 +29,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/internal/paniclog"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 )
 
@@ -76,6 +77,7 @@ type Monitor struct {
 	options  Options
 	detector *drift.Detector
 	metrics  *metrics
+	panics   *paniclog.Logger
 
 	// mu guards the fields below.
 	mu     sync.Mutex
@@ -97,6 +99,7 @@ func New(options Options) *Monitor {
 		options:  options,
 		detector: &drift.Detector{Querier: options.Querier, TeamBy: options.TeamBy},
 		metrics:  newMetrics(options.Registerer),
+		panics:   paniclog.New(options.Logger),
 		outbox:   outbox{queues: make(map[string]*queue)},
 	}
 }
@@ -199,9 +202,8 @@ func (m *Monitor) guard(ctx context.Context, work func(context.Context) error) (
 	ctx, lease := m.options.Budget.Open(ctx, membudget.Read, "(drift monitor)")
 	defer lease.Close()
 	defer func() {
-		// Do not log the panic's value, which could contain payload.
 		if recover() != nil {
-			m.options.Logger.Error("recovered from a panic", zap.Stack("stack"))
+			m.panics.Log("recovered from a panic")
 			err = errPanic
 		}
 	}()
