@@ -8,7 +8,6 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +16,6 @@ import (
 	"math"
 	"os"
 	"os/signal"
-	"path"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -28,6 +26,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/network/clusterdns"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -79,11 +78,7 @@ func main() {
 	sidecar := agent.New(config, configErrs, agent.Environment{
 		Logger:       logger,
 		MaxOpenFiles: maxOpenFiles(),
-		// The kubelet sets this variable in every container, even with enableServiceLinks: false.
-		InPod: os.Getenv("KUBERNETES_SERVICE_HOST") != "",
-		// Knative sets K_REVISION in user containers. KServe copies SERVING_REVISION from queue-proxy's environment.
-		Revision: cmp.Or(os.Getenv("K_REVISION"), os.Getenv("SERVING_REVISION")),
-		Service:  path.Join(clusterdns.Load().Namespace, os.Getenv("K_SERVICE")),
+		Pod:          event.ReadPod(os.Getenv, clusterdns.Load().Namespace),
 	})
 
 	// The first signal starts a graceful shutdown. The second one aborts it.

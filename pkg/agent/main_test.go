@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -48,8 +49,7 @@ func newPollingAgent(
 	config, configErrs := loggerspec.ParseArguments(args)
 	return agent.New(config, configErrs, agent.Environment{
 		Logger:        newJSONLogger(logs, config.LogLevel),
-		Revision:      agenttest.Revision,
-		Service:       testService,
+		Pod:           event.Pod{Revision: agenttest.Revision, Service: testService},
 		PollInterval:  pollInterval,
 		Listener:      proxyListener,
 		AdminListener: adminListener,

@@ -41,7 +41,7 @@ func TestTemplatesDescribeEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 			settings.Service = agenttest.Source
-			builder := event.NewBuilder(settings, "", "")
+			builder := event.NewBuilder(settings, event.Pod{})
 			templates := builder.ExchangeTemplates()
 			if report, ok := builder.ReportTemplate(); ok {
 				templates = append(templates, report)

@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -273,7 +274,7 @@ func TestInitialPollFailureIsLoggedOnce(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
 	c := capture.New(config, nil, capture.Environment{
 		Logger:       zap.New(core),
-		Service:      "shop/churn",
+		Pod:          event.Pod{Service: "shop/churn"},
 		PollInterval: 10 * time.Millisecond,
 	})
 
@@ -291,7 +292,7 @@ func TestFailedPollsDoNotEndTheWaitForSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := agentconfig.Default()
 		config.SettingsURL = "http://127.0.0.1:99999/models/m"
-		c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop(), Service: "models/m"})
+		c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop(), Pod: event.Pod{Service: "models/m"}})
 		start := time.Now()
 		go c.Run(t.Context())
 		defer c.Drain()

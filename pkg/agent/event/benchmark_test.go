@@ -45,7 +45,7 @@ func BenchmarkBuildAndEncode(b *testing.B) {
 				Metadata:         map[string]string{"team": benchmark.team, "costcenter": "4711"},
 				Payload:          agentconfig.PayloadAll,
 				MaxPayloadBytes:  1 << 20,
-			}, "churn-predictor-00001", "91fb1e8c-14e4-42d1-8a11-c94646277218")
+			}, event.Pod{Revision: "churn-predictor-00001", Instance: "91fb1e8c-14e4-42d1-8a11-c94646277218"})
 
 			request := httptest.NewRequest(http.MethodPost, "/v1/models/churn:predict", nil)
 			exchange := builder.NewExchange(request, "bae259fe-2868-4126-a1c8-d7a0adb8b640", time.Now())

@@ -27,7 +27,7 @@ func TestTruncatedCompressedBody(t *testing.T) {
 		"sent without a trailer":         {hasEndedNormally: true, wantOmitted: event.OmittedEncoding},
 	}
 	settings := agentconfig.Settings{Service: "m", Payload: agentconfig.PayloadAll, MaxPayloadBytes: 1 << 20}
-	builder := event.NewBuilder(settings, "", "instance")
+	builder := event.NewBuilder(settings, event.Pod{Instance: "instance"})
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			compressed := compressBody(t, "gzip", []byte(prediction))

@@ -394,7 +394,7 @@ func TestStructuredDataField(t *testing.T) {
 // buildRequestEvent builds the event for a complete request body.
 func buildRequestEvent(userMetadata map[string]string, contentType string, data []byte) *event.Event {
 	settings := agentconfig.Settings{Service: "m", Payload: agentconfig.PayloadAll, Metadata: userMetadata}
-	builder := event.NewBuilder(settings, "", "")
+	builder := event.NewBuilder(settings, event.Pod{})
 	exchange := builder.NewExchange(httptest.NewRequest(http.MethodPost, "/", nil), "x", time.Now())
 	body := &event.Body{ContentType: contentType, Data: data, Size: int64(len(data)), Complete: true}
 	e, _ := builder.Request(exchange, body)

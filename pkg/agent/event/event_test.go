@@ -22,7 +22,7 @@ import (
 )
 
 func TestRequestIDs(t *testing.T) {
-	builder := event.NewBuilder(agentconfig.Settings{}, "", "")
+	builder := event.NewBuilder(agentconfig.Settings{}, event.Pod{})
 	wantAttribute := map[string]bool{
 		"a/b:1":                  true,
 		strings.Repeat("a", 128): true,
@@ -125,7 +125,7 @@ func TestEventOverheadCoversHeapUsage(t *testing.T) {
 			Profile:          profile,
 		}
 		for count := range metadata.MaxAttributes + 1 {
-			builder := event.NewBuilder(settings, "m-00001", "instance")
+			builder := event.NewBuilder(settings, event.Pod{Revision: "m-00001", Instance: "instance"})
 			request := httptest.NewRequest(http.MethodPost, path, nil)
 			exchange := builder.NewExchange(request, "bae259fe-2868-4126-a1c8-d7a0adb8b640", time.Now())
 			exchange.Sampled = true
@@ -157,7 +157,7 @@ func TestKServeProfileExtensions(t *testing.T) {
 		Mode:     agentconfig.ModeRequest,
 		Metadata: map[string]string{"team": "東京"},
 		Headers:  map[string]string{"user": "x-user"},
-	}, "", "")
+	}, event.Pod{})
 	request := httptest.NewRequest(http.MethodPost, "/v1/models/m:predict", nil)
 	request.Header.Set("X-User", "a b")
 	receivedAt := time.Date(2026, 11, 22, 20, 1, 2, 241108798, time.UTC)

@@ -102,7 +102,7 @@ func TestHeadersFitEveryBroker(t *testing.T) {
 				request.Header.Set(name, want[name])
 			}
 
-			builder := event.NewBuilder(settings, longestName, strings.Repeat("i", 36))
+			builder := event.NewBuilder(settings, event.Pod{Revision: longestName, Instance: strings.Repeat("i", 36)})
 			exchange := builder.NewExchange(request, strings.Repeat("x", 36), time.Now())
 			exchange.Hops = 2
 			exchange.Chain = strings.Repeat("AAAAAAAAAA,", 16)
@@ -169,7 +169,7 @@ func TestOmittedAttributes(t *testing.T) {
 	for name, test := range tests {
 		headers := map[string]string{"user": "User"}
 		settings := agentconfig.Settings{Service: "m", Metadata: test.metadata, Headers: headers}
-		builder := event.NewBuilder(settings, "", "")
+		builder := event.NewBuilder(settings, event.Pod{})
 		request := httptest.NewRequest(http.MethodPost, test.target, nil)
 		request.Header.Set("User", test.user)
 		e, _ := builder.Request(builder.NewExchange(request, "x", time.Now()), &event.Body{Complete: true})

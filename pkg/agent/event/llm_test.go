@@ -153,7 +153,7 @@ func TestStreamedLLMResponse(t *testing.T) {
 				Payload:         agentconfig.PayloadAll,
 				MaxPayloadBytes: 1 << 20,
 				Streams:         test.streams,
-			}, "m-00001", "instance")
+			}, event.Pod{Revision: "m-00001", Instance: "instance"})
 
 			e := buildResponseEvent(builder, http.MethodPost, "/v1/chat/completions", test.overflow, event.Body{
 				ContentType: test.contentType,
@@ -182,7 +182,8 @@ func TestStreamedLLMResponse(t *testing.T) {
 // vLLM 0.32 repeats the token usage each time a client polls for a background response.
 func TestBackgroundResponseUsageIsCountedOnce(t *testing.T) {
 	const usage = `{"input_tokens":31,"output_tokens":3}`
-	builder := event.NewBuilder(agentconfig.Settings{Service: "m", MaxPayloadBytes: 1 << 20}, "", "instance")
+	builder := event.NewBuilder(agentconfig.Settings{Service: "m", MaxPayloadBytes: 1 << 20},
+		event.Pod{Instance: "instance"})
 
 	polls := []struct {
 		responseID string

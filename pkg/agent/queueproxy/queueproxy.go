@@ -19,6 +19,7 @@ import (
 	"knative.dev/serving/pkg/queue/sharedmain"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
@@ -77,8 +78,7 @@ func (e *Extension) extend(defaults *sharedmain.Defaults, annotationsPath string
 	}
 	eventCapture := capture.New(config, configErrs, capture.Environment{
 		Logger:          logger,
-		Revision:        defaults.Env.ServingRevision,
-		Service:         defaults.Env.ServingNamespace + "/" + defaults.Env.ServingService,
+		Pod:             event.ReadPod(os.Getenv, ""),
 		MaxConnsPerSink: maxConnsPerSink(),
 		OnSent:          recordDelivery,
 	})

@@ -105,9 +105,9 @@ func startExtension(t *testing.T, annotationKey, statusAddress string) http.Roun
 		t.Fatal(err)
 	}
 
+	t.Setenv("SERVING_REVISION", testRevision)
 	defaults := &sharedmain.Defaults{
 		Logger:    zap.NewNop().Sugar(),
-		Env:       sharedmain.Env{ServingRevision: testRevision},
 		Transport: http.DefaultTransport,
 	}
 	extension := new(Extension)

@@ -160,7 +160,7 @@ func (s *Snapshot) eventSets(m *Model, profile agentconfig.Profile) (exchanges, 
 	maps.DeleteFunc(settings.Metadata, func(name, _ string) bool { return m.omits(name) })
 	isInMemory := s.findBroker(s.sinkDestination(m)).isInMemory()
 
-	builder := event.NewBuilder(settings, "", "")
+	builder := event.NewBuilder(settings, event.Pod{})
 	for _, template := range builder.ExchangeTemplates() {
 		if isInMemory {
 			// The in-memory Broker filters on attributes from HTTP headers, which have lost their surrounding spaces.

@@ -73,7 +73,7 @@ func startAgent(ctx context.Context, m *model, brokerURL string, options Options
 	a := &localAgent{
 		Agent: agent.New(config, nil, agent.Environment{
 			Logger:         newErrorLogger(options.Stderr),
-			Revision:       m.revision,
+			Pod:            event.Pod{Revision: m.revision},
 			Listener:       listener,
 			AdminListener:  adminListener,
 			DrainTimeout:   noTimeout,

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
@@ -91,7 +92,7 @@ func TestKnownMixGivesTheTrueRates(t *testing.T) {
 		launch := agenttest.InProcess(func(args []string, proxy, admin net.Listener, _ io.Writer) agenttest.Instance {
 			config, errs := loggerspec.ParseArguments(args)
 			return agent.New(config, errs, agent.Environment{
-				Logger: zap.NewNop(), Revision: revision, Listener: proxy, AdminListener: admin,
+				Logger: zap.NewNop(), Pod: event.Pod{Revision: revision}, Listener: proxy, AdminListener: admin,
 			})
 		})
 		sidecar := agenttest.NewHarness(t, launch, agenttest.WithArgs("--sink="+events),

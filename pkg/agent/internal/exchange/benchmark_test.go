@@ -48,7 +48,7 @@ func BenchmarkPredictiveExchange(b *testing.B) {
 			settings := agentconfig.Default().SettingsFor(nil)
 			settings.Off, settings.Payload = false, test.payload
 			recorder := exchange.NewRecorder(&discardingSender{}, memory.NewLimiter(1<<20), time.Now, zap.NewNop())
-			recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))
+			recorder.Configure(settings, event.NewBuilder(settings, event.Pod{Instance: "test-instance"}))
 			transport := recorder.Transport(roundTripperFunc(echo))
 			b.ReportAllocs()
 			for b.Loop() {

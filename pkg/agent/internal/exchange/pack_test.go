@@ -44,7 +44,7 @@ func configure(recorder *exchange.Recorder, modify func(*agentconfig.Settings)) 
 	settings := agentconfig.Default().SettingsFor(nil)
 	settings.Off = false
 	modify(&settings)
-	recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))
+	recorder.Configure(settings, event.NewBuilder(settings, event.Pod{Instance: "test-instance"}))
 }
 
 // openStream returns a response whose frames have all been read, in chunks of the given size, but which has not ended.

@@ -97,7 +97,7 @@ func newLoggingRecorder(
 	settings := agentconfig.Default().SettingsFor(nil)
 	settings.Off = false
 	recorder := exchange.NewRecorder(sender, limiter, now, zap.New(core))
-	recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))
+	recorder.Configure(settings, event.NewBuilder(settings, event.Pod{Instance: "test-instance"}))
 	return recorder, logs
 }
 
