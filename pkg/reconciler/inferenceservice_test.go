@@ -8,6 +8,7 @@ package reconciler_test
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
@@ -165,6 +167,34 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		isvcPatch:  Logger("payloadOptOutHeader: X-No-Log"),
 		wantChange: "PayloadOptOutHeader: X-No-Log",
 	}, {
+		name:       "profile",
+		isvcPatch:  Logger("profile: kserve"),
+		wantChange: "Profile: kserve",
+	}, {
+		name:       "annotations",
+		isvcPatch:  Logger("metadataAnnotations: [team]"),
+		wantChange: "Metadata: {owner: null}",
+	}, {
+		name:       "metadata",
+		isvcPatch:  Logger("metadata: [{attribute: site, value: berlin}]"),
+		wantChange: "Metadata: {site: berlin}",
+	}, {
+		name:       "paths",
+		isvcPatch:  Logger("paths: [/v1/*]"),
+		wantChange: "Paths: [/v1/*]",
+	}, {
+		name:       "payload",
+		isvcPatch:  Logger("payload: None"),
+		wantChange: "Payload: None",
+	}, {
+		name:       "payload limit",
+		isvcPatch:  Logger("maxPayloadBytes: 1000"),
+		wantChange: "MaxPayloadBytes: 1000",
+	}, {
+		name:       "streams",
+		isvcPatch:  Logger("streams: frames"),
+		wantChange: "Streams: frames",
+	}, {
 		name:       "sink URL",
 		isvcPatch:  Logger("url: http://other"),
 		wantChange: "Sink: {URL: http://other}",
@@ -194,6 +224,16 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		changeCluster: func(c *fakeCluster) { c.config.Logger.CrossNamespaceSinks = config.CrossNamespaceDenied },
 		wantChange:    `{"Off": true, SinkRefused: true}`,
 	}}
+	var patches string
+	for _, test := range tests {
+		patches += test.isvcPatch
+	}
+	for field := range reflect.TypeFor[loggerspec.EventSpec]().Fields() {
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); !strings.Contains(patches, "{"+name+": ") {
+			t.Errorf("no test case changes the field %s", name)
+		}
+	}
+
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			c := newClusterWithReadyISVC(t)

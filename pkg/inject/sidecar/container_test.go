@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar_test
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -100,6 +101,8 @@ func TestLoggerFieldsReachAgent(t *testing.T) {
 			Mode:                agentconfig.ModeResponse,
 			Profile:             agentconfig.ProfileKServe,
 			Paths:               []string{"/v1/*"},
+			Payload:             agentconfig.PayloadNone,
+			PayloadOptOutHeader: "X-No-Log",
 			MaxPayloadBytes:     new(int64(1000)),
 			Streams:             agentconfig.StreamMerged,
 			Sampling:            &loggerspec.Sampling{Percent: "0.5"},
@@ -119,20 +122,27 @@ func TestLoggerFieldsReachAgent(t *testing.T) {
 			DeadLetterSink: &duckv1.Destination{URI: apis.HTTP("dead-letters")},
 		},
 	}
+	for field, value := range reflect.ValueOf(logger.EventSpec).Fields() {
+		if value.IsZero() {
+			t.Errorf("the test's logger does not set %s", field.Name)
+		}
+	}
 	want := agentconfig.Settings{
-		Service:          "iris",
-		InferenceService: "iris",
-		Namespace:        testNamespace,
-		Component:        "predictor",
-		Sink:             agentconfig.Destination{URL: "https://broker", Audience: "broker"},
-		Mode:             agentconfig.ModeResponse,
-		Profile:          agentconfig.ProfileKServe,
-		Paths:            []string{"/v1/*"},
-		MaxPayloadBytes:  1000,
-		Streams:          agentconfig.StreamMerged,
-		Sampling:         agentconfig.Sampling{Percent: 0.5},
-		Metadata:         map[string]string{"team": teamAnnotation, "tier": "gold", "site": "berlin"},
-		Headers:          map[string]string{"tenant": "X-Tenant"},
+		Service:             "iris",
+		InferenceService:    "iris",
+		Namespace:           testNamespace,
+		Component:           "predictor",
+		Payload:             agentconfig.PayloadNone,
+		PayloadOptOutHeader: "X-No-Log",
+		Sink:                agentconfig.Destination{URL: "https://broker", Audience: "broker"},
+		Mode:                agentconfig.ModeResponse,
+		Profile:             agentconfig.ProfileKServe,
+		Paths:               []string{"/v1/*"},
+		MaxPayloadBytes:     1000,
+		Streams:             agentconfig.StreamMerged,
+		Sampling:            agentconfig.Sampling{Percent: 0.5},
+		Metadata:            map[string]string{"team": teamAnnotation, "tier": "gold", "site": "berlin"},
+		Headers:             map[string]string{"tenant": "X-Tenant"},
 		Delivery: agentconfig.Delivery{
 			Retry:          new(3),
 			BackoffPolicy:  agentconfig.BackoffLinear,

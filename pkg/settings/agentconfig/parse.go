@@ -112,6 +112,13 @@ func (s *Settings) decode(node *yaml.Node, target reflect.Value, path []string) 
 	return errors.Join(errs...)
 }
 
+// IsAllowedInURL reports whether the URL of KServe's logger may set the field of Settings with this YAML name.
+func IsAllowedInURL(name string) bool {
+	settingsType := reflect.TypeFor[Settings]()
+	index, isKnown := fieldIndexes(settingsType)[name]
+	return isKnown && settingsType.Field(index).Tag.Get("url") == "yes"
+}
+
 // fieldIndexes maps the YAML names of a struct's fields to their indexes.
 func fieldIndexes(structType reflect.Type) map[string]int {
 	indexes := make(map[string]int)

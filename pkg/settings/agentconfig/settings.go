@@ -24,70 +24,73 @@ import (
 // Settings control which events an agent creates and where it delivers them. The settings server serves them as YAML
 // for each Knative Service, and the --settings flag accepts the same format. All fields are optional, and none
 // contains a secret.
+//
+// The tag url says whether the URL of KServe's logger may set a field. It is "no" for the fields that identify the
+// model and its sink, or protect secrets.
 type Settings struct {
 	// TemplateID identifies a Revision's template: in the arguments the agent's own, and in dynamic settings the current
 	// one of the Knative Service. Metadata applies only to that template. Only the control plane sets the field.
-	TemplateID string `yaml:"templateID,omitempty"`
+	TemplateID string `yaml:"templateID,omitempty" url:"no"`
 	// Metadata maps the names of user-defined extension attributes to their values.
-	Metadata map[string]string `yaml:"metadata,omitempty"`
+	Metadata map[string]string `yaml:"metadata,omitempty" url:"yes"`
 	// Listing says what the logger lists for Metadata. It is set only where a logger is resolved.
 	Listing Listing `json:"-" yaml:"-"`
 	// Older determines the metadata of the other Revisions. If it is nil, Metadata applies to all.
-	Older *Older `yaml:"older,omitempty"`
+	Older *Older `yaml:"older,omitempty" url:"no"`
 	// Annotations is the content of the "annotations" attribute in the kserve profile. It defaults to Metadata. It is
 	// set only when the agent is started with KServe's arguments, because only those carry the original annotation
 	// keys.
 	Annotations map[string]string `yaml:"-"`
 	// Headers maps the name of an extension attribute to the request header that provides its value.
-	Headers map[string]string `yaml:"headers,omitempty"`
+	Headers map[string]string `yaml:"headers,omitempty" url:"yes"`
 	// Fields maps the name of an extension attribute to the field of a JSON request that provides its value, as a dotted
 	// path such as metadata.feature. A field is a part of the body, so these attributes are sent only with PayloadAll.
-	Fields map[string]string `yaml:"fields,omitempty"`
+	Fields map[string]string `yaml:"fields,omitempty" url:"yes"`
 	// KServeHeaders lists request headers that the kserve profile copies into the "metadata" attribute, in addition to
 	// Headers. It is set only from KServe's command-line arguments, which can list a header without naming an attribute.
 	KServeHeaders []string `yaml:"-"`
 	// DeniedValues are regular expressions. An attribute from Metadata, Headers or Fields is dropped if its value
 	// matches one of them. Defaults to metadata.DefaultDeniedValues.
-	DeniedValues []string `yaml:"deniedValues,omitempty"`
+	DeniedValues []string `yaml:"deniedValues,omitempty" url:"no"`
 	// DeniedHeaders are the session headers of coding agents that must not become attributes.
-	DeniedHeaders []string `yaml:"deniedHeaders,omitempty"`
+	DeniedHeaders []string `yaml:"deniedHeaders,omitempty" url:"no"`
 
 	// Service is the CloudEvents "source" attribute. Defaults to "sidenote-agent".
-	Service string `yaml:"service,omitempty"`
+	Service string `yaml:"service,omitempty" url:"no"`
 	// InferenceService, Namespace and Component identify the model in the events.
-	InferenceService string `yaml:"inferenceService,omitempty"`
-	Namespace        string `yaml:"namespace,omitempty"`
-	Component        string `yaml:"component,omitempty"`
+	InferenceService string `yaml:"inferenceService,omitempty" url:"no"`
+	Namespace        string `yaml:"namespace,omitempty" url:"no"`
+	Component        string `yaml:"component,omitempty" url:"no"`
 
 	// Sink receives the events. If it has no URL, the sink from the agent's arguments is used.
-	Sink Destination `yaml:"sink,omitempty"`
+	Sink Destination `yaml:"sink,omitempty" url:"no"`
 	// Off disables logging. The agent still proxies requests.
-	Off bool `yaml:"off,omitempty"`
+	Off bool `yaml:"off,omitempty" url:"yes"`
 	// SinkRefused means that Off is set because the sink is forbidden or would form a loop. After its final report, the
 	// agent then sends no more reports to its previous sink, which may be the refused one.
-	SinkRefused bool `yaml:"sinkRefused,omitempty"`
+	SinkRefused bool `yaml:"sinkRefused,omitempty" url:"no"`
 	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
-	Mode Mode `yaml:"mode,omitempty"`
+	Mode Mode `yaml:"mode,omitempty" url:"yes"`
 	// Paths selects the requests to log. By default, all are logged except health checks, probes, and the routes
 	// that payload.Routes lists.
-	Paths PathFilter `yaml:"paths,omitempty"`
+	Paths PathFilter `yaml:"paths,omitempty" url:"yes"`
 	// ProbePath is the path of the readiness probe, copied from Config. Dynamic settings cannot change it.
 	ProbePath string `yaml:"-"`
 	// Payload selects whether events include bodies. Defaults to PayloadAll.
-	Payload Payload `yaml:"payload,omitempty"`
+	Payload Payload `yaml:"payload,omitempty" url:"yes"`
 	// PayloadOptOutHeader names a request header. A request that carries it, with any value, is logged as with
 	// PayloadNone.
-	PayloadOptOutHeader string `yaml:"payloadOptOutHeader,omitempty"`
+	PayloadOptOutHeader string `yaml:"payloadOptOutHeader,omitempty" url:"yes"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to DefaultMaxPayloadBytes.
-	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty"`
+	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
 	// Sampling logs only a fraction of the exchanges.
-	Sampling Sampling `yaml:"sampling,omitempty"`
+	Sampling Sampling `yaml:"sampling,omitempty" url:"yes"`
 	// Streams selects how a streaming response is logged. Defaults to StreamMerged.
-	Streams Streams `yaml:"streams,omitempty"`
+	Streams Streams `yaml:"streams,omitempty" url:"yes"`
 	// Profile selects the event format. Defaults to ProfileSidenote.
-	Profile Profile `yaml:"profile,omitempty"`
+	Profile Profile `yaml:"profile,omitempty" url:"yes"`
 	// Delivery configures retries and the dead letter sink.
-	Delivery Delivery `yaml:"delivery,omitempty"`
+	Delivery Delivery `yaml:"delivery,omitempty" url:"yes"`
 
 	// UnknownFields holds a message with a suggested fix for each unknown field, up to maxUnknownFields.
 	UnknownFields []string `yaml:"-"`

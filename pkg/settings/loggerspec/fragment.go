@@ -25,13 +25,6 @@ import (
 // It forgives capitals and a wrong separator, because KServe's agent would ignore the settings and send every body.
 var fragmentPrefix = regexp.MustCompile(`(?i)^sidenote\b=?`)
 
-// fragmentFields are the settings that a fragment may have. The others identify the model and its sink, or protect
-// secrets.
-var fragmentFields = []string{
-	"delivery", "fields", "headers", "maxPayloadBytes", "metadata", "mode", "off", "paths", "payload",
-	"payloadOptOutHeader", "profile", "sampling", "streams",
-}
-
 // LogURL returns the logger's URL in KServe's arguments, or an empty string.
 func LogURL(arguments []string) string {
 	return splitFlags(arguments)["log-url"]
@@ -76,7 +69,7 @@ func applyFragment(
 	_ = yaml.Unmarshal(settingsYAML, &fields) // Override has decoded the same map.
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if !slices.Contains(fragmentFields, name) {
+		if !agentconfig.IsAllowedInURL(name) {
 			errs = append(errs, fmt.Errorf("%s cannot be set in a URL", name))
 		}
 	}

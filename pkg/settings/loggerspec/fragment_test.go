@@ -7,9 +7,12 @@ package loggerspec_test
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
@@ -33,6 +36,33 @@ func TestIsForKServeAgent(t *testing.T) {
 	}
 	if loggerspec.IsForKServeAgent([]string{"--sink=stdout"}) {
 		t.Error("Sidenote's own flags went to KServe's agent")
+	}
+}
+
+func TestFragmentAllowsOrRefusesEverySetting(t *testing.T) {
+	var refused []string
+	for field := range reflect.TypeFor[agentconfig.Settings]().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+		if name == "-" {
+			continue
+		}
+		_, problems := loggerspec.ParseArguments(kserveArgs("--log-url", "http://sink#sidenote={"+name+": null}"))
+		isRefused := strings.Contains(fmt.Sprint(problems), name+" cannot be set in a URL")
+
+		switch tag := field.Tag.Get("url"); {
+		case tag == "yes" && len(problems) == 0:
+		case tag == "no" && isRefused:
+			refused = append(refused, name)
+		default:
+			t.Errorf(`Settings.%s needs the tag url:"yes" or url:"no": got %q, and the problems %v`, field.Name, tag, problems)
+		}
+	}
+
+	// With these, the owner of a model could pose as another model, or get around the cluster's deny lists.
+	for _, name := range strings.Fields("sink service inferenceService namespace component deniedValues deniedHeaders") {
+		if !slices.Contains(refused, name) {
+			t.Errorf("a URL can set %s", name)
+		}
 	}
 }
 
