@@ -340,6 +340,10 @@ func TestUnknownFields(t *testing.T) {
 			wantVersion: "2", wantBody: true, wantLastBody: true,
 		},
 		{
+			name: "controller's invalid settings", hasController: true, dynamic: "mode: both" + unknown,
+			wantVersion: "1", wantBody: true, wantLastBody: true,
+		},
+		{
 			name: "controller's arguments", hasController: true, arguments: unknown, dynamic: version("2"),
 			wantVersion: "2", wantBody: true, wantLastBody: true,
 		},
@@ -376,8 +380,17 @@ func TestUnknownFields(t *testing.T) {
 			if got := sendsBody(test.wantVersion); got != test.wantBody {
 				t.Errorf("got a body: %t, want %t", got, test.wantBody)
 			}
-			if status := h.AdminBody("/status"); strings.Contains(status, message) == test.hasController {
-				t.Errorf("got the status %s, want the field in it only if a person wrote it", status)
+			// A controller's settings replace the arguments.
+			wantInStatus := test.arguments == "" || !test.hasController
+			if status := h.AdminBody("/status"); strings.Contains(status, message) != wantInStatus {
+				t.Errorf("got the status %s, want the field in it: %t", status, wantInStatus)
+			}
+			if test.hasController && wantInStatus {
+				publish(version("4") + unknown)
+				sendsBody("4")
+				if count := strings.Count(h.Logs.String(), message); count != 1 {
+					t.Errorf("after another change, the log names the field %d times, want once", count)
+				}
 			}
 
 			publish(version("3"))

@@ -113,7 +113,8 @@ type SettingsStatus struct {
 	// Metadata names the attributes that have fixed values, and RequestAttributes those from headers and fields.
 	Metadata          []string `json:"metadata,omitempty"`
 	RequestAttributes []string `json:"requestAttributes,omitempty"`
-	// UnknownFields describes the unknown fields of hand-written settings. Bodies are omitted while there are any.
+	// UnknownFields describes the fields that the agent does not know. In hand-written settings, they turn off bodies.
+	// In the settings of a controller, which may be newer than the agent, they change nothing.
 	UnknownFields []string `json:"unknownFields,omitempty"`
 
 	// Polling is true if the agent polls for dynamic settings.

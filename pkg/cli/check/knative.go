@@ -366,7 +366,7 @@ func (m *managedModel) checkPods(s *Snapshot) []Result {
 
 // checkSettings reports the settings that the agent follows, and why they may differ from the logger.
 func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
-	results := append([]Result{m.checkFollowed(s)}, m.checkArgumentBans(s)...)
+	results := slices.Concat([]Result{m.checkFollowed(s)}, m.checkIgnoredFields(), m.checkArgumentBans(s))
 	for _, problem := range m.problems {
 		result := problem.result(Warning)
 		switch {
@@ -403,19 +403,44 @@ func (m *managedModel) checkArgumentBans(s *Snapshot) (results []Result) {
 			continue
 		}
 
-		change := cmp.Or(selection.KServeRemedy(m.service), "change the template")
-		if selection.IsOwnedBySidenote(m.service) {
-			change = "set the annotation features.knative.dev/rolled to a new value"
-		}
-		remedy := change + ", so that a new Revision has the setting"
-		if r.IsPinned {
-			remedy = r.Remedy()
-		}
 		result := warningf("while no controller answers, a new pod of %s sends bodies despite %s",
 			r.RevisionName, cmp.Or(ban, "payload: None"))
-		results = append(results, result.withRemedy("%s", sentence(remedy)))
+		results = append(results, result.withRemedy("%s", m.newRevisionRemedy(r, "has the setting")))
 	}
 	return results
+}
+
+// checkIgnoredFields warns of each Revision whose sidecars do not know a field of the controller's settings. An upgrade
+// replaces no sidecar, and the logger is Ready all the same.
+func (m *managedModel) checkIgnoredFields() (results []Result) {
+	for _, r := range m.routes {
+		index := slices.IndexFunc(m.Agents, func(agent *Agent) bool {
+			hasAnswered := agent.Status != nil && agent.Pod.Labels[revisionLabelKey] == r.RevisionName
+			return hasAnswered && len(agent.Status.Settings.UnknownFields) > 0
+		})
+		if index < 0 {
+			continue
+		}
+		remedy := m.newRevisionRemedy(r, "gets the current sidecar")
+		if r.container == queueProxyContainer {
+			remedy = "Set Knative's queue-sidecar-image to the current release of Sidenote's queue-proxy."
+		}
+		results = append(results, warningf("the sidecar of %s is older than the controller, and ignores the %s",
+			r.RevisionName, strings.Join(m.Agents[index].Status.Settings.UnknownFields, ", and the ")).withRemedy("%s", remedy))
+	}
+	return results
+}
+
+// newRevisionRemedy says how to replace the Revision of a route. effect completes "so that a new Revision".
+func (m *managedModel) newRevisionRemedy(r route, effect string) string {
+	if r.IsPinned {
+		return sentence(r.Remedy())
+	}
+	change := cmp.Or(selection.KServeRemedy(m.service), "change the template")
+	if selection.IsOwnedBySidenote(m.service) {
+		change = "set the annotation features.knative.dev/rolled to a new value"
+	}
+	return sentence(change + ", so that a new Revision " + effect)
 }
 
 func (m *Model) explainTruncated() Result {

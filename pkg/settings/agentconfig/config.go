@@ -127,16 +127,16 @@ func (c *Config) HasController() bool {
 	return c.SettingsURL != "" && !strings.HasPrefix(c.SettingsURL, "file:")
 }
 
-// reportUnknownFields returns an error that names the unknown fields of settings and their effect, or nil.
-func (c *Config) reportUnknownFields(settings Settings) error {
-	if len(settings.UnknownFields) == 0 {
+// reportUnknownFields returns an error that names the unknown fields and their effect, or nil if there are none.
+func (c *Config) reportUnknownFields(fields []string) error {
+	if len(fields) == 0 {
 		return nil
 	}
 	effect := "bodies are omitted until that is corrected"
 	if c.HasController() {
 		effect = "the controller may be newer than this sidecar"
 	}
-	return errors.New(strings.Join(settings.UnknownFields, "; ") + "; " + effect)
+	return errors.New(strings.Join(fields, "; ") + "; " + effect)
 }
 
 // SetTarget validates the URL of the model server and sets Target to its scheme and host.
@@ -171,12 +171,14 @@ func isValidTarget(target *url.URL) bool {
 //   - Metadata, if dynamic has none for this Revision: see Settings.Older.
 //
 // If the arguments and dynamic settings are hand-written, an unknown field turns off payloads, because it may be a
-// misspelled "payload: None". If a controller writes them, unknown fields are ignored and omitted from the result,
+// misspelled "payload: None". If a controller writes them, unknown fields are listed, but change nothing else,
 // because the controller may be newer than the sidecar.
 func (c Config) SettingsFor(dynamic *Settings) Settings {
 	settings := c.Settings
 	if dynamic != nil {
 		settings = *dynamic
+	}
+	if dynamic != nil && !c.HasController() {
 		settings.UnknownFields = slices.Concat(c.Settings.UnknownFields, dynamic.UnknownFields)
 	}
 	if dynamic != nil && c.HasController() {
@@ -191,9 +193,7 @@ func (c Config) SettingsFor(dynamic *Settings) Settings {
 		settings.Component = cmp.Or(settings.Component, c.Settings.Component)
 	}
 
-	if c.HasController() {
-		settings.UnknownFields = nil
-	} else if len(settings.UnknownFields) > 0 {
+	if len(settings.UnknownFields) > 0 && !c.HasController() {
 		settings.Payload = PayloadNone
 	}
 

@@ -174,7 +174,7 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 				UnknownFields:    settings.UnknownFields,
 			}
 		}
-		if err := errors.Join(err, c.reportUnknownFields(settings)); err != nil {
+		if err := errors.Join(err, c.reportUnknownFields(settings.UnknownFields)); err != nil {
 			errs = append(errs, fmt.Errorf("invalid --settings: %w", err))
 		}
 		c.Settings = settings

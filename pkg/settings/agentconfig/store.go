@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -82,7 +83,8 @@ func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
 // current ones, and "{}" sets no field. Repeating the previous input is a no-op, so each error is returned once.
 //
 // An unknown field gives an error, but does not invalidate the known fields. In hand-written settings, an unknown field
-// also turns off payloads (see Config.SettingsFor), even if the settings are rejected.
+// also turns off payloads (see Config.SettingsFor), even if the settings are rejected. A controller's unknown field
+// gives only one error.
 func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	if s.hasUpdated && bytes.Equal(settingsYAML, s.lastYAML) {
 		return false, nil
@@ -92,13 +94,17 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 
 	dynamic, err := s.config.parseDynamicSettings(settingsYAML)
 	isValid := err == nil
-	if err = errors.Join(s.config.reportUnknownFields(dynamic), err); err != nil {
+	// A newer controller repeats its field in every change, for as long as this sidecar runs.
+	newFields := slices.DeleteFunc(slices.Clone(dynamic.UnknownFields), func(field string) bool {
+		return s.config.HasController() && slices.Contains(s.current.UnknownFields, field)
+	})
+	if err = errors.Join(s.config.reportUnknownFields(newFields), err); err != nil {
 		err = fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
 	}
 	next := s.config.SettingsFor(&dynamic)
 	if !isValid {
 		s.current.UnknownFields = next.UnknownFields
-		if len(next.UnknownFields) > 0 {
+		if len(next.UnknownFields) > 0 && !s.config.HasController() {
 			s.OmitPayloads()
 		}
 		return false, err
