@@ -438,7 +438,7 @@ func (m *managedModel) newRevisionRemedy(r route, effect string) string {
 	}
 	change := cmp.Or(selection.KServeRemedy(m.service), "change the template")
 	if selection.IsOwnedBySidenote(m.service) {
-		change = "set the annotation features.knative.dev/rolled to a new value"
+		change = "set the annotation kubectl.kubernetes.io/restartedAt to a new value"
 	}
 	return sentence(change + ", so that a new Revision " + effect)
 }

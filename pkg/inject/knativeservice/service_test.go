@@ -122,6 +122,7 @@ func TestMetadataPropagation(t *testing.T) {
 		"autoscaling.knative.dev/target":                         templateOnly,
 		"queue.sidecar.serving.knative.dev/cpu-resource-request": templateOnly,
 		"features.knative.dev/http-full-duplex":                  templateOnly,
+		"kubectl.kubernetes.io/restartedAt":                      templateOnly,
 		"serving.knative.dev/progress-deadline":                  templateOnly,
 		"serving.knative.dev/rollout-duration":                   serviceOnly,
 		"serving.knative.dev/creator":                            notPropagated,

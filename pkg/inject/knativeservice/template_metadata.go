@@ -19,11 +19,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
-// revisionAnnotationPrefixes are the prefixes of the annotations that Knative reads from a Revision or its pods.
+// revisionAnnotationPrefixes are the prefixes of the annotations that take effect only in a new Revision.
 var revisionAnnotationPrefixes = []string{
 	autoscaling.GroupName + "/",
 	"queue.sidecar." + knativeserving.GroupName + "/",
 	"features.knative.dev/",
+	// With this annotation of "kubectl rollout restart", an owner asks for a new Revision.
+	"kubectl.kubernetes.io/restartedAt",
 }
 
 // reservedDomains are the domains of annotations and labels that are only meaningful on the InferenceService itself.
