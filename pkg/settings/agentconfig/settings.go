@@ -127,7 +127,8 @@ type Sampling struct {
 // Delivery is the retry and dead letter policy. It mirrors Knative Eventing's DeliverySpec, except that durations use
 // Go syntax, such as "200ms" or "1m30s".
 type Delivery struct {
-	// Retry is the maximum number of retries after the first attempt. If nil, retries are limited only by time.
+	// Retry is the maximum number of retries after the first attempt. If nil, it is 10, and a failure counts only if the
+	// sink has accepted another event since the previous one, so an outage uses up no retries.
 	Retry *int `yaml:"retry,omitempty"`
 	// BackoffPolicy defaults to BackoffExponential.
 	BackoffPolicy BackoffPolicy `yaml:"backoffPolicy,omitempty"`
