@@ -300,9 +300,9 @@ paths:
               schema:
                 type: object
                 additionalProperties: false
-                required: [verdicts]
+                required: [summaries]
                 properties:
-                  verdicts:
+                  summaries:
                     type: array
                     items: {$ref: '#/components/schemas/Completeness'}
         default: {$ref: '#/components/responses/Error'}

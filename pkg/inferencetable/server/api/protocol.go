@@ -74,7 +74,7 @@ type (
 		Engine table.Engine `json:"engine"`
 	}
 	completenessResponse struct {
-		Summaries []completeness.Summary `json:"verdicts"`
+		Summaries []completeness.Summary `json:"summaries"`
 	}
 	savedReplayResponse struct {
 		Name string `json:"name"`

@@ -22,16 +22,16 @@ import (
 )
 
 // summariesDir is the journal's directory for the final completeness summaries of old days, each named DAY.json.
-const summariesDir = "verdicts/"
+const summariesDir = "summaries/"
 
-// foldedDay is the journal object with each service's final completeness summary for one UTC day. Any server may write
+// daySummaries is the journal object with each service's final completeness summary for one UTC day. Any server may write
 // it, because by then all servers know the same events.
-type foldedDay struct {
+type daySummaries struct {
 	journalHeader
-	Summaries []completeness.Summary `json:"verdicts"`
+	Summaries []completeness.Summary `json:"summaries"`
 }
 
-func foldedDayName(day time.Time) string {
+func summariesName(day time.Time) string {
 	return summariesDir + formatDay(day) + ".json"
 }
 
@@ -57,15 +57,15 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	if err := c.servers.importOthers(ctx); err != nil {
 		return err
 	}
-	folded, err := c.journal.List(ctx, summariesDir)
+	final, err := c.journal.List(ctx, summariesDir)
 	if err != nil {
 		return fmt.Errorf("list the completeness summaries in the journal: %w", err)
 	}
 	// Import the flushes from the last day with a final summary onward. That day's sequence numbers are needed to detect
 	// events that went missing around the following midnight.
 	var since time.Time
-	if len(folded) > 0 {
-		since, _ = time.Parse(summariesDir+time.DateOnly+".json", folded[len(folded)-1].Name) // A zero time imports all.
+	if len(final) > 0 {
+		since, _ = time.Parse(summariesDir+time.DateOnly+".json", final[len(final)-1].Name) // A zero time imports all.
 	}
 	if err := c.table.receipts.importSince(ctx, since); err != nil {
 		return err
@@ -101,12 +101,12 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]completenes
 		return nil, err
 	}
 	// Read the journal after the head. A day's summary that moves to the journal meanwhile is then found in one of them.
-	if mayBeFolded := since.Before(now.Add(-redeliveryWindow)); mayBeFolded {
-		folded, err := c.readFolded(ctx, since)
+	if mayBeFinal := since.Before(now.Add(-redeliveryWindow)); mayBeFinal {
+		final, err := c.readSummaries(ctx, since)
 		if err != nil {
 			return nil, err
 		}
-		summaries = mergeSummaries(folded, summaries)
+		summaries = mergeSummaries(final, summaries)
 	}
 
 	lostDays := c.removals.known()[table.RemovedWithVolume]
@@ -118,7 +118,7 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]completenes
 	return summaries, nil
 }
 
-func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
+func (c *lossCounter) readSummaries(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	// decodedCopies is the memory for decoding and merging an object, in multiples of the object's size.
 	const decodedCopies = 4
 
@@ -126,7 +126,7 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 	if err != nil {
 		return nil, fmt.Errorf("list the completeness summaries in the journal: %w", err)
 	}
-	objects = slices.DeleteFunc(objects, func(o objstore.Object) bool { return o.Name < foldedDayName(since) })
+	objects = slices.DeleteFunc(objects, func(o objstore.Object) bool { return o.Name < summariesName(since) })
 	for _, object := range objects {
 		if err := membudget.Reserve(ctx, decodedCopies*object.Size); err != nil {
 			return nil, err
@@ -138,7 +138,7 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 	group.SetLimit(maxParallelFiles)
 	for i, object := range objects {
 		group.Go(func() error {
-			var day foldedDay
+			var day daySummaries
 			err := c.journal.getJSON(ctx, object.Name, &day)
 			days[i] = day.Summaries
 			return err
@@ -148,21 +148,21 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 	return slices.Concat(days...), err
 }
 
-// mergeSummaries combines the journal's final completeness summaries (folded) with the head's, into one sorted entry
+// mergeSummaries combines the journal's final completeness summaries with the head's, into one sorted entry
 // per service and day. The journal's entry wins, because the head may have forgotten old events. Only a higher count of
 // rows lost in storage is taken from the head, because each server knows only its own.
-func mergeSummaries(folded, fromHead []completeness.Summary) []completeness.Summary {
-	slices.SortFunc(folded, completeness.Compare)
+func mergeSummaries(final, fromHead []completeness.Summary) []completeness.Summary {
+	slices.SortFunc(final, completeness.Compare)
 	var added []completeness.Summary
 	for _, summary := range fromHead {
-		i, isFolded := slices.BinarySearchFunc(folded, summary, completeness.Compare)
-		if !isFolded {
+		i, isFinal := slices.BinarySearchFunc(final, summary, completeness.Compare)
+		if !isFinal {
 			added = append(added, summary)
-		} else if rows := summary.Losses.Rows(); rows > folded[i].Losses.Rows() {
-			folded[i].Losses = folded[i].Losses.With(completeness.LossStorage, rows)
+		} else if rows := summary.Losses.Rows(); rows > final[i].Losses.Rows() {
+			final[i].Losses = final[i].Losses.With(completeness.LossStorage, rows)
 		}
 	}
-	merged := append(folded, added...)
+	merged := append(final, added...)
 	slices.SortFunc(merged, completeness.Compare)
 	return merged
 }
@@ -189,7 +189,7 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	}
 	byDay := make(map[string][]completeness.Summary)
 	for _, summary := range summaries {
-		if name := foldedDayName(summary.Day); summary.Day.Before(cutoff) {
+		if name := summariesName(summary.Day); summary.Day.Before(cutoff) {
 			byDay[name] = append(byDay[name], summary)
 		}
 	}
@@ -202,13 +202,13 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	if err := c.table.receipts.forget(cutoff); err != nil {
 		return err
 	}
-	return c.journal.deleteBefore(ctx, summariesDir, foldedDayName(keptSince))
+	return c.journal.deleteBefore(ctx, summariesDir, summariesName(keptSince))
 }
 
 // foldDay stores a day's final summaries, which say whether each service lost events, in the journal object with the
 // given name. A service that already has a summary there keeps it.
 func (c *lossCounter) foldDay(ctx context.Context, name string, summaries []completeness.Summary) error {
-	var stored foldedDay
+	var stored daySummaries
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {
 		return err
 	}
@@ -217,6 +217,6 @@ func (c *lossCounter) foldDay(ctx context.Context, name string, summaries []comp
 		return nil
 	}
 	return c.table.lock.ifOwner(ctx, func() error {
-		return c.journal.putJSON(ctx, name, foldedDay{journalHeader: currentHeader, Summaries: merged})
+		return c.journal.putJSON(ctx, name, daySummaries{journalHeader: currentHeader, Summaries: merged})
 	})
 }

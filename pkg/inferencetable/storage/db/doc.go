@@ -57,7 +57,7 @@ SPDX-License-Identifier: Apache-2.0
 //	tombstones/           the recent erasures by user or session (tombstones.go)
 //	removals/             the list of erasures, and the days that retention has deleted (removals.go)
 //	servers/              each server's flush watermark (servers.go)
-//	verdicts/             the final counts of missing events, which any server may write (completeness.go)
+//	summaries/            the final counts of missing events, which any server may write (completeness.go)
 //
 // Before a flush, the head imports the receipts and tombstones that it lacks, and drops its copies of their events.
 // That one rule covers a crash during a flush, a restored, copied or new volume, and another server.
