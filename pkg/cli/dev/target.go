@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
@@ -88,7 +89,10 @@ func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error
 		if isSameOrigin {
 			request.Header.Set("Origin", t.baseURL.Scheme+"://"+t.baseURL.Host)
 		}
-		if origin == "" || isSameOrigin { // Other web pages must not use the credentials.
+		// Other web pages must not use the credentials. A browser sends no Origin for an image or a link, but it says
+		// where the request comes from. "none" is the address bar, and "same-site" includes other ports of this machine.
+		isOwnPage := slices.Contains([]string{"", "none", "same-origin"}, request.Header.Get("Sec-Fetch-Site"))
+		if isOwnPage && (origin == "" || isSameOrigin) {
 			t.addCredentials(request)
 		}
 	}
