@@ -6,9 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"maps"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // Event is a CloudEvent of an agent or of KServe's logger, after it was validated, redacted and decoded.
@@ -104,4 +108,35 @@ func NewDigest(parts ...string) Digest {
 	}
 	checksum := sha256.Sum256(joined)
 	return Digest(checksum[:])
+}
+
+// Join merges a request and its response into one row. If both set a column, the response wins, because the sampling
+// rate can depend on the outcome. But Time is the request's, SearchText and Metadata combine both, and
+// Model is the request's if it has one, because an error response names no model.
+func Join(request, response *Exchange) *Exchange {
+	row := *response
+	fillNulls(&row, request)
+	row.Time = request.Time
+	row.Model = cmp.Or(request.Model, response.Model)
+	row.SearchText = strutil.JoinLines(request.SearchText, response.SearchText)
+	if len(request.Metadata) > 0 && !maps.Equal(request.Metadata, row.Metadata) {
+		row.Metadata = maps.Clone(request.Metadata)
+		maps.Copy(row.Metadata, response.Metadata)
+	}
+	return &row
+}
+
+// fillNulls copies the columns that are NULL in x from another exchange.
+func fillNulls(x, from *Exchange) {
+	for _, column := range Columns {
+		if isNull(column, x) {
+			column.Values(from, func(value Value) { column.Set(x, value) })
+		}
+	}
+}
+
+func isNull(column *Column, x *Exchange) bool {
+	hasValue := false
+	column.Values(x, func(Value) { hasValue = true })
+	return !hasValue
 }

@@ -125,28 +125,16 @@ func (f *fixture) row(events ...*cloudevents.Event) *table.Exchange {
 	return row
 }
 
-// join stands in for the head: the response's columns win, except for the time and the model.
+// join returns the row that the head makes of one event, or of a request and its response in either order.
 func join(events ...*table.Event) *table.Exchange {
-	if len(events) == 1 {
+	switch {
+	case len(events) == 1:
 		return &events[0].Exchange
+	case events[0].Kind == table.KindRequest:
+		return table.Join(&events[0].Exchange, &events[1].Exchange)
+	default:
+		return table.Join(&events[1].Exchange, &events[0].Exchange)
 	}
-	request, response := events[0].Exchange, events[1].Exchange
-	if events[0].Kind != table.KindRequest {
-		request, response = response, request
-	}
-	row := response
-	to, from := reflect.ValueOf(&row).Elem(), reflect.ValueOf(&request).Elem()
-	for i := range to.NumField() {
-		if to.Field(i).IsZero() {
-			to.Field(i).Set(from.Field(i))
-		}
-	}
-	row.Time = request.Time
-	if request.Model != "" {
-		row.Model = request.Model
-	}
-	row.SearchText = strings.Trim(request.SearchText+"\n"+response.SearchText, "\n")
-	return &row
 }
 
 // counts returns the counters that are not zero, by the end of their name or by their label.

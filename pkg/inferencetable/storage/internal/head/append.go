@@ -156,7 +156,7 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 	if isRequest {
 		request, response = response, request
 	}
-	row := h.rowEntry(key, join(request, response)).carrying(other)
+	row := h.rowEntry(key, table.Join(request, response)).carrying(other)
 	if h.options.IsErased(row.exchange) {
 		return nil, h.drop(arrival, entry{record: record{kind: recordErasure, key: key, carried: row.carried}})
 	}
