@@ -1,0 +1,69 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package docs
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+// tokenCounterTest runs in the package of the guide's subscriber.
+const tokenCounterTest = `package main
+
+import (
+	"net/http"
+	"strconv"
+	"testing"
+)
+
+func send(id, team, sampledRate string) {
+	count(nil, &http.Request{Header: http.Header{
+		"Ce-Id": {id}, "Ce-Team": {team}, "Ce-Sampledrate": {sampledRate},
+		"Ce-Genaiinputtokens": {"3"}, "Ce-Genaioutputtokens": {"4"},
+	}})
+}
+
+func TestCount(t *testing.T) {
+	send("a", "risk", "")
+	send("b", "risk", "10")
+	for i := range 100_000 {
+		send(strconv.Itoa(i), "other", "")
+	}
+	send("b", "risk", "10")
+	if got := tokens.Get("risk").String(); got != "77" {
+		t.Errorf("got %s tokens, want 77", got)
+	}
+
+	for i := range 400_000 {
+		send("more" + strconv.Itoa(i), "other", "")
+	}
+	if got := len(recent) + len(older); got > 200_000 {
+		t.Errorf("the subscriber remembers %d IDs", got)
+	}
+}
+`
+
+func TestTokenCounterWeighsAndDeduplicatesEvents(t *testing.T) {
+	program := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(readFile(t, "docs/guides/language-models.md"))
+	if program == nil {
+		t.Fatal("the guide has no Go program")
+	}
+	dir := t.TempDir()
+	for name, content := range map[string]string{"main.go": program[1], "main_test.go": tokenCounterTest} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	command := exec.CommandContext(t.Context(), "go", "test", "-vet=off",
+		filepath.Join(dir, "main.go"), filepath.Join(dir, "main_test.go"))
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, output)
+	}
+}
