@@ -24,8 +24,8 @@ import (
 // summariesDir is the journal's directory for the final completeness summaries of old days, each named DAY.json.
 const summariesDir = "summaries/"
 
-// daySummaries is the journal object with each service's final completeness summary for one UTC day. Any server may write
-// it, because by then all servers know the same events.
+// daySummaries is the journal object with each service's final completeness summary for one UTC day. Any server may
+// write it, because by then all servers know the same events.
 type daySummaries struct {
 	journalHeader
 	Summaries []completeness.Summary `json:"summaries"`
@@ -167,9 +167,9 @@ func mergeSummaries(final, fromHead []completeness.Summary) []completeness.Summa
 	return merged
 }
 
-// fold stores final completeness summaries for the days too old for redeliveries, and then lets the head forget their
-// sequence numbers. It also deletes the summaries of the days that retention has deleted.
-func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
+// summarize stores final completeness summaries for the days too old for redeliveries, and then lets the head forget
+// their sequence numbers. It also deletes the summaries of the days that retention has deleted.
+func (c *lossCounter) summarize(ctx context.Context, today time.Time) error {
 	if err := c.ensureLoaded(ctx); err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	}
 	// Store the oldest day first, because ensureLoaded assumes that all days before the last stored one are final.
 	for _, name := range slices.Sorted(maps.Keys(byDay)) {
-		if err := c.foldDay(ctx, name, byDay[name]); err != nil {
+		if err := c.storeSummaries(ctx, name, byDay[name]); err != nil {
 			return err
 		}
 	}
@@ -205,9 +205,9 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	return c.journal.deleteBefore(ctx, summariesDir, summariesName(keptSince))
 }
 
-// foldDay stores a day's final summaries, which say whether each service lost events, in the journal object with the
-// given name. A service that already has a summary there keeps it.
-func (c *lossCounter) foldDay(ctx context.Context, name string, summaries []completeness.Summary) error {
+// storeSummaries stores a day's final summaries, which say whether each service lost events, in the journal object with
+// the given name. A service that already has a summary there keeps it.
+func (c *lossCounter) storeSummaries(ctx context.Context, name string, summaries []completeness.Summary) error {
 	var stored daySummaries
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {
 		return err

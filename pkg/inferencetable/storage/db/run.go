@@ -91,8 +91,8 @@ func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	// tombstones.expire repeats it for them.
 	_ = db.journal.PurgeVersions(ctx, "")
 	err := errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
-	if foldErr := db.losses.fold(ctx, today); foldErr != nil {
-		return errors.Join(err, fmt.Errorf("save the completeness summaries of old days: %w", foldErr))
+	if summaryErr := db.losses.summarize(ctx, today); summaryErr != nil {
+		return errors.Join(err, fmt.Errorf("save the completeness summaries of old days: %w", summaryErr))
 	}
 	return err
 }
