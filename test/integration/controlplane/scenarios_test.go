@@ -12,7 +12,6 @@ package controlplane
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,12 +40,11 @@ type scenario struct {
 // namespacedScenarios affect only their own namespaces, so they run in parallel.
 var namespacedScenarios = []scenario{
 	{name: "namespace opt-out", run: testNamespaceOptOut},
-	{name: "ConfigMaps cannot override settings", run: testConfigMapsCannotOverrideSettings},
+	{name: "settings follow the binding", run: testSettingsFollowBinding},
 	{name: "service copied to another namespace", run: testServiceCopiedToAnotherNamespace},
 	{name: "LimitRange too small for the agent", run: testLimitRangeTooSmall},
 	{name: "quota too small for the agent", run: testQuotaTooSmall},
 	{name: "quota requires limits", run: testQuotaRequiresLimits},
-	{name: "probes are preserved", run: testProbesPreserved},
 	{name: "stolen controller token", run: testStolenControllerToken},
 	{name: "large template", run: testLargeTemplate},
 	{name: "cluster binding takes precedence", run: testClusterBindingTakesPrecedence},
@@ -67,6 +65,7 @@ var namespacedScenarios = []scenario{
 // clusterWideScenarios affect all namespaces, so they run one at a time. Uninstalling must come last.
 var clusterWideScenarios = []scenario{
 	{name: "queue-proxy image changes", run: testQueueProxyImageChanges},
+	{name: "probes are preserved", run: testProbesPreserved},
 	{name: "older Revision keeps its attributes", run: testOlderRevisionKeepsItsAttributes},
 	{name: "Terraform is logged in queue-proxy", run: testTerraformInQueueProxy},
 	{name: "terminating webhook still admits", run: testTerminatingWebhookStillAdmits},
@@ -108,23 +107,13 @@ func testServiceOptOut(_ *testing.T, tn *tenant) {
 	tn.deployUntilAgentRemoved()
 }
 
-// testConfigMapsCannotOverrideSettings verifies that permission to write ConfigMaps does not give control over agents.
-// It uses the ConfigMap names from which an earlier version of Sidenote read the agents' settings.
-func testConfigMapsCannotOverrideSettings(t *testing.T, tn *tenant) {
+// testSettingsFollowBinding polls the controller as a sidecar does, before and after its binding is deleted.
+func testSettingsFollowBinding(t *testing.T, tn *tenant) {
 	tn.deployWithAgent()
-	for name := range deployTools {
-		tn.mustKubectl("", "create", "configmap", name+"-logger",
-			"--from-literal=settings.yaml=sink: {url: http://elsewhere.example}")
-	}
 
 	waitForSettings := func(want string) {
 		t.Helper()
 		check := func(service *servingv1.Service) error {
-			for _, volume := range service.Spec.Template.Spec.Volumes {
-				if volume.ConfigMap != nil {
-					t.Fatalf("service %s: got ConfigMap volume %s, want none", service.Name, volume.ConfigMap.Name)
-				}
-			}
 			settings, err := tn.pollSettings(service)
 			if err != nil {
 				return fmt.Errorf("poll settings for service %s: %w", service.Name, err)
@@ -176,29 +165,26 @@ func testLimitRangeTooSmall(t *testing.T, tn *tenant) {
 	if _, err := client.Create(t.Context(), limitRange, metav1.CreateOptions{}); err != nil {
 		t.Fatalf("create LimitRange: %v", err)
 	}
-	assertBindingDoesNotBlockPods(t, tn)
+	tn.deployWithAgent() // The sidecar's limit shrinks to fit.
+	tn.assertPodsAreAdmitted()
 }
 
 func testQuotaTooSmall(t *testing.T, tn *tenant) {
 	tn.createQuota(corev1.ResourceList{corev1.ResourceLimitsMemory: resource.MustParse("150Mi")})
-	assertBindingDoesNotBlockPods(t, tn)
+	tn.deployWithoutAgent("would exceed ResourceQuota team")
+	tn.assertPodsAreAdmitted()
 }
 
 // testQuotaRequiresLimits uses a quota on limits.cpu, under which every container must have a CPU limit.
 func testQuotaRequiresLimits(t *testing.T, tn *tenant) {
 	tn.createQuota(corev1.ResourceList{corev1.ResourceLimitsCPU: resource.MustParse("10")})
-	assertBindingDoesNotBlockPods(t, tn)
+	tn.deployWithoutAgent("ResourceQuota team requires limits.cpu")
+	tn.assertPodsAreAdmitted()
 }
 
-// assertBindingDoesNotBlockPods binds and deploys the tenant's services, and verifies that the API server admits their
-// pods. A service may be left without the agent, but then the binding's status must report why.
-func assertBindingDoesNotBlockPods(t *testing.T, tn *tenant) {
-	t.Helper()
-	tn.optIn()
-	tn.applyBinding()
-	tn.waitForBindingStatus()
-	tn.deploy()
-
+// assertPodsAreAdmitted verifies that the API server admits a pod of each of the tenant's services.
+func (tn *tenant) assertPodsAreAdmitted() {
+	tn.t.Helper()
 	tn.assertServices(func(service *servingv1.Service) error {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: service.Name}, Spec: service.Spec.Template.Spec.PodSpec}
 		for i := range pod.Spec.Containers {
@@ -206,31 +192,40 @@ func assertBindingDoesNotBlockPods(t *testing.T, tn *tenant) {
 			pod.Spec.Containers[i].ReadinessProbe = nil
 		}
 		pods := tn.cluster.kubeClient.CoreV1().Pods(tn.namespace)
-		if _, err := pods.Create(t.Context(), pod, dryRunCreate); err != nil {
+		if _, err := pods.Create(tn.t.Context(), pod, dryRunCreate); err != nil {
 			return fmt.Errorf("create pod for service %s: %w", service.Name, err)
 		}
 		return nil
 	})
-	tn.waitForUnboundServicesReported()
 }
 
+// testProbesPreserved verifies that a model keeps its probes: without the sidecar while Knative allows no probes on a
+// second container, and beside the sidecar once it does.
 func testProbesPreserved(_ *testing.T, tn *tenant) {
-	tn.containerFields = `livenessProbe: {httpGet: {path: /live}}
-        startupProbe: {httpGet: {path: /started}}
-        readinessProbe: {httpGet: {path: /ready}}`
-	tn.optIn()
-	tn.applyBinding()
-	tn.waitForBindingStatus()
-	tn.deploy()
+	tn.containerFields = `livenessProbe: {httpGet: {path: /live, port: 8080}}
+        startupProbe: {httpGet: {path: /started, port: 8080}}
+        readinessProbe: {httpGet: {path: /ready, port: 8080}}`
+	tn.deployWithoutAgent("multi-container-probing")
 
+	tn.setServingConfig("config-features", "multi-container-probing", "enabled")
+	defer tn.setServingConfig("config-features", "multi-container-probing", "disabled")
+	tn.deployUntil("the agent to be injected", checkAgentAndContainerCount(2))
+
+	path := func(probe *corev1.Probe) string {
+		if probe == nil || probe.HTTPGet == nil {
+			return "none"
+		}
+		return probe.HTTPGet.Path
+	}
 	tn.assertServices(func(service *servingv1.Service) error {
-		container := service.Spec.Template.Spec.Containers[0]
-		if container.LivenessProbe == nil || container.StartupProbe == nil {
-			return fmt.Errorf("service %s: got %+v, want liveness and startup probes", service.Name, container)
+		// queue-proxy runs the readiness probe of the serving container, which forwards it to the model.
+		model, agent := service.Spec.Template.Spec.Containers[0], service.Spec.Template.Spec.Containers[1]
+		got := []string{path(model.LivenessProbe), path(model.StartupProbe), path(agent.ReadinessProbe)}
+		if want := []string{"/live", "/started", "/ready"}; !slices.Equal(got, want) {
+			return fmt.Errorf("service %s: got the probes %q, want %q", service.Name, got, want)
 		}
 		return nil
 	})
-	tn.waitForUnboundServicesReported()
 }
 
 // testStolenControllerToken verifies that the controller's service account can neither write ConfigMaps nor change the
@@ -258,6 +253,11 @@ func testStolenControllerToken(t *testing.T, tn *tenant) {
 				patch, err := json.Marshal(update)
 				if err != nil {
 					return err
+				}
+				// The patch itself is valid, so a denial is due to the account.
+				_, err = tn.serviceClient().Patch(t.Context(), service.Name, types.MergePatchType, patch, dryRunPatch)
+				if err != nil {
+					return fmt.Errorf("change %s as an administrator: %w", field, err)
 				}
 				if _, err := services.Patch(t.Context(), service.Name, types.MergePatchType, patch, dryRunPatch); !isDenied(err) {
 					t.Errorf("change %s of service %s %s: got error %v, want the request to be denied",
@@ -292,6 +292,13 @@ func testLargeTemplate(t *testing.T, tn *tenant) {
 	if err := tn.kubectl(tn.serviceManifest(tool), deployTools[tool]...); err != nil {
 		t.Fatalf("deploy with %s: %.300s", tool, err)
 	}
+	apiserver.Eventually(t, "the binding to refuse the template", func() error {
+		subjects := tn.waitForBindingStatus().Status.Subjects
+		if len(subjects) != 1 || !strings.Contains(subjects[0].Message, "the template is too large") {
+			return fmt.Errorf("got the subjects %+v", subjects)
+		}
+		return nil
+	})
 
 	service, err := tn.serviceClient().Get(t.Context(), tool, metav1.GetOptions{})
 	if err != nil {
@@ -343,7 +350,7 @@ spec:
 					subject, clusterBindingName)
 			}
 		}
-		return nil
+		return tn.forEachService(checkHasAgent)
 	})
 }
 
@@ -354,6 +361,7 @@ func testBindingOfRunningServicesBecomesReady(_ *testing.T, tn *tenant) {
 	tn.deploy()
 	tn.markServicesReady()
 	tn.applyBinding()
+	tn.waitForSubjects(bindingsv1beta1.SubjectWaiting, "on the next template change")
 	tn.waitForBindingReady()
 }
 
@@ -367,8 +375,7 @@ func testServiceCreatedBeforeBinding(t *testing.T, tn *tenant) {
 	})
 }
 
-// testCrossNamespaceSink verifies that a binding cannot send events to a Broker that its owner may not read. The
-// binding must either be rejected or have no resolved sink.
+// testCrossNamespaceSink verifies that a binding cannot send events to a Broker that its owner may not read.
 func testCrossNamespaceSink(t *testing.T, tn *tenant) {
 	otherTenant := tn.cluster.newTenant(t, tn.namespace+"-other")
 	tn.optIn()
@@ -376,12 +383,24 @@ func testCrossNamespaceSink(t *testing.T, tn *tenant) {
 		"sink: {ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default, namespace: %s}}",
 		otherTenant.namespace)
 
-	if err := tn.kubectl(tn.bindingManifest(), "apply", "-f", "-"); err != nil {
-		return // Admission rejected the binding.
+	wantErr := fmt.Sprintf("cannot get Broker %s/default", otherTenant.namespace)
+	if err := tn.kubectl(tn.bindingManifest(), "apply", "-f", "-"); !strings.Contains(fmt.Sprint(err), wantErr) {
+		t.Fatalf("got error %v, want one containing %q", err, wantErr)
 	}
-	if sink := tn.waitForBindingStatus().Status.Sink; sink != nil {
-		t.Errorf("got sink %+v, want none for another tenant's Broker", sink)
-	}
+
+	// With the right to read that Broker, the same manifest works.
+	otherTenant.kubectlAsAdmin("", "create", "role", "reader", "--verb=get", "--resource=brokers.eventing.knative.dev")
+	otherTenant.kubectlAsAdmin("", "create", "rolebinding", "reader", "--role=reader", "--user="+tn.user)
+	apiserver.Eventually(t, "the binding to be admitted", func() error {
+		return tn.kubectl(tn.bindingManifest(), "apply", "-f", "-")
+	})
+	apiserver.Eventually(t, "the other tenant's Broker as the sink", func() error {
+		sink := tn.waitForBindingStatus().Status.Sink
+		if sink == nil || !strings.HasPrefix(sink.URL.Host, "broker."+otherTenant.namespace+".") {
+			return fmt.Errorf("got sink %+v", sink)
+		}
+		return nil
+	})
 }
 
 // testBrokerDeleted verifies that a binding records a Warning event when its sink is deleted.
@@ -398,8 +417,9 @@ func testBrokerDeleted(t *testing.T, tn *tenant) {
 		if err != nil {
 			return err
 		}
-		if len(events.Items) == 0 {
-			return errors.New("no events found")
+		namesBroker := func(event corev1.Event) bool { return strings.Contains(event.Message, `"default" not found`) }
+		if !slices.ContainsFunc(events.Items, namesBroker) {
+			return fmt.Errorf("got the events %+v, want one that names the missing Broker", events.Items)
 		}
 		return nil
 	})

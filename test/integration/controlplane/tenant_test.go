@@ -235,6 +235,18 @@ func (tn *tenant) deployWithAgent() {
 	tn.deployUntil("the agent to be injected", checkHasAgent)
 }
 
+// deployWithoutAgent opts in, applies the binding and deploys. Every service must be stored unchanged, and the binding
+// must explain that with a message that contains wantMessage.
+func (tn *tenant) deployWithoutAgent(wantMessage string) {
+	tn.t.Helper()
+	tn.optIn()
+	tn.applyBinding()
+	tn.waitForBindingStatus()
+	tn.deploy()
+	tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, wantMessage)
+	tn.assertServices(tn.checkUnmodified)
+}
+
 // deployUntilAgentRemoved deploys until every service is stored as it would be without Sidenote.
 func (tn *tenant) deployUntilAgentRemoved() {
 	tn.t.Helper()
@@ -364,29 +376,6 @@ func (tn *tenant) waitForSubjects(wantState bindingsv1beta1.SubjectState, wantMe
 			}
 		}
 		return nil
-	})
-}
-
-// waitForUnboundServicesReported waits until the binding reports every service without an agent as NotBound, with a
-// message.
-func (tn *tenant) waitForUnboundServicesReported() {
-	tn.t.Helper()
-	apiserver.Eventually(tn.t, "the binding to report services without an agent", func() error {
-		subjects := make(map[string]bindingsv1beta1.SubjectStatus)
-		for _, subject := range tn.waitForBindingStatus().Status.Subjects {
-			subjects[subject.Name] = subject
-		}
-
-		return tn.forEachService(func(service *servingv1.Service) error {
-			if sidecar.HasAgent(&service.Spec.Template) {
-				return nil
-			}
-			if subject := subjects[service.Name]; subject.State != bindingsv1beta1.SubjectNotBound || subject.Message == "" {
-				return fmt.Errorf("service %s has no agent: got subject %+v, want NotBound with a message",
-					service.Name, subject)
-			}
-			return nil
-		})
 	})
 }
 

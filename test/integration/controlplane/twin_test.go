@@ -144,7 +144,10 @@ func (w *twins) run(step string) {
 	case "restart":
 		// Knative Serving refuses this for a template with a name.
 		patch := fmt.Sprintf(`spec: {template: {metadata: {annotations: {restart: "%d"}}}}`, rand.Int())
-		_ = w.kubectl("", "patch", "ksvc", twinName, "--type=merge", "--patch", patch)
+		err := w.kubectl("", "patch", "ksvc", twinName, "--type=merge", "--patch", patch)
+		if isNamed := strings.Contains(w.current, "name: "+twinName+"-v"); err != nil && !isNamed {
+			w.t.Fatal(err)
+		}
 	case "push":
 		w.pushes++
 	case "resize":
