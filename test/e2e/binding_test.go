@@ -192,6 +192,8 @@ func TestUpgradeCreatesNoRevision(t *testing.T) {
 	}
 
 	ns.overrideAgentImage("registry.example.com/another-agent:v2")
+	// The controller has seen the new image, so it could have rolled it out.
+	ns.kubectl("wait", payloadsBinding, "--for=condition=AgentCurrent=false", "--timeout=4m")
 
 	for _, model := range models {
 		// Once this change shows up in events, the restarted controllers have reconciled the model.

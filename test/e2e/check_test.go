@@ -44,9 +44,9 @@ func TestCheckQueueProxy(t *testing.T) {
 	in.waitUntilHealthy()
 
 	// The API server connects to the pod's IP address, as another pod would.
-	request := in.kubeClient.CoreV1().Pods(in.name).ProxyGet("http", in.model.podName(), "8013", "/status", nil)
-	if _, err := request.DoRaw(t.Context()); err == nil {
-		t.Error("/status answers on the pod's IP address, want it only on localhost")
+	_, err := in.getFromPod(in.model.podName(), 8013, "/status")
+	if err == nil || !strings.Contains(err.Error(), "connection refused") {
+		t.Errorf("/status on the pod's IP address: got error %v, want it to listen only on localhost", err)
 	}
 
 	in.testFaults(fault{

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -102,6 +103,10 @@ func TestTriggerFilters(t *testing.T) {
 		annotations: `team: ai-platform, region: "大阪 50%", priority: "5"`,
 		predictor:   logger,
 	})
+
+	// The other model's events reach the Broker, so only a filter can keep them from a subscriber.
+	ns.subscribe("other", `exact: {priority: "5"}`)
+	otherModel.predictUntilReceived("other")
 
 	for dialect := range filters {
 		kinds := []string{"request", "response"}
@@ -208,6 +213,7 @@ func TestMetadataUpdate(t *testing.T) {
 func TestColdStart(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
+	ns.createSubscriber("all")
 
 	const (
 		concurrentRequests = 8
@@ -223,7 +229,7 @@ func TestColdStart(t *testing.T) {
 		model := ns.deployInferenceService(inferenceServiceOptions{
 			name:        name,
 			annotations: fastScaleToZero,
-			predictor:   "logger: {}",
+			predictor:   "logger: {url: 'http://all." + ns.name + "'}",
 			container:   container,
 		})
 		ns.waitFor(name+" to scale to zero", func() error {
@@ -234,10 +240,12 @@ func TestColdStart(t *testing.T) {
 		})
 
 		var wg sync.WaitGroup
-		for range concurrentRequests {
-			wg.Go(func() { model.predict() })
+		requestIDs := make([]string, concurrentRequests)
+		for i := range requestIDs {
+			wg.Go(func() { requestIDs[i] = model.predict() })
 		}
 		wg.Wait()
+		ns.waitForExchanges("all", requestIDs)
 	}
 }
 
@@ -279,8 +287,8 @@ func TestSpoolSurvivesAgentCrash(t *testing.T) {
 	ns.waitFor("the agent container to restart", func() error {
 		restartCount := ns.kubectl("get", "pod", model.podName(),
 			`--output=jsonpath={.status.containerStatuses[?(@.name=="sidenote-agent")].restartCount}`)
-		if restartCount == "0" {
-			return errors.New("restart count is 0")
+		if count, _ := strconv.Atoi(restartCount); count == 0 {
+			return fmt.Errorf("got the restart count %q", restartCount)
 		}
 		return nil
 	})

@@ -347,6 +347,9 @@ func observeUserPort(m *twinModel) string {
 		}
 	}
 
+	if port == 0 {
+		m.t.Fatalf("pod %s has no port named user-port", pod.Name)
+	}
 	var status int
 	body, _ := m.ns.kubeClient.CoreV1().RESTClient().Get().
 		AbsPath(fmt.Sprintf("/api/v1/namespaces/%s/pods/%s:%d/proxy/metrics", pod.Namespace, pod.Name, port)).
