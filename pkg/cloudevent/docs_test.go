@@ -47,3 +47,21 @@ func TestReferenceAgreesWithTheTable(t *testing.T) {
 		}
 	}
 }
+
+// An attribute without properties is not reserved, so an owner could overwrite it.
+func TestEveryExtensionHasProperties(t *testing.T) {
+	source, err := os.ReadFile("cloudevent.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := regexp.MustCompile(`(?s)// The extensions .*?\n\)`).FindAllString(string(source), -1)
+	constants := regexp.MustCompile(` = "(\w+)"`).FindAllStringSubmatch(strings.Join(blocks, ""), -1)
+	if len(constants) < 50 {
+		t.Fatalf("got %d constants", len(constants))
+	}
+	for _, constant := range constants {
+		if _, isDefined := cloudevent.Lookup(constant[1]); !isDefined {
+			t.Errorf("%s: properties.go has no entry for it", constant[1])
+		}
+	}
+}

@@ -244,6 +244,9 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 			}
 			c.updateISVC(test.isvcPatch)
 
+			if reflect.DeepEqual(c.effectiveSettings(), initialSettings) {
+				t.Error("the change has not reached the sidecar's settings")
+			}
 			c.assertEqual("settings", c.effectiveSettings(), *Patched(&initialSettings, test.wantChange))
 			c.assertRevisionCount(1, predictorName)
 		})

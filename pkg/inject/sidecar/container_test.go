@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar_test
 
 import (
+	"fmt"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,6 +22,7 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -268,4 +271,35 @@ func tokenAudiences(service *servingv1.Service) map[string]string {
 		}
 	}
 	return audiences
+}
+
+// A variable that nobody sets is empty, so the attribute that comes from it would be missing from every event.
+func TestEverySidecarGetsTheVariablesThatItReads(t *testing.T) {
+	cluster := newTestCluster(t, "agent", nil)
+	service := cluster.newService(t, minimalTemplate)
+	loggedService := newLoggedService(service, new(v1beta1.LoggerSpec))
+	places := map[string]string{
+		"the injected container": fmt.Sprint(agentContainer(cluster.admit(nil, service, &loggedService)).Env),
+	}
+	for _, name := range []string{
+		"config/llminferenceservice/sidenote.yaml", "samples/deployment/my-model.yaml", "docs/reference/pod.md",
+	} {
+		content, err := os.ReadFile("../../../" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		places[name] = string(content)
+	}
+
+	setByPlatform := []string{
+		"K_REVISION", "K_SERVICE", "SERVING_REVISION", "SERVING_SERVICE", "SERVING_NAMESPACE", "KUBERNETES_SERVICE_HOST",
+	}
+	event.ReadPod(func(variable string) string {
+		for place, content := range places {
+			if !slices.Contains(setByPlatform, variable) && !strings.Contains(content, variable) {
+				t.Errorf("%s lacks the variable %s", place, variable)
+			}
+		}
+		return ""
+	}, "")
 }
