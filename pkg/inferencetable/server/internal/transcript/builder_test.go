@@ -287,6 +287,36 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 				"edited 1 -1 tool_result:Cleared => assistant:Done",
 			},
 		},
+		"only the newest question has documents": {
+			exchanges: []exchange{
+				{chat(user("Q docs")), reply(a)},
+				{chat(q, a, user("docs R")), reply(assistant("B"))},
+				{chat(user("R"), assistant("B"), user("S docs")), done},
+			},
+			want: []string{
+				"starts user:Q docs => assistant:A", "continues 1 user:docs R => assistant:B",
+				"edited 2 -2 user:S docs => assistant:Done",
+			},
+		},
+		"the last question is shortened": {
+			exchanges: []exchange{{chat(q, a, user("R and Q")), done}, {chat(q, a, user("R")), done}},
+			want: []string{
+				"starts user:Q assistant:A user:R and Q => assistant:Done", "edited 1 -1 user:R => assistant:Done",
+			},
+		},
+		"an answered question is replaced": {
+			exchanges: []exchange{{chat(user("Q docs")), reply(a)}, {chat(user("P"), a, user("R")), done}},
+			want:      []string{"starts user:Q docs => assistant:A", "edited 1 -1 user:P user:R => assistant:Done"},
+		},
+		"an older question is shortened": {
+			exchanges: []exchange{
+				{chat(user("Q and P"), a, user("R")), reply(assistant("B"))},
+				{chat(q, a, user("R"), assistant("B"), user("S")), done},
+			},
+			want: []string{
+				"starts user:Q and P assistant:A user:R => assistant:B", "edited 1 -1 user:Q user:S => assistant:Done",
+			},
+		},
 		"summary": {
 			exchanges: []exchange{
 				{chat(q), reply(calls("a"))},

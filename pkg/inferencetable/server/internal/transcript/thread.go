@@ -23,6 +23,8 @@ type thread struct {
 	instructions []llm.Message
 	tools        []llm.Tool
 	items        []item
+	// lastQuestion is the index of the user's last item, if there is one.
+	lastQuestion int
 	// hasGap is true if the sidecar has omitted a run of items, at an unknown position: see [table.OmittedHistory].
 	hasGap bool
 	// isStateful is true if the server stores the earlier messages.
@@ -60,6 +62,13 @@ type itemKey struct {
 
 func (i item) equal(other item) bool {
 	return i.itemKey == other.itemKey || i.stableKey() == other.stableKey()
+}
+
+// isResentAs reports whether a later history has a question without the text that the client had added to it. Spring AI
+// 2.0.2 adds retrieved documents only to the newest question.
+func (i item) isResentAs(later item) bool {
+	areQuestions := i.role == llm.RoleUser && later.role == llm.RoleUser
+	return areQuestions && later.part.Text != "" && strings.Contains(i.part.Text, later.part.Text)
 }
 
 // stableKey omits what can change between two requests: media, and call IDs that a client counts.
@@ -103,6 +112,9 @@ func newThread(request payload.Payload) *thread {
 			if part.Kind == llm.PartReasoning {
 				reasoning = append(reasoning, part)
 				continue
+			}
+			if message.Role == llm.RoleUser {
+				t.lastQuestion = len(t.items)
 			}
 			t.items = append(t.items, item{itemKey: itemKey{message.Role, part}, reasoning: reasoning, message: i})
 			reasoning = nil
@@ -214,11 +226,16 @@ func compare(old, next *thread) difference {
 	d := difference{
 		relation: Continues, repeated: make(map[int]*Part), remainders: make(map[int]string), lastInput: len(items),
 	}
-	for d.prefix < min(len(old.items), len(items)) && old.items[d.prefix].equal(items[d.prefix]) {
-		d.prefix++
-	}
 	for d.lastInput > 0 && items[d.lastInput-1].role != llm.RoleAssistant {
 		d.lastInput--
+	}
+	for i := range min(len(old.items), len(items)) {
+		// A shorter question that no answer follows is an edit.
+		isAnsweredQuestion := i == old.lastQuestion && i < d.lastInput && old.items[i].isResentAs(items[i])
+		if !isAnsweredQuestion && !old.items[i].equal(items[i]) {
+			break
+		}
+		d.prefix++
 	}
 	isExtension := d.prefix == len(old.items)
 	if !isExtension {
@@ -228,11 +245,11 @@ func compare(old, next *thread) difference {
 	switch {
 	case !isExtension && next.hasGap:
 		// An edit by the client cannot be told from the sidecar's gap, so none is reported.
-		d.findKept(old.items, items)
+		d.findKept(old.items, items, old.lastQuestion)
 		d.dropped = 0
 	case !isExtension:
 		d.relation = Edited
-		d.findKept(old.items, items)
+		d.findKept(old.items, items, old.lastQuestion)
 	case d.prefix == len(items):
 		d.relation = Repeats
 	}
@@ -286,8 +303,9 @@ func findInOrder(wanted, items []item) (end int, isFound bool) {
 }
 
 // findKept compares an edited chat history, items, with the earlier one, old, beyond their common prefix. It records in
-// d.repeated the items that both have in the same order, and counts the other old items in d.dropped.
-func (d *difference) findKept(old, items []item) {
+// d.repeated the items that both have in the same order, and counts the other old items in d.dropped. question is
+// the index of the last question in old.
+func (d *difference) findKept(old, items []item, question int) {
 	positions := make(map[itemKey][]int)
 	for i := d.prefix; i < len(old); i++ {
 		key := old[i].stableKey()
@@ -299,6 +317,12 @@ func (d *difference) findKept(old, items []item) {
 		if index, _ := slices.BinarySearch(candidates, next); index < len(candidates) {
 			next = candidates[index] + 1
 			d.repeated[i] = nil
+		} else if question >= next && items[i].role == llm.RoleUser {
+			if old[question].isResentAs(items[i]) {
+				next = question + 1
+				d.repeated[i] = nil
+			}
+			question = -1 // Only the first new text can be that question, and each search reads all its documents.
 		}
 	}
 	d.dropped = len(old) - d.prefix - len(d.repeated)
