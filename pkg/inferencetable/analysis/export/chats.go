@@ -92,7 +92,7 @@ type chatWriter struct {
 
 // dialogue is a request with its answers.
 type dialogue struct {
-	// source identifies the exchange. scope is a hash of its namespace and conversation ID.
+	// source identifies the exchange. Only dialogues with the same scope share a line, or count as duplicates.
 	source chatSource
 	scope  table.Digest
 	chat
@@ -156,7 +156,7 @@ func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d 
 			return nil, reason
 		}
 	}
-	d = &dialogue{source: newChatSource(x), scope: table.NewDigest(x.Namespace, x.ConversationID), scores: x.Scores}
+	d = &dialogue{source: newChatSource(x), scope: dialogueScope(x), scores: x.Scores}
 	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
 	if reason = checkBody(request, x.RequestOmitted); reason != "" {
 		return d, reason
@@ -172,6 +172,15 @@ func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d 
 		return d, reasonChatRedacted
 	}
 	return d, ""
+}
+
+// dialogueScope hashes the conversation of an exchange that has a session, and otherwise its user. Without a session, a
+// chat can have several conversation IDs: after a restart, at each table server, and at a gateway and its model.
+func dialogueScope(x *table.Exchange) table.Digest {
+	if x.SessionID != "" {
+		return table.NewDigest("conversation", x.Namespace, x.ConversationID)
+	}
+	return table.NewDigest("user", x.Namespace, x.UserID)
 }
 
 // hasRedactedMessage reports whether a whole message or the name of a tool is gone. Placeholders within a text or in
@@ -272,7 +281,7 @@ func (w *chatWriter) finish() error {
 	return nil
 }
 
-// historyDigest identifies all that a model was given, within its conversation: the system prompt, the tools, the
+// historyDigest identifies all that a model was given, within its scope: the system prompt, the tools, the
 // settings and the messages.
 type historyDigest struct {
 	// whole is the hash of the entire history. answers[i] is the hash up to and including the assistant's i-th answer.

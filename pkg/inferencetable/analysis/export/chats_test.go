@@ -81,6 +81,8 @@ func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
 			x.Path = value
 		case name == "conversation":
 			x.ConversationID = value
+		case name == "session":
+			x.SessionID, x.ConversationID = value, value
 		case name == "user":
 			x.UserID = value
 		case name == "failed":
