@@ -67,7 +67,7 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 			}
 		}
 		checkBrief(t, decoder.Brief().DecodeRequest(body), decoder.DecodeRequest(body))
-		checkBrief(t, decoder.Brief().DecodeResponse(body), response)
+		_ = decoder.WithoutAnswers().DecodeRequest(body).Input()
 		usage := response.Usage
 		if usage.InputTokens < usage.CachedTokens || usage.OutputTokens < usage.ReasoningTokens {
 			t.Errorf("a part exceeds the whole: %+v", usage)

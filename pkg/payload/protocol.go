@@ -131,17 +131,6 @@ func (p Protocol) HasWholeFrames() bool {
 	return p.traits().hasWholeFrames
 }
 
-// AssignsCallIDs reports whether the server gives each tool call an ID that the client must send back. In other
-// protocols, clients may invent or drop the IDs, so they do not identify a call reliably.
-func (p Protocol) AssignsCallIDs() bool {
-	return p.traits().assignsCallIDs
-}
-
-// StoresResponses reports whether a request can continue an earlier response by its ID, instead of sending a history.
-func (p Protocol) StoresResponses() bool {
-	return p.traits().storesResponses
-}
-
 // baseProtocol provides default methods, mostly no-ops, for the decoders of non-LLM protocols to embed.
 type baseProtocol struct{}
 

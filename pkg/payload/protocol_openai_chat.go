@@ -48,11 +48,10 @@ func (openAIChat) describe() traits {
 		settingAliases: map[string]string{
 			"function_call": "tool_choice", "enabled": "enable_thinking", // OpenRouter's reasoning
 		},
-		historyField:   "messages",
-		modelMarkers:   []string{`"role":"assistant"`},
-		naturalEnds:    []string{"stop", "tool_calls", "function_call", "eos", "eos_token"},
-		assignsCallIDs: true,
-		textFields:     []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"},
+		historyField: "messages",
+		modelMarkers: []string{`"role":"assistant"`},
+		naturalEnds:  []string{"stop", "tool_calls", "function_call", "eos", "eos_token"},
+		textFields:   []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"},
 		contentTypes: map[string]contentType{
 			"text": textType, "refusal": textType,
 			"image_url": mediaType, "input_audio": mediaType, "file": mediaType,

@@ -56,9 +56,7 @@ func (openAIResponses) describe() traits {
 			`"role":"assistant"`, `"type":"function_call"`, `"type":"custom_tool_call"`, `"type":"computer_call"`,
 			`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`, `"type":"item_reference"`,
 		},
-		naturalEnds:     []string{"completed"},
-		assignsCallIDs:  true,
-		storesResponses: true,
+		naturalEnds: []string{"completed"},
 		textFields: []string{
 			"tools", "arguments", "summary", "image_url", "error", "message", "reason",
 			"action", "query", "queries", "pattern", "sources", "results", "snippet", "caption", // Searches

@@ -35,8 +35,8 @@ type traits struct {
 	partLists map[string]partListReader
 	// volatileFields are the patterns of the response fields that differ between two equal answers.
 	volatileFields []string
-	// These are the results of [Protocol.HasWholeFrames], [Protocol.AssignsCallIDs] and [Protocol.StoresResponses].
-	hasWholeFrames, assignsCallIDs, storesResponses bool
+	// hasWholeFrames is the result of [Protocol.HasWholeFrames].
+	hasWholeFrames bool
 
 	// streamsAsArray reports whether an LLM's response that is a JSON array is a stream.
 	streamsAsArray bool

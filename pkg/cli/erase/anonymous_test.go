@@ -294,23 +294,28 @@ func TestEraseRefusesNegations(t *testing.T) {
 func TestEraseByTextCountsATurnThatLostTheMatch(t *testing.T) {
 	s := newShop(t, 1)
 	at := time.Now().Add(-time.Minute)
-	const answer = `{"role":"assistant","content":"Go on"}`
+	// A shortened turn is linked by its last two answers, so they must be long, and differ.
+	answer := func(n int) string {
+		return fmt.Sprintf(`{"role":"assistant","content":"Thank you for the detail number %d. Please go on."}`, n)
+	}
 	for i, turn := range []struct{ questions, omitted string }{
 		{"Hello", ""},
 		{"Hello Refund", ""},
 		{"Hello Refund Erika", ""},
 		{"Hello Refund Erika Thanks", ""},
-		{"Hello Refund Erika Later", "history"},
-		{"Hello Refund Goodbye", "history"},
+		{"Hello _ Erika Thanks Later", "history"},
+		{"Hello _ _ Thanks Later Goodbye", "history"},
 	} {
 		var messages []string
-		for question := range strings.FieldsSeq(turn.questions) {
-			messages = append(messages, fmt.Sprintf(`{"role":"user","content":%q}`, question))
+		for n, question := range strings.Fields(turn.questions) {
+			if question != "_" {
+				messages = append(messages, fmt.Sprintf(`{"role":"user","content":%q}`, question), answer(n))
+			}
 		}
 		at = at.Add(time.Second)
-		request := `{"model":"m","messages":[` + strings.Join(messages, ","+answer+",") + `]}`
+		request := `{"model":"m","messages":[` + strings.Join(messages[:len(messages)-1], ",") + `]}`
 		s.model.send("request", fmt.Sprint(i), at, request, map[string]string{"omitted": turn.omitted})
-		s.model.send("response", fmt.Sprint(i), at, `{"choices":[{"message":`+answer+`}]}`, nil)
+		s.model.send("response", fmt.Sprint(i), at, `{"choices":[{"message":`+answer(i)+`}]}`, nil)
 	}
 	clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps 3 other turns", "nothing was erased")
 

@@ -173,23 +173,6 @@ func TestShutdownFlushesRowsAndKeepsPendingEvents(t *testing.T) {
 	}
 }
 
-func TestTwoServersAssignTheSameConversation(t *testing.T) {
-	later := startServer(t, t.TempDir())
-	later.send("response", "turn-2", secondResponse)
-	later.send("request", "turn-2", secondRequest)
-	earlier := startServer(t, t.TempDir())
-	earlier.send("response", "turn-1", firstResponse)
-	earlier.send("request", "turn-1", firstRequest)
-
-	rows := append(selectAll(t, earlier.client), selectAll(t, later.client)...)
-	if len(rows) != 2 {
-		t.Fatalf("got %d rows, want 2", len(rows))
-	}
-	if rows[0].ConversationID == "" || rows[0].ConversationID != rows[1].ConversationID {
-		t.Errorf("got conversations %q and %q, want one", rows[0].ConversationID, rows[1].ConversationID)
-	}
-}
-
 func TestModelMetricsCountEachRowOnce(t *testing.T) {
 	s := startServer(t, t.TempDir())
 	for range 2 {

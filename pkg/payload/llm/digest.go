@@ -14,17 +14,15 @@ import (
 )
 
 // Digest returns a hash for comparing messages of the same role. It hashes the [NormalForm] of the parts, and ignores
-// other things that clients change when they resend a message: how the text is split into parts, and the order of the
-// tool calls. In an assistant's message, only texts and tool calls are hashed.
-//
-// The hash includes the IDs of tool calls. Clear the IDs first if clients may replace them.
+// other things that clients change when they resend a message: how the text is split into parts, and the order and the
+// IDs of the tool calls. In an assistant's message, only texts and tool calls are hashed.
 func (m Message) Digest() [sha256.Size]byte {
 	var text strings.Builder
 	var calls []string
 	for _, part := range m.Parts {
 		switch {
 		case part.Kind == PartToolCall:
-			calls = append(calls, NormalForm(m.Role, part)+part.ToolCallID)
+			calls = append(calls, NormalForm(m.Role, part))
 		case part.Kind == PartText, m.Role != RoleAssistant:
 			text.WriteString(NormalForm(m.Role, part))
 		}

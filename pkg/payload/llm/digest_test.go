@@ -35,7 +35,7 @@ func TestDigest(t *testing.T) {
 		"spaces in value": {RoleAssistant, parts{call(`"rm a b"`)}, parts{call(`"rm ab"`)}, false},
 		"text after JSON": {RoleAssistant, parts{call(`{} a`)}, parts{call(`{} b`)}, false},
 		"call ID": {
-			RoleAssistant, parts{{Kind: PartToolCall, ToolCallID: "1"}}, parts{{Kind: PartToolCall}}, false,
+			RoleAssistant, parts{{Kind: PartToolCall, ToolCallID: "1"}}, parts{{Kind: PartToolCall}}, true,
 		},
 	} {
 		a, b := Message{Role: test.role, Parts: test.a}, Message{Role: test.role, Parts: test.b}

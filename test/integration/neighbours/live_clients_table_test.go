@@ -112,6 +112,7 @@ var liveClients = []liveClient{
 		wantTurns: 4, wantCalls: toolCalls, wantChats: 1,
 	},
 	{
+		// ADK quotes the first agent's turns in a user message for the second agent, which so starts a conversation.
 		name: "adk-transfer", program: "adk/bin/python", followUps: []string{shopThanks},
 		script: []step{
 			getPrice,
@@ -120,8 +121,7 @@ var liveClients = []liveClient{
 			giveAnswer,
 			sayGoodbye,
 		},
-		wantTurns: 5, wantChats: 2,
-		wantCalls: []shownCall{{"get_price", shopPrice}, {"transfer_to_agent", "'result'"}, {"get_stock", shopStock}},
+		wantTurns: 3, wantUnlinked: 2, wantCalls: toolCalls[1:], wantChats: 2,
 	},
 	{
 		name: "codex-http", program: "node/bin/codex", script: codexScript,

@@ -120,12 +120,12 @@ func TestPhoenixGroupsTurns(t *testing.T) {
 	}))
 	dev := startDev(t, sidenoteBinary, server.URL, "--otlp="+phoenixURL)
 	const question = `{"role":"user","content":"Where is my parcel?"}`
-	for id, messages := range map[string]string{
-		"parcel-1": question,
-		"parcel-2": question + `,{"role":"assistant","content":"Which one?"},{"role":"user","content":"The blue one."}`,
-		"refund-1": `{"role":"user","content":"Refund my order."}`,
+	for _, turn := range []struct{ id, messages string }{
+		{"parcel-1", question},
+		{"parcel-2", question + `,{"role":"assistant","content":"Which one?"},{"role":"user","content":"The blue one."}`},
+		{"refund-1", `{"role":"user","content":"Refund my order."}`},
 	} {
-		sendRequest(t, dev.agentURL, id, modelRequest{path: chatPath, body: `{"messages":[` + messages + `]}`})
+		sendRequest(t, dev.agentURL, turn.id, modelRequest{path: chatPath, body: `{"messages":[` + turn.messages + `]}`})
 	}
 	rows := dev.waitForRows(t, 3)
 	agenttest.Eventually(t, "all spans in Phoenix", func() bool { return countResults(t, projectURL+"/spans") == 3 })

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -59,14 +60,16 @@ func newOrigin(x *table.Exchange) *origin {
 	return &origin{conversation: c, key: x.Key(), service: x.Service, metadata: x.Metadata}
 }
 
-// hasSameOwner reports whether two exchanges share a conversation, or else their namespace, user and all attributes.
-// All attributes must match, because the CLI does not know which one names the team.
+// hasSameOwner reports whether two exchanges share their namespace, team and user. The CLI does not know which attribute
+// names the team, so either the conversation IDs must show that the team is the same, or all attributes must match.
 func (o *origin) hasSameOwner(other *origin) bool {
 	if o.conversation == other.conversation {
 		return true
 	}
 	hasSameUser := o.namespace == other.namespace && o.userID == other.userID
-	return hasSameUser && maps.Equal(o.metadata, other.metadata)
+	suffixStart := len(o.id) - table.TenantSuffixLength
+	hasSameTenant := suffixStart > 0 && strings.HasSuffix(other.id, o.id[suffixStart:])
+	return hasSameUser && (hasSameTenant || maps.Equal(o.metadata, other.metadata))
 }
 
 // follows reports whether o comes after other. Equal times count, because a sender's clock may be coarse.

@@ -151,9 +151,14 @@ func (ix *index) search(ctx context.Context, from *origin, wanted reference) err
 
 	var first *entry
 	return ix.read(ctx, filter, wanted.isItem, func(e *entry) bool {
-		isCandidate := e.reference == wanted && from.hasSameOwner(e.origin) && from.follows(e.origin)
+		isCandidate := from.hasSameOwner(e.origin) && from.follows(e.origin)
+		// A turn that refers to the wanted item belongs to the same chat. Caching its items saves a search for each.
+		isOtherItem := isCandidate && e.reference != wanted
+		if isOtherItem && e.origin.conversation != from.conversation && ix.bytes < maxIndexBytes {
+			ix.add(from.conversation, e)
+		}
 		isRepeated := isCandidate && first != nil && first.equal(e)
-		if !isCandidate || isRepeated {
+		if !isCandidate || isOtherItem || isRepeated {
 			return true
 		}
 		ix.add(from.conversation, e)

@@ -317,6 +317,24 @@ func TestQueriesOfAChain(t *testing.T) {
 	}
 }
 
+// After a restart, a chat refers to many items of its earlier conversation.
+func TestOneSearchFindsTheItemsOfASplitChat(t *testing.T) {
+	const turns = 20
+	var rows rowset.Rows
+	var references []string
+	for n := range turns {
+		rows = append(rows, newTurn(n, `{"input":[`+strings.Join(references, ",")+`]}`, answer(n, "b")))
+		references = append(references, fmt.Sprintf(`{"type":"item_reference","id":"msg_%d"}`, n))
+	}
+	elsewhere(rows[turns-1])
+
+	querier := newQuerier(rows...)
+	got := resolve(t, history.NewResolver(t.Context(), querier), rows[turns-1])
+	if answers := strings.Count(got.Request, `"content":"b"`); answers != turns-1 || querier.queries != 2 {
+		t.Errorf("got %d answers after %d queries, want %d after 2", answers, querier.queries, turns-1)
+	}
+}
+
 func TestARunningCommandForgetsErasedText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rows := newChain(2)

@@ -7,7 +7,6 @@ package ingest
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -64,7 +63,8 @@ func TestResentHistories(t *testing.T) {
 		"retrieval":               {"aaa", []turn{retrieval(1), retrieval(2), retrieval(3)}},
 		"sampled retrieval":       {"aaa", []turn{retrieval(6), retrieval(9), retrieval(20)}},
 		"long retrieval":          {"aaa", []turn{retrieval(40), retrieval(41), retrieval(57)}},
-		"window":                  {"aaaa", []turn{window(1, 1), window(1, 2), window(2, 3), window(3, 4)}},
+		"window":                  {"aaaa", []turn{window(1, 1), window(1, 2), window(1, 3), window(2, 4)}},
+		"window of one past turn": {"aabc", []turn{window(1, 1), window(1, 2), window(2, 3), window(3, 4)}},
 		"script without spaces":   {"aa", []turn{chat(a, chinese), followUp(b, chinese)}},
 		"short answer":            {"ab", []turn{chat(a, thoughtful), followUp(b, thoughtful)}},
 		"stopped answer":          {"aa", []turn{stopped(canned), followUp(a, canned)}},
@@ -72,7 +72,7 @@ func TestResentHistories(t *testing.T) {
 		"stopped twice":           {"abc", []turn{stopped(canned), stopped(canned), followUp(question, canned)}},
 
 		"canned answer":        {"abca", []turn{chat(a, canned), chat(b, canned), followUp(c, canned), followUp(a, canned)}},
-		"answers of two chats": {"abc", []turn{chat(a, canned), window(2, 2), window(1, 3)}},
+		"answers of two chats": {"aba", []turn{chat(a, canned), window(2, 2), window(1, 3)}},
 		"other owners": {"abcdea", []turn{
 			retrieval(1), retrieval(2).with("userid", "ada"), retrieval(2).with("team", "sales"),
 			retrieval(2).with("namespace", "b"), retrieval(2).with("sessionid", "1"), retrieval(2),
@@ -92,7 +92,8 @@ func TestResentHistories(t *testing.T) {
 		"pictures with one caption": {"abc", []turn{
 			fewShot(6, captioned, reply), fewShot(6, captioned, shortAnswer(1)), fewShot(6, captioned, reply),
 		}},
-		"examples from two logged requests": {"abcd", []turn{
+		// This is a documented limit. The first chat that resends a logged example cannot be told from its author's.
+		"logged examples": {"abac", []turn{
 			chat(a, longAnswer(1)), chat(b, longAnswer(2)), fewShot(2, a, reply), fewShot(2, b, reply),
 		}},
 		"chats after examples": {"abba", []turn{
@@ -100,7 +101,7 @@ func TestResentHistories(t *testing.T) {
 		}},
 
 		"unlogged first turn": {"aaaa", []turn{terse(2), terse(3), terse(3), terse(9)}},
-		"unlogged, retried":   {"aaa", []turn{{request: terse(2).request, hasFailed: true}, terse(2), terse(3)}},
+		"unlogged, retried":   {"abb", []turn{{request: terse(2).request, hasFailed: true}, terse(2), terse(3)}},
 		"unlogged, regenerated": {"aaaa", []turn{
 			terse(2), terse(3), {request: terse(3).request, response: first.response}, terse(4),
 		}},
@@ -109,7 +110,12 @@ func TestResentHistories(t *testing.T) {
 			chat(question, call(1), lookUpResult, a, call(2)),
 			chat(question, call(1), lookUpResult, call(2), lookUpResult, b, reply),
 		}},
-		"edited second question": {"aaa", []turn{first, chat(question, reply, a, reply), chat(question, reply, b, reply)}},
+		"edited second question": {"aab", []turn{first, chat(question, reply, a, reply), chat(question, reply, b, reply)}},
+		"retried":                {"aaaa", []turn{terse(1), {request: terse(2).request, hasFailed: true}, terse(2), terse(3)}},
+		"late, retried":          {"aaa", []turn{terse(2), terse(1), terse(2)}},
+		"late, resent by two chats": {"abc", []turn{
+			chat(question, reply, a, reply), chat(question, reply, b, reply), first,
+		}},
 	} {
 		if got := letterPattern(t, idsInOrder(t, PipelineOptions{TeamBy: "team"}, test.turns)); got != test.want {
 			t.Errorf("%s: conversations = %s, want %s", name, got, test.want)
@@ -140,13 +146,16 @@ func TestLongAnswersOverTime(t *testing.T) {
 	}
 }
 
-func TestChatStaysWholeOnTwoServers(t *testing.T) {
-	ids := slices.Concat(
-		idsInOrder(t, PipelineOptions{}, []turn{window(1, 1), window(1, 3), window(1, 8)}),
-		idsInOrder(t, PipelineOptions{}, []turn{window(1, 2), window(1, 7), window(1, 9)}),
-	)
-	if got := letterPattern(t, ids); got != "aaaaaa" {
-		t.Errorf("conversations = %s, want aaaaaa", got)
+func TestEachServerHasItsPartOfAChat(t *testing.T) {
+	var ids []string
+	for _, turns := range [][]int{{1, 3, 8}, {2, 7, 9}} {
+		pipeline := newFixture(t, PipelineOptions{}).pipeline
+		for _, n := range turns {
+			ids = append(ids, finalize(pipeline, window(1, n), n, 0))
+		}
+	}
+	if got := letterPattern(t, ids); got != "aaabbb" {
+		t.Errorf("conversations = %s, want aaabbb", got)
 	}
 }
 

@@ -66,15 +66,16 @@ func fill(format string) func(string) string {
 	return func(value string) string { return fmt.Sprintf(format, value) }
 }
 
-// history returns a question and then two elements for each letter of steps. A "t" is a short text with the user's next
+// history returns a question and then two elements for each letter of steps. A "t" is a text with the user's next
 // question, and a "c" is a call with its result.
 func (api chatAPI) history(name, steps string) []string {
 	elements := []string{api.user("Question of " + name)}
 	for i, step := range steps {
-		if id := fmt.Sprintf("call_%sx7Kq2mP%d", name, i); step == 'c' {
+		if id := fmt.Sprintf("call_%s_x7Kq2mP%d_of_a_long_run", name, i); step == 'c' {
 			elements = append(elements, api.call(id), api.result(id))
 		} else {
-			elements = append(elements, api.text(fmt.Sprint("Answer ", name, i)), api.user(fmt.Sprint("More ", name, i)))
+			answer := fmt.Sprintf("This is the answer %d for %s, in a full sentence.", i, name)
+			elements = append(elements, api.text(answer), api.user(fmt.Sprint("More ", name, i)))
 		}
 	}
 	return elements
@@ -97,26 +98,18 @@ func (api chatAPI) link(f *fixture, elements []string, steps int) string {
 }
 
 func TestShortenedTurnsStayInTheirConversation(t *testing.T) {
-	const firstShortened = 5
-
 	for name, api := range chatAPIs {
 		for _, steps := range []string{"tttttttttttttt", "cccccccccccccc", "tccccctccccccc", "ccctcctcctccct"} {
-			// The table server restarts before the given turn. Before turn 0, that changes nothing.
-			for _, restart := range []int{0, 1, firstShortened, firstShortened + 2} {
-				t.Run(fmt.Sprint(name, " ", steps, " ", restart), func(t *testing.T) {
-					f := newFixture(t, PipelineOptions{})
-					var ids []string
-					for n := range len(steps) {
-						if n == restart {
-							f = newFixture(t, PipelineOptions{})
-						}
-						ids = append(ids, api.link(f, api.history("a", steps), n), api.link(f, api.history("b", steps), n))
-					}
-					if got, want := letterPattern(t, ids), strings.Repeat("ab", len(steps)); got != want {
-						t.Errorf("conversations = %s, want %s", got, want)
-					}
-				})
-			}
+			t.Run(name+" "+steps, func(t *testing.T) {
+				f := newFixture(t, PipelineOptions{})
+				var ids []string
+				for n := range len(steps) {
+					ids = append(ids, api.link(f, api.history("a", steps), n), api.link(f, api.history("b", steps), n))
+				}
+				if got, want := letterPattern(t, ids), strings.Repeat("ab", len(steps)); got != want {
+					t.Errorf("conversations = %s, want %s", got, want)
+				}
+			})
 		}
 	}
 }

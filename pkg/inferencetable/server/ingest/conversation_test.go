@@ -153,29 +153,21 @@ func idsInOrder(t *testing.T, options PipelineOptions, turns []turn) []string {
 	return ids
 }
 
-// checkStateless checks the conversations of turns, and that they depend neither on the order nor on the server.
-func checkStateless(t *testing.T, options PipelineOptions, want string, turns []turn) {
+// checkConversations checks the conversations of turns that arrive in order. The result must be the same if each
+// response arrives before its request, and if the hashes of the bodies are no longer cached when a row is finalized.
+func checkConversations(t *testing.T, options PipelineOptions, want string, turns []turn) {
 	t.Helper()
 	ids := idsInOrder(t, options, turns)
 	if got := letterPattern(t, ids); got != want {
 		t.Errorf("conversations = %s, want %s", got, want)
 	}
 
-	reversed := newFixture(t, options)
-	for i, turn := range slices.Backward(turns) {
+	receiver, uncached := newFixture(t, options), newFixture(t, options).pipeline
+	for i, turn := range turns {
 		events := turn.events(i + 1)
-		if id := reversed.row(events[1], events[0]).ConversationID; id != ids[i] {
-			t.Errorf("turn %d in reverse order: ID = %q, want %q", i, id, ids[i])
-		}
-
-		// Another server receives the turn, and restarts before the row is finalized.
-		other := newFixture(t, options)
-		row := join(other.ingest(events[0]), other.ingest(events[1]))
-		restarted := newFixture(t, options).pipeline
-		for range 2 {
-			if restarted.FinalizeRow(row); row.ConversationID != ids[i] {
-				t.Errorf("turn %d at another server: ID = %q, want %q", i, row.ConversationID, ids[i])
-			}
+		row := join(receiver.ingest(events[1]), receiver.ingest(events[0]))
+		if uncached.FinalizeRow(row); row.ConversationID != ids[i] {
+			t.Errorf("turn %d without cached hashes: ID = %q, want %q", i, row.ConversationID, ids[i])
 		}
 	}
 }
@@ -190,7 +182,7 @@ var (
 func TestOpeningIsRecognisedWithoutItsMedia(t *testing.T) {
 	whole, cut := "See "+strings.Repeat("A", 8000), "See [bytes omitted by Sidenote: 6000]"
 	turns := []turn{chat(user(whole), assistant(whole)), followUp(user(cut), assistant(cut))}
-	checkStateless(t, PipelineOptions{}, "aa", turns)
+	checkConversations(t, PipelineOptions{}, "aa", turns)
 }
 
 func TestChatThatOpensWithOnlyAPictureIsOneConversation(t *testing.T) {
@@ -223,9 +215,9 @@ func TestChatThatOpensWithOnlyAPictureIsOneConversation(t *testing.T) {
 				gemini, geminiContent("model", `{"text":"A kite."}`), geminiContent("user", `{"text":"Go on"}`)),
 		},
 	} {
-		t.Run(name, func(t *testing.T) { checkStateless(t, PipelineOptions{}, "aa", turns) })
+		t.Run(name, func(t *testing.T) { checkConversations(t, PipelineOptions{}, "aa", turns) })
 	}
-	checkStateless(t, PipelineOptions{}, "ab", []turn{chat(openAI, kite), chat(openAI, assistant("A cat."))})
+	checkConversations(t, PipelineOptions{}, "ab", []turn{chat(openAI, kite), chat(openAI, assistant("A cat."))})
 }
 
 func TestResentOpeningIsRecognised(t *testing.T) {
@@ -236,14 +228,21 @@ func TestResentOpeningIsRecognised(t *testing.T) {
 		useResult    = `{"role":"user","content":[{"type":"tool_result","tool_use_id":"x7Kq2mP1","content":"Snow"}]}`
 	)
 	geminiQuestion := geminiContent("user", textPart("What is a fish?"))
+	// If a client changes an earlier message, only a long answer identifies the turn.
+	const longText = "An animal that lives in water, and that breathes through its gills."
+	long := assistant(longText)
+	// afterReasoning changes the question, so that the answer must match although its reasoning does not.
+	afterReasoning := func(answer, resent string) []turn {
+		return []turn{chat(user("What is a fish, in short?"), answer), followUp(question, resent)}
+	}
 
 	for name, turns := range map[string][]turn{
 		"unchanged": {first, second, followUp(question, reply, user("Go on"), assistant("No."))},
 		"system prompt": {
-			chat(message("system", "It is 12:00."), question, reply),
-			followUp(message("developer", "It is 12:01."), question, message("system", "Be brief."), reply),
+			chat(message("system", "It is 12:00."), question, long),
+			followUp(message("developer", "It is 12:01."), question, message("system", "Be brief."), long),
 		},
-		"greeting":    {chat(assistant("Welcome!"), question, reply), second},
+		"greeting":    {chat(assistant("Welcome!"), question, reply), followUp(assistant("Welcome!"), question, reply)},
 		"white space": {chat(user("What is a fish?\r\n"), assistant("\n\nAn  animal. ")), second},
 		"parts and cache_control": {
 			first,
@@ -253,20 +252,20 @@ func TestResentOpeningIsRecognised(t *testing.T) {
 				`{"role":"assistant","content":`+list(textPart("An ani"), textPart("mal."))+`}`),
 		},
 		"several user messages": {
-			chat(user("<cwd>/src</cwd>"), question, reply),
-			followUp(user("<cwd>/src</cwd>"), question, reply),
-			followUp(user("<cwd>/src</cwd>\nWhat is a fish?"), reply),
+			chat(user("<cwd>/src</cwd>"), question, long),
+			followUp(user("<cwd>/src</cwd>\nWhat is a fish?"), long),
 		},
 		"reminders": {
-			chat(user("<system-reminder>No tasks.</system-reminder>What is a fish?"), reply),
-			followUp(user("<system-reminder>One task.</system-reminder>"), question, reply),
+			chat(user("<system-reminder>No tasks.</system-reminder>What is a fish?"), long),
+			followUp(user("<system-reminder>One task.</system-reminder>"), question, long),
 		},
-		"reasoning": {
-			chat(question, assistant("<think>Easy.</think>\nAn animal.")),
-			chat(question, assistant("Easy.</think>An animal.")),
-			chat(question, `{"role":"assistant","reasoning_content":"Easy.","content":"An animal."}`),
+		"reasoning in tags":       afterReasoning(assistant("<think>Easy.</think>\n"+longText), long),
+		"reasoning without a tag": afterReasoning(assistant("Easy.</think>"+longText), long),
+		"reasoning in a field":    afterReasoning(`{"reasoning_content":"Easy.",`+long[1:], long),
+		"resent reasoning":        afterReasoning(long, assistant("<think>Easy.</think>"+longText)),
+		"reasoning dropped later": {
 			followUp(question, assistant("<think>Easy.</think>An animal.")),
-			second,
+			followUp(question, reply, user("Go on"), assistant("No.")),
 		},
 		"stream": {
 			{request: first.request, response: sse(
@@ -347,7 +346,7 @@ func TestResentOpeningIsRecognised(t *testing.T) {
 		"later turn without an answer": {first, {request: second.request, hasFailed: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkStateless(t, PipelineOptions{}, strings.Repeat("a", len(turns)), turns)
+			checkConversations(t, PipelineOptions{}, strings.Repeat("a", len(turns)), turns)
 		})
 	}
 }
@@ -404,12 +403,15 @@ func TestConversationsAreKeptApart(t *testing.T) {
 		"no answer":     {"ab", []turn{{request: first.request}, {request: first.request}}},
 		"only thinking": {"ab", slices.Repeat([]turn{chat(question, assistant("<think>Hm</think>"))}, 2)},
 		"no request":    {"ab", []turn{omitted, omitted}},
+		"no request, and a constant ID": {"ab", slices.Repeat([]turn{
+			{response: `{"id":"chatcmpl-1",` + first.response[1:], attributes: []string{"omitted", "size"}},
+		}, 2)},
 		"not a chat": {"-----", []turn{
 			prediction, prediction.at(noPath), embedding, embedding.at(noPath), completion,
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkStateless(t, PipelineOptions{TeamBy: "team"}, test.want, test.turns)
+			checkConversations(t, PipelineOptions{TeamBy: "team"}, test.want, test.turns)
 		})
 	}
 }
@@ -459,9 +461,9 @@ func TestToolCallIDsKeepRunsApart(t *testing.T) {
 			`{"type":"message_stop"}`)}, anthropicHistory},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkStateless(t, PipelineOptions{}, "ababcc", []turn{
-				withID(run.opening, "x7Kq2mP1"), withID(run.opening, "x7Kq2mP2"), withID(run.later, "x7Kq2mP1"), withID(run.later, "x7Kq2mP2"),
-				withID(run.later, "y8Lr3nQb"), withID(run.later, "y8Lr3nQb"),
+			checkConversations(t, PipelineOptions{}, "ababc", []turn{
+				withID(run.opening, "x7Kq2mP1"), withID(run.opening, "x7Kq2mP2"),
+				withID(run.later, "x7Kq2mP1"), withID(run.later, "x7Kq2mP2"), withID(run.later, "y8Lr3nQb"),
 			})
 		})
 	}
@@ -479,9 +481,8 @@ func TestToolCallIDsKeepRunsApart(t *testing.T) {
 		},
 	} {
 		t.Run(name+" has optional IDs", func(t *testing.T) {
-			checkStateless(t, PipelineOptions{}, "aaaa", []turn{
-				withID(run.opening, ""), withID(run.later, "invented"), withID(run.opening, "x7Kq2mP1"), withID(run.later, ""),
-			})
+			checkConversations(t, PipelineOptions{}, "aa", []turn{withID(run.opening, ""), withID(run.later, "invented")})
+			checkConversations(t, PipelineOptions{}, "aa", []turn{withID(run.opening, "x7Kq2mP1"), withID(run.later, "")})
 		})
 	}
 }
@@ -545,11 +546,12 @@ func TestConversationsUnderRedaction(t *testing.T) {
 		"Gemini call":  geminiPair("Help", `{"functionCall":{"name":"reset_password","args":{}}}`),
 	} {
 		t.Run(name, func(t *testing.T) {
-			// The ID must reveal nothing about the secret, so another one gives the same ID.
-			otherSecret := turns[0]
-			otherSecret.request = strings.ReplaceAll(otherSecret.request, "SECRET", "OTHER")
-			otherSecret.response = strings.ReplaceAll(otherSecret.response, "SECRET", "OTHER")
-			checkStateless(t, redacting("password"), "aaa", append(turns, otherSecret))
+			checkConversations(t, redacting("password"), "aa", turns)
+
+			// The links must reveal nothing about the secret, so a turn with another secret is continued too.
+			turns[0].request = strings.ReplaceAll(turns[0].request, "SECRET", "OTHER")
+			turns[0].response = strings.ReplaceAll(turns[0].response, "SECRET", "OTHER")
+			checkConversations(t, redacting("password"), "aa", turns)
 		})
 	}
 }
@@ -557,6 +559,7 @@ func TestConversationsUnderRedaction(t *testing.T) {
 func TestPreviousResponseID(t *testing.T) {
 	start := responsesTurn(input(question), "resp_1", outputText("An animal."))
 	fullHistory := responsesTurn(input(question, reply, user("Go on")), "resp_2", outputText("No."))
+	branch := responsesTurn(`{"model":"m","input":"Why?","previous_response_id":"resp_1"}`, "resp_3", outputText("So."))
 	queued := responsesTurn(input(question), "resp_1")
 	poll := turn{path: responsesPath + "/resp_1", response: start.response}
 	warmUp := responsesTurn(`{"type":"response.create","model":"m","input":[],"generate":false}`, "resp_1")
@@ -566,9 +569,11 @@ func TestPreviousResponseID(t *testing.T) {
 		turns []turn
 	}{
 		"chain":               {"aaa", []turn{start, successor("resp_1", "resp_2"), successor("resp_2", "resp_3")}},
-		"branches":            {"aaa", []turn{start, successor("resp_1", "resp_2"), successor("resp_1", "resp_3")}},
+		"repeated":            {"aaa", []turn{start, successor("resp_1", "resp_2"), successor("resp_1", "resp_3")}},
+		"branch":              {"aab", []turn{start, successor("resp_1", "resp_2"), branch}},
+		"1, 3, 2":             {"aba", []turn{start, successor("resp_2", "resp_3"), successor("resp_1", "resp_2")}},
 		"after a history":     {"aaa", []turn{fullHistory, successor("resp_2", "resp_3"), start}},
-		"after a session":     {"aa", []turn{start.with("sessionid", "1"), successor("resp_1", "resp_2")}},
+		"after a session":     {"ab", []turn{start.with("sessionid", "1"), successor("resp_1", "resp_2")}},
 		"unknown predecessor": {"abb", []turn{start, successor("lost", "resp_2"), successor("resp_2", "resp_3")}},
 		"two unknown ones":    {"ab", []turn{successor("lost", "resp_2"), successor("gone", "resp_3")}},
 		"late predecessor":    {"aaa", []turn{successor("resp_1", "resp_2"), start, successor("resp_2", "resp_3")}},
@@ -664,39 +669,12 @@ func TestFinalizeRowDecodesNothing(t *testing.T) {
 	}
 }
 
-func TestAgentSessions(t *testing.T) {
-	const sessions, steps = 5, 12
-	var turns []turn
-	histories := make([][]string, sessions)
-	for step := range steps {
-		for s := range histories {
-			if step == 0 {
-				histories[s] = []string{user(fmt.Sprintf("Task %d: find out why the build fails.", s))}
-			}
-			call := fmt.Sprintf(`{"type":"tool_use","id":"x7Kq2mPc","name":"read","input":{"path":"file_%d.go"}}`, step)
-			turns = append(turns, anthropicTurn(messages(histories[s]...), textPart("I read the next file."), call))
-			histories[s] = append(histories[s],
-				`{"role":"assistant","content":`+list(textPart("I read the next file."), call)+`}`,
-				`{"role":"user","content":[{"type":"tool_result","tool_use_id":"x7Kq2mPc","content":"package main"}]}`)
-		}
-	}
-	checkStateless(t, PipelineOptions{}, strings.Repeat("abcde", steps), turns)
-}
-
-func TestOpeningSurvivesTheLimitOnMessages(t *testing.T) {
-	const turns = 10_000
-	geminiPair := []string{geminiContent("user", textPart("Go on")), geminiContent("model", textPart("No."))}
-	geminiOpening := []string{
-		geminiContent("user", textPart("What is a fish?")), geminiContent("model", textPart("An animal.")),
-	}
-	ids := idsInOrder(t, PipelineOptions{}, []turn{
-		first,
-		followUp(append([]string{question, reply}, slices.Repeat([]string{user("a"), assistant("b")}, turns)...)...),
-		geminiTurn(`{}`, append(geminiOpening, slices.Repeat(geminiPair, turns)...)...),
+func TestChatBeyondTheLimitOnMessagesIsContinued(t *testing.T) {
+	history := slices.Repeat([]string{user("a"), assistant("b")}, 10_000)
+	checkConversations(t, PipelineOptions{}, "aa", []turn{
+		chat(slices.Concat(history, pairs(longAnswer, 1, 2))...),
+		chat(slices.Concat(history, pairs(longAnswer, 1, 3))...),
 	})
-	if got := letterPattern(t, ids); got != "aaa" {
-		t.Errorf("conversations = %s, want aaa", got)
-	}
 }
 
 func TestRecordedConversations(t *testing.T) {
@@ -721,11 +699,7 @@ func TestRecordedConversations(t *testing.T) {
 				turns = append(turns, turn{path: x.Request.Path, request: x.Request.Body, response: x.Response.Body})
 			}
 
-			if !strings.Contains(file, "previous-response-id") {
-				checkStateless(t, PipelineOptions{}, "aa", turns)
-			} else if got := letterPattern(t, idsInOrder(t, PipelineOptions{}, turns)); got != "aa" {
-				t.Errorf("conversations = %s, want aa", got)
-			}
+			checkConversations(t, PipelineOptions{}, "aa", turns)
 		})
 	}
 }

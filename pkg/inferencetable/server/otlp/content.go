@@ -51,9 +51,6 @@ type content struct {
 func contentAttributes(r *record) attributes {
 	decoder := r.decoder
 	isLLM := decoder.Family() == payload.FamilyLLM
-	if !isLLM {
-		decoder = decoder.Brief()
-	}
 	request := decoder.DecodeRequest(r.RequestBody())
 	response := decoder.DecodeResponse(r.ResponseBody())
 

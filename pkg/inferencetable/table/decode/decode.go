@@ -22,9 +22,12 @@ import (
 )
 
 // Request sets the columns that derive from the request body, and adds to SearchText. It returns the request
-// as [payload.Decoder.Brief] decodes it.
+// as [payload.Decoder.Brief] decodes it, or as [payload.Decoder.WithoutAnswers] does if x has a session.
 func Request(x *table.Exchange) payload.Payload {
 	decoder := x.Decoder().Brief()
+	if x.SessionID != "" {
+		decoder = decoder.WithoutAnswers() // Only the linking of turns without a session reads the answers.
+	}
 	body := x.RequestBody()
 	request := decoder.DecodeRequest(body)
 
@@ -46,7 +49,7 @@ func Response(x *table.Exchange) payload.Payload {
 	body := x.ResponseBody()
 	var response payload.Payload
 	if len(body.Data) > 0 {
-		response = x.Decoder().Brief().DecodeResponse(body)
+		response = x.Decoder().DecodeResponse(body)
 	}
 
 	x.Output = response.Output()
