@@ -140,7 +140,7 @@ func (r *cachedRequest) decodeElements(text string) bool {
 		// The clone keeps a message from retaining the whole body.
 		element := gjson.Parse(strings.Clone(rest[:length]))
 		r.chat.collectTurn(&c, element, &p)
-		if len(c.fragments) == 0 {
+		if len(c.fragments) == 0 && !c.hasReadAnswer {
 			r.checkpoints = append(r.checkpoints, checkpoint{bytes: offset, messages: len(p.Messages), tools: len(p.Tools)})
 		}
 		if len(p.Messages) >= maxMessages/2 || len(r.checkpoints) >= maxMessages || p.Truncated {

@@ -19,7 +19,6 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 		return `{"role":"user","content":[{"type":"text","text":"` +
 			strings.Join(texts, `"},{"type":"text","text":"`) + `"}]}`
 	}
-	// A brief decoder reads the first turns in another way than the later ones.
 	steps := strings.Repeat(`,{"role":"assistant","content":"Step"},`+user("<tool_response>1</tool_response>"), 9)
 	const (
 		image   = `{"type":"image_url","image_url":{"url":"data:image/png;base64,AAAA"}}`
@@ -64,6 +63,29 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 			chatPath, `{"messages":[` + user("Why?") + steps + `,` + user("How?") + `,` + user("<a>1</a>") + `]}`,
 			"How?\n<a>1</a>",
 		},
+		"documents after the question": {
+			chatPath, `{"messages":[` + user("Why?") + answer + `,` + user("How?") + `,` + user("Notes") + `]}`, "How?\nNotes",
+		},
+		"reference to an answer": {
+			"/v1/responses", `{"input":[` + user("Why?") + `,{"type":"item_reference","id":"m"},` + user("How?") + `]}`, "How?",
+		},
+		"reference without a type": {
+			"/v1/responses", `{"input":[` + user("Why?") + `,{"id":"m"},` + user("How?") + `,` + user("Notes") + `]}`,
+			"How?\nNotes",
+		},
+		"picture as an answer": {
+			chatPath, `{"messages":[` + user("Why?") + `,{"role":"assistant","content":[` + image + `]},` + user("How?") + `]}`,
+			"How?",
+		},
+		"Gemini's picture as an answer": {
+			"/v1beta/models/m:generateContent",
+			`{"contents":[{"parts":[{"text":"Why?"}]},{"role":"model","parts":[{"inlineData":{"data":"AAAA"}}]},` +
+				`{"parts":[{"text":"How?"}]},{"parts":[{"text":"Notes"}]}]}`,
+			"How?\nNotes",
+		},
+		"opencode's request for a title": {
+			chatPath, `{"messages":[` + user(`Generate a title for this conversation:\n`) + `,` + user("Why?") + `]}`, "Why?",
+		},
 		"Gemini CLI": {
 			chatPath,
 			`{"messages":[` + user("<session_context>A</session_context>", "<loaded_context>B</loaded_context>", "Why?") + `]}`,
@@ -105,7 +127,7 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			decoder, body := payload.ForPath(test.path), textBody(test.body)
 			full := decoder.DecodeRequest(body)
-			checkBrief(t, decoder.Brief().DecodeRequest(body), full)
+			checkBrief(t, decoder.WithoutAnswers().DecodeRequest(body), full)
 			if got := full.Input(); got != test.want {
 				t.Errorf("Input() = %q, want %q", got, test.want)
 			}

@@ -206,17 +206,17 @@ type Payload struct {
 	Truncated bool
 }
 
-// Input returns the latest text that the user wrote in a request: see [llm.Message.OwnWords]. If there is none, it
-// falls back to the last user message, then to the last system message of a request without turns, and then to Text. A
-// request that continues a stored response falls back directly to Text.
+// Input returns the latest text that the user wrote in a request, and the user's other texts since the answer before it:
+// see [llm.Message.OwnWords]. If there is none, it falls back to the last user message, then to the last system message
+// of a request without turns, and then to Text. A request that continues a stored response falls back directly to Text.
 func (p Payload) Input() string {
 	var lastMessage string
 	for i, message := range slices.Backward(p.Messages) {
 		if message.Role != llm.RoleUser {
 			continue
 		}
-		if words := message.OwnWords(); words != "" {
-			return withQuestion(p.Messages[:i], words)
+		if message.OwnWords() != "" {
+			return wordsSinceAnswer(p.Messages[:i+1])
 		}
 		if lastMessage == "" && p.PreviousResponseID == "" {
 			lastMessage = message.Text()
@@ -244,17 +244,16 @@ func loneInstruction(messages []llm.Message) string {
 	return last.Text()
 }
 
-// withQuestion returns words, the user's latest text. If words begins with "<", it may be a tagged block that an
-// unknown client inserted after the real question. The user's other messages since the last answer are then prepended.
-func withQuestion(earlier []llm.Message, words string) string {
-	texts := []string{words}
-	beginsWithTag := strings.HasPrefix(strings.TrimSpace(words), "<")
-	for _, message := range slices.Backward(earlier) {
-		if !beginsWithTag || message.Role == llm.RoleAssistant {
-			break
+// wordsSinceAnswer joins the user's own words after the last answer in messages. The last message alone may lack the
+// question: Genkit 1.42.0 sends retrieved documents after it, as another user message.
+func wordsSinceAnswer(messages []llm.Message) string {
+	var texts []string
+	for _, message := range slices.Backward(messages) {
+		if words := message.OwnWords(); words != "" && message.Role == llm.RoleUser {
+			texts = append(texts, words)
 		}
-		if own := message.OwnWords(); own != "" && message.Role == llm.RoleUser {
-			texts = append(texts, own)
+		if message.Role == llm.RoleAssistant || message.FollowsEmptyAnswer {
+			break
 		}
 	}
 	slices.Reverse(texts)

@@ -201,6 +201,7 @@ func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 	if turn.Get("role").Str == "model" {
 		collectGeminiParts(c, 0, turn, llm.RoleAssistant)
+		c.hasReadAnswer = true
 		return
 	}
 	c.flushMessage(llm.RoleAssistant, p)

@@ -55,6 +55,7 @@ var insertions = [...]insertion{
 	{"Gemini CLI", "0.72.0", anywhere, "--- Content from referenced files ---", ""},
 	{"opencode", "1.19.5", anywhere, "Called the Read tool with the following input:", "\n</content>"},
 	{"opencode", "1.19.5", anywhere, "Called the Read tool with the following input:", "\n"},
+	{"opencode", "1.19.5", leading, "Generate a title for this conversation:", ":"},
 	{"Pydantic AI", "2.85.0", leading, "Your previous response failed the application's validation", ""},
 	{"Pydantic AI", "2.85.0", anywhere, "<system>", "</system>"},
 	{"Pydantic AI", "2.85.0", leading, "<pyai:tool_result", "</pyai:tool_result>"},

@@ -36,6 +36,9 @@ type Message struct {
 	// IsToolMedia marks a user message with media that directly follows tool results. Clients send a tool's picture that
 	// way, with a caption of their own, because many APIs allow only text in a result.
 	IsToolMedia bool
+	// FollowsEmptyAnswer marks the message after an answer that yields no message of its own, such as a picture or a
+	// reference to a stored item.
+	FollowsEmptyAnswer bool
 }
 
 // Answer is a choice of a response.
