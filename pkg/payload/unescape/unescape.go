@@ -4,8 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package unescape decodes the forms in which a payload hides text from a comparison of bytes: percent escapes,
-// character references and base64. Search, erasure and redaction share it, so that they see the same text. Its main
-// type is [Text].
+// character references, backslash escapes and base64. Search, erasure and redaction share it, so that they see the same
+// text. Its main type is [Text].
 package unescape
 
 import (
@@ -13,6 +13,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
@@ -23,8 +24,6 @@ const (
 	maxDepth = 3
 	// maxReferenceBytes is the length of the longest named character reference.
 	maxReferenceBytes = len("&CounterClockwiseContourIntegral;")
-	// percentBytes is the length of a percent escape.
-	percentBytes = len("%XX")
 	// markIntervalBytes is the distance between the checkpoints that map decoded offsets back to the source.
 	markIntervalBytes = 128
 )
@@ -48,9 +47,11 @@ type mark struct {
 	source, decoded int
 }
 
-// Decode resolves percent escapes (RFC 3986) and the character references of HTML, nested up to three levels deep.
-// Escaped bytes that are not UTF-8 are read as Windows-1252. A plus sign stays, and so does whatever is no valid
-// escape. Without any escape, it allocates nothing.
+// Decode resolves percent escapes (RFC 3986), the character references of HTML, and the backslash escapes with which
+// JSON and Python's repr write a character, nested up to three levels deep. Escaped bytes that are not UTF-8 are read
+// as Windows-1252. A plus sign stays, and so does whatever is no valid escape. Without any escape, it allocates nothing.
+//
+// A path or a formula can resemble an escape, so the result is a second reading, and does not replace the source.
 func Decode(source string) Text {
 	t := Text{decoded: source}
 	for len(t.layers) < maxDepth && Index(t.decoded) >= 0 {
@@ -79,7 +80,7 @@ func (t Text) Source(start, end int) (int, int) {
 // Index returns the offset of the first escape that [Decode] resolves, or -1.
 func Index(source string) int {
 	for i := range len(source) {
-		if source[i] != '%' && source[i] != '&' {
+		if source[i] != '%' && source[i] != '&' && source[i] != '\\' {
 			continue
 		}
 		if _, size := readChar(source[i:]); size > 1 {
@@ -120,9 +121,11 @@ func (l *layer) locate(offset int) (before, after int) {
 func readChar(text string) (char string, size int) {
 	switch text[0] {
 	case '%':
-		char, size = readPercent(text)
+		char, size = readBytes(text, "%")
 	case '&':
 		char, size = readReference(text)
+	case '\\':
+		char, size = readBackslash(text)
 	}
 	if size == 0 {
 		return text[:1], 1
@@ -130,21 +133,69 @@ func readChar(text string) (char string, size int) {
 	return char, size
 }
 
-// readPercent reads the escaped bytes of one character. size is 0 if there are none.
-func readPercent(text string) (char string, size int) {
+// readBytes reads the escaped bytes of one character, each a prefix and two hexadecimal digits. size is 0 if there are
+// none.
+func readBytes(text, prefix string) (char string, size int) {
 	encoded := make([]byte, 0, utf8.UTFMax)
-	for !utf8.FullRune(encoded) && len(text) >= percentBytes && text[0] == '%' && isHex(text[1]) && isHex(text[2]) {
-		value, _ := strconv.ParseUint(text[1:percentBytes], 16, 8)
+	for !utf8.FullRune(encoded) {
+		value, length := readHex(text[size:], prefix, len("ff"))
+		if length == 0 {
+			break
+		}
 		encoded = append(encoded, byte(value))
-		text = text[percentBytes:]
-	}
-	if len(encoded) == 0 {
-		return "", 0
+		size += length
 	}
 	if !utf8.Valid(encoded) {
-		return string(charmap.Windows1252.DecodeByte(encoded[0])), percentBytes
+		return string(charmap.Windows1252.DecodeByte(encoded[0])), size / len(encoded)
 	}
-	return string(encoded), len(encoded) * percentBytes
+	return string(encoded), size
+}
+
+// readBackslash reads an escape such as \u00e9, \U0001f4de, \xa0, \' or \/. Each further level of quoting doubles the
+// backslash. size is 0 if there is no such escape. \n and \" are none: most code has them, and search and redaction read
+// them without a second pass.
+func readBackslash(text string) (char string, size int) {
+	// The limit keeps the work linear in a text that consists of backslashes.
+	const maxBackslashes = 64
+
+	for size < min(len(text)-1, maxBackslashes) && text[size] == '\\' {
+		size++
+	}
+	prefix := text[:size+1]
+	switch text[size] {
+	case '\'', '/':
+		return prefix[size:], len(prefix)
+	case 'x':
+		return readBytes(text, prefix)
+	case 'U':
+		code, size := readHex(text, prefix, len("0001f4de"))
+		return string(code), size
+	case 'u':
+		code, size := readHex(text, prefix, len("00e9"))
+		low, lowSize := readHex(text[size:], prefix, len("00e9"))
+		if pair := utf16.DecodeRune(code, low); pair != utf8.RuneError {
+			return string(pair), size + lowSize
+		}
+		return string(code), size
+	default:
+		return "", 0
+	}
+}
+
+// readHex reads a prefix and a fixed number of hexadecimal digits. size is 0 if the text does not begin with those.
+func readHex(text, prefix string, digits int) (value rune, size int) {
+	size = len(prefix) + digits
+	if len(text) < size || !strings.HasPrefix(text, prefix) {
+		return 0, 0
+	}
+	// Check the digits first, because ParseUint allocates its errors.
+	for i := len(prefix); i < size; i++ {
+		if !isHex(text[i]) {
+			return 0, 0
+		}
+	}
+	number, _ := strconv.ParseUint(text[len(prefix):size], 16, 32)
+	return rune(min(number, utf8.MaxRune+1)), size
 }
 
 // readReference reads a character reference. size is 0 if there is none. A name needs its semicolon, so that the

@@ -25,6 +25,10 @@ func TestDecode(t *testing.T) {
 		{"a&semi;&#9b", "a;\tb", ";", "&semi;"},
 		{"<J&amp;uuml;rgen%2540x>", "<Jürgen@x>", "ürgen@", "&amp;uuml;rgen%2540"},
 		{"J%26%23252%3Brgen", "Jürgen", "Jürgen", "J%26%23252%3Brgen"},
+		{`\u662f4111 J\\u00FCrgen`, "是4111 Jürgen", "4111", "4111"},
+		{`\ud842\udfb7 \U00020bb7 \ud842x \Uffffffff`, "𠮷 𠮷 \ufffdx \ufffd", "𠮷", `\ud842\udfb7`},
+		{`O\'Hara\xa0J\\xc3\\xbcrgen 030\/12`, "O'Hara\u00a0Jürgen 030/12", "Jü", `J\\xc3\\xbc`},
+		{`C:\users\xavier\Users \n \" \u00e \\`, `C:\users\xavier\Users \n \" \u00e \\`, "xavier", "xavier"},
 		{"%25252540", "%40", "%", "%252525"},
 		{"100% %zz %4 a&copy=2 &notit; &#; &; &", "100% %zz %4 a&copy=2 &notit; &#; &; &", "copy", "copy"},
 	}

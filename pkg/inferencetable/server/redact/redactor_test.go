@@ -160,6 +160,13 @@ func TestValuesInText(t *testing.T) {
 		"<p>«j&#252;rgen&#64;mail.test→<EMAIL_ADDRESS>»</p>",
 		`It said "Card:\n«4111111111111111→<CREDIT_CARD>»"`,
 		"password: «ada@mail.test»",
+		`Data: {"text": "\u662f«4111111111111111→<CREDIT_CARD>»\u3002"}`,
+		`Data: {"text": "\ud83d\udcde«+44 20 7946 0123→<PHONE_NUMBER>»"}`,
+		`Data: {"text": "{\"a\": \"\\u201c«4111 1111 1111 1111→<CREDIT_CARD>»\\u201d\"}"}`,
+		`Known: {'a': '«4111\xa01111\xa01111\xa01111→<CREDIT_CARD>»', 'b': '«j\xc3\xbc@mail.test→<EMAIL_ADDRESS>»'}`,
+		`Data: {"\u5bc6\u7801": "«abc»"}`,
+		`Open C:\users\xavier\u0041\x41.txt, and print('it\'s', b'\x00\xff')`,
+		`Sign in as SHOP\«xab@mail.test→<EMAIL_ADDRESS>»`,
 	} {
 		before, want := splitSample(sample)
 		quoted, _ := json.Marshal(before)

@@ -51,6 +51,9 @@ func TestSearchFindsWhatAPersonWouldRecognize(t *testing.T) {
 		"HTML in Latin-1":       requestWith("J\xfcrgen Gro\xdf jg&#64;mail.test"),
 		"HTML in Go's JSON":     requestWith(`"` + strings.ReplaceAll(reference, "&", `\u0026`) + `"`),
 		"HTML in tool calls":    requestWith(`"\"` + strings.ReplaceAll(reference, "&", `\\u0026`) + `\""`),
+		"Python's repr":         requestWith(`{"a":"` + padding + `{'to': 'Jürgen\\xa0Groß\\U000e0020jg@mail.test'}"}`),
+		"Python's bytes":        requestWith(`{"a":"b'J\\xc3\\xbcrgen Gro\\xc3\\x9f\\njg@mail.test'"}`),
+		"JSON in Python's repr": requestWith(`{"a":"['{\"to\": \"J\\\\u00fcrgen Gro\\\\u00df jg@mail.test\"}']"}`),
 		"binary":                requestWith("\x00\xff\x01" + escaped),
 		"path":                  {Path: "/users/" + url.PathEscape(phrase)},
 		"query":                 {Query: "to=" + escaped},
@@ -79,6 +82,23 @@ func TestSearchFindsWhatAPersonWouldRecognize(t *testing.T) {
 		}
 		if mustSearch(t, "Jörgen").Matches(&x) {
 			t.Errorf("%s: another name matches", name)
+func TestQuotedTextIsFoundAsWrittenAndAsMeant(t *testing.T) {
+	x := requestWith(`{"messages":[{"role":"user","content":"['Tobias O\\'Fenwick'] is in C:\\x41\\list"}]}`)
+	decode.Bodies(&x)
+	for text, want := range map[string]bool{"Tobias O'Fenwick": true, `C:\x41\list`: true, "Tobias OFenwick": false} {
+		inInput := table.Comparison{Field: "input", Operator: table.Contains, Value: text}
+		for _, filter := range []table.Filter{{Text: text}, {Comparisons: []table.Comparison{inInput}}} {
+			matcher, err := rowfilter.Compile(filter)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := matcher.Matches(&x); got != want {
+				t.Errorf("%v: got %t, want %t", filter.Values(), got, want)
+			}
+		}
+	}
+}
+
 		}
 	}
 }

@@ -21,6 +21,9 @@ const (
 	deepEscape = `\\\u`
 	// escapedAmpersand is how the JSON encoders of Go, Java and .NET write "&", which begins HTML escapes like &eacute;.
 	escapedAmpersand = `\u0026`
+	// backslashMarkers lists the bytes after the backslash of \u00e9, \U0001f4de, \xa0 and \'. Looking for those is
+	// faster than looking for the backslash, of which code is full.
+	backslashMarkers = "uUx'"
 	// escapeStrideBytes is how many bytes decodeEscapes skips after finding an escape, before it looks for the next. It
 	// decodes the text around each escape that it finds, which includes the skipped bytes.
 	escapeStrideBytes = 64
@@ -31,14 +34,14 @@ const (
 )
 
 var (
-	escapePrefix   = regexp.MustCompile(`\\+u`)
-	formStart      = regexp.MustCompile(`^[\w.%\[\]-]+=`)
-	multipartStart = regexp.MustCompile(`^(\r\n)*--.+\r\n(?i:content-)`)
+	quotedAmpersand = regexp.MustCompile(`\\+u0026`)
+	formStart       = regexp.MustCompile(`^[\w.%\[\]-]+=`)
+	multipartStart  = regexp.MustCompile(`^(\r\n)*--.+\r\n(?i:content-)`)
 )
 
 // Reveal decodes the parts of a text that a search cannot match directly: percent escapes, HTML character references,
-// deeply nested JSON escapes, and base64. The caller stores the returned excerpts beside the text, so that they are
-// indexed and searched without further decoding.
+// Python's escapes, deeply nested JSON escapes, and base64. The caller stores the returned excerpts beside the text, so
+// that they are indexed and searched without further decoding.
 func Reveal(text string) []string {
 	lines := decodeEscapes(text)
 	visitBlobs(text, maxBlobDepth, func(blob unescape.Blob) {
@@ -61,12 +64,16 @@ func hasBinaryBlob(text string) (isFound bool) {
 	return isFound
 }
 
-// decodeEscapes returns decoded excerpts around the percent escapes, HTML character references and deeply nested JSON
-// escapes in text. It reduces a nested escape such as \\\\u00e9 to \u00e9, which a search can match.
+// decodeEscapes returns decoded excerpts around the escapes in text that a search does not read.
 func decodeEscapes(text string) []string {
+	return decodeEscapesAt(text, "%&"+backslashMarkers)
+}
+
+// decodeEscapesAt is decodeEscapes for the escapes with some markers.
+func decodeEscapesAt(text, markers string) []string {
 	var offsets []int
-	// Search for each escape marker separately, which is faster. For \u, look for the u, as code is full of backslashes.
-	for _, sign := range []byte("%&u") {
+	// Search for each marker separately, which is faster.
+	for _, sign := range []byte(markers) {
 		for position := 0; position < len(text); position++ {
 			distance := strings.IndexByte(text[position:], sign)
 			if distance < 0 {
@@ -82,26 +89,32 @@ func decodeEscapes(text string) []string {
 
 	excerpts := excerptsAround(text, offsets)
 	for i, excerpt := range excerpts {
-		if strings.Contains(excerpt, `\\u`) {
-			excerpt = escapePrefix.ReplaceAllLiteralString(excerpt, `\u`)
+		// Restore ampersands first, so that they use up none of the levels that Decode resolves.
+		if strings.Contains(excerpt, escapedAmpersand) {
+			excerpt = quotedAmpersand.ReplaceAllLiteralString(excerpt, "&")
 		}
-		excerpts[i] = unescape.Decode(strings.ReplaceAll(excerpt, escapedAmpersand, "&")).String()
+		excerpts[i] = unescape.Decode(excerpt).String()
 	}
 	return excerpts
 }
 
-// isEscapeAt reports whether the %, & or u at a position belongs to an escape that a search does not read.
+// isEscapeAt reports whether the marker at a position belongs to an escape that a search does not read.
 func isEscapeAt(text string, position int) bool {
 	ahead := text[position:min(position+maxEscapeBytes, len(text))]
-	if ahead[0] != 'u' {
+	if ahead[0] == '%' || ahead[0] == '&' {
 		return unescape.Index(ahead) == 0
 	}
 	if position == 0 || text[position-1] != '\\' {
 		return false
 	}
-	name, isAmpersand := strings.CutPrefix(ahead, escapedAmpersand[1:])
-	isEscapedEntity := isAmpersand && unescape.Index("&"+name) == 0
-	return strings.HasSuffix(text[:position+1], deepEscape) || isEscapedEntity
+	switch ahead[0] {
+	case 'u':
+		name, isAmpersand := strings.CutPrefix(ahead, escapedAmpersand[1:])
+		isEscapedEntity := isAmpersand && unescape.Index("&"+name) == 0
+		return strings.HasSuffix(text[:position+1], deepEscape) || isEscapedEntity
+	default:
+		return unescape.Index(text[position-1:position+len(ahead)]) == 0
+	}
 }
 
 // visitValue calls visit for each base64 blob in an unescaped value, and for nested blobs down to depth.

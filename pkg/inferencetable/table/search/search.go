@@ -97,6 +97,14 @@ func (ts Terms) OccursIn(text string) bool {
 	return slices.ContainsFunc(ts, func(term *Term) bool { return term.OccursIn(text) })
 }
 
+// OccursInQuoted is like OccursIn, but also reads the escapes of Python's repr.
+func (ts Terms) OccursInQuoted(text string) bool {
+	if ts.OccursIn(text) {
+		return true
+	}
+	return strings.Contains(text, `\`) && slices.ContainsFunc(decodeEscapesAt(text, backslashMarkers), ts.OccursIn)
+}
+
 // Set has bit i set for the term at index i of a [Terms].
 type Set uint64
 
