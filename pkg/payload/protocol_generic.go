@@ -176,17 +176,15 @@ func joinFrames(data []byte) string {
 	for frame := range frames.All(text + `"`) {
 		joiner.add(0, frame, jsonview.MaxDepth)
 	}
-	if !jsonview.StartsWithContainer(text) {
-		for line := range strings.Lines(text) {
-			joiner.addTextEvent(line)
-		}
-	}
+	joiner.addTextEvents(text)
+	return joiner.joinedTexts()
+}
 
-	lines := make([]string, len(joiner.fragments))
-	for i, f := range joiner.fragments {
-		lines[i] = cmp.Or(f.cumulativeText, string(f.text))
-	}
-	return strutil.ValidUTF8(strings.Join(lines, "\n"))
+// joinTextEvents is joinFrames for only the server-sent events whose data is no JSON object.
+func joinTextEvents(data []byte) string {
+	joiner := newFrameJoiner()
+	joiner.addTextEvents(string(data))
+	return joiner.joinedTexts()
 }
 
 // frameJoiner joins the strings at the same JSON path across frames, in one assembler fragment per path.
@@ -197,6 +195,15 @@ type frameJoiner struct {
 
 func newFrameJoiner() *frameJoiner {
 	return &frameJoiner{seed: maphash.MakeSeed()}
+}
+
+// joinedTexts returns the joined texts, one per line.
+func (j *frameJoiner) joinedTexts() string {
+	lines := make([]string, len(j.fragments))
+	for i, f := range j.fragments {
+		lines[i] = cmp.Or(f.cumulativeText, string(f.text))
+	}
+	return strutil.ValidUTF8(strings.Join(lines, "\n"))
 }
 
 // splitTexts returns the joined texts, one per line. It skips those that the last frame holds in full, such as a model
@@ -235,6 +242,15 @@ func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
 		}
 		element := pathElement{parent: pathHash, position: int(key.Num), index: index, name: key.Str}
 		j.add(int(maphash.Comparable(j.seed, element)), child, depth-1)
+	}
+}
+
+func (j *frameJoiner) addTextEvents(stream string) {
+	if jsonview.StartsWithContainer(stream) {
+		return
+	}
+	for line := range strings.Lines(stream) {
+		j.addTextEvent(line)
 	}
 }
 

@@ -375,6 +375,7 @@ func TestStreams(t *testing.T) {
 	})
 	setup{options: allRules, path: predictPath}.checkResponses(t, map[string]string{
 		"plain text": events("data: %s\r\n\r\n", pieces...),
+		"an error":   events("data: %s\n\n", pieces...) + `data: {"error": "out of memory"}` + "\n\n",
 		"cumulative": events(`data: {"text":"%s"}`+"\n\n", "To", "To «4111 1111→<CREDIT_CARD>»",
 			"To «4111 1111 1111 1111→<CREDIT_CARD>»."),
 		"records": events(`{"a":"%s"}`+"\n", "«4111111111111111→<CREDIT_CARD>»", "«5500005555555559→<CREDIT_CARD>»"),

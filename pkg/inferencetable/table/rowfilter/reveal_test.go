@@ -82,6 +82,10 @@ func TestSearchFindsWhatAPersonWouldRecognize(t *testing.T) {
 		}
 		if mustSearch(t, "Jörgen").Matches(&x) {
 			t.Errorf("%s: another name matches", name)
+		}
+	}
+}
+
 func TestQuotedTextIsFoundAsWrittenAndAsMeant(t *testing.T) {
 	x := requestWith(`{"messages":[{"role":"user","content":"['Tobias O\\'Fenwick'] is in C:\\x41\\list"}]}`)
 	decode.Bodies(&x)
@@ -99,6 +103,17 @@ func TestQuotedTextIsFoundAsWrittenAndAsMeant(t *testing.T) {
 	}
 }
 
+func TestStreamOfBareTextIsJoinedDespiteAnError(t *testing.T) {
+	const failure = `data: {"id":"c1","error":"out of memory"}` + "\n\n"
+	for stream, want := range map[string]string{
+		"data: Mar\n\ndata: go\n\ndata:  Thorn\n\n" + failure: "Margo Thorn\nout of memory",
+		failure + "data: [DONE]\n\n":                          "out of memory",
+	} {
+		for _, path := range []string{"/v1/audio/transcriptions", "/v1/chat/completions"} {
+			x := table.Exchange{Path: path, ResponseType: "text/event-stream", Response: stream}
+			if decode.Bodies(&x); x.Output != want {
+				t.Errorf("%s: got the output %q, want %q", path, x.Output, want)
+			}
 		}
 	}
 }
