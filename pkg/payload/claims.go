@@ -50,10 +50,18 @@ func (d Decoder) isImageRequest() bool {
 	return hasAnySuffix(d.path, "/images/generations", "/images/edits")
 }
 
-// UserWithoutSession returns the user that a request's claim names. Claude Code 2.1 writes a JSON object, such as
-// {"device_id":"5e","account_uuid":"","session_id":"c4"}, which would make each session another user. The user of an
-// object with a session_id is its account, or else its device, or else "". Other values stay as they are.
-func UserWithoutSession(value string) string {
+// lettaDefaultUser is the user that Letta 0.16 sends for everybody, unless its caller names one.
+const lettaDefaultUser = "user-00000000-0000-4000-8000-000000000000"
+
+// NormalizeUser returns the user that a request's claim names, or "" if it names nobody, as Letta's default does.
+//
+// Claude Code 2.1 writes a JSON object, such as {"device_id":"5e","account_uuid":"","session_id":"c4"}, which would
+// make each session another user. The user of an object with a session_id is its account, or else its device. Other
+// values stay as they are.
+func NormalizeUser(value string) string {
+	if value == lettaDefaultUser {
+		return ""
+	}
 	object := gjson.Parse(value)
 	if !object.IsObject() || !object.Get("session_id").Exists() || !jsonview.IsValid(value) {
 		return value
@@ -70,11 +78,11 @@ func (u *userFields) read(name string, value gjson.Result) {
 	switch name {
 	case "user":
 		// A gateway that translates to this API may copy metadata.user_id here.
-		u.user = newClaim("user", UserWithoutSession(jsonview.Label(value)))
+		u.user = newClaim("user", NormalizeUser(jsonview.Label(value)))
 	case "safety_identifier":
-		u.safetyIdentifier = newClaim("safety_identifier", jsonview.Label(value))
+		u.safetyIdentifier = newClaim("safety_identifier", NormalizeUser(jsonview.Label(value)))
 	case "metadata":
-		u.inMetadata = newClaim("metadata.user_id", UserWithoutSession(jsonview.Label(value.Get("user_id"))))
+		u.inMetadata = newClaim("metadata.user_id", NormalizeUser(jsonview.Label(value.Get("user_id"))))
 	}
 }
 

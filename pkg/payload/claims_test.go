@@ -31,6 +31,8 @@ func TestScannerFindsTheClaimsOfTheWholeBody(t *testing.T) {
 		"device":         {"/v1/messages", chat + structuredUser(`"device_id":"d","account_uuid":"","session_id":"s"`), "m/d/"},
 		"only a session": {"/v1/messages", chat + structuredUser(`"session_id":"s"`), "m//"},
 		"via a gateway":  {chatPath, chat + `"user":"{\"device_id\":\"d\",\"session_id\":\"s\"}"}`, "m/d/"},
+		"Letta's nobody": {chatPath, chat + `"user":"user-00000000-0000-4000-8000-000000000000"}`, "m//"},
+		"many zeros":     {chatPath, chat + `"user":"user-00000000"}`, "m/user-00000000/"},
 		"other object":   {"/v1/messages", chat + structuredUser(`"device_id":"d"`), `m/{"device_id":"d"}/`},
 		"too long":       {chatPath, chat + `"user":"` + text + `","safety_identifier":"bob"}`, "m/bob/"},
 		"unknown API":    {"/predict", `{"user":"ada"}`, "//"},

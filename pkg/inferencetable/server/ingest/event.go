@@ -309,7 +309,7 @@ func setBodyAttributes(event *table.Event, attributes attributes, redactor *reda
 		case name == cloudevent.UserID:
 			// An erasure needs the ID, even if it is an email address.
 			if !redactor.IsSensitiveField(path) {
-				x.UserID = payload.UserWithoutSession(value)
+				x.UserID = payload.NormalizeUser(value)
 			}
 		case name == cloudevent.SessionID && path == payload.A2ASessionField:
 			// As in a whole body, a header comes first, and no name redacts a field that the protocol needs.
