@@ -351,3 +351,12 @@ func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
 		}
 	}
 }
+
+func TestLettasDefaultUserIsAnonymous(t *testing.T) {
+	s := newShop(t, 1)
+	at := time.Now().Add(-time.Minute)
+	s.gateway.chat("1", at, time.Millisecond, "42", "I am ill", 1)
+	s.model.chat("2", at, time.Millisecond, "user-00000000-0000-4000-8000-000000000000", "I am ill", 1)
+	clitest.CheckResult(t, s.run("erase --yes user_id=42"), 1, `1 request of service "llm"`)
+	clitest.CheckResult(t, s.run("erase --yes user_id=(any)"), 2, "stands for every value")
+}

@@ -33,8 +33,8 @@ const (
 	NotContains Operator = "!:"
 )
 
-// AnyValue is a wildcard in filters: team!=(any) selects the exchanges without a team. It works with [NotEqual] on any
-// field, and with [Equal] only on scores and [ToolField].
+// AnyValue is a wildcard in filters: team=(any) selects the exchanges with a team, and team!=(any) the others. It works
+// on any [Field].
 const AnyValue = "(any)"
 
 // operators lists <= before <, and >= before >, so that the longest match is found first.
@@ -123,6 +123,11 @@ func (o Operator) HasOrder() bool {
 // SearchesText reports whether the operator is [Contains] or [NotContains].
 func (o Operator) SearchesText() bool {
 	return o == Contains || o == NotContains
+}
+
+// IsWildcard reports whether the comparison asks only whether its field is set: see [AnyValue].
+func (c Comparison) IsWildcard() bool {
+	return c.Value == AnyValue && (c.Operator == Equal || c.Operator == NotEqual)
 }
 
 // ParsedField resolves c.Field as [ParseField] does. It also accepts time, and input or output in a text condition.
@@ -227,7 +232,7 @@ func (c Comparison) validateValue() error {
 			return Invalidf("invalid value %.100q for %s: %s needs a number, as in 0.5", c.Value, c.Field, c.Operator)
 		}
 		return checkScoreName(c.Field)
-	case c.Operator == NotEqual && c.Value == AnyValue:
+	case c.IsWildcard():
 		return nil
 	case c.ParsedField().Columns[0].IsNumeric():
 		_, _, err := c.Range()

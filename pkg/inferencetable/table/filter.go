@@ -19,8 +19,8 @@ import (
 // Filter selects exchanges. All its conditions must hold, so the zero value selects everything. rowfilter.Compile
 // prepares it for use.
 type Filter struct {
-	// Where maps the name of a [Field] to its accepted values. A status can also be a class, such as 5xx. Copies of a
-	// filter share the map, so change it with [Filter.With].
+	// Where maps the name of a [Field] to its accepted values. A value can also be [AnyValue], and a status a class, such
+	// as 5xx. Copies of a filter share the map, so change it with [Filter.With].
 	Where map[string][]string
 	// Comparisons are the conditions with an operator other than [Equal]. A field can have several.
 	Comparisons []Comparison
@@ -209,18 +209,28 @@ func (f Filter) Without(field, value string) Filter {
 	return f
 }
 
-// Only returns the single value that Where accepts for a field, or "" if Where lists none or several.
+// Accepted returns the values to which Where restricts a field. It returns nil if Where omits the field, or accepts
+// [AnyValue].
+func (f Filter) Accepted(field string) []string {
+	if slices.Contains(f.Where[field], AnyValue) {
+		return nil
+	}
+	return f.Where[field]
+}
+
+// Only returns the single value that Where accepts for a field, or "" if Where accepts several or all.
 func (f Filter) Only(field string) string {
-	if values := f.Where[field]; len(values) == 1 {
+	if values := f.Accepted(field); len(values) == 1 {
 		return values[0]
 	}
 	return ""
 }
 
-// Admits reports whether Where omits a field, or lists this value for it. Values are literal: 5xx does not admit 503.
+// Admits reports whether Where accepts any value of a field, or lists this one. Values are literal: 5xx does not admit
+// 503.
 func (f Filter) Admits(field, value string) bool {
-	values, isSet := f.Where[field]
-	return !isSet || slices.Contains(values, value)
+	values := f.Accepted(field)
+	return values == nil || slices.Contains(values, value)
 }
 
 // HasIDs reports whether the filter has a list in IDs or DerivedFrom.

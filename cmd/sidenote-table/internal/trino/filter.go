@@ -81,7 +81,7 @@ func compare(c table.Comparison) (fragment, error) {
 			value = attribute(field.MetadataKey)
 		}
 		switch {
-		case c.Value == table.AnyValue && (c.Operator == table.NotEqual || c.Field == table.ToolField):
+		case c.IsWildcard():
 			alternatives = append(alternatives, build("? IS NOT NULL", value))
 		case c.Field == table.ToolField:
 			alternatives = append(alternatives, build("contains(split(?, ','), ?)", value, c.Value))

@@ -138,7 +138,7 @@ func (t *ClusterTable) Restrict(filter table.Filter) (table.Filter, error) {
 	if !t.IsShared() {
 		return filter, nil
 	}
-	for _, wanted := range filter.Where[column] {
+	for _, wanted := range filter.Accepted(column) {
 		if wanted != t.Namespace {
 			return table.Filter{}, table.Invalidf("--where namespace=%s is outside namespace %s: for the whole table, use -n %s",
 				wanted, t.Namespace, t.ServerNamespace)

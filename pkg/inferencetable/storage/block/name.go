@@ -301,8 +301,11 @@ func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 	}
 
 	filter := matcher.Filter()
-	for name, values := range filter.Where {
-		field := table.ParseField(name)
+	for name := range filter.Where {
+		field, values := table.ParseField(name), filter.Accepted(name)
+		if values == nil {
+			continue
+		}
 		if field.Columns[0] == table.NamespaceColumn && !slices.ContainsFunc(values, n.hasNamespace) {
 			return false
 		}
@@ -336,13 +339,13 @@ func (n Name) IsOfOtherTeam(filter table.Filter, teamBy string) bool {
 	if scope := filter.Scope; scope != nil && scope.TeamBy == teamBy && !slices.ContainsFunc(scope.Teams, isOwner) {
 		return true
 	}
-	for name, values := range filter.Where {
-		field := table.ParseField(name)
+	for name := range filter.Where {
+		field, values := table.ParseField(name), filter.Accepted(name)
 		isTeam := field.IsMetadata() && field.MetadataKey == teamBy
 		if teamBy == "" {
 			isTeam = field.Columns[0] == table.NamespaceColumn
 		}
-		if isTeam && !slices.ContainsFunc(values, isOwner) {
+		if isTeam && values != nil && !slices.ContainsFunc(values, isOwner) {
 			return true
 		}
 	}

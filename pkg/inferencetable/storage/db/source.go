@@ -39,7 +39,7 @@ func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (quer
 		return query.Snapshot{}, err
 	}
 
-	conversationIDs := matcher.Filter().Where[table.ConversationIDColumn.Name]
+	conversationIDs := matcher.Filter().Accepted(table.ConversationIDColumn.Name)
 	lookups := matcher.Lookups()
 	var snapshot query.Snapshot
 	for _, f := range v.blocks {

@@ -95,7 +95,7 @@ func (p *plan) matcherFor(partition *Partition) *rowfilter.Matcher {
 // open returns a partition's rows. If the filter selects conversation IDs, it skips a partition that cannot contain
 // any of them.
 func (p *plan) open(ctx context.Context, partition *Partition) (rowset.RowSet, func(), error) {
-	if ids := p.matcher.Filter().Where[table.ConversationIDColumn.Name]; ids != nil {
+	if ids := p.matcher.Filter().Accepted(table.ConversationIDColumn.Name); ids != nil {
 		return partition.openConversations(ctx, ids)
 	}
 	return partition.open(ctx)

@@ -125,7 +125,7 @@ func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, e
 	result := &plan{
 		matcher:        matcher,
 		untimedMatcher: p.untimedMatcher,
-		prefetcher:     newPrefetcher(ctx, filter.Where[table.ConversationIDColumn.Name]),
+		prefetcher:     newPrefetcher(ctx, filter.Accepted(table.ConversationIDColumn.Name)),
 		cache:          p.executor.Cache,
 		purged:         p.executor.Cache.NextPurge(),
 		unreadable:     &p.unreadable,

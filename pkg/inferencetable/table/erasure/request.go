@@ -24,7 +24,7 @@ const maxReasonBytes = 1024
 // Request says which exchanges an erasure deletes, and how. It is the argument of store.Erasable.Erase.
 type Request struct {
 	// Filter selects the exchanges. It must have a condition, and one value for each field. It cannot have a condition
-	// with [table.NotEqual].
+	// with [table.NotEqual] or [table.AnyValue].
 	Filter table.Filter
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
@@ -133,6 +133,11 @@ func (r Request) Validate() error {
 	// Refuse conditions on scores. Scores are deleted first, so a retry could no longer find their exchanges.
 	if len(r.Filter.ScoreConditions()) > 0 {
 		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
+	}
+	// A client can call its user "(any)", and a script can pass that ID on.
+	if slices.ContainsFunc(r.Filter.Conditions(), table.Comparison.IsWildcard) {
+		return table.Invalidf("refusing to erase by the value %[1]s, which stands for every value: name one value. "+
+			"If an ID really is %[1]s, erase it as a text", table.AnyValue)
 	}
 	if err := r.validateAllowedAnonymous(); err != nil {
 		return err

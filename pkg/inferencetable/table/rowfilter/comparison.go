@@ -61,15 +61,15 @@ func clauseLookup(clause []table.Comparison) *rowset.Lookup {
 	var ids []string
 	for _, c := range clause {
 		switch {
+		case c.IsWildcard(), c.Operator.HasOrder():
+			// Only NULL matches !=(any), and NULL never matches =(any), < or >, so look up whether the column is set.
+			for _, column := range c.ParsedField().Columns {
+				ids = append(ids, rowset.PresenceID(column, c.Operator != table.NotEqual))
+			}
 		case c.Operator == table.Equal:
 			ids = append(ids, c.Value)
-		case c.Operator == table.NotEqual && c.Value != table.AnyValue:
-			return nil // Both NULL and other values match.
 		default:
-			// Only NULL matches !=(any), and NULL never matches < or >, so look up whether the column is set.
-			for _, column := range c.ParsedField().Columns {
-				ids = append(ids, rowset.PresenceID(column, c.Operator.HasOrder()))
-			}
+			return nil // Both NULL and other values match.
 		}
 	}
 	return new(rowset.NewIDLookup(ids...))
@@ -80,12 +80,10 @@ func comparisonPredicate(c table.Comparison) func(table.Value) bool {
 	switch {
 	case table.IsScore(c.Field):
 		return scorePredicate(c)
-	case c.Field == table.ToolField:
-		return func(v table.Value) bool {
-			return c.Value == table.AnyValue || slices.Contains(strings.Split(v.Text, ","), c.Value)
-		}
-	case c.Operator == table.NotEqual && c.Value == table.AnyValue:
+	case c.IsWildcard():
 		return func(v table.Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
+	case c.Field == table.ToolField:
+		return func(v table.Value) bool { return slices.Contains(strings.Split(v.Text, ","), c.Value) }
 	case field.Columns[0].IsNumeric():
 		low, high, _ := c.Range() // The filter is valid.
 		return func(v table.Value) bool {

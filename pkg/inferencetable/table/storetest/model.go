@@ -143,7 +143,8 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		matchesAnyTool := r.CalledTools != "" && operand == table.AnyValue
 		return matchesAnyTool || strings.Contains(","+r.CalledTools+",", ","+operand+",")
 	case field == "id":
-		return slices.Contains([]string{r.CorrelationID, r.RequestID, r.ClientRequestID, r.ResponseID, r.TraceID}, operand)
+		ids := []string{r.CorrelationID, r.RequestID, r.ClientRequestID, r.ResponseID, r.TraceID}
+		return operand == table.AnyValue || slices.Contains(ids, operand)
 	case operand == table.AnyValue:
 		return value != nil || r.labels[field] != ""
 	case operand == "polite" || operand == "rude":

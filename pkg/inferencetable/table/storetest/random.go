@@ -98,12 +98,23 @@ func (s *suite) tryAlternatives(try func(table.Filter) error) error {
 			return fmt.Errorf("filter %s: %w", toJSON(filter), err)
 		}
 	}
-	for _, filter := range contentFilters() {
+	for _, filter := range append(s.wildcardFilters(fields), contentFilters()...) {
 		if err := try(filter); err != nil {
 			return fmt.Errorf("filter %s: %w", toJSON(filter), err)
 		}
 	}
 	return nil
+}
+
+// wildcardFilters returns filters that accept any value of a field, alone and beside one of its values.
+func (s *suite) wildcardFilters(fields []string) []table.Filter {
+	var filters []table.Filter
+	for _, field := range fields {
+		for _, values := range [][]string{{table.AnyValue}, {s.operand(field, s.model[0]), table.AnyValue}} {
+			filters = append(filters, table.Filter{Where: map[string][]string{field: values}})
+		}
+	}
+	return filters
 }
 
 // contentFilters returns filters on the called tools, and on the input and the output for each word of a dataset.
