@@ -47,6 +47,9 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		err := runCLI(t.Context(), &output, &output, strings.Fields(args+" --from "+tt.URL)...)
 		return fmt.Sprint(output.String(), "error: ", err)
 	}
+	if got := execute("find refund"); strings.Contains(got, "Warning") {
+		t.Errorf("got a warning although all bodies are stored: %s", got)
+	}
 	report := func() string {
 		period := " --since " + time.Now().AddDate(0, 0, -2).Format(time.DateOnly)
 		return execute("usage -o csv --by team,user_id,score.helpful"+period) +
@@ -72,6 +75,14 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		{"show c1", "expired"},
 		{"show c1 -o json", `"fair"`},
 		{"find secret", "No request matches"},
+		{"find secret", "Warning: 4 requests had no stored body to search"},
+		{"find refund team=risk -o csv", "Warning: 2 requests had no stored body to search"},
+		{"usage output!:refund", "Warning: 3 requests had no stored body to search"},
+		{"usage refund -o json", `"4 requests had no stored body to search`},
+		// The report begins at the first match, but the warning covers all days.
+		{"usage input:refund --step day --time-zone UTC", "Warning: 4 requests had no stored body to search"},
+		{"usage refund --compare", "Warning: 4 requests had no stored body to search"},
+		{"export refund --output " + output + ".jsonl", "Warning: 4 requests had no stored body to search"},
 		{"find --where request_omitted=expired", "4 of 4 requests"},
 		{"find tool=pay_out", "2 of 2 requests"},
 		{"replay --to " + model, "request body not stored"},

@@ -191,6 +191,9 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		Progress: func() { _ = progress.Add(1) }, // It fails only if the table has grown since it was counted.
 	}, file.File)
 	stopProgress()
+	if err == nil {
+		err = tableclient.WarnOfUnsearched(ctx, stderr, source, filter)
+	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("the export was interrupted, and %s was not written: %w", o.output, ctx.Err())
 	}

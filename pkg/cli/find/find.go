@@ -149,7 +149,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 
 	// Print the summary to stderr, so that a pipe gets only the exchanges.
 	fmt.Fprintln(command.ErrOrStderr(), summarizeFind(ctx, source, query, printed, resent))
-	return nil
+	return tableclient.WarnOfUnsearched(ctx, command.ErrOrStderr(), source, filter)
 }
 
 // printCSV prints the file that the web UI downloads.
@@ -172,7 +172,7 @@ func printCSV(command *cobra.Command, source *tableclient.Table, query table.Que
 		return tableclient.UnreadableFilesError(summary.Unreadable)
 	}
 	fmt.Fprintln(command.ErrOrStderr(), summarizeFind(ctx, source, query, summary.Records, 0))
-	return nil
+	return tableclient.WarnOfUnsearched(ctx, command.ErrOrStderr(), source, query.Filter)
 }
 
 // summarizeFind says how many matches were printed, and how many later turns only resend the matching text.

@@ -149,8 +149,8 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 	flags.StringVar(&o.retention, "retention", "",
 		"number of `days` after which requests are deleted, such as 30d. By default they are retained forever")
 	flags.StringVar(&o.bodyRetention, "body-retention", "",
-		"number of `days` after which bodies and the explanations of scores are deleted, such as 30d. Usage reports stay "+
-			"the same. It must be shorter than --retention")
+		"number of `days` after which bodies and the explanations of scores are deleted, such as 30d. Usage reports "+
+			"that search for no words stay the same. It must be shorter than --retention")
 }
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {

@@ -82,6 +82,9 @@ func (o *usageOptions) runComparison(command *cobra.Command, querier table.Queri
 	}
 	stopSpinner := progress.StartSpinner("Comparing")
 	comparison, err := compare.New(command.Context(), querier, o.query, baseline, candidate, time.Now())
+	if err == nil {
+		comparison.Report.Unsearched, err = table.DescribeUnsearched(command.Context(), querier, o.query.Filter)
+	}
 	stopSpinner()
 	if err != nil {
 		return err

@@ -95,6 +95,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 		return err
 	}
 	defer source.Close()
+	requested := o.query.Filter
 	if err := o.completeQuery(ctx, source); err != nil {
 		return err
 	}
@@ -104,6 +105,9 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 
 	stopSpinner := progress.StartSpinner("Summing up")
 	report, err := usage.NewReport(ctx, source, o.query)
+	if err == nil {
+		report.Unsearched, err = table.DescribeUnsearched(ctx, source, requested)
+	}
 	stopSpinner()
 	if err != nil {
 		return err

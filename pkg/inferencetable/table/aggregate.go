@@ -49,6 +49,9 @@ type AggregateQuery struct {
 	// Limit bounds the number of groups, and the rest go to [Aggregation.Others]. Zero means [DefaultGroups]. Long values
 	// count as one extra group per 256 bytes, including 2 bytes of overhead for each value.
 	Limit int
+	// CountsUnsearched counts other exchanges than the matches: those that meet [Filter.WithoutTexts], and lack one of the
+	// [Filter.SearchedBodies]. The filter must search a text, and the query cannot group, sum or weight.
+	CountsUnsearched bool
 }
 
 const maxSums, maxHistograms = 16, 4
@@ -62,6 +65,10 @@ func (q AggregateQuery) Validate() error {
 	if len(q.GroupBy) > MaxGroupFields || len(q.Sums) > maxSums || len(q.Histograms) > maxHistograms {
 		return Invalidf("too many names: use at most %d fields to group by, %d sums and %d histograms",
 			MaxGroupFields, maxSums, maxHistograms)
+	}
+	isPlainCount := len(q.GroupBy)+len(q.Sums)+len(q.Histograms) == 0 && q.Step == "" && !q.IsWeighted
+	if q.CountsUnsearched && (!isPlainCount || !q.Filter.ReadsTexts()) {
+		return Invalidf("cannot count the unsearched requests: search for a text, and do not group, sum or weight")
 	}
 	for _, name := range q.GroupBy {
 		if err := checkGroupField(name); err != nil {
@@ -124,6 +131,9 @@ type Aggregation struct {
 	// CompleteUntil is the time before which the result includes every received exchange. It is set only for
 	// [EngineTrino], which cannot see unflushed exchanges and scores.
 	CompleteUntil Timestamp `json:"complete_until,omitzero"`
+	// IsLowerBound is true if the result may lack some unflushed exchanges. It is set only by a union of several servers,
+	// for [AggregateQuery.CountsUnsearched].
+	IsLowerBound bool `json:"-"`
 }
 
 // Group aggregates the exchanges that have the same values and step. A total that would overflow is [math.MaxInt64].

@@ -248,6 +248,13 @@ func (f Filter) ReadsTexts() bool {
 	return f.HasWords() || len(f.TextConditions()) > 0
 }
 
+// WithoutTexts returns a copy of the filter without its words, and without the conditions such as input:refund.
+func (f Filter) WithoutTexts() Filter {
+	f.Text, f.Search = "", ""
+	f.Comparisons = slices.DeleteFunc(slices.Clone(f.Comparisons), Comparison.searchesText)
+	return f
+}
+
 // TextConditions returns the conditions such as input:refund.
 func (f Filter) TextConditions() []Comparison {
 	return slices.DeleteFunc(slices.Clone(f.Comparisons), func(c Comparison) bool { return !c.Operator.SearchesText() })

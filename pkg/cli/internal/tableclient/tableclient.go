@@ -35,6 +35,15 @@ type Backends struct {
 	Cluster Cluster
 }
 
+// WarnOfUnsearched warns if a filter searches for a text in requests that have no stored body.
+func WarnOfUnsearched(ctx context.Context, stderr io.Writer, querier table.Querier, filter table.Filter) error {
+	warning, err := table.DescribeUnsearched(ctx, querier, filter)
+	if warning != "" {
+		fmt.Fprintln(stderr, "Warning:", warning)
+	}
+	return err
+}
+
 // WarnOfMixedHops warns if a filter matches the same request in several services, such as a gateway and its model.
 func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querier, filter table.Filter) error {
 	counts, err := hop.CountOrigins(ctx, querier, filter)

@@ -153,6 +153,12 @@ paths:
           in: query
           description: Weight each exchange by its sampling weight, `sampled_rate`, or by 1 if it has none.
           schema: {type: boolean, default: false}
+        - name: _unsearched
+          in: query
+          description: >-
+            Instead of the matches, count the exchanges that meet the filter's other conditions, and have no stored body
+            in which to search for its words. It cannot be combined with groups, steps, sums, histograms or weights.
+          schema: {type: boolean, default: false}
         - name: _limit
           in: query
           description: The maximum number of groups. Every 256 bytes of values count as one more group.

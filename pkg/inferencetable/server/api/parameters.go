@@ -186,7 +186,7 @@ var searchOptions = append([]string{includeResentParameter}, queryOptions...)
 
 var aggregateOptions = []string{
 	engineParameter, groupByParameter, histogramsParameter, limitParameter, stepParameter, sumsParameter,
-	timeZoneParameter, weightedParameter,
+	timeZoneParameter, unsearchedParameter, weightedParameter,
 }
 
 func encodeAggregateOptions(query table.AggregateQuery) url.Values {
@@ -198,6 +198,7 @@ func encodeAggregateOptions(query table.AggregateQuery) url.Values {
 		sumsParameter:       {strings.Join(query.Sums, ",")},
 		histogramsParameter: {strings.Join(query.Histograms, ",")},
 		weightedParameter:   {strconv.FormatBool(query.IsWeighted)},
+		unsearchedParameter: {strconv.FormatBool(query.CountsUnsearched)},
 		limitParameter:      {strconv.Itoa(query.Limit)},
 	}
 	maps.DeleteFunc(values, func(_ string, list []string) bool { return list[0] == "" })
@@ -218,6 +219,9 @@ func (p parameters) aggregateQuery() (table.AggregateQuery, error) {
 		return table.AggregateQuery{}, err
 	}
 	if query.IsWeighted, err = p.flag(weightedParameter); err != nil {
+		return table.AggregateQuery{}, err
+	}
+	if query.CountsUnsearched, err = p.flag(unsearchedParameter); err != nil {
 		return table.AggregateQuery{}, err
 	}
 	if query.Limit, err = p.limit(0); err != nil {

@@ -55,6 +55,7 @@ const (
 	stepParameter              = "_step"
 	sumsParameter              = "_sums"
 	timeZoneParameter          = "_time_zone"
+	unsearchedParameter        = "_unsearched"
 	weightedParameter          = "_weighted"
 )
 

@@ -18,6 +18,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 )
@@ -30,7 +31,7 @@ const (
 
 // indexVersion is a hash of the versions of the file format, the search index's layout and the word-splitting rules.
 var indexVersion = crc32.ChecksumIEEE(
-	fmt.Appendf(nil, "sidenote %d index 2 vocabulary %s", FormatVersion, search.VocabularyVersion))
+	fmt.Appendf(nil, "sidenote %d index 3 vocabulary %s", FormatVersion, search.VocabularyVersion))
 
 // locator tells where the search index is. The index consists of compressed lists of words and IDs, grouped by kind,
 // followed by a table of granules (runs of rows) that point to those lists. The locator is the last field of the
@@ -38,10 +39,16 @@ var indexVersion = crc32.ChecksumIEEE(
 type locator struct {
 	Offset   int64
 	Granules span
-	Version  uint32
+	// MissingBodies counts all rows of the file, so that a search can say what it could not read without opening the file.
+	MissingBodies table.MissingBodyCounts
+	Version       uint32
 }
 
-var locatorBytes = binary.Size(locator{})
+var (
+	locatorBytes = binary.Size(locator{})
+	// locatorEndBytes is the distance from the locator to the end of the file. One byte ends the footer.
+	locatorEndBytes = locatorBytes + 1 + trailerBytes
+)
 
 // appendTo adds the locator to an encoded footer, as the field that Parquet reserves for extensions and that other
 // readers skip: https://github.com/apache/parquet-format/blob/master/BinaryProtocolExtensions.md.
@@ -56,9 +63,28 @@ func (l locator) appendTo(footer []byte) []byte {
 
 // readLocator returns false unless the last bytes of a file point to an index of this version.
 func readLocator(tail []byte) (at locator, exists bool) {
-	start := len(tail) - trailerBytes - 1 - locatorBytes // One byte ends the footer.
-	_, err := binary.Decode(tail[max(start, 0):], binary.LittleEndian, &at)
+	_, err := binary.Decode(tail[max(len(tail)-locatorEndBytes, 0):], binary.LittleEndian, &at)
 	return at, err == nil && at.Version == indexVersion
+}
+
+// ReadMissingBodies returns the counts in an object's index, and reads only its last bytes. It returns false if the
+// object has no index, or cannot be read.
+func ReadMissingBodies(
+	ctx context.Context, bucket objstore.Bucket, object objstore.Object,
+) (table.MissingBodyCounts, bool) {
+	file, err := bucket.Open(ctx, object)
+	if err != nil {
+		return table.MissingBodyCounts{}, false
+	}
+	defer file.Close()
+
+	tail := make([]byte, locatorEndBytes)
+	n, _ := file.ReadAt(tail, file.Size()-int64(len(tail))) // A short read yields no locator.
+	at, exists := readLocator(tail[:n])
+	if !exists {
+		return table.MissingBodyCounts{}, false
+	}
+	return at.MissingBodies, true
 }
 
 // span is a range of bytes from the start of the index, with their CRC-32.
@@ -186,6 +212,7 @@ type Index struct {
 	// lastListsOffset in the file.
 	lastLists       []byte
 	lastListsOffset int64
+	missingBodies   table.MissingBodyCounts
 }
 
 // ReadIndex returns the zero Index if the index of the object is invalid.
@@ -207,6 +234,7 @@ func ReadIndex(ctx context.Context, bucket objstore.Bucket, object objstore.Obje
 			return cmp.Or(src.readErr, ctx.Err())
 		}
 		at, _ := readLocator(b.tail)
+		index.missingBodies = at.MissingBodies
 		end := index.fileRange(at.Granules).Start
 		index.lastListsOffset = min(max(index.offset, b.size-objstore.TailBytes), end)
 		index.lastLists = make([]byte, end-index.lastListsOffset)
@@ -214,6 +242,11 @@ func ReadIndex(ctx context.Context, bucket objstore.Bucket, object objstore.Obje
 		return err
 	})
 	return index, err
+}
+
+// MissingBodies is like [ReadMissingBodies].
+func (i Index) MissingBodies() (table.MissingBodyCounts, bool) {
+	return i.missingBodies, len(i.granules) > 0
 }
 
 // SizeBytes estimates the memory that the index takes.

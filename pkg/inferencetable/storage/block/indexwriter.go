@@ -37,6 +37,7 @@ const (
 type indexWriter struct {
 	// numRows counts the rows added before the index reached its size limit. fileRows counts all rows of the file.
 	numRows, fileRows uint32
+	missingBodies     table.MissingBodyCounts
 
 	// vocabulary collects the words of the rows from firstWordRow on. rowBytes is the size of those rows.
 	vocabulary   search.Vocabulary
@@ -57,6 +58,7 @@ type indexWriter struct {
 // append adds a row to the search index. The row must be in the form in which the file stores it.
 func (w *indexWriter) append(x *table.Exchange) {
 	w.fileRows++
+	w.missingBodies[x.MissingBodies()]++
 	if w.size >= maxIndexBytes || len(w.granules) >= maxGranules {
 		return
 	}
@@ -169,5 +171,7 @@ func (w *indexWriter) finish(offset int64) ([][]byte, locator) {
 	granules, _ := binary.Append(nil, binary.LittleEndian, w.granules) // It fails only for types without a fixed size.
 	w.size += uint32(len(granules))
 	pieces := append(slices.Concat(w.lists[:]...), granules)
-	return pieces, locator{Offset: offset, Granules: newSpan(listBytes, granules), Version: indexVersion}
+	return pieces, locator{
+		Offset: offset, Granules: newSpan(listBytes, granules), MissingBodies: w.missingBodies, Version: indexVersion,
+	}
 }

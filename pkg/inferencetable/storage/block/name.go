@@ -328,6 +328,27 @@ func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 	}
 }
 
+// AllMatch reports whether the name proves that every row of the file matches. That takes a filter which asks for no
+// more than a period, a namespace and a team.
+func (n Name) AllMatch(matcher *rowfilter.Matcher) bool {
+	filter := matcher.Filter()
+	hasOtherConditions := len(filter.Comparisons) > 0 || filter.HasWords() || filter.HasIDs()
+	if hasOtherConditions || !n.IsPartitioned() || !matcher.TimeRange().Contains(n.times) {
+		return false
+	}
+	isInName := func(name string) bool {
+		field := table.ParseField(name)
+		return field.Columns[0] == table.NamespaceColumn || (field.IsMetadata() && n.teamBy == slug(field.MetadataKey))
+	}
+	for name := range filter.Where {
+		if !isInName(name) || filter.Accepted(name) == nil {
+			return false
+		}
+	}
+	isScopeInName := filter.Scope == nil || isInName(table.TeamField(filter.Scope.TeamBy))
+	return isScopeInName && n.MayMatch(matcher)
+}
+
 // IsOfOtherTeam reports whether this is a compacted file in the Iceberg table of a team that the filter excludes.
 // teamBy is the current team attribute. Unlike [Name.MayMatch] this is no proof, because the attribute may have
 // changed.

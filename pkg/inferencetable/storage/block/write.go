@@ -78,8 +78,8 @@ func write(
 		return err
 	}
 	if hasExpiredBody && !hasStoredBody {
-		// Omit the search index, which would be a large part of a file without bodies.
-		writer.index = nil
+		// Omit the lists of the search index, which would be a large part of a file without bodies. Keep its counts.
+		writer.index = &indexWriter{fileRows: writer.index.fileRows, missingBodies: writer.index.missingBodies}
 	}
 	return writer.Close()
 }

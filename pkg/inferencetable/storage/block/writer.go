@@ -141,7 +141,7 @@ func (w *Writer) Close() error {
 	}
 	w.SetProperty(versionProperty, strconv.Itoa(FormatVersion))
 	closeFile := w.file.Close
-	if w.index != nil && w.index.numRows > 0 {
+	if w.index != nil && w.index.fileRows > 0 {
 		closeFile = w.closeWithIndex
 	}
 	if err := closeFile(); err != nil {

@@ -133,10 +133,7 @@ func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, look
 	if len(lookups) == 0 {
 		return false
 	}
-	index, err := membudget.Load(ctx, b.caches.summaries, indexKey(object), func() (block.Index, int64, error) {
-		index, err := block.ReadIndex(ctx, b, object)
-		return index, index.SizeBytes(), err
-	})
+	index, err := b.index(ctx, object)
 	if err != nil {
 		return false
 	}
@@ -146,6 +143,23 @@ func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, look
 	}
 	defer file.Close()
 	return index.RulesOut(ctx, file, lookups)
+}
+
+// index returns the cached index of a remote file.
+func (b cachedBucket) index(ctx context.Context, object objstore.Object) (block.Index, error) {
+	return membudget.Load(ctx, b.caches.summaries, indexKey(object), func() (block.Index, int64, error) {
+		index, err := block.ReadIndex(ctx, b, object)
+		return index, index.SizeBytes(), err
+	})
+}
+
+// missingBodies returns the counts in a file's index. It returns false if the file has none, or cannot be read.
+func (b cachedBucket) missingBodies(ctx context.Context, object objstore.Object) (table.MissingBodyCounts, bool) {
+	if !b.IsRemote(object) {
+		return block.ReadMissingBodies(ctx, b, object)
+	}
+	index, _ := b.index(ctx, object) // The caller then opens the file, and gets the error again.
+	return index.MissingBodies()
 }
 
 // prefetchTail downloads the tail of a remote file into the cache. It ignores errors.

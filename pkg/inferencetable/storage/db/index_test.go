@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
-const locatorBytes = 24
+const locatorBytes = 56
 
 // locator returns the bytes of a file that locate its index. They begin with the index's offset.
 func locator(file []byte) []byte {

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/url"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest"
@@ -285,5 +287,66 @@ func TestOnlyQueriesUseCachedListings(t *testing.T) {
 func TestFileOfAnotherTeamIsDownloadedAhead(t *testing.T) {
 	if isolate(query.Partition{Download: new(query.Download)}, nil).Download == nil {
 		t.Error("got no download, want the file's download")
+	}
+}
+
+func TestUnsearchedRowsAreCountedFromTheIndex(t *testing.T) {
+	var rows rowset.Rows
+	for i, omitted := range [][2]string{
+		{"expired", "expired"}, {"policy", ""}, {"policy", ""}, {"", "size"}, {"history", "media"}, {"", ""},
+	} {
+		rows = append(rows, &table.Exchange{
+			Time: table.NewTimestamp(noon.Add(time.Duration(i) * time.Minute)), CorrelationID: fmt.Sprint(i),
+			Namespace: "shop", Service: fmt.Sprint("s", i%2), Metadata: map[string]string{"team": "risk"},
+			RequestOmitted: omitted[0], ResponseOmitted: omitted[1],
+		})
+	}
+	tenant := block.Tenant{Namespace: "shop", TeamBy: "team", Team: "risk"}
+	name := block.NewName(tenant, table.TimeRange{Min: rows[0].Time, Max: rows[len(rows)-1].Time}, uuid.New())
+	remote := newRemoteDirectory(t.TempDir())
+
+	for _, bucket := range []objstore.Storage{remote, objstore.NewDirectory(t.TempDir(), fsync.None{})} {
+		check(t, bucket.Create(t.Context(), name.String(), writeRows(rows)))
+		db := openTable(t, Options{Dir: t.TempDir(), Bucket: bucket})
+		for _, test := range []struct {
+			search      string
+			want        int
+			isFromIndex bool
+			scope       *table.Scope
+		}{
+			{"zebrafish", 4, true, nil},
+			{"input:zebrafish", 3, true, nil},
+			{"output:zebrafish namespace=shop team=risk", 2, true, nil},
+			{"zebrafish team=search", 0, true, nil},
+			{"zebrafish team=(any)", 4, false, nil},
+			{"zebrafish service=s1", 2, false, nil},
+			{"zebrafish service!=s1", 2, false, nil},
+			{"zebrafish time>=" + noon.Add(time.Minute).Format(time.RFC3339), 3, false, nil},
+			{"zebrafish score.helpful=1", 0, true, nil},
+			{"zebrafish", 4, true, &table.Scope{TeamBy: "team", Teams: []string{"risk"}}},
+			{"zebrafish", 0, true, &table.Scope{TeamBy: "team", Teams: []string{"search"}}},
+			{"zebrafish", 0, false, &table.Scope{TeamBy: "department", Teams: []string{"risk"}}},
+		} {
+			filter, err := table.ParseFilter(url.Values{table.SearchParameter: {test.search}}, noon)
+			check(t, err)
+			filter.Scope = test.scope
+			db.caches.purge()
+			// Load the index, as a search does. A search also prefetches in the background, which would be counted below.
+			_, err = db.Aggregate(t.Context(), table.AggregateQuery{Filter: filter.With("model", "x"), CountsUnsearched: true})
+			check(t, err)
+			db.caches.tails.Purge()
+			db.caches.blocks.Purge()
+			remote.downloads.Store(0)
+
+			result, err := db.Aggregate(t.Context(), table.AggregateQuery{Filter: filter, CountsUnsearched: true})
+			check(t, err)
+			got := 0
+			for _, group := range result.Groups {
+				got += group.Exchanges
+			}
+			if downloads := remote.downloads.Load(); got != test.want || (test.isFromIndex && downloads > 0) {
+				t.Errorf("%s in %T: got %d rows after %d downloads, want %+v", test.search, bucket, got, downloads, test)
+			}
+		}
 	}
 }

@@ -118,6 +118,11 @@ func (s *source) blockPartition(
 		MayContainConversations: func(ctx context.Context, ids []string) (bool, error) {
 			return s.mayContain(ctx, f, ids)
 		},
+		MissingBodies: func(ctx context.Context, matcher *rowfilter.Matcher) (table.MissingBodyCounts, bool) {
+			counts, isIndexed := s.files.cached.missingBodies(ctx, f.object)
+			hasAllBodies := counts.Lacking(table.BothBodies) == 0
+			return counts, isIndexed && (hasAllBodies || f.name.AllMatch(matcher))
+		},
 	}
 	if s.files.cached.IsRemote(f.object) {
 		return s.remotePartition(partition, f, lookups)

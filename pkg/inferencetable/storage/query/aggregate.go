@@ -49,7 +49,9 @@ type aggregation[T partial[T]] struct {
 	// name identifies the aggregation in the cache key, so it must include every parameter of compute.
 	name    string
 	compute func(ctx context.Context, set rowset.RowSet, matching rowset.Selection) (T, error)
-	empty   func() T
+	// readFromIndex is optional. It returns a partition's result without opening the partition, or else false.
+	readFromIndex func(context.Context, *Partition, *rowfilter.Matcher) (T, bool)
+	empty         func() T
 	// estimateBytes returns the memory of the result for a number of rows.
 	estimateBytes func(rows int) int
 	// scansScores is true if compute reads table.ScoresColumn.
@@ -118,19 +120,27 @@ func (a aggregation[T]) mergePlan(ctx context.Context, p *plan, maxBytes int) (T
 	}
 
 	// Each partition's result is merged at once, because the order does not matter and results can be large.
+	merge := func(ctx context.Context, partition *Partition, result T) error {
+		if partition.CacheKey != "" && p.isCacheable() {
+			p.cacheResult(newKey(partition), result, result.SizeBytes())
+		}
+		return sum.add(ctx, result)
+	}
 	mergePartition := func(ctx context.Context, partition *Partition) error {
 		return a.withResult(ctx, partition, p.matcherFor(partition), unmerged, func(result T) error {
-			if partition.CacheKey != "" && p.isCacheable() {
-				p.cacheResult(newKey(partition), result, result.SizeBytes())
-			}
-			return sum.add(ctx, result)
+			return merge(ctx, partition, result)
 		})
 	}
 	err := inParallel(ctx, len(uncached), p.parallelism(), func(ctx context.Context, i int) error {
-		if err := p.prefetcher.advance(uncached[i:]); err != nil {
+		partition := &uncached[i]
+		if a.readFromIndex != nil {
+			// Prefetch nothing, because most of the upcoming partitions will not be opened either.
+			if result, isKnown := a.readFromIndex(ctx, partition, p.matcherFor(partition)); isKnown {
+				return merge(ctx, partition, result)
+			}
+		} else if err := p.prefetcher.advance(uncached[i:]); err != nil {
 			return err
 		}
-		partition := &uncached[i]
 		return p.handleFailure(partition, retryReplaced(func() error { return mergePartition(ctx, partition) }))
 	})
 	return sum.total, err
@@ -220,6 +230,9 @@ func (e *Executor) Aggregate(ctx context.Context, query table.AggregateQuery) (t
 	aggregator, err := groupby.NewAggregator(query)
 	if err != nil {
 		return table.Aggregation{}, err
+	}
+	if query.CountsUnsearched {
+		return e.countUnsearched(ctx, query.Filter)
 	}
 	total, unreadable, err := aggregation[*groupby.Partial]{
 		name:          aggregator.CacheKey(),

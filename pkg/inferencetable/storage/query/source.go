@@ -77,6 +77,9 @@ type Partition struct {
 	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
 	// than reading the column. Nil stands for a function that returns true.
 	MayContainConversations func(ctx context.Context, ids []string) (bool, error)
+	// MissingBodies counts the matching rows that lack a body, without reading any. It returns false if only the rows can
+	// tell. It may be nil.
+	MissingBodies func(ctx context.Context, matcher *rowfilter.Matcher) (table.MissingBodyCounts, bool)
 	// Download prefetches a partition from a cloud bucket. It is nil for a local partition.
 	Download *Download
 

@@ -72,3 +72,16 @@ func TestUnionHasTheScoresOfAllServers(t *testing.T) {
 		t.Errorf("wrong scores (-want +got):\n%s", diff)
 	}
 }
+
+func TestUnionCountsAtLeastTheUnsearchedRowsOfOneServer(t *testing.T) {
+	shared := &table.Exchange{CorrelationID: "shared", Time: 1, RequestOmitted: table.OmittedExpired}
+	unflushed := &table.Exchange{CorrelationID: "unflushed", Time: 2, ResponseOmitted: table.OmittedSize}
+	var servers []table.Querier
+	for _, rows := range []rowset.Rows{{shared}, {shared, unflushed}, {shared}} {
+		servers = append(servers, query.NewExecutor(querytest.RowsSource(rows)))
+	}
+	got, err := table.DescribeUnsearched(t.Context(), union.New(servers...), table.Filter{Text: "refund"})
+	if want := "At least 2 requests had no stored body to search."; got != want || err != nil {
+		t.Errorf("got %q and error %v, want %q", got, err, want)
+	}
+}

@@ -66,6 +66,9 @@ func (q querier) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 	if err != nil {
 		return table.Aggregation{}, err
 	}
+	if query.CountsUnsearched {
+		return q.largestCount(ctx, query)
+	}
 	total := aggregator.NewPartial()
 	var batch rowset.Rows
 	var batchBytes int64
@@ -97,6 +100,24 @@ func (q querier) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 	result := total.Result()
 	result.Unreadable = unreadable
 	return result, nil
+}
+
+// largestCount returns the largest of the servers' counts, which lacks only the unflushed rows of the other servers. An
+// exact count would read a year of rows for each search.
+func (q querier) largestCount(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	largest := table.Aggregation{Engine: table.EngineEmbedded, IsLowerBound: true}
+	for _, server := range q {
+		result, err := server.Aggregate(ctx, query)
+		if err != nil {
+			return table.Aggregation{}, err
+		}
+		for _, group := range result.Groups {
+			if len(largest.Groups) == 0 || group.Exchanges > largest.Groups[0].Exchanges {
+				largest.Groups = result.Groups
+			}
+		}
+	}
+	return largest, nil
 }
 
 func (q querier) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {

@@ -20,6 +20,8 @@ type totalView struct {
 	IsSampled, ExceedsDownload  bool
 	IsIncomplete                bool
 	Error                       string
+	// Unsearched is the sentence about the requests that had no body to search, or empty.
+	Unsearched string
 	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
 	CompleteUntil time.Time
 	// PollURL is where the browser refreshes the total. It is empty unless the list updates live.
@@ -43,6 +45,9 @@ func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
 	}
 
 	view := totalView{IsIncomplete: len(result.Unreadable) > 0, CompleteUntil: completeUntil(result)}
+	if err == nil {
+		view.Unsearched, err = table.DescribeUnsearched(ctx, r.querier, query.Filter)
+	}
 	if err != nil {
 		view.Error = s.fragmentError(err)
 	}

@@ -72,3 +72,17 @@ func TestSearchHasEachHitOnOnePage(t *testing.T) {
 	assertEqual(t, "first page", first.rowInputs(), countDown(70, 21))
 	assertEqual(t, "second page", c.get(first.nextURL()).rowInputs(), countDown(20, 1))
 }
+
+func TestSearchCountsTheRequestsWithoutABody(t *testing.T) {
+	const warning = "1 request had no stored body to search"
+	expired := newChat(1, "A refund", "No").WithExpiredBodies()
+	expired.UserID = "ada"
+	c := newClient(t, newStore(expired, newChat(2, "A refund", "Yes")))
+
+	for _, path := range []string{"/total", "/usage"} {
+		c.get(path + "?search=refund").assertContains(warning)
+		c.get(path + "?search=parcel").assertContains(warning)
+		c.get(path + "?search=refund+user_id!=ada").assertLacks("no stored body")
+		c.get(path).assertLacks("no stored body")
+	}
+}

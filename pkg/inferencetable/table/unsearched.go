@@ -1,0 +1,94 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+// BodySet is a set of the two bodies of an exchange.
+type BodySet uint8
+
+// Values of BodySet.
+const (
+	RequestBody BodySet = 1 << iota
+	ResponseBody
+	BothBodies = RequestBody | ResponseBody
+)
+
+// OmittedColumns maps each body to the column that says why it is omitted.
+var OmittedColumns = map[BodySet]*Column{
+	RequestBody:  MustColumn("request_omitted"),
+	ResponseBody: MustColumn("response_omitted"),
+}
+
+// IsMissing reports whether nothing is stored of a body with this reason for an omission. An empty body is not missing.
+func IsMissing(omitted string) bool {
+	return omitted != "" && !IsShortened(omitted)
+}
+
+// MissingBodies returns the bodies of the exchange of which nothing is stored.
+func (x *Exchange) MissingBodies() (missing BodySet) {
+	if IsMissing(x.RequestOmitted) {
+		missing |= RequestBody
+	}
+	if IsMissing(x.ResponseOmitted) {
+		missing |= ResponseBody
+	}
+	return missing
+}
+
+// MissingBodyCounts counts exchanges by their [Exchange.MissingBodies], which is the index.
+type MissingBodyCounts [BothBodies + 1]int64
+
+// Lacking returns the number of exchanges that lack at least one of the bodies.
+func (c MissingBodyCounts) Lacking(bodies BodySet) (exchanges int) {
+	for missing, count := range c {
+		if BodySet(missing)&bodies != 0 {
+			exchanges += int(count)
+		}
+	}
+	return exchanges
+}
+
+// SearchedBodies returns the bodies whose text the filter searches.
+func (f Filter) SearchedBodies() (searched BodySet) {
+	if f.HasWords() {
+		return BothBodies
+	}
+	for _, c := range f.TextConditions() {
+		if c.Field == "input" {
+			searched |= RequestBody
+		} else {
+			searched |= ResponseBody
+		}
+	}
+	return searched
+}
+
+// DescribeUnsearched returns a sentence that counts the exchanges which meet a filter's other conditions, and lack a
+// body in which it searches. Such a body counts as one without the words. The sentence is "" if there is no such
+// exchange. Call it after the search, which reports the unreadable files, and caches the indexes that hold the counts.
+func DescribeUnsearched(ctx context.Context, querier Querier, filter Filter) (string, error) {
+	if !filter.ReadsTexts() {
+		return "", nil
+	}
+	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter, CountsUnsearched: true})
+	if err != nil {
+		return "", fmt.Errorf("count the requests without a body: %w", err)
+	}
+	if len(result.Groups) == 0 {
+		return "", nil
+	}
+	count := strutil.Count(result.Groups[0].Exchanges, "request")
+	if result.IsLowerBound {
+		count = "At least " + count
+	}
+	return count + " had no stored body to search.", nil
+}
