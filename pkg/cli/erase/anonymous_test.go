@@ -352,6 +352,42 @@ func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
 	}
 }
 
+func TestEraseByUserNamesTheAnonymousRowsOfItsTraces(t *testing.T) {
+	for _, servers := range []int{1, 2} {
+		for _, identity := range []string{"user_id=42", "session_id=s42"} {
+			s := newShop(t, servers)
+			at := time.Now().Add(-time.Minute)
+			for i, row := range []struct {
+				sidecar           *sidecar
+				trace, user, text string
+			}{
+				{s.gateway, "a", "42", "I live in Elm Lane"},
+				{s.model, "a", "", "List the facts in: I live in Elm Lane"},
+				{s.gateway, "a", "43", "A letter of the same job"},
+				{s.model, "b", "", "Opening hours"},
+			} {
+				at = at.Add(time.Second)
+				attributes := map[string]string{"traceparent": fmt.Sprintf("00-%s-%016d-01", strings.Repeat(row.trace, 32), i+1)}
+				if row.user != "" {
+					attributes["userid"], attributes["sessionid"] = row.user, "s"+row.user
+				}
+				body := fmt.Sprintf(`{"model":"m","messages":[{"role":"user","content":%q}]}`, row.text)
+				row.sidecar.send("request", fmt.Sprint(i), at, body, attributes)
+				attributes["durationms"] = "1"
+				row.sidecar.send("response", fmt.Sprint(i), at, `{"choices":[]}`, attributes)
+			}
+
+			erased := s.run("erase --yes " + identity)
+			clitest.CheckResult(t, erased, 1, "keeps 1 anonymous request of the matched traces", "Erased 1 request")
+			command := regexp.MustCompile(`find --from .*`).FindString(erased.String())
+			clitest.CheckResult(t, cli.Run(t, strings.ReplaceAll(command, "'", "")), 0, "List the facts", "1 of 1 request")
+			if got := s.count(table.Filter{}); got != 3 {
+				t.Errorf("got %d rows, want all but the user's own", got)
+			}
+		}
+	}
+}
+
 func TestLettasDefaultUserIsAnonymous(t *testing.T) {
 	s := newShop(t, 1)
 	at := time.Now().Add(-time.Minute)

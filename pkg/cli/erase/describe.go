@@ -52,7 +52,8 @@ func (t *eraseTarget) summary() string {
 	if len(t.preview.Kept) > 0 {
 		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked request"))
 	}
-	return summary + t.describeOtherTurns()
+	summary += t.describeRelated(t.preview.OtherTurns, "other turn", "conversations")
+	return summary + t.describeRelated(t.preview.AnonymousInTraces, "anonymous request", "traces")
 }
 
 func (t *eraseTarget) describeOtherTurns() (text string) {
@@ -60,18 +61,18 @@ func (t *eraseTarget) describeOtherTurns() (text string) {
 	if turns.IsPartial {
 		text = fmt.Sprintf("\nOnly %d of the conversations were checked for other turns.", erasure.MaxConversations)
 	}
-	if turns.Count == 0 {
+	if rows.Count == 0 {
 		return text
 	}
 	var conditions []string
-	for _, condition := range turns.Filter.Conditions() {
+	for _, condition := range rows.Filter.Conditions() {
 		conditions = append(conditions, condition.String())
 	}
 	// Name only the first server, because "sidenote find" accepts only one --from. That is enough: the erasure flushes
-	// all servers, so any of them can then read every turn of the conversations.
+	// all servers, so any of them can then read every row.
 	command := t.commandLine("find", t.servers[:1], t.filter.Only("namespace"), conditions)
-	return text + fmt.Sprintf("\nIt keeps %s of the matched conversations. To see them:\n  %s --limit 0",
-		strutil.Count(turns.Count, "other turn"), command)
+	return text + fmt.Sprintf("\nIt keeps %s of the matched %s. To see them:\n  %s --limit 0",
+		strutil.Count(rows.Count, noun), groups, command)
 }
 
 func (t *eraseTarget) describeRedacted(rows erasure.RedactedRows) string {

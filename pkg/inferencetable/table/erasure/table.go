@@ -43,8 +43,13 @@ type Preview struct {
 	// IsByText is true if the filter has a text.
 	IsByText bool
 	// Kept lists the linked exchanges that the erasure would leave in place.
-	Kept       []KeptExchange
-	OtherTurns OtherTurns
+	Kept []KeptExchange
+	// OtherTurns is what an erasure by text leaves of the conversations that it matches, such as the turns before a person
+	// gave their name.
+	OtherTurns RelatedRows
+	// AnonymousInTraces is the anonymous rows that an erasure by user or session leaves in the traces that it matches,
+	// such as the calls of a memory layer.
+	AnonymousInTraces RelatedRows
 }
 
 // Preview reports what an erasure by filter would delete besides its matches, without deleting anything. Its memory
@@ -65,7 +70,10 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 		return Preview{}, err
 	}
 	preview.Linked, preview.Kept = len(w.previewed), w.listKept()
-	preview.OtherTurns, err = w.findOtherTurns(ctx)
+	if preview.OtherTurns, err = w.findOtherTurns(ctx); err != nil {
+		return Preview{}, err
+	}
+	preview.AnonymousInTraces, err = w.findAnonymousInTraces(ctx)
 	return preview, err
 }
 

@@ -49,7 +49,9 @@ type walker struct {
 	previewed map[hop.Ref]bool
 	// matchedTurns counts the matches by their conversation ID.
 	matchedTurns map[string]int
-	hasScores    bool
+	// matchedTraces has the trace IDs of the matches as its keys.
+	matchedTraces map[string]int
+	hasScores     bool
 	// scoreTargets counts the rows whose scores have been erased.
 	scoreTargets int
 
@@ -65,15 +67,16 @@ func newWalker(t Table, request Request) (*walker, error) {
 		return nil, err
 	}
 	return &walker{
-		Table:        t,
-		request:      request,
-		matcher:      matcher,
-		team:         table.Filter{}.Within(request.Filter, t.TeamBy),
-		hasScores:    true,
-		isOpen:       make(map[hop.Ref]bool),
-		matchedTurns: make(map[string]int),
-		previewed:    make(map[hop.Ref]bool),
-		kept:         make(map[hop.Ref]KeptExchange),
+		Table:         t,
+		request:       request,
+		matcher:       matcher,
+		team:          table.Filter{}.Within(request.Filter, t.TeamBy),
+		hasScores:     true,
+		isOpen:        make(map[hop.Ref]bool),
+		matchedTurns:  make(map[string]int),
+		matchedTraces: make(map[string]int),
+		previewed:     make(map[hop.Ref]bool),
+		kept:          make(map[hop.Ref]KeptExchange),
 	}, nil
 }
 
@@ -83,7 +86,7 @@ func (w *walker) isConfined() bool {
 
 func (w *walker) walk(ctx context.Context) error {
 	err := w.readBatches(ctx, w.request.Filter, &w.unreadable, func(matches []*table.Exchange) error {
-		w.noteTurns(matches)
+		w.noteRelatedIDs(matches)
 		w.isLarge = w.isLarge || isFull(matches)
 		return w.follow(ctx, matches, 0)
 	})
