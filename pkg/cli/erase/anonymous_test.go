@@ -396,3 +396,35 @@ func TestLettasDefaultUserIsAnonymous(t *testing.T) {
 	clitest.CheckResult(t, s.run("erase --yes user_id=42"), 1, `1 request of service "llm"`)
 	clitest.CheckResult(t, s.run("erase --yes user_id=(any)"), 2, "stands for every value")
 }
+
+func TestScriptCannotEraseMostRequestsByText(t *testing.T) {
+	for _, test := range []struct {
+		matches, others int
+		conditions      string
+		wantStatus      int
+		want            string
+	}{
+		{20, 19, "", 2, "nothing was erased: the text is in 20 of 39 requests"},
+		{20, 20, "", 0, "has the text in 20 of 40 requests"},
+		{20, 20, "service=llm", 2, "run the command without --yes"},
+		{19, 0, "", 0, "has the text in 19 of 19 requests"},
+	} {
+		s := newShop(t, 1)
+		at := time.Now().Add(-time.Minute)
+		for i := range test.matches {
+			s.model.chat(fmt.Sprint("m", i), at, time.Millisecond, "", "As planned", 1)
+		}
+		for i := range test.others {
+			s.fraud.chat(fmt.Sprint("o", i), at, time.Millisecond, "", "Hello", 1)
+		}
+		clitest.CheckResult(t, s.run(strings.TrimSpace("erase --yes Ann "+test.conditions)), test.wantStatus, test.want)
+		if test.wantStatus == 0 {
+			continue
+		}
+		if got := s.count(table.Filter{}); got != test.matches+test.others {
+			t.Errorf("%+v: got %d rows after a refusal", test, got)
+		}
+		confirmed := cli.RunWithInput(t, "y\n", "erase", "Ann", "--from", s.servers[0].URL)
+		clitest.CheckResult(t, confirmed, 0, "pl«ann»ed", "Erased 20 requests")
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -24,6 +25,9 @@ func (t *eraseTarget) summary() string {
 		subject, verb = fmt.Sprintf("The %d table servers", len(t.servers)), "have"
 	}
 	matches := strutil.Count(t.matches, "matching request")
+	if t.filter.HasWords() {
+		matches = "the text in " + t.describeMatches()
+	}
 	if t.preview.Scores > 0 {
 		matches += " with " + strutil.Count(t.preview.Scores, "score")
 	}
@@ -56,10 +60,15 @@ func (t *eraseTarget) summary() string {
 	return summary + t.describeRelated(t.preview.AnonymousInTraces, "anonymous request", "traces")
 }
 
-func (t *eraseTarget) describeOtherTurns() (text string) {
-	turns := t.preview.OtherTurns
-	if turns.IsPartial {
-		text = fmt.Sprintf("\nOnly %d of the conversations were checked for other turns.", erasure.MaxConversations)
+// describeMatches returns the share of the requests that a text matches, such as "21 of 4,300 requests".
+func (t *eraseTarget) describeMatches() string {
+	return format.Count(t.matches) + " of " + strutil.Count(t.searched, "request")
+}
+
+// describeRelated counts the rows that remain in the matched groups, such as traces, and gives the command to see them.
+func (t *eraseTarget) describeRelated(rows erasure.RelatedRows, noun, groups string) (text string) {
+	if rows.IsPartial {
+		text = fmt.Sprintf("\nOnly %d of the %s were checked for %ss.", erasure.MaxRelatedIDs, groups, noun)
 	}
 	if rows.Count == 0 {
 		return text

@@ -250,7 +250,8 @@ func TestEraseReachesAllServers(t *testing.T) {
 		clitest.CheckResult(t, cli.Run(t, erase+flags), 2, "nothing was erased", want)
 	}
 
-	clitest.CheckResult(t, cli.Run(t, erase+all+from[0]), 0, "The 3 table servers have 6 matching", "Erased 6 ")
+	clitest.CheckResult(t, cli.Run(t, erase+all+from[0]), 0,
+		"The 3 table servers have the text in 6 of 9 requests", "Erased 6 ")
 	for _, flag := range from {
 		clitest.CheckResult(t, cli.Run(t, "find secret"+flag), 0, "No request matches")
 		clitest.CheckResult(t, cli.Run(t, "find"+flag), 0, "3 of 3 requests")
@@ -312,7 +313,7 @@ func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
 
 	got := cli.RunWithInput(t, "y\n", "erase", "--from", source.URL, "erika", "müller")
 	preview, result, _ := strings.Cut(got.Stdout, "[y/N]")
-	hasPreview := strings.Count(preview, "«Erika Müller»") == 1 && strings.Contains(preview, "has 3 matching requests")
+	hasPreview := strings.Count(preview, "«Erika Müller»") == 1 && strings.Contains(preview, "has the text in 3 of ")
 	if !hasPreview || !strings.Contains(result, "Erased 3 requests") {
 		t.Errorf("want one snippet and the full count before the question, and 3 erased exchanges, got %s", got)
 	}

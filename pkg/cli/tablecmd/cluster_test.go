@@ -111,8 +111,8 @@ func TestEraseReachesAllTablesOfTheNamespace(t *testing.T) {
 	cluster.Gap = nil
 	clitest.CheckResult(t, run("erase --where namespace=team-b"), 0, "Erased 1 ")
 	clitest.CheckResult(t, run("erase secret"), 0,
-		"The table has 1 matching request in namespace team-a of context prod.\n",
-		"The table in namespace audit has 1 matching request of namespace team-a of context prod.\n", "Erased 2 ")
+		"The table has the text in 1 of 1 request in namespace team-a of context prod.\n",
+		"The table in namespace audit has the text in 1 of 1 request of namespace team-a of context prod.\n", "Erased 2 ")
 	clitest.CheckResult(t, cli.Run(t, "find --from "+own.URL), 0, "No request matches")
 	clitest.CheckResult(t, cli.Run(t, "find --where namespace=team-b --from "+shared.URL), 0, "1 of 1 request")
 	clitest.CheckResult(t, cli.Run(t, "find --where namespace=team-a --from "+shared.URL), 0, "No request matches")
