@@ -214,6 +214,7 @@ install_venv evidently evidently==0.7.23 pandas==3.0.6 pyarrow==27.0.0 duckdb==2
 # Agent frameworks, coding agents and evaluators.
 install_venv agents 'pydantic-ai-slim[openai]==2.82.0' langgraph==1.3.6 langchain-openai==1.8.11 openai==3.76.1
 install_venv openai openai==3.76.1 openai-agents==0.28.0 websockets==17.4 uvicorn==0.58.0 starlette==1.11.2
+install_venv mem0 mem0ai==2.2.1 openai==3.76.1
 install_venv anthropic anthropic==2.25.0
 install_venv smolagents 'smolagents[openai]==1.26.0'
 install_venv crewai crewai==1.15.44
