@@ -92,7 +92,7 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 // parseInputs is parseBatch with the two forms that only requests have: lists of records, and data frames.
 func (p *parser) parseInputs(batch gjson.Result) layouts {
 	switch {
-	case startsWith(batch.Raw, "[[{"):
+	case isListOfRecordLists(batch):
 		for _, records := range jsonview.Elements(batch) {
 			p.addRecords(records)
 		}
@@ -108,7 +108,7 @@ func (p *parser) parseInputs(batch gjson.Result) layouts {
 // value.
 func (p *parser) parseBatch(batch gjson.Result) layouts {
 	switch {
-	case startsWith(batch.Raw, "[[{"):
+	case isListOfRecordLists(batch):
 		for _, ranking := range jsonview.Elements(batch) {
 			p.addRanking(ranking)
 		}
@@ -345,6 +345,20 @@ func startsWith(text, brackets string) bool {
 		text = rest
 	}
 	return true
+}
+
+// isListOfRecordLists reports whether the first element of a list that is not [] is a list of objects. A tagger answers
+// [] for a text without entities.
+func isListOfRecordLists(list gjson.Result) bool {
+	if !startsWith(list.Raw, "[[]") {
+		return startsWith(list.Raw, "[[{")
+	}
+	for _, element := range jsonview.Elements(list) {
+		if !startsWith(element.Raw, "[]") {
+			return startsWith(element.Raw, "[{")
+		}
+	}
+	return false
 }
 
 // isTensorList reports whether the first element of a list is a tensor of the Open Inference Protocol.

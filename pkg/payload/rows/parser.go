@@ -19,6 +19,7 @@ type parser struct {
 	// problem is the first problem that affects the whole body. If set, it is returned instead of any layouts.
 	problem  Problem
 	maxCells int
+	role     bodyRole
 
 	// The fields below are buffers that are reused from one body to the next.
 	cells      []Cell
@@ -40,6 +41,7 @@ const (
 // 0 if the request may be a single row.
 func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole, batchRows int) layouts {
 	p.problem = ProblemNone
+	p.role = role
 	p.cells = p.cells[:0]
 	p.arrays = p.arrays[:0]
 	p.records.reset(p.maxCells)

@@ -82,11 +82,31 @@ func (p *parser) addTensor(name string, shape []int64, cells []Cell) {
 	if !isEmpty && !hasShape && a.problem() == ProblemNone {
 		a = oddArray(name, ProblemMalformed)
 	}
-	if a.width == 1 && len(a.cells) > 0 && !slices.ContainsFunc(a.cells, isNotJSON) {
+	if a.width == 1 && p.areJSONTexts(a.cells) {
 		p.addJSONTexts(a)
 	} else {
 		p.addArray(a)
 	}
+}
+
+// areJSONTexts reports whether a tensor's strings are documents to unpack. In a request, lists of scalars are
+// categories instead: R's cut names a band [18,25].
+func (p *parser) areJSONTexts(cells []Cell) bool {
+	if len(cells) == 0 || slices.ContainsFunc(cells, isNotJSON) {
+		return false
+	}
+	return p.role == roleResponse || slices.ContainsFunc(cells, isStructured)
+}
+
+// isStructured reports whether a JSON text is an object, or a list with an object or a list in it.
+func isStructured(cell Cell) bool {
+	document := gjson.Parse(jsonview.ReplaceNonFinite(cell.Category))
+	for _, element := range jsonview.Elements(document) {
+		if element.Type == gjson.JSON {
+			return true
+		}
+	}
+	return document.IsObject()
 }
 
 func isNotJSON(cell Cell) bool {
