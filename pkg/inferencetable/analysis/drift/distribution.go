@@ -32,8 +32,10 @@ type distribution struct {
 	rows, numbers, strings int
 	// points and atMost are the empirical distribution function: points ascend, and atMost[i] counts the rows whose
 	// number is at most points[i]. Rare numbers are rounded up to the next point.
-	points     []float64
-	atMost     []uint16
+	points []float64
+	atMost []uint16
+	// isRounded is true if there are too many distinct numbers for each to keep its own point.
+	isRounded  bool
 	categories map[string]int
 	// allCategories counts each distinct string. It is nil without strings, or if maxUnknownShare is reached.
 	allCategories []categoryCount
@@ -59,7 +61,7 @@ func (d *distribution) setNumbers(sorted []float64) {
 	d.serial = len(distinct) == len(sorted) && !slices.ContainsFunc(distinct, isFraction)
 
 	// With few distinct numbers, each may be a class label, so even a rare number keeps its own point.
-	areClasses := len(distinct) <= keptCategories
+	d.isRounded = len(distinct) > keptCategories
 	for i, number := range sorted {
 		next := i + 1
 		isLast := next == len(sorted)
@@ -70,7 +72,7 @@ func (d *distribution) setNumbers(sorted []float64) {
 		isHighest := isLast || math.IsInf(sorted[next], 1)
 		rowsSinceLastPoint := next - d.countBefore(len(d.points))
 		completesQuantile := rowsSinceLastPoint*resolution >= len(sorted)
-		if areClasses || isLowest || isHighest || completesQuantile || isCommon(sorted, next) {
+		if !d.isRounded || isLowest || isHighest || completesQuantile || isCommon(sorted, next) {
 			d.points = append(d.points, number)
 			d.atMost = append(d.atMost, uint16(next))
 		}

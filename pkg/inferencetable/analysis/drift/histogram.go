@@ -90,6 +90,10 @@ func (c *comparison) numberBins(all pool) []Bin {
 func fewNumbers(p pool, limit int) ([]float64, bool) {
 	numbers := map[float64]bool{}
 	for _, d := range p {
+		// Amounts that are mostly zero have few points, but each point stands for a range of numbers.
+		if d.isRounded {
+			return nil, false
+		}
 		for _, number := range d.points {
 			numbers[number] = true
 			if len(numbers) > limit {
