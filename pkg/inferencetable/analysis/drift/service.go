@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -22,8 +23,10 @@ const (
 	MaxServices = 200
 	// maxGroups bounds the groups of exchanges that are examined, because clients choose the names of models.
 	maxGroups = 25 * MaxServices
-	// probeExchanges is how many of a service's newest exchanges are read to decide whether the service is predictive.
+	// To decide whether a service is predictive, its newest probeExchanges are read, and then about as many from each of
+	// its probeKinds most common kinds of request.
 	probeExchanges = 20
+	probeKinds     = 20
 )
 
 // Service is one predictive model of one tenant: a group of exchanges that are expected to share their features. A
@@ -111,7 +114,7 @@ type ServiceList struct {
 }
 
 // Services returns the predictive models with an exchange that matches the filter. To classify a service, it reads the
-// bodies of its newest few exchanges, unless paths or finish reasons already identify an LLM or an AI agent.
+// bodies of a few of its exchanges, unless paths or finish reasons already identify an LLM or an AI agent.
 func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceList, error) {
 	count, err := table.Count(ctx, d.Querier, filter)
 	if err != nil {
@@ -317,24 +320,66 @@ func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (boo
 	return true, nil
 }
 
-// probe adds the group to the services if one of its newest exchanges uses a predictive protocol or decodes to rows.
+// probe adds the group to the services if one of its exchanges uses a predictive protocol or decodes to rows.
 func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices int) error {
 	var reader rows.Reader
-	// Try one exchange first, which usually decides. The query engine reads as many at once as the limit allows.
-	for _, limit := range []int{1, probeExchanges} {
-		query := table.Query{Filter: existenceFilter(group.Filter), Projection: table.WithoutTexts, Limit: limit}
+	for query, err := range f.probeQueries(ctx, existenceFilter(group.Filter)) {
+		if err != nil {
+			return err
+		}
+		query.Projection = table.WithoutTexts
 		for x, err := range table.SkipUnreadable(f.querier.Select(ctx, query), &f.unreadable) {
 			if err != nil {
 				return err
 			}
-			if group.includes(x) && (x.Decoder().Family() == payload.FamilyPredictive || x.Rows(&reader).Count > 0) {
-				group.featureNames = x.Metadata[table.FeatureNamesAttribute]
+			if !group.includes(x) {
+				continue
+			}
+			group.featureNames = cmp.Or(group.featureNames, x.Metadata[table.FeatureNamesAttribute])
+			if x.Decoder().Family() == payload.FamilyPredictive || x.Rows(&reader).Count > 0 {
 				f.add(group, maxServices)
 				return nil
 			}
 		}
 	}
 	return nil
+}
+
+// probeQueries yields the queries with which probe looks for a prediction, the cheapest first.
+func (f *serviceFinder) probeQueries(ctx context.Context, filter table.Filter) iter.Seq2[table.Query, error] {
+	return func(yield func(table.Query, error) bool) {
+		// Try one exchange first, which usually decides. The query engine reads as many at once as the limit allows.
+		for _, limit := range []int{1, probeExchanges} {
+			if !yield(table.Query{Filter: filter, Limit: limit}, nil) {
+				return
+			}
+		}
+
+		// Polls, malformed requests and callers that opt out can outnumber the predictions. They differ from predictions
+		// in one of these fields, so sample each combination of values separately.
+		fields := []string{"path", "failed", "request_omitted"}
+		candidates := filter.Without("request_bytes", "0").Without("finish_reason", table.AnyValue)
+		kinds, err := f.querier.Aggregate(ctx, table.AggregateQuery{Filter: candidates, GroupBy: fields})
+		if err != nil {
+			yield(table.Query{}, err)
+			return
+		}
+		f.unreadable.Add(kinds.Unreadable...)
+		slices.SortStableFunc(kinds.Groups, func(a, b table.Group) int { return cmp.Compare(b.Exchanges, a.Exchanges) })
+		for _, kind := range kinds.Groups[:min(len(kinds.Groups), probeKinds)] {
+			query := table.Query{Filter: candidates, Sample: table.Sample{To: min(probeExchanges/float64(kind.Exchanges), 1)}}
+			for i, field := range fields {
+				if kind.Values[i] == "" {
+					query.Filter = query.Filter.Without(field, table.AnyValue)
+				} else {
+					query.Filter = query.Filter.With(field, kind.Values[i])
+				}
+			}
+			if !yield(query, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (f *serviceFinder) add(service Service, maxServices int) {
