@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -48,7 +49,7 @@ type Result struct {
 	Period  Period  `json:"period"`
 	// Report holds the findings. Its Notes also describe the Problems, and the columns that do not match a reference.
 	Report
-	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges that were read.
+	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges in its sample.
 	Exchanges        int `json:"exchanges"`
 	SampledExchanges int `json:"sampled_exchanges"`
 	// UnreadExchanges counts the SampledExchanges from which no row could be decoded.
@@ -106,6 +107,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 		result.addOutputs(outputs, rowsWithoutOutput)
 	}
 	result.noteIgnoredContent()
+	result.noteLargeRequests(current.sizes)
 	result.addNotes(omitted)
 	return result, nil
 }
@@ -185,6 +187,31 @@ func (r *Result) noteIgnoredContent() {
 	} else if note != "" {
 		r.Notes = append(r.Notes, note)
 	}
+}
+
+// noteLargeRequests makes the report partial if most requests together supply less than minChange of the rows, as
+// beside an explainer or a bulk job. No change in those requests could count as drift. It sorts sizes.
+func (r *Result) noteLargeRequests(sizes []requestSize) {
+	slices.SortFunc(sizes, func(a, b requestSize) int {
+		return cmp.Or(cmp.Compare(a.rows, b.rows), cmp.Compare(a.bytes, b.bytes))
+	})
+	rowsUpTo := make([]int, len(sizes))
+	total := 0
+	for i, size := range sizes {
+		total += size.rows
+		rowsUpTo[i] = total
+	}
+	median := len(sizes) / 2
+	if total == 0 || float64(rowsUpTo[median]) >= minChange*float64(total) {
+		return
+	}
+
+	// Separate the median request from the request with the median row. The geometric mean is far from both, so that the
+	// filter does not divide the small requests by their content.
+	large, _ := slices.BinarySearch(rowsUpTo, total/2)
+	limit := math.Sqrt(float64(sizes[median].bytes) * float64(sizes[large].bytes))
+	r.skip(fmt.Sprintf("Most requests supply too few rows for a change in them to show, because a few large requests "+
+		"fill the sample. Compare the small requests alone, with the filter 'request_bytes<%.0f'.", limit))
 }
 
 // addOutputs compares the outputs, and merges the result into the report on the features.

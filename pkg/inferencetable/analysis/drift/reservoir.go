@@ -30,6 +30,13 @@ type reservoir struct {
 	omittedFeatures []string
 	// hasCSV is true if a body was CSV, in which a number cannot be distinguished from a string of digits.
 	hasCSV bool
+	// sizes has an element for each exchange, even if none of its rows was kept.
+	sizes []requestSize
+}
+
+type requestSize struct {
+	rows  int
+	bytes int64
 }
 
 // maxKnownNames bounds the names in a reservoir. A body of 1 KiB can expand to 100 KiB of names, because each element
@@ -78,6 +85,8 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 			r.omittedFeatures = append(r.omittedFeatures, column.Name)
 		}
 	}
+	r.sizes = append(r.sizes, requestSize{rows: batch.Count, bytes: *cmp.Or(x.RequestBytes, new(int64))})
+
 	var request string
 	if batch.Count > 1 {
 		request = x.Key().String()

@@ -6,9 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package drift
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -54,8 +56,9 @@ func (d *Detector) newSampler(service Service) *sampler {
 
 // progress counts what has been read from a period so far.
 type progress struct {
-	exchanges, rows int
-	bytes           int64
+	// exchanges includes the dropped exchanges, which thinning has removed from the sample.
+	exchanges, dropped, rows int
+	bytes                    int64
 }
 
 // wantedExchanges estimates how many exchanges make a full sample.
@@ -73,7 +76,7 @@ func (p progress) wantedExchanges() float64 {
 }
 
 // visit calls add for each readable exchange in the sample of a period. The batch is valid only during that call. visit
-// returns the number of exchanges in the period, and the number that it read.
+// returns the number of exchanges in the period, and the number in the sample.
 //
 // The table does not record the rows per exchange, so the sample grows in steps. Each step samples the whole period.
 func (s *sampler) visit(
@@ -86,33 +89,47 @@ func (s *sampler) visit(
 		return 0, 0, err
 	}
 	query := table.Query{Filter: period.Restrict(s.service.Filter), Projection: table.WithoutTexts}
-	count, err := table.Count(ctx, s.querier, query.Filter)
+	total, thinning, err := s.countWeights(ctx, query.Filter)
 	if err != nil {
 		return 0, 0, fmt.Errorf("count requests: %w", err)
 	}
-	s.unreadable.Add(count.Unreadable...)
 
 	var read progress
-	for count.Exchanges > 0 && query.Sample.To < 1 {
+	for total > 0 && query.Sample.To < 1 {
 		missing := read.wantedExchanges() - float64(read.exchanges)
 		if missing <= (1-enough)*read.wantedExchanges() {
 			break
 		}
 		query.Sample.From = query.Sample.To
-		query.Sample.To = min(query.Sample.From+missing/float64(count.Exchanges), 1)
+		query.Sample.To = min(query.Sample.From+missing/float64(total), 1)
 		// If the sample would cover most exchanges, read them all: users expect a small period to be read in full.
 		if query.Sample.To > enough {
 			query.Sample.To = 1
 		}
-		if err := s.readStep(ctx, query, &read, add); err != nil {
+		if err := s.readStep(ctx, query, thinning, &read, add); err != nil {
 			return 0, 0, err
 		}
 	}
-	return max(count.Exchanges, read.exchanges), read.exchanges, nil
+	return max(total, read.exchanges), read.exchanges - read.dropped, nil
+}
+
+// countWeights returns the number of matching exchanges, and the thinning that their sampling weights call for.
+func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total int, _ thinning, _ error) {
+	result, err := s.querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: []string{"sampled_rate"}})
+	s.unreadable.Add(result.Unreadable...)
+	counts := make(map[float64]int)
+	for _, group := range result.Groups {
+		weight, _ := strconv.ParseFloat(group.Values[0], 64) // NULL gives 0.
+		counts[max(weight, 1)] += group.Exchanges
+	}
+	for _, group := range slices.Concat(result.Groups, result.Others) {
+		total += group.Exchanges
+	}
+	return total, newThinning(counts), err
 }
 
 func (s *sampler) readStep(
-	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *rows.Batch),
+	ctx context.Context, query table.Query, thinning thinning, read *progress, add func(*table.Exchange, *rows.Batch),
 ) error {
 	for x, err := range table.SkipUnreadable(s.querier.Select(ctx, query), &s.unreadable) {
 		if err != nil {
@@ -120,6 +137,10 @@ func (s *sampler) readStep(
 		}
 		read.exchanges++
 		read.bytes += x.SizeBytes()
+		if weight := cmp.Or(x.SampledRate, new(int64(1))); !thinning.keeps(x.Key(), float64(*weight)) {
+			read.dropped++
+			continue
+		}
 		if !s.service.includes(x) {
 			continue
 		}

@@ -264,7 +264,7 @@ type faultyQuerier struct {
 
 func (q *faultyQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	count, err := q.Querier.Aggregate(ctx, query)
-	if len(query.GroupBy) > 0 {
+	if len(query.GroupBy) > 0 && query.GroupBy[0] != "sampled_rate" {
 		return count, err
 	}
 	switch service := query.Filter.Only("service"); {

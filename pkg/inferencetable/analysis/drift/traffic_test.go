@@ -1,0 +1,171 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
+)
+
+// plainDay has requests of plain JSON, which only their bodies identify as predictions.
+func plainDay(daysAgo, requests, age int) rowset.Rows {
+	exchanges := dayOfTraffic(daysAgo, requests, 1, calmRow)
+	for n, x := range exchanges {
+		x.Path, x.Request, x.Response = "/predict", fmt.Sprintf(`{"age":%d}`, age+n%10), fmt.Sprintf(`{"score":%d}`, n%2)
+		x.RequestBytes = new(int64(len(x.Request)))
+	}
+	return exchanges
+}
+
+func TestOtherRequestsHideNoModel(t *testing.T) {
+	for name, change := range map[string]func(n int, x *table.Exchange){
+		"polls": func(_ int, x *table.Exchange) { x.Path, x.Request, x.RequestBytes = "/status", "", new(int64(0)) },
+		"polls of many jobs": func(n int, x *table.Exchange) {
+			x.Path, x.Request, x.RequestBytes = fmt.Sprint("/jobs/", n%25), "", new(int64(0))
+		},
+		"polls with a body":    func(_ int, x *table.Exchange) { x.Path, x.Request = "/status", "{}" },
+		"malformed requests":   func(_ int, x *table.Exchange) { x.Request, x.Failed = "{", new(true) },
+		"unanswered requests":  func(_ int, x *table.Exchange) { x.Request, x.Failed = "{", nil },
+		"callers that opt out": func(_ int, x *table.Exchange) { x.Request, x.RequestOmitted = "", "policy" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			others := plainDay(0, 6000, 0)
+			for n, x := range others {
+				x.CorrelationID = fmt.Sprint("other-", n)
+				x.Time = table.NewTimestamp(testPeriod.Until) - table.Timestamp(1+n)
+				change(n, x)
+			}
+			detector, counter := newDetector(others)
+			list, err := detector.Services(t.Context(), table.Filter{})
+			if err != nil || len(list.Services) > 0 || counter.bodies > 100 {
+				t.Errorf("without predictions: got %+v, %v from %d bodies, want none from a few", list, err, counter.bodies)
+			}
+
+			detector, _ = newDetector(others, plainDay(0, 100, 60), plainDay(1, 100, 40))
+			if got := describe(compareOnlyService(t, detector, nil)); !strings.HasPrefix(got, "drifted; age") {
+				t.Errorf("got %q, want drift in age", got)
+			}
+		})
+	}
+}
+
+func TestLargeRequestsDoNotSpeakForAllCallers(t *testing.T) {
+	// day has an explainer's call of 1,000 ordinary rows for every 15 applications.
+	day := func(daysAgo int, application func(float64, int) string) rowset.Rows {
+		applications, calls := dayOfTraffic(daysAgo, 300, 1, application), dayOfTraffic(daysAgo, 20, 1000, calmRow)
+		for _, x := range calls {
+			x.CorrelationID += "-explainer"
+		}
+		exchanges := slices.Concat(applications, calls)
+		for _, x := range exchanges {
+			x.RequestBytes = new(int64(len(x.Request)))
+		}
+		for _, x := range calls {
+			x.Response = `{"predictions":[` + strings.Repeat("0,1,", 499) + "0,1]}"
+		}
+		return exchanges
+	}
+	broken := func(_ float64, n int) string { return lateFault(1, n) }
+	detector, _ := newDetector(day(0, broken), day(1, calmRow))
+	result := compareOnlyService(t, detector, nil)
+	advice := regexp.MustCompile(`'(request_bytes<\d+)'`).FindStringSubmatch(fmt.Sprint(result.Notes))
+	if result.Verdict != drift.Partial || advice == nil {
+		t.Fatalf("got %s and %q, want a partial report with a filter", result.Verdict, result.Notes)
+	}
+
+	condition, err := table.ParseComparison(advice[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	query := drift.Query{Service: result.Service, Current: testPeriod}
+	query.Service.Filter.Comparisons = append(query.Service.Filter.Comparisons, condition)
+	if result, err = detector.Compare(t.Context(), query); err != nil {
+		t.Fatal(err)
+	}
+	const want = "drifted; feature_1 missing in 100 % of rows, usually 0 %"
+	if got := describe(result); got != want || result.Rows != 300 || result.IsPartial {
+		t.Errorf("with %s: got %q for %d rows and %q, want %q for 300", condition, got, result.Rows, result.Notes, want)
+	}
+}
+
+func TestBatchesOfMixedSizesAreCompared(t *testing.T) {
+	var sets []rowset.Rows
+	for _, rowsEach := range []int{1, 10, 30, 60} {
+		for daysAgo := range 2 {
+			exchanges := dayOfTraffic(daysAgo, 50, rowsEach, calmRow)
+			for _, x := range exchanges {
+				x.CorrelationID += fmt.Sprint("-", rowsEach)
+			}
+			sets = append(sets, exchanges)
+		}
+	}
+	detector, _ := newDetector(sets...)
+	if result := compareOnlyService(t, detector, nil); result.Verdict != drift.Usual {
+		t.Errorf("got %q and %q, want no drift", describe(result), result.Notes)
+	}
+}
+
+func TestDetectorRespectsSamplingWeights(t *testing.T) {
+	// day has successes with a weight, and failures that lack a feature and bypass sampling.
+	day := func(daysAgo, successes int, weight int64, failures int) rowset.Rows {
+		succeeded := dayOfTraffic(daysAgo, successes, 1, calmRow)
+		for _, x := range succeeded {
+			x.SampledRate = &weight
+		}
+		failed := dayOfTraffic(daysAgo, failures, 1, func(_ float64, n int) string { return lateFault(1, n) })
+		for _, x := range failed {
+			x.CorrelationID, x.Failed = x.CorrelationID+"-failed", new(true)
+		}
+		return slices.Concat(succeeded, failed)
+	}
+	afterShedding := day(0, 990, 1, 10)
+	afterShedding[0].SampledRate = new(int64(800))
+	for name, test := range map[string]struct {
+		today, yesterday rowset.Rows
+		want             drift.Status
+	}{
+		"1 % fail, as before":   {day(0, 990, 20, 200), day(1, 990, 1, 10), drift.Usual},
+		"sampling has ended":    {day(0, 990, 1, 10), day(1, 990, 20, 200), drift.Usual},
+		"60 % fail, as before":  {day(0, 200, 10, 3000), day(1, 400, 1, 600), drift.Usual},
+		"20 % fail, up from 1":  {day(0, 400, 20, 2000), day(1, 990, 1, 10), drift.Drifted},
+		"hardly any are logged": {day(0, 15, 100, 15), day(1, 990, 1, 10), drift.TooFewRows},
+		"one heavy request":     {afterShedding, day(1, 990, 1, 10), drift.Usual},
+	} {
+		detector, _ := newDetector(test.today, test.yesterday)
+		result := compareOnlyService(t, detector, nil)
+		if result.Verdict != test.want || result.Exchanges != len(test.today) {
+			t.Errorf("%s: got %q for %d requests, want %s", name, describe(result), result.Exchanges, test.want)
+		}
+	}
+}
+
+func TestRareAmountsAreNoClasses(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	amounts := func() *drift.Summary {
+		var sample drift.Sample
+		for range drift.MaxRows {
+			amount := 0
+			if random.Float64() < 0.07 {
+				amount = 50 + random.IntN(9000)
+			}
+			sample.Add("", []drift.Cell{{Column: drift.Column{Name: "debt"}, Value: drift.Number(float64(amount))}})
+		}
+		return sample.Summarize()
+	}
+	for range 10 {
+		if report := drift.Compare(amounts(), []*drift.Summary{amounts()}); report.Verdict != drift.Usual {
+			t.Errorf("got %s and %+v, want no drift", report.Verdict, report.Drifted())
+		}
+	}
+}
