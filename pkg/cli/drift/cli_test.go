@@ -6,8 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package drift
 
 import (
+	"github.com/sidenote-dev/sidenote/pkg/cli/export"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 )
 
 // cli has the commands that the tests of this package run.
-var cli = clitest.CLI{NewCommand}
+var cli = clitest.CLI{NewCommand, export.NewCommand}

@@ -43,7 +43,7 @@ func readTestdata(t *testing.T, name string) string {
 func newTraffic(t *testing.T, request string) *clitest.Table {
 	t.Helper()
 	tt := clitest.NewTable(t)
-	response := `{"predictions":[` + strings.Repeat("[0,1],", 399) + "[0,1]]}"
+	response := `{"predictions":[` + strings.Repeat("[0,1],[1,0],", 199) + "[0,1],[1,0]]}"
 	start := time.Now().Add(-time.Minute)
 	for kind, body := range map[string]string{"request": request, "response": response} {
 		event := cloudevents.New()
@@ -121,6 +121,71 @@ func TestSortedCSVIsSampledEvenly(t *testing.T) {
 	tt := newTraffic(t, "a\n"+strings.Repeat("1\n2\n", 200))
 	reference := "\uFEFFa\n" + strings.Repeat("1\n", drift.MaxRows) + strings.Repeat("2\n", drift.MaxRows)
 	if got, output := compareWithFile(t, tt, "train.CSV", reference); got != "0" {
+		t.Errorf("got %s, want status 0:\n%s", got, output)
+	}
+}
+
+func TestMarksForMissingNumbers(t *testing.T) {
+	column := func(values ...string) string {
+		return "a,b\n" + strings.Repeat(strings.Join(values, ",1\n")+",1\n", 400/len(values))
+	}
+	for name, test := range map[string]struct{ reference, traffic, want string }{
+		"R":                   {column("1", "NA"), column("1", ""), "0"},
+		"several marks":       {column("1", `\N`, " ?", "#N/A"), column("1", "", "", ""), "0"},
+		"dates":               {column("2026-01-01", "NA"), column("2026-01-01", ""), "0"},
+		"the client sends NA": {column("1", "NA"), column("1", "NA"), "0"},
+		"NA is new":           {column("1", ""), column("1", "NA"), "1 a:missing"},
+		"no longer missing":   {column("1", "NA"), column("1"), "1 a:missing"},
+		"countries":           {column("DE", "NA"), column("DE", "NA"), "0"},
+		"Namibia is lost":     {column("DE", "NA"), column("DE", ""), "1 a:missing"},
+		"only Namibia":        {column("NA"), column(""), "1 a:missing"},
+	} {
+		if got, output := compareWithFile(t, newTraffic(t, test.traffic), "train.csv", test.reference); got != test.want {
+			t.Errorf("%s: got %s, want %s:\n%s", name, got, test.want, output)
+		}
+	}
+}
+
+// exportRows returns the content of an export.
+func exportRows(t *testing.T, tt *clitest.Table) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "rows.parquet")
+	clitest.CheckResult(t, cli.Run(t, "export --from "+tt.URL+" --output "+path), 0)
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
+
+func TestExportIsAReference(t *testing.T) {
+	for _, header := range []string{
+		"Time,b", "time,row", "time,feature_time", "feature_time,b", "age,Age", "revision,Prediction_0",
+	} {
+		usual := newTraffic(t, header+"\n"+strings.Repeat("1,10\n2,20\n", 200))
+		reference := exportRows(t, usual)
+		if got, output := compareWithFile(t, usual, "accepted.parquet", reference); got != "0" {
+			t.Errorf("%s: got %s, want status 0:\n%s", header, got, output)
+		}
+
+		first, _, _ := strings.Cut(header, ",")
+		changed := newTraffic(t, header+"\n"+strings.Repeat("1,10\n1,20\n", 200))
+		if got, output := compareWithFile(t, changed, "accepted.parquet", reference); got != "1 "+first+":stuck" {
+			t.Errorf("%s: got %s, want drift in %s alone:\n%s", header, got, first, output)
+		}
+	}
+}
+
+func TestExportOfSampledTrafficIsAReference(t *testing.T) {
+	// The model refuses 2 % of the requests, which are half of those that are logged.
+	var lines strings.Builder
+	for n := range 200 {
+		fmt.Fprintf(&lines, `{"age":%d,"assets":1} {"score":%d} sampledrate=50`+"\n", n%5, n%2)
+		fmt.Fprintf(&lines, `{"age":%d,"assets":null} -`+"\n", n%5)
+	}
+	tt := clitest.NewTable(t)
+	tt.AddPredictions(lines.String())
+	if got, output := compareWithFile(t, tt, "accepted.parquet", exportRows(t, tt)); got != "0" {
 		t.Errorf("got %s, want status 0:\n%s", got, output)
 	}
 }

@@ -37,7 +37,8 @@ func (r *reservoir) column(name string) []cellRef {
 
 // align removes the differences between a reference's column and the traffic's column that come only from their storage
 // formats. It converts both sides in place, by the same rules. Dates and times become numbers. If isUntyped, so does
-// numeric text such as "42". Numbers are rounded to float32, or to float16 if isFloat16 is true for either side.
+// numeric text such as "42". Numbers are rounded to float32, or to float16 if isFloat16 is true for either side. Among
+// numbers, a mark such as NA becomes a missing value.
 func align(reference *packedCells, traffic []cellRef, isUntyped bool) {
 	cells := slices.Clip(traffic)
 	for i := range reference.numbers {
@@ -54,6 +55,39 @@ func align(reference *packedCells, traffic []cellRef, isUntyped bool) {
 			ref.numbers[ref.index] = round(value.number, isHalf)
 		}
 	}
+
+	// A client can send the same marks as the reference has. Any other mark in the traffic is a change.
+	marks := findMissingMarks(reference)
+	for _, ref := range cells {
+		if marks[ref.value(ref.index).category] {
+			ref.categories[ref.index] = ""
+		}
+	}
+}
+
+// missingMarks are what R, pandas, Excel, SQL dumps, SAS and Weka write for a missing value, apart from the marks that
+// [rows.ParseCell] accepts in any column.
+var missingMarks = []string{"NA", "N/A", "n/a", "#N/A", "<NA>", "None", `\N`, ".", "?"}
+
+// findMissingMarks returns the strings of a column that otherwise has numbers, if they are all missingMarks. Among
+// other strings, a mark can be a value: NA is also Namibia.
+func findMissingMarks(column *packedCells) map[string]bool {
+	marks := make(map[string]bool)
+	hasNumber := false
+	for i := range column.numbers {
+		switch value := column.value(i); {
+		case value.isNumber:
+			hasNumber = true
+		case slices.Contains(missingMarks, strings.TrimSpace(value.category)):
+			marks[value.category] = true
+		case !value.isMissing():
+			return nil
+		}
+	}
+	if !hasNumber {
+		return nil
+	}
+	return marks
 }
 
 // timeLayouts are the usual forms of ISO 8601. A time may include a fraction of a second, and defaults to UTC.

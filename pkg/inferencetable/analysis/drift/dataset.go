@@ -12,11 +12,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
-// Dataset is a fixed reference, such as a training set. Up to MaxRows of its rows are compared.
+// Dataset is a fixed reference, such as a training set. Up to MaxRows of its rows are compared. An export of rows is
+// recognized by its first columns.
 type Dataset struct {
 	// Names lists the columns, which are matched with features and outputs by name.
 	Names []string
@@ -27,6 +29,9 @@ type Dataset struct {
 	Rows       int64
 	// Cells yields one cell per row of the column Names[column]. It is called only for the columns that match.
 	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
+
+	// isDropped marks the rows that thinning has removed, by their position in the result of sampleColumn.
+	isDropped map[int]bool
 }
 
 // MismatchError means that no column of a reference matches a feature by name.
@@ -48,6 +53,9 @@ func (d *Dataset) match(
 	featureNames, outputNames := current.names()
 	isUnknown := func(name string) bool {
 		return !slices.Contains(featureNames, name) && !slices.Contains(outputNames, name)
+	}
+	if d, err = d.asTraffic(ctx, func(name string) bool { return !isUnknown(name) }); err != nil {
+		return sides{}, sides{}, err
 	}
 	if len(featureNames) > 0 && slices.ContainsFunc(d.Names, isUnknown) {
 		// Read earlier traffic too, to tell a vanished feature from a column that was never sent, such as the label.
@@ -94,6 +102,41 @@ func (d *Dataset) match(
 	return features, outputs, err
 }
 
+// asTraffic returns d, unless d is an export of rows. It then returns the traffic that the export stands for: without
+// the fixed columns, with the original names, and thinned by the sampling weights.
+func (d *Dataset) asTraffic(ctx context.Context, isInTraffic func(name string) bool) (*Dataset, error) {
+	names, isExport := export.OriginalNames(d.Names, isInTraffic)
+	if !isExport {
+		return d, nil
+	}
+	fixedColumns := len(d.Names) - len(names)
+	traffic := &Dataset{Names: names, Unreadable: d.Unreadable, Rows: d.Rows}
+	traffic.Cells = func(ctx context.Context, column int) iter.Seq2[rows.Cell, error] {
+		return d.Cells(ctx, fixedColumns+column)
+	}
+	for i, name := range names {
+		if slices.Contains(d.Untyped, d.Names[fixedColumns+i]) {
+			traffic.Untyped = append(traffic.Untyped, name)
+		}
+	}
+
+	weights, err := d.sampleColumn(ctx, slices.Index(d.Names, export.WeightName))
+	if err != nil {
+		return nil, fmt.Errorf("read column %q of the reference: %w", export.WeightName, err)
+	}
+	weight := func(row int) float64 { return max(weights.value(row).number, 1) }
+	counts := make(map[float64]int)
+	for row := range weights.numbers {
+		counts[weight(row)]++
+	}
+	thinning := newThinning(counts)
+	traffic.isDropped = make(map[int]bool)
+	for row := range weights.numbers {
+		traffic.isDropped[row] = !thinning.keeps(table.Key{Time: table.Timestamp(row)}, weight(row))
+	}
+	return traffic, nil
+}
+
 // summarize returns one summary of the named columns, or none if the data set lacks them all. It also calls align on
 // each column, which modifies the rows in current.
 func (d *Dataset) summarize(ctx context.Context, current *reservoir, names []string, isOutput bool) ([]*Summary, error) {
@@ -121,7 +164,9 @@ func (d *Dataset) summarize(ctx context.Context, current *reservoir, names []str
 		for i := range cells {
 			cells[i].Value = columns[i].value(row)
 		}
-		sample.Add("", cells)
+		if !d.isDropped[row] {
+			sample.Add("", cells)
+		}
 	}
 	return []*Summary{sample.Summarize()}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -34,13 +35,16 @@ const (
 	rowName           = "row"
 )
 
+// WeightName is the column of an export of rows that holds the sampling weight.
+const WeightName = "sampled_rate"
+
 var fixedFields = []flatparquet.Field{
 	{Name: "time", Kind: flatparquet.Time},
 	{Name: correlationIDName, Kind: flatparquet.Text},
 	{Name: requestIDName, Kind: flatparquet.Text},
 	{Name: rowName, Kind: flatparquet.Number},
 	{Name: "revision", Kind: flatparquet.Text},
-	{Name: "sampled_rate", Kind: flatparquet.Number},
+	{Name: WeightName, Kind: flatparquet.Number},
 }
 
 // role says whether a column is a feature, output, score or label. It prefixes the name after a collision.
@@ -237,6 +241,39 @@ func (s *schema) claim(name string) bool {
 	isFree := !s.takenNames[name]
 	s.takenNames[name] = true
 	return isFree
+}
+
+// displacedName matches a name that schema.place gives to a feature or an output whose own name is taken.
+var displacedName = regexp.MustCompile(fmt.Sprintf(`^(?:%s|%s)_((.+?)(?:_[2-9])?)$`, featureRole, outputRole))
+
+// OriginalNames takes the column names of a file. If the file is an export of rows, it returns the names after the
+// fixed columns, with each renamed feature or output under its own name again, such as Time for feature_Time. A model
+// can also have a feature named feature_time, so the names that isOriginal accepts stay unchanged.
+func OriginalNames(fields []string, isOriginal func(name string) bool) (names []string, isExport bool) {
+	hasName := func(field flatparquet.Field, name string) bool { return field.Name == name }
+	if !slices.EqualFunc(fixedFields, fields[:min(len(fields), len(fixedFields))], hasName) {
+		return nil, false
+	}
+	isTaken := make(map[string]bool)
+	for _, field := range fields {
+		isTaken[strings.ToLower(field)] = true
+	}
+
+	names = slices.Clone(fields[len(fixedFields):])
+	for i, field := range names {
+		match := displacedName.FindStringSubmatch(field)
+		if match == nil || isOriginal(field) {
+			continue
+		}
+		// Try the name with its numeric suffix first, and then without it.
+		for _, name := range match[1:] {
+			if isTaken[strings.ToLower(name)] && !slices.Contains(names, name) {
+				names[i] = name
+				break
+			}
+		}
+	}
+	return names, true
 }
 
 // describeColumns returns notes on columns that were renamed, mix types, are absent from some rows, or are redacted.
