@@ -7,10 +7,12 @@ package db
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -29,6 +31,10 @@ const (
 	minRetryDelay = time.Second
 	maxRetryDelay = time.Minute
 )
+
+// maxEncodedBlocks bounds the blocks that a flush holds in memory. Large blocks take less than their segment's size. But
+// an import of labels can leave a block for each team and day of a year, and the smallest block takes several KiB.
+const maxEncodedBlocks = 500
 
 // flusher moves rows from the head to the bucket. It is safe for concurrent use.
 type flusher struct {
@@ -264,32 +270,14 @@ func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 	return err
 }
 
-// writePlans stores the blocks of a segment, and records the flush in the journal. It encodes all blocks before it
-// uploads any, so that a corrupt row is found first. The encoded blocks take less memory than the segment's size.
+// writePlans stores the blocks of a segment, and records the flush in the journal. It encodes maxEncodedBlocks blocks
+// before it uploads them, so that a corrupt row is usually found before any block is stored.
 func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
 	record, err := encodeFlushRecord(rows, plans)
 	if err != nil {
 		return err
 	}
 	written, isRetry := f.attempts[rows.ID]
-	var uploads []objstore.Upload
-	for _, plan := range plans {
-		if written[plan.Name] {
-			continue
-		}
-		var content bytes.Buffer
-		if err := block.Write(ctx, &content, f.files.kind, rows, plan.Rows); err != nil {
-			return fmt.Errorf("encode %s: %w", plan.Name, err)
-		}
-		// An existing block of this name holds the same rows, because the name includes their checksum.
-		uploads = append(uploads, objstore.Upload{
-			Name:     plan.Name.String(),
-			Write:    objstore.WriteBytes(content.Bytes()),
-			Content:  content.Bytes(),
-			OnStored: func() { written[plan.Name] = true },
-		})
-	}
-
 	if !isRetry {
 		if err := f.receipts.begin(ctx, rows.ID, record); err != nil {
 			return err
@@ -297,11 +285,36 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		written = make(map[block.Name]bool)
 		f.attempts[rows.ID] = written
 	}
-	err = f.files.add(ctx, uploads)
-	if joined, isJoined := err.(interface{ Unwrap() []error }); isJoined {
-		return summarize(joined.Unwrap())
+	plans = slices.DeleteFunc(slices.Clone(plans), func(plan block.Plan) bool { return written[plan.Name] })
+	// Keep a team's months together, because a catalog takes a commit for each team in each group of blocks.
+	slices.SortStableFunc(plans, func(a, b block.Plan) int {
+		return cmp.Compare(path.Base(a.Name.Partition()), path.Base(b.Name.Partition()))
+	})
+
+	var errs []error
+	for group := range slices.Chunk(plans, maxEncodedBlocks) {
+		var uploads []objstore.Upload
+		for _, plan := range group {
+			var content bytes.Buffer
+			if err := block.Write(ctx, &content, f.files.kind, rows, plan.Rows); err != nil {
+				return fmt.Errorf("encode %s: %w", plan.Name, err)
+			}
+			// An existing block of this name holds the same rows, because the name includes their checksum.
+			uploads = append(uploads, objstore.Upload{
+				Name:     plan.Name.String(),
+				Write:    objstore.WriteBytes(content.Bytes()),
+				Content:  content.Bytes(),
+				OnStored: func() { written[plan.Name] = true },
+			})
+		}
+		err := f.files.add(ctx, uploads)
+		if joined, isJoined := err.(interface{ Unwrap() []error }); isJoined {
+			errs = append(errs, joined.Unwrap()...)
+		} else {
+			errs = append(errs, err)
+		}
 	}
-	if err != nil {
+	if err := summarize(errs); err != nil {
 		return err
 	}
 	return f.receipts.commit(ctx, rows.ID, record)
