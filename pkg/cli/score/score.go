@@ -8,6 +8,7 @@ package score
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -179,7 +180,8 @@ func send(
 	defer stop()
 
 	var states []table.ScoreState
-	for batch := range slices.Chunk(scores, table.MaxScoresPerRequest) {
+	for len(states) < len(scores) {
+		batch := firstBatch(scores[len(states):])
 		added, err := scorer.AddScores(ctx, table.ScoreRequest{Scores: batch, Where: where, Await: true})
 		if err != nil && len(states) > 0 {
 			err = fmt.Errorf("stopped after %d of %d scores; it is safe to send all again: %w",
@@ -192,6 +194,19 @@ func send(
 		advance(len(batch))
 	}
 	return states, nil
+}
+
+// firstBatch returns as many of the first scores as fit into one request. Any valid score fits.
+func firstBatch(scores []table.Score) []table.Score {
+	bytes := 0
+	for i, score := range scores {
+		line, _ := json.Marshal(score) // The client reports a score that cannot be encoded.
+		bytes += len(line) + len("\n")
+		if i == table.MaxScoresPerRequest || bytes > table.MaxScoreRequestBytes {
+			return scores[:i]
+		}
+	}
+	return scores
 }
 
 // report prints the outcome, and returns an error with exit status 1 unless all scores are attached.

@@ -129,10 +129,23 @@ func TestScoresThatAreNotAttachedAreAFinding(t *testing.T) {
 		file += fmt.Sprintf("exchange-1,name%d,1\n", n)
 	}
 	clitest.CheckResult(t, run(file+"typo,a,1\ntwice,a,1\n", "score -f -"), 1,
-		"Attached 1,000 of 1,002 scores", "are still to come:\n  typo\n", "instead of these:\n  twice\n")
+		"Attached 10,000 of 10,002 scores", "are still to come:\n  typo\n", "instead of these:\n  twice\n")
 
 	clitest.CheckResult(t, run("", "score twice a=1 --where correlation_id=exchange-11"), 0)
 	clitest.CheckResult(t, run("", "find --where score.a=1"), 0, "1 of 1 request")
+}
+
+func TestLongExplanationsFitIntoRequests(t *testing.T) {
+	_, run := newTable(t)
+	// JSON takes six bytes for each of these characters.
+	explanation := strings.Repeat("\x01", table.MaxExplanationBytes)
+	count := table.MaxScoreRequestBytes/(6*table.MaxExplanationBytes) + 1
+	var file strings.Builder
+	file.WriteString("exchange,name,value,explanation\n")
+	for n := range count {
+		fmt.Fprintf(&file, "exchange-1,name%d,1,%s\n", n, explanation)
+	}
+	clitest.CheckResult(t, run(file.String(), "score -f -"), 0, fmt.Sprintf("Attached %d of %[1]d scores", count))
 }
 
 func TestInvalidInputSendsNothing(t *testing.T) {

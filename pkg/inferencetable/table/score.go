@@ -202,8 +202,12 @@ type ScoreRequest struct {
 	Await bool `json:"-"`
 }
 
-// MaxScoresPerRequest bounds ScoreRequest.Scores.
-const MaxScoresPerRequest = 1000
+const (
+	// MaxScoresPerRequest bounds ScoreRequest.Scores. It is large, because each request may search the whole table.
+	MaxScoresPerRequest = 10_000
+	// MaxScoreRequestBytes bounds the scores of one request to the API, as JSON lines.
+	MaxScoreRequestBytes = 16 << 20
+)
 
 // ScoreState says what has become of a score.
 type ScoreState string

@@ -340,7 +340,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/Filter'
       requestBody:
-        description: 1 to 1000 scores, each on one line.
+        description: 1 to 10000 scores, each on one line, and at most 16 MiB.
         required: true
         content:
           application/jsonl:

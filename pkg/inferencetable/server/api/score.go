@@ -30,7 +30,8 @@ func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parame
 	}
 
 	request := table.ScoreRequest{Where: where, Await: true}
-	lines := bufio.NewScanner(&reservingReader{ctx: r.Context(), body: r.Body, memory: membudget.NewScope(r.Context())})
+	body := http.MaxBytesReader(w, r.Body, table.MaxScoreRequestBytes)
+	lines := bufio.NewScanner(&reservingReader{ctx: r.Context(), body: body, memory: membudget.NewScope(r.Context())})
 	lines.Buffer(nil, scoring.MaxJSONBytes)
 	for len(request.Scores) <= table.MaxScoresPerRequest && lines.Scan() && lines.Err() == nil {
 		score, err := scoring.Parse(lines.Bytes())
@@ -42,7 +43,11 @@ func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parame
 		}
 		request.Scores = append(request.Scores, score)
 	}
-	switch err := lines.Err(); {
+	err = lines.Err()
+	switch _, isTooLarge := errors.AsType[*http.MaxBytesError](err); {
+	case isTooLarge:
+		return table.Invalidf("the body exceeds %d MiB: divide the scores among several requests",
+			table.MaxScoreRequestBytes>>20)
 	case errors.Is(err, bufio.ErrTooLong):
 		return table.Invalidf("line %d: must be shorter than %d bytes", len(request.Scores)+1, scoring.MaxJSONBytes)
 	case err != nil:

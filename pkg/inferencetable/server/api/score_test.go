@@ -20,11 +20,13 @@ import (
 
 func TestInvalidScoreRequestsStoreNothing(t *testing.T) {
 	const line = `{"exchange":"c-1","name":"helpful","value":1,"id":"a"}` + "\n"
+	padded := strings.Repeat(" ", table.MaxExplanationBytes) + line
 	for _, test := range []struct{ query, body, want string }{
-		{"", "", "1 to 1000 scores"},
-		{"", strings.Repeat(line, table.MaxScoresPerRequest+1), "1 to 1000 scores"},
+		{"", "", "1 to 10000 scores"},
+		{"", strings.Repeat(line, table.MaxScoresPerRequest+1), "1 to 10000 scores"},
 		{"", line + `{"exchange":"c-1","name":"helpful","value":1}`, "line 2: invalid id"},
 		{"", line + strings.Repeat(" ", scoring.MaxJSONBytes), "line 2: must be shorter"},
+		{"", strings.Repeat(padded, table.MaxScoreRequestBytes/len(padded)+1), "exceeds 16 MiB"},
 		{"since=24h", line, "must consist of NAME=VALUE"},
 	} {
 		store := new(fakeStore)

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
@@ -75,6 +77,10 @@ func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table
 		if isDuplicate {
 			return []table.ScoreState{table.ScoreWaiting}, nil
 		}
+	}
+	if request.Await {
+		release := store.waiting.Claim(entries)
+		defer release()
 	}
 	if err := store.waiting.Add(entries); err != nil {
 		return nil, err
@@ -183,8 +189,7 @@ func (a *attacher) run(ctx context.Context, store *scoreStore) {
 func (a *attacher) attachNew(ctx context.Context) error {
 	store := a.scores.current()
 	return a.unlessExcluded(func() error {
-		_, err := a.attach(ctx, store, store.waiting.TakeNew(), a.options.Now().Add(-recentPeriod))
-		return err
+		return a.attachInBackground(ctx, store, store.waiting.TakeNew(), a.options.Now().Add(-recentPeriod))
 	})
 }
 
@@ -197,7 +202,7 @@ func (a *attacher) attachDue(ctx context.Context) error {
 
 	err := a.unlessExcluded(func() error {
 		includeIdle := isOver(a.searchedAt, a.options.FlushInterval)
-		_, err := a.attach(ctx, store, store.waiting.TakeDue(now, includeIdle), time.Time{})
+		err := a.attachInBackground(ctx, store, store.waiting.TakeDue(now, includeIdle), time.Time{})
 		if err != nil {
 			a.searchedAt = time.Time{}
 		} else if includeIdle {
@@ -225,16 +230,51 @@ func (a *attacher) scoreWaitTime() time.Duration {
 	return table.ScoreWaitTime
 }
 
+// attachInBackground is attach for scores that no request waits for. Their search gets a memory lease of its own.
+func (a *attacher) attachInBackground(
+	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
+) error {
+	ctx, lease := a.options.Budget.Open(ctx, membudget.Read, "(scores)")
+	defer lease.Close()
+	_, err := a.attach(ctx, store, entries, since)
+	return err
+}
+
 // attach stores each score whose exchange it finds, and returns the new states of the scores. If since is zero, it
 // searches all days. Otherwise it searches only back to since, matches only correlation IDs that a sidecar generated,
 // and omits the unmatched scores from the result.
 func (a *attacher) attach(
 	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
 ) (map[*waiting.Entry]table.ScoreState, error) {
-	if len(entries) == 0 {
-		return nil, nil
+	states := make(map[*waiting.Entry]table.ScoreState)
+	for batchScores := table.MaxScoresPerRequest; len(entries) > 0; {
+		batch := entries[:min(len(entries), batchScores)]
+		batchStates, err := a.attachBatch(ctx, store, batch, since)
+		switch {
+		case errors.Is(err, membudget.ErrScopeFull) && len(batch) > 1:
+			batchScores = len(batch) / 2
+		case err != nil:
+			return nil, err
+		default:
+			maps.Copy(states, batchStates)
+			entries = entries[len(batch):]
+		}
 	}
-	lookups, err := a.lookUp(ctx, entries, since)
+	return states, nil
+}
+
+// attachBatch is attach with one search. If several scores need more than a quarter of the memory budget, it stores
+// none, and the error matches [membudget.ErrScopeFull].
+func (a *attacher) attachBatch(
+	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
+) (map[*waiting.Entry]table.ScoreState, error) {
+	maxBytes := a.options.Budget.SizeBytes() / 4
+	if len(entries) == 1 {
+		maxBytes = math.MaxInt64
+	}
+	_, memory := membudget.WithScope(ctx, maxBytes)
+	defer memory.Release()
+	lookups, err := scoreSearch{exchanges: a.exchanges, memory: memory}.lookUp(ctx, entries, since)
 	if err != nil {
 		return nil, fmt.Errorf("look for the exchanges of scores: %w", err)
 	}

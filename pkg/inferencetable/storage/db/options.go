@@ -41,7 +41,7 @@ type Options struct {
 	Syncer fsync.Syncer
 	// MeasureVolume returns the size of the file system of a directory. It defaults to statfs(2).
 	MeasureVolume func(dir string) VolumeSpace
-	// Budget provides the memory for the DB's caches. No other cache may use it. It may be nil.
+	// Budget provides the memory for the DB's caches, and for attaching scores. No other cache may use it. It may be nil.
 	Budget *membudget.Budget
 
 	// TeamBy is the metadata attribute whose values are teams, each of which gets its own blocks. If it is empty, each

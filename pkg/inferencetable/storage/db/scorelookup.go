@@ -14,11 +14,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 )
 
+// lookupBytes estimates the memory for attaching one score, without the rows that its lookup keeps.
+const lookupBytes = 3 << 10
+
 // period is the interval [since, until). A zero since means no lower bound.
 type period struct{ since, until time.Time }
+
+func (p period) contains(t time.Time) bool {
+	return !t.Before(p.since) && t.Before(p.until)
+}
 
 // lookup is the search for the exchange of one score.
 type lookup struct {
@@ -59,21 +67,31 @@ func (l *lookup) observeExact(x *table.Exchange) bool {
 	return l.isExact
 }
 
-// observeNewest takes x, the newest exchange with the score's ID, and sets l.period: the time range to search for other
+// hasPeriod reports whether an exchange with the score's ID has been found.
+func (l *lookup) hasPeriod() bool {
+	return !l.period.until.IsZero()
+}
+
+// setPeriod takes x, the newest exchange with the score's ID, and sets l.period: the time range to search for other
 // exchanges with that ID. The range is usually x's day.
-func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
+func (l *lookup) setPeriod(x *table.Exchange) {
 	day := x.Time.Time().Truncate(24 * time.Hour)
 	l.period = period{since: day, until: day.AddDate(0, 0, 1)}
 	// If the score selects by correlation ID, search all earlier days too: a client of KServe's logger can reuse that ID.
 	if l.entry.Where[table.CorrelationIDColumn.Name] != "" {
 		l.period.since = time.Time{}
 	}
-	l.observeExact(x)
-	return true
 }
 
-// observePeriod collects an exchange with the score's ID. Two from the same component make the score ambiguous.
-func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
+// observe takes the exchanges with the score's ID, newest first, and collects those in the period. Two from the same
+// component make the score ambiguous.
+func (l *lookup) observe(x *table.Exchange) (isKept bool) {
+	if !l.hasPeriod() {
+		l.setPeriod(x)
+	}
+	if !l.period.contains(x.Time.Time()) {
+		return false
+	}
 	hasSameOrigin := func(match *table.Exchange) bool { return hop.NewOrigin(match) == hop.NewOrigin(x) }
 	mayHaveFailed := x.Failed == nil && !x.IsPending // The response is lost.
 	switch {
@@ -82,8 +100,14 @@ func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 		l.isAmbiguous = true
 	default:
 		l.matches = append(l.matches, x)
+		isKept = true
 	}
-	return l.observeExact(x)
+	return l.observeExact(x) || isKept
+}
+
+// isComplete reports whether no exchange up to a time can change the lookup.
+func (l *lookup) isComplete(upTo time.Time) bool {
+	return l.isExact || upTo.Before(l.period.since)
 }
 
 // choose picks an exchange when one request passed several components, such as a transformer and its predictor. It
@@ -107,69 +131,65 @@ func (l *lookup) choose(chain hop.Chain) {
 	}
 }
 
+// scoreSearch finds the exchanges of a batch of scores. Each of its few queries serves all scores, because a file holds
+// a month, and the labels of an import can be from all over the table.
+type scoreSearch struct {
+	exchanges table.Querier
+	// memory is charged for the lookups, and for the rows that they keep. It may be nil.
+	memory *membudget.Scope
+}
+
 // lookUp searches for the exchange that each score refers to, newest first, and stops after the day of the first match.
-// If since is set, it searches only back to that time, and resolves only the scores that name an agent-generated
-// correlation ID. It skips unreadable files.
-func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
+// If since is set, it searches only back to that time, and returns only the lookups of the scores that name an
+// agent-generated correlation ID. It skips unreadable files.
+func (s scoreSearch) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
+	if err := s.memory.Reserve(ctx, lookupBytes*int64(len(entries))); err != nil {
+		return nil, err
+	}
 	var lookups []*lookup
 	for _, entry := range entries {
 		lookups = append(lookups, &lookup{entry: entry})
 	}
-	err := a.readMatches(ctx, lookups, table.Filter{Since: since}, (*lookup).observeNewest)
+	interrupted, err := s.readMatches(ctx, lookups, table.Filter{Since: since})
 	if err != nil || !since.IsZero() {
-		return lookups, err
+		return slices.DeleteFunc(lookups, func(l *lookup) bool { return !l.isExact }), err
+	}
+	if err := s.readPeriods(ctx, interrupted, false); err != nil {
+		return nil, err
+	}
+	if err := s.chooseHops(ctx, lookups, table.Filter{}); err != nil {
+		return nil, err
 	}
 
-	// So far, each lookup has found only the newest exchange with its score's ID. Now search the lookup's whole period,
-	// usually that exchange's day, for other exchanges with the same ID.
-	lookupsByPeriod := make(map[period][]*lookup)
-	for _, l := range lookups {
-		if !l.period.until.IsZero() && !l.isExact {
-			lookupsByPeriod[l.period] = append(lookupsByPeriod[l.period], l)
-		}
+	// Several requests with one ID may be the attempts of a retried request. Choose again among those that did not fail.
+	ambiguous := slices.DeleteFunc(slices.Clone(lookups), func(l *lookup) bool { return !l.isAmbiguous || l.isExact })
+	if err := s.readPeriods(ctx, ambiguous, true); err != nil {
+		return nil, err
 	}
-	for p, periodLookups := range lookupsByPeriod {
-		if err := a.searchPeriod(ctx, periodLookups, p); err != nil {
-			return nil, err
-		}
-	}
-	return lookups, nil
-}
-
-// searchPeriod chooses each score's exchange among all matches in p. If those are several requests, they may be the
-// attempts of a retried one. So it chooses again among the matches that did not fail.
-func (a *attacher) searchPeriod(ctx context.Context, lookups []*lookup, p period) error {
-	search := func(lookups []*lookup, hops table.Filter) error {
-		matches := table.Filter{Since: p.since, Until: p.until}
-		if err := a.readMatches(ctx, lookups, matches, (*lookup).observePeriod); err != nil {
-			return err
-		}
-		return a.chooseHops(ctx, lookups, hops)
-	}
-	if err := search(lookups, table.Filter{}); err != nil {
-		return err
-	}
-
-	var ambiguous []*lookup
-	for _, l := range lookups {
-		if l.isAmbiguous && !l.isExact {
-			*l = lookup{entry: l.entry, period: p, skipsFailures: true}
-			ambiguous = append(ambiguous, l)
-		}
-	}
-	if len(ambiguous) == 0 {
-		return nil
-	}
-	err := search(ambiguous, table.Filter{Where: map[string][]string{"failed": {"false"}}})
+	err = s.chooseHops(ctx, ambiguous, table.Filter{Where: map[string][]string{"failed": {"false"}}})
 	for _, l := range ambiguous {
 		l.isAmbiguous = l.isAmbiguous || len(l.matches) == 0 // Every attempt has failed.
 	}
+	return lookups, err
+}
+
+// readPeriods restarts lookups that have a period, and reads all their matches.
+func (s scoreSearch) readPeriods(ctx context.Context, lookups []*lookup, skipsFailures bool) error {
+	if len(lookups) == 0 {
+		return nil
+	}
+	for _, l := range lookups {
+		*l = lookup{entry: l.entry, period: l.period, skipsFailures: skipsFailures}
+	}
+	first := slices.MinFunc(lookups, func(a, b *lookup) int { return a.period.since.Compare(b.period.since) })
+	last := slices.MaxFunc(lookups, func(a, b *lookup) int { return a.period.until.Compare(b.period.until) })
+	_, err := s.readMatches(ctx, lookups, table.Filter{Since: first.period.since, Until: last.period.until})
 	return err
 }
 
 // chooseHops picks one exchange for each score whose ID may match several hops of one request, as behind a gateway.
 // It links only the hops that match among.
-func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup, among table.Filter) error {
+func (s scoreSearch) chooseHops(ctx context.Context, lookups []*lookup, among table.Filter) error {
 	var undecided []*lookup
 	var rows []*table.Exchange
 	for _, l := range lookups {
@@ -178,44 +198,60 @@ func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup, among tabl
 			rows = append(rows, l.matches[0])
 		}
 	}
-	exchanges := a.exchanges
+	exchanges := s.exchanges
 	if scope := lookupScope(undecided); scope != nil {
 		exchanges = table.Scoped(exchanges, *scope)
 	}
-	chains, err := hop.FindAmong(ctx, exchanges, among, rows, nil)
+	chains, err := hop.FindInBulk(ctx, exchanges, among, rows, s.memory)
 	for i, chain := range chains {
 		undecided[i].choose(chain)
 	}
 	return err
 }
 
-// readMatches reads the exchanges that match filter, newest first. It passes each exchange to observe, once for each
-// unfinished lookup whose score could belong to it. It stops once observe has reported every lookup as done.
-func (a *attacher) readMatches(
-	ctx context.Context, lookups []*lookup, filter table.Filter, observe func(*lookup, *table.Exchange) (isDone bool),
-) error {
-	undone := make(map[string][]*lookup)
+// readMatches reads the exchanges that match filter, newest first, and passes each to the incomplete lookups whose
+// score could belong to it. If some lookups lack a period, it stops once the last of them gets one, because the next
+// match could be a year of files away. It returns the lookups that this stop has interrupted.
+func (s scoreSearch) readMatches(ctx context.Context, lookups []*lookup, filter table.Filter) ([]*lookup, error) {
+	incomplete := make(map[string][]*lookup)
+	withoutPeriod := make(map[*lookup]bool)
 	for _, l := range lookups {
-		undone[l.entry.Score.Exchange] = append(undone[l.entry.Score.Exchange], l)
+		incomplete[l.entry.Score.Exchange] = append(incomplete[l.entry.Score.Exchange], l)
+		if !l.hasPeriod() {
+			withoutPeriod[l] = true
+		}
 	}
+	stopsEarly := len(withoutPeriod) > 0
 
-	filter.IDs, filter.Scope = slices.Collect(maps.Keys(undone)), lookupScope(lookups)
-	exchanges := a.exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	filter.IDs, filter.Scope = slices.Collect(maps.Keys(incomplete)), lookupScope(lookups)
+	exchanges := s.exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
 	for x, err := range table.SkipUnreadable(exchanges, nil) {
 		if err != nil {
-			return err
+			return nil, err
 		}
+		isKept := false
+		isComplete := func(l *lookup) bool { return l.isComplete(x.Time.Time()) }
 		for _, id := range x.ScorableIDs() {
-			undone[id] = slices.DeleteFunc(undone[id], func(l *lookup) bool { return l.mayScore(x) && observe(l, x) })
-			if len(undone[id]) == 0 {
-				delete(undone, id)
+			for _, l := range incomplete[id] {
+				if l.mayScore(x) {
+					isKept = l.observe(x) || isKept
+					delete(withoutPeriod, l)
+				}
+			}
+			if incomplete[id] = slices.DeleteFunc(incomplete[id], isComplete); len(incomplete[id]) == 0 {
+				delete(incomplete, id)
 			}
 		}
-		if len(undone) == 0 {
-			break
+		if isKept {
+			if err := s.memory.ReserveRow(ctx, x); err != nil {
+				return nil, err
+			}
+		}
+		if len(incomplete) == 0 || (stopsEarly && len(withoutPeriod) == 0) {
+			return slices.DeleteFunc(slices.Clone(lookups), isComplete), nil
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // lookupScope returns the namespaces that can hold the scores' exchanges, or nil for all. Other files are not read.

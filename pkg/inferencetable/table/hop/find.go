@@ -9,15 +9,20 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
 
 const (
 	// maxDuration is how far back the search for an outer hop goes. Longer durations are capped to it.
 	maxDuration = time.Hour
+	// maxDistance is how far apart the times of two rows that [Fit] can be.
+	maxDistance = maxDuration + maxDelay
 	// maxRounds limits how many links in a row the search follows, with one round of queries for each link.
 	maxRounds = 8
 	// maxFitsPerOrigin limits a row's candidate hops per service component, in case a client always sends the same ID.
@@ -43,6 +48,30 @@ func FindAmong(
 	ctx context.Context, querier table.Querier, among table.Filter, rows []*table.Exchange,
 	unreadable *table.UnreadableFiles,
 ) ([]Chain, error) {
+	f := finder{querier: querier, among: among, batchRows: batchRows, unreadable: unreadable}
+	return f.find(ctx, rows)
+}
+
+// FindInBulk is like [FindAmong], but one query is for all rows. That suits thousands of rows from all over the table,
+// for which a query for each 50 would read the same files many times. It reserves the rows that it finds in memory, and
+// skips unreadable files.
+func FindInBulk(
+	ctx context.Context, querier table.Querier, among table.Filter, rows []*table.Exchange, memory *membudget.Scope,
+) ([]Chain, error) {
+	f := finder{querier: querier, among: among, batchRows: math.MaxInt, memory: memory}
+	return f.find(ctx, rows)
+}
+
+// finder holds the arguments of a search for hops. memory and unreadable may be nil.
+type finder struct {
+	querier    table.Querier
+	among      table.Filter
+	batchRows  int
+	memory     *membudget.Scope
+	unreadable *table.UnreadableFiles
+}
+
+func (f finder) find(ctx context.Context, rows []*table.Exchange) ([]Chain, error) {
 	fitting := make(map[Ref][]*table.Exchange)
 	// Search in rounds: a link must be unique in both directions, so each candidate's own candidates are read next.
 	unread := rows
@@ -54,8 +83,8 @@ func FindAmong(
 			}
 			return isKnown || len(sharedIDs(x)) == 0
 		})
-		for batch := range slices.Chunk(unread, batchRows) {
-			if err := readFitting(ctx, querier, among, batch, fitting, unreadable); err != nil {
+		for batch := range slices.Chunk(unread, f.batchRows) {
+			if err := f.readFitting(ctx, batch, fitting); err != nil {
 				return nil, fmt.Errorf("look for hops: %w", err)
 			}
 		}
@@ -70,10 +99,8 @@ func FindAmong(
 }
 
 // readFitting adds the candidate hops of each row in batch to fitting. The batch must be sorted by time.
-func readFitting(
-	ctx context.Context, querier table.Querier, filter table.Filter, batch []*table.Exchange,
-	fitting map[Ref][]*table.Exchange, unreadable *table.UnreadableFiles,
-) error {
+func (f finder) readFitting(ctx context.Context, batch []*table.Exchange, fitting map[Ref][]*table.Exchange) error {
+	filter := f.among
 	var end time.Time
 	rowsByID := make(map[string][]*table.Exchange)
 	for _, x := range batch {
@@ -84,7 +111,7 @@ func readFitting(
 			end = latest
 		}
 	}
-	if since := batch[0].Time.Time().Add(-maxDuration - maxDelay); since.After(filter.Since) {
+	if since := batch[0].Time.Time().Add(-maxDistance); since.After(filter.Since) {
 		filter.Since = since
 	}
 	if until := end.Add(time.Microsecond); filter.Until.IsZero() || until.Before(filter.Until) {
@@ -92,13 +119,14 @@ func readFitting(
 	}
 	filter.IDs = slices.Sorted(maps.Keys(rowsByID))
 
-	found := querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
-	for other, err := range table.SkipUnreadable(found, unreadable) {
+	found := f.querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	for other, err := range table.SkipUnreadable(found, f.unreadable) {
 		if err != nil {
 			return err
 		}
+		isKept := false
 		for _, id := range sharedIDs(other) {
-			for _, x := range rowsByID[id] {
+			for _, x := range nearbyRows(rowsByID[id], other.Time.Time()) {
 				known := fitting[NewRef(x)]
 				if !Fit(x, other) || Contains(known, other) {
 					continue
@@ -109,11 +137,25 @@ func readFitting(
 				fitsReservedHalf := count < maxFitsPerOrigin && isNested(x, other)
 				if count < maxFitsPerOrigin/2 || fitsReservedHalf {
 					fitting[NewRef(x)] = append(known, other)
+					isKept = true
 				}
+			}
+		}
+		if isKept {
+			if err := f.memory.ReserveRow(ctx, other); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
+}
+
+// nearbyRows returns the rows within maxDistance of a time. rows must be sorted by time. If a client always sends the
+// same ID, comparing all of a year's rows with each other would take hours.
+func nearbyRows(rows []*table.Exchange, at time.Time) []*table.Exchange {
+	start := sort.Search(len(rows), func(i int) bool { return at.Sub(rows[i].Time.Time()) <= maxDistance })
+	end := sort.Search(len(rows), func(i int) bool { return rows[i].Time.Time().Sub(at) > maxDistance })
+	return rows[start:end]
 }
 
 // decisiveFits returns the candidate hops to search from in the next round. It skips a service component with several

@@ -7,6 +7,7 @@ package hop_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 )
 
@@ -224,6 +226,32 @@ func TestFindInBatches(t *testing.T) {
 		if want := fmt.Sprintf("[g%d] m%[1]d, g%[1]d [m%[1]d]", i); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestFindInBulk(t *testing.T) {
+	// The first model starts as long after its gateway as any hop can.
+	rows := parseRows(`
+		g gateway 0 3600000 request_id=q failed_with=504
+		m model 4200000 250 request_id=q
+		h gateway 90000000 300 request_id=q
+		n model 90000020 250 request_id=q`)
+	ctx, lease := membudget.New(membudget.DefaultBytes, nil).Open(t.Context(), membudget.Read, "")
+	defer lease.Close()
+
+	chains, err := hop.FindInBulk(ctx, rowsQuerier{rows: rows}, table.Filter{}, rows, membudget.NewScope(ctx))
+	var got []string
+	for _, chain := range chains {
+		got = append(got, describe(chain))
+	}
+	if want := "[g] m, g [m], [h] n, h [n]"; err != nil || strings.Join(got, ", ") != want {
+		t.Errorf("got %q and %v, want %q", got, err, want)
+	}
+
+	_, memory := membudget.WithScope(ctx, 3*rows[0].SizeBytes())
+	_, err = hop.FindInBulk(ctx, rowsQuerier{rows: rows}, table.Filter{}, rows, memory)
+	if !errors.Is(err, membudget.ErrScopeFull) {
+		t.Errorf("got %v without memory for all hops, want ErrScopeFull", err)
 	}
 }
 

@@ -31,6 +31,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -109,6 +110,14 @@ func New(sizeBytes int64, registerer prometheus.Registerer) *Budget {
 	b := &Budget{sizeBytes: sizeBytes, holders: make(map[*Lease]bool), overdrafts: make(map[account]*Lease)}
 	b.metrics = newMetrics(registerer, sizeBytes, b.cachedBytes)
 	return b
+}
+
+// SizeBytes returns the size of the budget, which is math.MaxInt64 for a nil Budget.
+func (b *Budget) SizeBytes() int64 {
+	if b == nil {
+		return math.MaxInt64
+	}
+	return b.sizeBytes
 }
 
 func (b *Budget) cachedBytes() float64 {

@@ -11,6 +11,9 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"unsafe"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 const (
@@ -146,6 +149,11 @@ func (s *Scope) Reserve(ctx context.Context, bytes int64) error {
 		return ErrScopeFull
 	}
 	return s.lease.growTo(ctx, total)
+}
+
+// ReserveRow reserves the memory of a row that the caller keeps after its query has moved on.
+func (s *Scope) ReserveRow(ctx context.Context, x *table.Exchange) error {
+	return s.Reserve(ctx, int64(unsafe.Sizeof(*x))+x.SizeBytes())
 }
 
 // ReserveAtLeast grows the scope's reservation to bytes if it is smaller, as for a reused buffer.
