@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
@@ -510,6 +512,10 @@ func TestEveryExchangeProducesTwoEvents(t *testing.T) {
 				sameCorrelationID := events[0].Attribute("correlationid") == events[1].Attribute("correlationid")
 				if !sameCorrelationID || events[0].ID() == events[1].ID() {
 					t.Errorf("got events %v, want the same correlationid and different IDs", events)
+				}
+				// The contract promises no format, but "sidenote show" is faster with this one.
+				if id, err := uuid.Parse(events[0].Attribute("correlationid")); err != nil || id.Version() != 7 {
+					t.Errorf("got the correlationid %s and %v, want a UUID of version 7", id, err)
 				}
 			})
 		}

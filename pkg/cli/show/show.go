@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
@@ -104,6 +105,9 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 			id, matches[0].Time.Time().Format(time.RFC3339Nano))
 	}
 	if err == nil && len(matches) == 0 {
+		matches, err = l.findNearOwnTime(ctx, query, id)
+	}
+	if err == nil && len(matches) == 0 {
 		query.Filter = query.Filter.With("id", id)
 		matches, err = l.firstTwo(ctx, query)
 	}
@@ -121,6 +125,28 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 		return nil, fmt.Errorf("no request in %s has the ID %q: "+
 			"use the first word that sidenote find prints for a request, from the same table", l.source.Name, id)
 	}
+}
+
+// findNearOwnTime looks for a sidecar's correlation ID around the time in that ID, which is a UUID of version 7. That
+// skips almost all files. An empty result proves nothing, because the ID's format is no promise.
+func (l *exchangeLookup) findNearOwnTime(ctx context.Context, query table.Query, id string) ([]*table.Exchange, error) {
+	const (
+		margin  = time.Minute
+		maxYear = 9999 // RFC 3339 has four digits.
+	)
+	parsed, err := uuid.Parse(id)
+	at := time.Unix(parsed.Time().UnixTime())
+	if hasTime := err == nil && parsed.Version() == 7 && at.Year() < maxYear; !hasTime {
+		return nil, nil
+	}
+	query.Filter = query.Filter.With(table.CorrelationIDColumn.Name, id)
+	query.Filter.Since, query.Filter.Until = at.Add(-margin), at.Add(margin)
+	matches, err := l.firstTwo(ctx, query)
+	// A client of KServe's logger can choose the ID, and reuse it at any time.
+	if slices.ContainsFunc(matches, func(x *table.Exchange) bool { return x.Agent == "" }) {
+		return nil, nil
+	}
+	return matches, err
 }
 
 // firstTwo returns up to two results, which is enough to tell whether an ID is ambiguous.

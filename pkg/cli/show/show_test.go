@@ -7,12 +7,17 @@ package show
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
 func TestShowPrintsTheExchangeThatFindNames(t *testing.T) {
@@ -36,6 +41,62 @@ func TestShowPrintsTheExchangeThatFindNames(t *testing.T) {
 		}
 	}
 	clitest.CheckResult(t, cli.RunWithInput(t, "", "show", " ", "--from", source.URL), 2, "must not be blank")
+}
+
+func TestShowLooksAtTheTimeInAnIDFirst(t *testing.T) {
+	const day = 24 * time.Hour
+	type row struct {
+		age   time.Duration
+		agent string
+	}
+	for name, test := range map[string]struct {
+		rows         []row
+		wantStatus   int
+		readsOldDays bool
+	}{
+		"sidecar":                {[]row{{0, "agent"}}, 0, false},
+		"row has another time":   {[]row{{3 * day, "agent"}}, 0, true},
+		"KServe's logger":        {[]row{{0, ""}}, 0, true},
+		"a client reuses the ID": {[]row{{0, ""}, {20 * day, ""}}, 2, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var bucket *objstoretest.FaultyBucket
+			source := clitest.NewTableWith(t, func(options *db.Options) {
+				bucket = objstoretest.NewFaultyBucket(options.Bucket)
+				options.Bucket = bucket
+			})
+			add := func(id string, r row) {
+				x := table.Exchange{CorrelationID: id, Time: table.NewTimestamp(time.Now().Add(-r.age)), Agent: r.agent}
+				event := &table.Event{Kind: table.KindResponse, ID: table.NewDigest(id, r.age.String()), IsUnpaired: true}
+				event.Exchange = x
+				if err := source.Append(t.Context(), event); err != nil {
+					t.Fatal(err)
+				}
+				source.MustFlush()
+			}
+			add("old", row{age: 10 * day})
+			oldFiles, err := bucket.List(t.Context(), "")
+			if err != nil || len(oldFiles) != 1 {
+				t.Fatalf("got %v and %v, want one file", oldFiles, err)
+			}
+			id := uuid.Must(uuid.NewV7()).String()
+			for _, r := range test.rows {
+				add(id, r)
+			}
+
+			var readsOldDays atomic.Bool
+			bucket.Before(func(op objstoretest.Op, name string) error {
+				if op == objstoretest.OpOpen && name == oldFiles[0].Name {
+					readsOldDays.Store(true)
+				}
+				return nil
+			})
+			clitest.CheckResult(t, cli.Run(t, "show "+id+" --from "+source.URL), test.wantStatus, id)
+			if readsOldDays.Load() != test.readsOldDays {
+				t.Errorf("opened the old file: %t, want %t", readsOldDays.Load(), test.readsOldDays)
+			}
+		})
+	}
 }
 
 func TestShowPrintsAGRPCError(t *testing.T) {
