@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,7 +34,11 @@ var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 		return t.serve(ctx, t.inBucket, t.firstSearch(), t.secondSearch())
 	},
 	"lookup": func(t *bucketTurn, ctx context.Context) error {
-		return t.serve(ctx, t.inBucket, t.lookup("first lookup", 0), t.lookup("second lookup", 10))
+		first, second := t.exchangeAt(0), t.exchangeAt(10)
+		return errors.Join(
+			t.serve(ctx, t.inBucket, t.show("first lookup", first.ResponseID), t.show("second lookup", second.ResponseID)),
+			t.serve(ctx, t.inBucket, t.show("lookup by correlation ID", first.CorrelationID)),
+		)
 	},
 	"usage": func(t *bucketTurn, ctx context.Context) error {
 		return t.serve(ctx, t.inBucket, t.usagePage("first Usage"), t.usagePage("Usage again"))
@@ -115,13 +120,13 @@ func (t *bucketTurn) secondSearch() step {
 }
 
 // lookup shows the exchange with an index, from 0 for the oldest.
-func (t *bucketTurn) lookup(name string, index int) step {
+func (t *bucketTurn) exchangeAt(index int) *table.Exchange {
 	oldest := t.chats
 	oldest.Count = index + 1
-	var id string
-	for x := range oldest.Exchanges(t.corpus) {
-		id = x.CorrelationID
-	}
+	return slices.Collect(oldest.Exchanges(t.corpus))[index]
+}
+
+func (t *bucketTurn) show(name, id string) step {
 	return t.command(name, id, "show", id, "--output=json")
 }
 
@@ -183,7 +188,7 @@ func movingUsagePage(name string) step {
 }
 
 func (t *bucketTurn) firstQueries() []step {
-	return []step{t.firstSearch(), t.lookup("first lookup", 0), t.usagePage("first Usage")}
+	return []step{t.firstSearch(), t.show("first lookup", t.exchangeAt(0).ResponseID), t.usagePage("first Usage")}
 }
 
 func (t *bucketTurn) measureDirectory(ctx context.Context) error {

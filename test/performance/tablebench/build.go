@@ -30,13 +30,15 @@ const (
 
 const (
 	generator   = "test/performance/tablebench/generate"
+	trafficDir  = "test/performance/tablebench/traffic"
 	tableModule = "cmd/sidenote-table"
 	uploader    = "internal/stores/upload"
 )
 
-// extractBaseline puts the tree of the commit $2 into the directory $1, with the current generator and uploader.
+// extractBaseline puts the tree of the commit $2 into the directory $1, with the current generator, traffic
+// and uploader.
 const extractBaseline = `mkdir -p "$1" && git archive "$2" | tar -x -C "$1" && ` +
-	`cp --parents ` + generator + `/*.go ` + tableModule + `/` + uploader + `/*.go "$1"`
+	`cp --parents ` + generator + `/*.go ` + trafficDir + `/*.go ` + tableModule + `/` + uploader + `/*.go "$1"`
 
 // build is the programs of one tree. Each build generates its own tables, because their layouts can differ.
 type build struct {

@@ -70,6 +70,7 @@ var workloads = map[string]func(*bench, context.Context) (figures, error){
 	"sessions":    (*bench).measureSessions,
 	"year":        (*bench).measureYear,
 	"usage":       (*bench).measureUsage,
+	"labels":      (*bench).measureLabels,
 	"scores":      (*bench).measureScores,
 	"curve":       (*bench).measureCurve,
 }
@@ -94,7 +95,7 @@ func main() {
 	flag.IntVar(&opts.rounds, "rounds", 3, "`number` of turns that each build has at each workload")
 	flag.StringVar(&opts.baseline, "baseline", "", baselineUsage)
 	flag.StringVar(&opts.workloads, "workloads",
-		"merge,search,peers,erase,month,three-teams,day,ingest,streams,sessions,year",
+		"merge,search,peers,erase,month,three-teams,day,ingest,streams,sessions,year,labels",
 		"comma-separated `names`. There is also curve, which grows a table to ten busy days, "+
 			"scores, and usage. usage needs DuckDB in python3, and peers also chDB")
 	flag.BoolVar(&opts.reuseTables, "reuse-tables", false,

@@ -121,7 +121,7 @@ func (b *bench) measureBusyDays(ctx context.Context, dir string, days int, suffi
 	until := b.busyDay(days - 1).End()
 	for name, query := range map[string]func(*server) error{
 		daySearch: func(s *server) error { return b.findOne(ctx, s, id, "find", strings.ToLower(word)) },
-		dayLookup: func(s *server) error { return b.findOne(ctx, s, id, "show", id) },
+		dayLookup: func(s *server) error { return b.findOne(ctx, s, id, "find", "id="+id) },
 		dayChart:  func(s *server) error { return loadCharts(ctx, s, until, days*b.rows) },
 	} {
 		used, err := b.measureQuery(ctx, dir, query)

@@ -67,6 +67,10 @@ const (
 	yearScore        = "year: score for a recent exchange by its response ID, s"
 	yearSearchMemory = "year: peak memory of that search, MiB"
 
+	labelsCount  = "import of labels: labels"
+	labelsCPU    = "import of labels: per label, µs"
+	labelsMemory = "import of labels: peak memory, MiB"
+
 	usageCommand = "usage report: from the directory, s"
 	usageDuckDB  = "usage report: DuckDB, s"
 	usageRatio   = "usage report: from the directory, relative to DuckDB"
@@ -126,6 +130,9 @@ var reportRows = []reportRow{
 	{name: yearSearch},
 	{name: yearSearchMemory},
 	{name: yearScore},
+	{name: labelsCount},
+	{name: labelsCPU},
+	{name: labelsMemory},
 	{name: usageCommand},
 	{name: usageDuckDB},
 	{name: usageRatio, maxValue: 1},

@@ -48,7 +48,8 @@ func (c Chats) End() time.Time {
 // Needle returns a word that only one exchange has, and the correlation ID of that exchange. It is among the oldest,
 // so a search finds it last.
 func (c Chats) Needle() (word, id string) {
-	return "Invoice_" + c.Start.Format("0102") + ".pdf", randomID(c.random(c.needleIndex(), exchangeStream))
+	start := c.Start.Add(time.Duration(c.needleIndex()) * c.Interval)
+	return "Invoice_" + c.Start.Format("0102") + ".pdf", correlationID(start, c.random(c.needleIndex(), exchangeStream))
 }
 
 func (c Chats) needleIndex() int {

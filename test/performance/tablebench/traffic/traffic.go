@@ -9,6 +9,7 @@ package traffic
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -18,6 +19,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
@@ -81,7 +84,7 @@ type agents struct {
 func (a *agents) newExchange(team int, start time.Time, random *rand.Rand) *table.Exchange {
 	service := fmt.Sprintf("assistant-%d", team)
 	a.sequences[team] += 2
-	id := randomID(random)
+	id := correlationID(start, random)
 	return &table.Exchange{
 		CorrelationID:    id,
 		Time:             table.NewTimestamp(start),
@@ -105,4 +108,13 @@ func (a *agents) newExchange(team int, start time.Time, random *rand.Rand) *tabl
 
 func randomID(random *rand.Rand) string {
 	return fmt.Sprintf("%016x%016x", random.Uint64(), random.Uint64())
+}
+
+// correlationID returns a UUID of version 7 (RFC 9562), as the sidecar generates for a request that arrives at start.
+func correlationID(start time.Time, random *rand.Rand) string {
+	const version, variant = 7 << 12, 1 << 63
+	var id uuid.UUID
+	binary.BigEndian.PutUint64(id[:8], uint64(start.UnixMilli())<<16|version|random.Uint64()>>52)
+	binary.BigEndian.PutUint64(id[8:], variant|random.Uint64()>>2)
+	return id.String()
 }
