@@ -65,6 +65,9 @@ func TestResentHistories(t *testing.T) {
 		"long retrieval":          {"aaa", []turn{retrieval(40), retrieval(41), retrieval(57)}},
 		"window":                  {"aaaa", []turn{window(1, 1), window(1, 2), window(1, 3), window(2, 4)}},
 		"window of one past turn": {"aabc", []turn{window(1, 1), window(1, 2), window(2, 3), window(3, 4)}},
+		"window that begins like a stranger's chat": {"ab", []turn{
+			chat(a, canned), chat(a, shortAnswer(1), b, shortAnswer(2), c, reply),
+		}},
 		"script without spaces":   {"aa", []turn{chat(a, chinese), followUp(b, chinese)}},
 		"short answer":            {"ab", []turn{chat(a, thoughtful), followUp(b, thoughtful)}},
 		"stopped answer":          {"aa", []turn{stopped(canned), followUp(a, canned)}},

@@ -107,6 +107,9 @@ var clientStyles = map[string]clientStyle{
 	"window": {hasTools: true, send: func(history []chatMessage) []chatMessage {
 		return history[max(len(history)-9, 0):]
 	}},
+	"short window": {send: func(history []chatMessage) []chatMessage {
+		return history[max(len(history)-5, 0):]
+	}},
 	"summaries": {hasTools: true, send: func(history []chatMessage) []chatMessage {
 		if cut := (len(history) - 5) / 8 * 8; cut > 0 {
 			return slices.Replace(history, 0, cut, asked(fmt.Sprint("Summary of ", history[:cut])))
