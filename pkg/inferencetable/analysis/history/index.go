@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -93,11 +94,16 @@ func (ix *index) find(ctx context.Context, from *origin, wanted reference, maySe
 		return found, nil
 	}
 	ix.searched[key] = true
-	if err := ix.search(ctx, from, wanted); err != nil {
-		return nil, fmt.Errorf("search for an earlier response: %w", err)
+	// Services can share a store of responses. The own service comes first, because a gateway logs the same IDs.
+	for _, service := range slices.Compact([]string{from.service, ""}) {
+		if err := ix.search(ctx, from, wanted, service); err != nil {
+			return nil, fmt.Errorf("search for an earlier response: %w", err)
+		}
+		if found, exists := choose(ix.entries[key], from); exists {
+			return found, nil
+		}
 	}
-	found, _ := choose(ix.entries[key], from)
-	return found, nil
+	return nil, nil
 }
 
 // choose picks, among entries with the same ID, the one that was logged before the exchange from. If several such
@@ -136,13 +142,14 @@ func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 }
 
 // search looks for the wanted ID outside the conversation of the exchange from, and caches matches under that
-// conversation. It stops at a second match with different content, which makes the ID ambiguous.
-func (ix *index) search(ctx context.Context, from *origin, wanted reference) error {
+// conversation. It stops at a second match with different content, which makes the ID ambiguous. An empty service
+// stands for all services.
+func (ix *index) search(ctx context.Context, from *origin, wanted reference, service string) error {
 	filter := table.Filter{
 		Since: from.key.Time.Time().Add(-lookBack),
 		Until: (from.key.Time + 1).Time(),
 	}
-	filter = filter.With("namespace", from.namespace).With("service", from.service).With("user_id", from.userID)
+	filter = filter.With("namespace", from.namespace).With("service", service).With("user_id", from.userID)
 	if wanted.isItem {
 		filter.Text = wanted.id
 	} else {

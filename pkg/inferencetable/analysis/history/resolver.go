@@ -44,7 +44,7 @@ func NewResolver(ctx context.Context, querier table.Querier) *Resolver {
 // RequestRedacted set.
 //
 // A referenced ID is first looked up among the earlier responses of the same conversation, and then among the last 30
-// days' responses with the same namespace, service, team and user. The reference stays unresolved if no such
+// days' responses with the same namespace, team and user. The reference stays unresolved if no such
 // response is stored in full, if different responses share the ID, or if the history exceeds 16 MiB.
 func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Exchange, error) {
 	if !refersToResponses(x) {

@@ -201,6 +201,10 @@ func TestResolve(t *testing.T) {
 		}},
 
 		"another conversation": {rows: rowset.Rows{first(elsewhere), next}, want: resent("a", "b", "c")},
+		"another service that shares the store": {
+			rows: rowset.Rows{first(elsewhere, func(x *table.Exchange) { x.Service = "small" }), next},
+			want: resent("a", "b", "c"),
+		},
 		"item of another conversation": {
 			rows: rowset.Rows{first(elsewhere), newTurn(2, referring(1), "")},
 			want: `{"input":[{"role":"assistant","content":"b"}]}`,
@@ -295,7 +299,7 @@ func TestQueriesOfAChain(t *testing.T) {
 	}{
 		"one conversation":       {rows: newChain(turns), want: whole, wantQueries: 1},
 		"read ahead":             {rows: newChain(turns), readsAhead: true, want: whole},
-		"without its first turn": {rows: newChain(turns)[1:], want: continuing(turns-2, "a"), wantQueries: 2},
+		"without its first turn": {rows: newChain(turns)[1:], want: continuing(turns-2, "a"), wantQueries: 3},
 		"a conversation a turn":  {rows: newChain(turns, elsewhere), want: whole, wantQueries: 2 * (turns - 1)},
 	} {
 		// The fake clock keeps the cache from expiring.
