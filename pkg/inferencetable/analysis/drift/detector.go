@@ -86,6 +86,8 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
 	result.UnreadExchanges = s.withoutRows
 	omitted, rowsWithoutOutput := maps.Clone(s.omitted), current.countWithoutOutput()
+	// Thinning is unbiased, but a small sample can miss a change that the dropped exchanges would have shown.
+	isThinnedOut := sampled < spreadExchanges && s.thinnedTraffic > minChange*s.traffic
 
 	var features, outputs sides
 	if query.Reference != nil {
@@ -108,6 +110,10 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	}
 	result.noteIgnoredContent()
 	result.noteLargeRequests(current.sizes)
+	if isThinnedOut {
+		result.skip("Few requests remain once those with a low sampling weight, such as failures, count by their true " +
+			"share. Choose a longer period, or select one weight with a filter on sampled_rate.")
+	}
 	result.addNotes(omitted)
 	return result, nil
 }

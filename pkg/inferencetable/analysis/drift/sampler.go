@@ -42,6 +42,8 @@ type sampler struct {
 	omitted map[string]int
 	// withoutRows counts the exchanges that decoded to no rows, and responses those that got a response or failed.
 	withoutRows, responses int
+	// traffic sums the sampling weights of the exchanges that were read. thinnedTraffic sums only the dropped ones.
+	traffic, thinnedTraffic float64
 }
 
 func (d *Detector) newSampler(service Service) *sampler {
@@ -137,7 +139,10 @@ func (s *sampler) readStep(
 		}
 		read.exchanges++
 		read.bytes += x.SizeBytes()
-		if weight := cmp.Or(x.SampledRate, new(int64(1))); !thinning.keeps(x.Key(), float64(*weight)) {
+		weight := float64(*cmp.Or(x.SampledRate, new(int64(1))))
+		s.traffic += weight
+		if !thinning.keeps(x.Key(), weight) {
+			s.thinnedTraffic += weight
 			read.dropped++
 			continue
 		}

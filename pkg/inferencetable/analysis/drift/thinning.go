@@ -25,7 +25,7 @@ type thinning struct {
 //
 // The highest weight would give exact shares. But after load shedding, a single exchange can have a weight of
 // thousands, which would empty the sample. So the heaviest exchanges count too little, as long as they are fewer than
-// minExchanges, and stand for less than half of the traffic.
+// spreadExchanges, and stand for less than half of the traffic.
 func newThinning(counts map[float64]int) thinning {
 	var traffic, heavyTraffic float64
 	var heavyExchanges int
@@ -35,7 +35,7 @@ func newThinning(counts map[float64]int) thinning {
 	for _, weight := range slices.Backward(slices.Sorted(maps.Keys(counts))) {
 		heavyExchanges += counts[weight]
 		heavyTraffic += weight * float64(counts[weight])
-		if heavyExchanges >= minExchanges || 2*heavyTraffic >= traffic {
+		if heavyExchanges >= spreadExchanges || 2*heavyTraffic >= traffic {
 			return thinning{fullWeight: weight}
 		}
 	}

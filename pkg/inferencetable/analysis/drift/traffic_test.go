@@ -131,16 +131,22 @@ func TestDetectorRespectsSamplingWeights(t *testing.T) {
 	}
 	afterShedding := day(0, 990, 1, 10)
 	afterShedding[0].SampledRate = new(int64(800))
+	shedWithFault := day(0, 870, 1, 150)
+	for _, x := range shedWithFault[:20] {
+		x.SampledRate = new(int64(40))
+	}
 	for name, test := range map[string]struct {
 		today, yesterday rowset.Rows
 		want             drift.Status
 	}{
-		"1 % fail, as before":   {day(0, 990, 20, 200), day(1, 990, 1, 10), drift.Usual},
-		"sampling has ended":    {day(0, 990, 1, 10), day(1, 990, 20, 200), drift.Usual},
-		"60 % fail, as before":  {day(0, 200, 10, 3000), day(1, 400, 1, 600), drift.Usual},
-		"20 % fail, up from 1":  {day(0, 400, 20, 2000), day(1, 990, 1, 10), drift.Drifted},
-		"hardly any are logged": {day(0, 15, 100, 15), day(1, 990, 1, 10), drift.TooFewRows},
-		"one heavy request":     {afterShedding, day(1, 990, 1, 10), drift.Usual},
+		"1 % fail, as before":     {day(0, 990, 20, 200), day(1, 990, 1, 10), drift.Usual},
+		"sampling has ended":      {day(0, 990, 1, 10), day(1, 990, 20, 200), drift.Usual},
+		"60 % fail, as before":    {day(0, 200, 10, 3000), day(1, 400, 1, 600), drift.Usual},
+		"20 % fail, up from 1":    {day(0, 400, 20, 2000), day(1, 990, 1, 10), drift.Drifted},
+		"hardly any are logged":   {day(0, 15, 100, 15), day(1, 990, 1, 10), drift.TooFewRows},
+		"10 % fail, few succeed":  {day(0, 60, 100, 700), day(1, 1000, 1, 0), drift.Partial},
+		"shedding beside a fault": {shedWithFault, day(1, 1000, 1, 0), drift.Drifted},
+		"one heavy request":       {afterShedding, day(1, 990, 1, 10), drift.Usual},
 	} {
 		detector, _ := newDetector(test.today, test.yesterday)
 		result := compareOnlyService(t, detector, nil)
