@@ -115,7 +115,7 @@ func (ns *testNamespace) checkFindAndErase(requestID string) {
 	}
 
 	erased, err := ns.runCLI("y\n", "erase", filter)
-	prompt := "Erase it in namespace " + ns.name + " of context "
+	prompt := "Erase the 1 matching request in namespace " + ns.name + " of context "
 	if err := errors.Join(err, expectText(erased, prompt), expectText(erased, "Erased 1 request")); err != nil {
 		ns.t.Errorf("erase: %v", err)
 	}

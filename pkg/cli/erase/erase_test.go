@@ -100,7 +100,7 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		wantErased  bool
 	}{
 		{name: "confirmed", args: []string{"--where=team=risk"}, stdin: "y\n", wantErased: true,
-			wantOutput: "1 matching request.\nErase it, including from previous file versions? [y/N] " +
+			wantOutput: "1 matching request.\nErase the 1 matching request, including from previous file versions? [y/N] " +
 				"Erased 1 request from 1 file."},
 		{name: "default answer", args: []string{"--where=team=risk"}, stdin: "\n", wantOutput: "nothing was erased"},
 		{name: "start", args: []string{"--since=2020-01-02T03:04:05"}, wantOutput: "Since 2020-01-02 03:04:05"},
