@@ -225,7 +225,8 @@ func report(out io.Writer, scores []table.Score, states []table.ScoreState) erro
 		state       table.ScoreState
 		explanation string
 	}{
-		{table.ScoreWaiting, "will wait for up to 14 days. Check these IDs, unless their requests are still to come"},
+		{table.ScoreWaiting, "will wait for up to 14 days, but the server keeps only about 50,000 such scores. " +
+			"Check these IDs, unless their requests are still to come"},
 		{table.ScoreAmbiguous, "matched several requests. Add --where, or use correlation IDs instead of these"},
 	} {
 		ids := exchanges[problem.state]
