@@ -105,7 +105,7 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 			id, matches[0].Time.Time().Format(time.RFC3339Nano))
 	}
 	if err == nil && len(matches) == 0 {
-		matches, err = l.findNearOwnTime(ctx, query, id)
+		matches, err = l.findByUUIDTime(ctx, query, id)
 	}
 	if err == nil && len(matches) == 0 {
 		query.Filter = query.Filter.With("id", id)
@@ -127,9 +127,9 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 	}
 }
 
-// findNearOwnTime looks for a sidecar's correlation ID around the time in that ID, which is a UUID of version 7. That
+// findByUUIDTime looks for a sidecar's correlation ID around the time in that ID, which is a UUID of version 7. That
 // skips almost all files. An empty result proves nothing, because the ID's format is no promise.
-func (l *exchangeLookup) findNearOwnTime(ctx context.Context, query table.Query, id string) ([]*table.Exchange, error) {
+func (l *exchangeLookup) findByUUIDTime(ctx context.Context, query table.Query, id string) ([]*table.Exchange, error) {
 	const (
 		margin  = time.Minute
 		maxYear = 9999 // RFC 3339 has four digits.

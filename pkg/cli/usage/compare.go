@@ -66,7 +66,7 @@ func (f *compareFlags) validate() error {
 		"To search for it, put it before --compare", f.nextWord)
 }
 
-func (o *usageOptions) runComparison(command *cobra.Command, querier table.Querier) error {
+func (o *usageOptions) runComparison(command *cobra.Command, querier table.Querier, requested table.Filter) error {
 	if !command.Flags().Changed("by") {
 		o.query.By = []string{"revision"}
 	}
@@ -83,7 +83,7 @@ func (o *usageOptions) runComparison(command *cobra.Command, querier table.Queri
 	stopSpinner := progress.StartSpinner("Comparing")
 	comparison, err := compare.New(command.Context(), querier, o.query, baseline, candidate, time.Now())
 	if err == nil {
-		comparison.Report.Unsearched, err = table.DescribeUnsearched(command.Context(), querier, o.query.Filter)
+		comparison.Report.UnsearchedWarning, err = table.DescribeUnsearched(command.Context(), querier, requested)
 	}
 	stopSpinner()
 	if err != nil {

@@ -95,18 +95,18 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 		return err
 	}
 	defer source.Close()
-	requested := o.query.Filter
+	requested := o.query.Filter // completeQuery may shorten the period to begin at the first match.
 	if err := o.completeQuery(ctx, source); err != nil {
 		return err
 	}
 	if command.Flags().Changed("compare") || o.compare.failIfWorse {
-		return o.runComparison(command, source)
+		return o.runComparison(command, source, requested)
 	}
 
 	stopSpinner := progress.StartSpinner("Summing up")
 	report, err := usage.NewReport(ctx, source, o.query)
 	if err == nil {
-		report.Unsearched, err = table.DescribeUnsearched(ctx, source, requested)
+		report.UnsearchedWarning, err = table.DescribeUnsearched(ctx, source, requested)
 	}
 	stopSpinner()
 	if err != nil {

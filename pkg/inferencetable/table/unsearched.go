@@ -28,17 +28,18 @@ var OmittedColumns = map[BodySet]*Column{
 	ResponseBody: MustColumn("response_omitted"),
 }
 
-// IsMissing reports whether nothing is stored of a body with this reason for an omission. An empty body is not missing.
-func IsMissing(omitted string) bool {
+// IsBodyMissing reports whether nothing is stored of a body that was omitted for this reason. An empty body is not
+// missing.
+func IsBodyMissing(omitted string) bool {
 	return omitted != "" && !IsShortened(omitted)
 }
 
 // MissingBodies returns the bodies of the exchange of which nothing is stored.
 func (x *Exchange) MissingBodies() (missing BodySet) {
-	if IsMissing(x.RequestOmitted) {
+	if IsBodyMissing(x.RequestOmitted) {
 		missing |= RequestBody
 	}
-	if IsMissing(x.ResponseOmitted) {
+	if IsBodyMissing(x.ResponseOmitted) {
 		missing |= ResponseBody
 	}
 	return missing

@@ -152,8 +152,10 @@ func readBytes(text, prefix string) (char string, size int) {
 }
 
 // readBackslash reads an escape such as \u00e9, \U0001f4de, \xa0, \' or \/. Each further level of quoting doubles the
-// backslash. size is 0 if there is no such escape. \n and \" are none: most code has them, and search and redaction read
-// them without a second pass.
+// backslash. size is 0 if there is no such escape.
+//
+// It leaves \n and \" as they are. Search and redaction already understand those two, and most source code contains
+// them, so decoding them would make almost every such text need a second pass.
 func readBackslash(text string) (char string, size int) {
 	// The limit keeps the work linear in a text that consists of backslashes.
 	const maxBackslashes = 64

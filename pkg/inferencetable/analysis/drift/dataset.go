@@ -30,7 +30,7 @@ type Dataset struct {
 	// Cells yields one cell per row of the column Names[column]. It is called only for the columns that match.
 	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
 
-	// isDropped marks the rows that thinning has removed, by their position in the result of sampleColumn.
+	// isDropped marks the rows that thinning has removed, by their position in the result of readSample.
 	isDropped map[int]bool
 }
 
@@ -120,7 +120,7 @@ func (d *Dataset) asTraffic(ctx context.Context, isInTraffic func(name string) b
 		}
 	}
 
-	weights, err := d.sampleColumn(ctx, slices.Index(d.Names, export.WeightName))
+	weights, err := d.readSample(ctx, slices.Index(d.Names, export.WeightName))
 	if err != nil {
 		return nil, fmt.Errorf("read column %q of the reference: %w", export.WeightName, err)
 	}
@@ -132,7 +132,8 @@ func (d *Dataset) asTraffic(ctx context.Context, isInTraffic func(name string) b
 	thinning := newThinning(counts)
 	traffic.isDropped = make(map[int]bool)
 	for row := range weights.numbers {
-		traffic.isDropped[row] = !thinning.keeps(table.Key{Time: table.Timestamp(row)}, weight(row))
+		hash := table.Key{}.Hash(thinningSeed - uint64(row))
+		traffic.isDropped[row] = !thinning.keeps(hash, weight(row))
 	}
 	return traffic, nil
 }
@@ -147,7 +148,7 @@ func (d *Dataset) summarize(ctx context.Context, current *reservoir, names []str
 		if index < 0 {
 			continue
 		}
-		column, err := d.sampleColumn(ctx, index)
+		column, err := d.readSample(ctx, index)
 		if err != nil {
 			return nil, fmt.Errorf("read column %q of the reference: %w", name, err)
 		}
@@ -171,7 +172,7 @@ func (d *Dataset) summarize(ctx context.Context, current *reservoir, names []str
 	return []*Summary{sample.Summarize()}, nil
 }
 
-func (d *Dataset) sampleColumn(ctx context.Context, index int) (packedCells, error) {
+func (d *Dataset) readSample(ctx context.Context, index int) (packedCells, error) {
 	var column packedCells
 	var row int64
 	next := d.sampledRow(0)

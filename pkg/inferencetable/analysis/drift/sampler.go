@@ -118,6 +118,9 @@ func (s *sampler) visit(
 // countWeights returns the number of matching exchanges, and the thinning that their sampling weights call for.
 func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total int, _ thinning, _ error) {
 	result, err := s.querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: []string{"sampled_rate"}})
+	if err != nil {
+		return 0, thinning{}, err
+	}
 	s.unreadable.Add(result.Unreadable...)
 	counts := make(map[float64]int)
 	for _, group := range result.Groups {
@@ -127,7 +130,7 @@ func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total 
 	for _, group := range slices.Concat(result.Groups, result.Others) {
 		total += group.Exchanges
 	}
-	return total, newThinning(counts), err
+	return total, newThinning(counts), nil
 }
 
 func (s *sampler) readStep(
@@ -141,7 +144,7 @@ func (s *sampler) readStep(
 		read.bytes += x.SizeBytes()
 		weight := float64(*cmp.Or(x.SampledRate, new(int64(1))))
 		s.traffic += weight
-		if !thinning.keeps(x.Key(), weight) {
+		if !thinning.keeps(x.Key().Hash(thinningSeed), weight) {
 			s.thinnedTraffic += weight
 			read.dropped++
 			continue

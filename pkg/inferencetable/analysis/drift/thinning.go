@@ -9,9 +9,10 @@ import (
 	"maps"
 	"math"
 	"slices"
-
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
+
+// thinningSeed is the seed of the hashes for thinning. The low seeds choose the sample's exchanges and their rows.
+const thinningSeed uint64 = math.MaxUint64
 
 // thinning undoes the bias of logged traffic whose sampling weights differ. For example, a sidecar that samples 10 %
 // logs successes with the weight 10, and all failures with the weight 1. Keeping a tenth of those failures restores
@@ -42,8 +43,7 @@ func newThinning(counts map[float64]int) thinning {
 	return thinning{fullWeight: 1}
 }
 
-// keeps decides by a hash of the key, with a probability that is proportional to the weight.
-func (t thinning) keeps(key table.Key, weight float64) bool {
-	const seed = math.MaxUint64 // The low seeds choose the sample's exchanges and their rows.
-	return key.Hash(seed)*t.fullWeight < max(weight, 1)
+// keeps decides by a hash in [0, 1), with a probability that is proportional to the weight.
+func (t thinning) keeps(hash, weight float64) bool {
+	return hash*t.fullWeight < max(weight, 1)
 }

@@ -37,7 +37,7 @@ func (p *Prices) MostExpensive(
 	var requests []*table.Exchange
 	isListed := make(map[hop.Ref]bool)
 	for rows := range slices.Chunk(ranking, limit) {
-		chains, err := hop.Find(ctx, querier, rows, unreadable)
+		chains, err := hop.Finder{Querier: querier, Unreadable: unreadable}.Find(ctx, rows)
 		if err != nil {
 			return nil, err
 		}

@@ -60,9 +60,9 @@ type Report struct {
 	Removals table.Removals
 	// Unreadable lists the files whose rows the report lacks.
 	Unreadable table.UnreadableFiles
-	// Unsearched is the result of [table.DescribeUnsearched], for [Report.Warnings]. The caller sets it, because the
-	// period that the user asked for can be longer than the report's, which may begin at the first match.
-	Unsearched string
+	// UnsearchedWarning is the result of [table.DescribeUnsearched], for [Report.Warnings]. The caller sets it, because
+	// the period that the user asked for can be longer than the report's, which may begin at the first match.
+	UnsearchedWarning string
 	// CompleteUntil is the time up to which Trino saw all rows. It is zero if another engine answered the query.
 	CompleteUntil time.Time
 

@@ -24,8 +24,8 @@ func (r *Report) Warnings() []string {
 	if len(r.Unreadable) > 0 {
 		warn("The report lacks the rows of %s.", strutil.Count(len(r.Unreadable), "unreadable file"))
 	}
-	if r.Unsearched != "" {
-		warn("%s", r.Unsearched)
+	if r.UnsearchedWarning != "" {
+		warn("%s", r.UnsearchedWarning)
 	}
 	if r.MayLackUnflushed() {
 		warn("Requests since %s may be missing, because Trino has answered, which sees only flushed rows.",

@@ -44,7 +44,8 @@ func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parame
 		request.Scores = append(request.Scores, score)
 	}
 	err = lines.Err()
-	switch _, isTooLarge := errors.AsType[*http.MaxBytesError](err); {
+	_, isTooLarge := errors.AsType[*http.MaxBytesError](err)
+	switch {
 	case isTooLarge:
 		return table.Invalidf("the body exceeds %d MiB: divide the scores among several requests",
 			table.MaxScoreRequestBytes>>20)

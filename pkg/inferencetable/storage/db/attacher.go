@@ -78,9 +78,11 @@ func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table
 			return []table.ScoreState{table.ScoreWaiting}, nil
 		}
 	}
-	if request.Await {
-		release := store.waiting.Claim(entries)
-		defer release()
+	var isAwaited atomic.Bool
+	isAwaited.Store(request.Await)
+	defer isAwaited.Store(false)
+	for _, entry := range entries {
+		entry.IsAwaited = &isAwaited
 	}
 	if err := store.waiting.Add(entries); err != nil {
 		return nil, err

@@ -105,9 +105,10 @@ func (l *lookup) observe(x *table.Exchange) (isKept bool) {
 	return l.observeExact(x) || isKept
 }
 
-// isComplete reports whether no exchange up to a time can change the lookup.
-func (l *lookup) isComplete(upTo time.Time) bool {
-	return l.isExact || upTo.Before(l.period.since)
+// isComplete reports whether the lookup needs no more exchanges. They are read newest first, and reached is the time of
+// the last one read. Once that is before the lookup's period, so are all the remaining exchanges.
+func (l *lookup) isComplete(reached time.Time) bool {
+	return l.isExact || reached.Before(l.period.since)
 }
 
 // choose picks an exchange when one request passed several components, such as a transformer and its predictor. It
@@ -202,7 +203,7 @@ func (s scoreSearch) chooseHops(ctx context.Context, lookups []*lookup, among ta
 	if scope := lookupScope(undecided); scope != nil {
 		exchanges = table.Scoped(exchanges, *scope)
 	}
-	chains, err := hop.FindInBulk(ctx, exchanges, among, rows, s.memory)
+	chains, err := hop.Finder{Querier: exchanges, Among: among, IsBulk: true, Memory: s.memory}.Find(ctx, rows)
 	for i, chain := range chains {
 		undecided[i].choose(chain)
 	}

@@ -47,7 +47,7 @@ func countMissingBodies(ctx context.Context, set rowset.RowSet, rows rowset.Sele
 	missing := make([]table.BodySet, len(rows))
 	for body, column := range table.OmittedColumns {
 		err := rowset.ScanIndexed(ctx, set, column, rows, func(i int, reason table.Value) {
-			if table.IsMissing(reason.Text) {
+			if table.IsBodyMissing(reason.Text) {
 				missing[i] |= body
 			}
 		})

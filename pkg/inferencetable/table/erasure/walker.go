@@ -49,7 +49,8 @@ type walker struct {
 	previewed map[hop.Ref]bool
 	// matchedTurns counts the matches by their conversation ID.
 	matchedTurns map[string]int
-	// matchedTraces has the trace IDs of the matches as its keys.
+	// matchedTraces counts the anonymous matches in each trace that has a match, as findRelated expects. Every count is 0,
+	// because only an erasure by user or session fills the map.
 	matchedTraces map[string]int
 	hasScores     bool
 	// scoreTargets counts the rows whose scores have been erased.
@@ -193,14 +194,15 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 	// levels groups the inner hops by their position in the chain.
 	levels := make(map[int][]*table.Exchange)
 	for some := range slices.Chunk(rows, chainRows) {
-		chains, err := hop.FindAmong(ctx, w.Querier, w.team, some, &w.unreadable)
+		chains, err := hop.Finder{Querier: w.Querier, Among: w.team, Unreadable: &w.unreadable}.Find(ctx, some)
 		if err != nil {
 			return err
 		}
 		// Also look up other teams' linked rows, but only to report them as not erased. They must not affect what is erased.
 		wider := chains
 		if w.isConfined() {
-			if wider, err = hop.Find(ctx, w.Querier, some, nil); err != nil {
+			wider, err = hop.Finder{Querier: w.Querier}.Find(ctx, some)
+			if err != nil {
 				return err
 			}
 		}

@@ -31,47 +31,30 @@ const (
 	batchRows = 50
 )
 
-// Find returns a [Chain] for each row: the rows that all services logged for the same request. The given rows must
-// include [table.ShortColumns], and the rows found include only those columns. For each hop, Find considers up to 100
-// candidates per [Origin]. Pass a [table.Scoped] querier to confine the search to some teams. Files that cannot be read
-// are added to unreadable, unless that is nil.
+// Finder finds the rows that all services logged for the same request. Only Querier is required.
+type Finder struct {
+	// Querier can be [table.Scoped], to confine the search to some teams.
+	Querier table.Querier
+	// Among restricts the hops to consider. It must not set IDs.
+	Among table.Filter
+	// IsBulk looks up all rows with one query, instead of 50 at a time. That suits thousands of rows from all over the
+	// table, whose small queries would read the same files many times.
+	IsBulk bool
+	// Memory is charged for the rows found.
+	Memory *membudget.Scope
+	// Unreadable collects the files that were skipped because they cannot be read.
+	Unreadable *table.UnreadableFiles
+}
+
+// Find returns a [Chain] for each row. The given rows must include [table.ShortColumns], and the rows found include
+// only those columns. For each hop, Find considers up to 100 candidates per [Origin].
 //
-// Each query is for 50 rows, and reads only their period. Memory grows with the number of rows.
-func Find(
-	ctx context.Context, querier table.Querier, rows []*table.Exchange, unreadable *table.UnreadableFiles,
-) ([]Chain, error) {
-	return FindAmong(ctx, querier, table.Filter{}, rows, unreadable)
-}
-
-// FindAmong is like [Find], but considers only the hops that match among. That filter must not set IDs.
-func FindAmong(
-	ctx context.Context, querier table.Querier, among table.Filter, rows []*table.Exchange,
-	unreadable *table.UnreadableFiles,
-) ([]Chain, error) {
-	f := finder{querier: querier, among: among, batchRows: batchRows, unreadable: unreadable}
-	return f.find(ctx, rows)
-}
-
-// FindInBulk is like [FindAmong], but one query is for all rows. That suits thousands of rows from all over the table,
-// for which a query for each 50 would read the same files many times. It reserves the rows that it finds in memory, and
-// skips unreadable files.
-func FindInBulk(
-	ctx context.Context, querier table.Querier, among table.Filter, rows []*table.Exchange, memory *membudget.Scope,
-) ([]Chain, error) {
-	f := finder{querier: querier, among: among, batchRows: math.MaxInt, memory: memory}
-	return f.find(ctx, rows)
-}
-
-// finder holds the arguments of a search for hops. memory and unreadable may be nil.
-type finder struct {
-	querier    table.Querier
-	among      table.Filter
-	batchRows  int
-	memory     *membudget.Scope
-	unreadable *table.UnreadableFiles
-}
-
-func (f finder) find(ctx context.Context, rows []*table.Exchange) ([]Chain, error) {
+// Each query reads only the period of the rows that it looks up. Memory grows with the number of rows.
+func (f Finder) Find(ctx context.Context, rows []*table.Exchange) ([]Chain, error) {
+	rowsPerQuery := batchRows
+	if f.IsBulk {
+		rowsPerQuery = math.MaxInt
+	}
 	fitting := make(map[Ref][]*table.Exchange)
 	// Search in rounds: a link must be unique in both directions, so each candidate's own candidates are read next.
 	unread := rows
@@ -83,7 +66,7 @@ func (f finder) find(ctx context.Context, rows []*table.Exchange) ([]Chain, erro
 			}
 			return isKnown || len(sharedIDs(x)) == 0
 		})
-		for batch := range slices.Chunk(unread, f.batchRows) {
+		for batch := range slices.Chunk(unread, rowsPerQuery) {
 			if err := f.readFitting(ctx, batch, fitting); err != nil {
 				return nil, fmt.Errorf("look for hops: %w", err)
 			}
@@ -99,8 +82,8 @@ func (f finder) find(ctx context.Context, rows []*table.Exchange) ([]Chain, erro
 }
 
 // readFitting adds the candidate hops of each row in batch to fitting. The batch must be sorted by time.
-func (f finder) readFitting(ctx context.Context, batch []*table.Exchange, fitting map[Ref][]*table.Exchange) error {
-	filter := f.among
+func (f Finder) readFitting(ctx context.Context, batch []*table.Exchange, fitting map[Ref][]*table.Exchange) error {
+	filter := f.Among
 	var end time.Time
 	rowsByID := make(map[string][]*table.Exchange)
 	for _, x := range batch {
@@ -119,8 +102,8 @@ func (f finder) readFitting(ctx context.Context, batch []*table.Exchange, fittin
 	}
 	filter.IDs = slices.Sorted(maps.Keys(rowsByID))
 
-	found := f.querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
-	for other, err := range table.SkipUnreadable(found, f.unreadable) {
+	found := f.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	for other, err := range table.SkipUnreadable(found, f.Unreadable) {
 		if err != nil {
 			return err
 		}
@@ -142,7 +125,7 @@ func (f finder) readFitting(ctx context.Context, batch []*table.Exchange, fittin
 			}
 		}
 		if isKept {
-			if err := f.memory.ReserveRow(ctx, other); err != nil {
+			if err := f.Memory.ReserveRow(ctx, other); err != nil {
 				return err
 			}
 		}

@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package hop links the rows that one request leaves on its way through a gateway, a transformer and a model. [Link]
-// decides, and [Find] reads the rows that it needs. No link is stored.
+// decides, and [Finder] reads the rows that it needs. No link is stored.
 package hop
 
 import (

@@ -194,7 +194,7 @@ func TestFind(t *testing.T) {
 			querier := table.Scoped(rowsQuerier{rows: rows}, table.Scope{Teams: []string{"shop"}})
 			var alone []string
 			for _, x := range rows[:strings.Count(test.want, "[")] {
-				chains, err := hop.Find(t.Context(), querier, []*table.Exchange{x}, nil)
+				chains, err := hop.Finder{Querier: querier}.Find(t.Context(), []*table.Exchange{x})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -217,7 +217,7 @@ func TestFindInBatches(t *testing.T) {
 	}
 	rows := parseRows(text.String())
 
-	chains, err := hop.Find(t.Context(), rowsQuerier{rows: rows}, rows, nil)
+	chains, err := hop.Finder{Querier: rowsQuerier{rows: rows}}.Find(t.Context(), rows)
 	if err != nil || len(chains) != len(rows) {
 		t.Fatalf("got %d chains and error %v", len(chains), err)
 	}
@@ -239,7 +239,8 @@ func TestFindInBulk(t *testing.T) {
 	ctx, lease := membudget.New(membudget.DefaultBytes, nil).Open(t.Context(), membudget.Read, "")
 	defer lease.Close()
 
-	chains, err := hop.FindInBulk(ctx, rowsQuerier{rows: rows}, table.Filter{}, rows, membudget.NewScope(ctx))
+	finder := hop.Finder{Querier: rowsQuerier{rows: rows}, IsBulk: true, Memory: membudget.NewScope(ctx)}
+	chains, err := finder.Find(ctx, rows)
 	var got []string
 	for _, chain := range chains {
 		got = append(got, describe(chain))
@@ -248,8 +249,8 @@ func TestFindInBulk(t *testing.T) {
 		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 
-	_, memory := membudget.WithScope(ctx, 3*rows[0].SizeBytes())
-	_, err = hop.FindInBulk(ctx, rowsQuerier{rows: rows}, table.Filter{}, rows, memory)
+	_, finder.Memory = membudget.WithScope(ctx, 3*rows[0].SizeBytes())
+	_, err = finder.Find(ctx, rows)
 	if !errors.Is(err, membudget.ErrScopeFull) {
 		t.Errorf("got %v without memory for all hops, want ErrScopeFull", err)
 	}

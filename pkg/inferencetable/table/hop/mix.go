@@ -57,7 +57,7 @@ func FindMix(
 	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
 	})
-	// Group the sampled rows by the day of their service's last request, and call FindAmong once per day. Rows from
+	// Group the sampled rows by the day of their service's last request, and call Finder.Find once per day. Rows from
 	// distant days in one call would make it scan all the days in between.
 	samples := make(map[int64][]*table.Exchange)
 	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
@@ -79,7 +79,7 @@ func FindMix(
 
 	var chains []Chain
 	for _, lastDay := range slices.Sorted(maps.Keys(samples)) {
-		found, err := FindAmong(ctx, querier, filter, samples[lastDay], nil)
+		found, err := Finder{Querier: querier, Among: filter}.Find(ctx, samples[lastDay])
 		if err != nil {
 			return Mix{}, err
 		}

@@ -42,7 +42,7 @@ func textCondition(c table.Comparison) (condition, error) {
 	}
 	compiled := condition{
 		columns:   c.ParsedField().Columns,
-		predicate: func(v table.Value) bool { return terms.OccursInQuoted(v.Text) },
+		predicate: func(v table.Value) bool { return terms.OccursInUnescaped(v.Text) },
 		isNegated: c.Operator == table.NotContains,
 	}
 	if c.Field == outputColumn.Name {

@@ -107,14 +107,12 @@ func isEscapeAt(text string, position int) bool {
 	if position == 0 || text[position-1] != '\\' {
 		return false
 	}
-	switch ahead[0] {
-	case 'u':
-		name, isAmpersand := strings.CutPrefix(ahead, escapedAmpersand[1:])
-		isEscapedEntity := isAmpersand && unescape.Index("&"+name) == 0
-		return strings.HasSuffix(text[:position+1], deepEscape) || isEscapedEntity
-	default:
+	if ahead[0] != 'u' {
 		return unescape.Index(text[position-1:position+len(ahead)]) == 0
 	}
+	name, isAmpersand := strings.CutPrefix(ahead, escapedAmpersand[1:])
+	isEscapedEntity := isAmpersand && unescape.Index("&"+name) == 0
+	return strings.HasSuffix(text[:position+1], deepEscape) || isEscapedEntity
 }
 
 // visitValue calls visit for each base64 blob in an unescaped value, and for nested blobs down to depth.

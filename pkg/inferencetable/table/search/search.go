@@ -97,8 +97,8 @@ func (ts Terms) OccursIn(text string) bool {
 	return slices.ContainsFunc(ts, func(term *Term) bool { return term.OccursIn(text) })
 }
 
-// OccursInQuoted is like OccursIn, but also reads the escapes of Python's repr.
-func (ts Terms) OccursInQuoted(text string) bool {
+// OccursInUnescaped is like OccursIn, but also reads the escapes of Python's repr.
+func (ts Terms) OccursInUnescaped(text string) bool {
 	if ts.OccursIn(text) {
 		return true
 	}

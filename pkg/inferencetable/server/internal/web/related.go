@@ -238,7 +238,7 @@ func (v *contextView) readNeighbours(
 func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter) error {
 	const maxCandidates = 10
 
-	chains, err := hop.Find(ctx, c.querier, []*table.Exchange{x}, &c.unreadable)
+	chains, err := hop.Finder{Querier: c.querier, Unreadable: &c.unreadable}.Find(ctx, []*table.Exchange{x})
 	if err != nil {
 		return err
 	}

@@ -246,7 +246,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	if err != nil {
 		return err
 	}
-	if report.Unsearched, err = table.DescribeUnsearched(r.Context(), r.querier, query.Filter); err != nil {
+	if report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.querier, query.Filter); err != nil {
 		return err
 	}
 	view.Warnings, view.EngineNote = report.Warnings(), report.EngineNote()

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -45,6 +46,9 @@ type Entry struct {
 	Where      map[string]string `json:"where,omitempty"`
 	Namespaces []string          `json:"namespaces,omitzero"`
 	ReceivedAt time.Time         `json:"received_at"`
+	// IsAwaited may be nil. It is true while the request that added the entry searches for the exchange. [Set.TakeDue]
+	// then skips the entry, because that search can take longer than [TwinDelay], and should not run twice.
+	IsAwaited *atomic.Bool `json:"-"`
 }
 
 // entryState is a waiting score, with the progress of the search for its exchange.
@@ -110,8 +114,6 @@ type Set struct {
 	// bytes is the size of all scores, and shares the size for each sender. Both include the scores being written.
 	bytes  int64
 	shares map[string]share
-	// isClaimed marks the entries that TakeDue skips.
-	isClaimed map[*Entry]bool
 	// next collects the entries for the next write. Concurrent calls of Add share its fsync.
 	next  *batch
 	stats Stats
@@ -128,7 +130,6 @@ type batch struct {
 // Open reads the set from its file, which need not exist. All entries count as having arrived now.
 func Open(options Options, now time.Time) (*Set, error) {
 	s := &Set{options: options, byID: make(map[string][]*entryState), shares: make(map[string]share), next: new(batch)}
-	s.isClaimed = make(map[*Entry]bool)
 	s.file = logFile{path: options.Path, syncer: options.Syncer}
 	err := s.file.read(func(line []byte) {
 		e := &entryState{Entry: new(Entry), bytes: entryBytes(line)}
@@ -319,29 +320,13 @@ func (s *Set) TakeNew() []*Entry {
 	})
 }
 
-// Claim hides entries from [Set.TakeDue] until release is called, because the caller searches for their exchanges. That
-// search can take longer than [TwinDelay], and should not run twice.
-func (s *Set) Claim(entries []*Entry) (release func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, entry := range entries {
-		s.isClaimed[entry] = true
-	}
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, entry := range entries {
-			delete(s.isClaimed, entry)
-		}
-	}
-}
-
 // TakeDue returns the entries that arrived, or whose exchange arrived, at least [TwinDelay] ago. With includeIdle, it
 // also returns the entries that it has returned before.
 func (s *Set) TakeDue(now time.Time, includeIdle bool) []*Entry {
 	return s.take(func(e *entryState) bool {
 		skipsAsIdle := e.dueAt.IsZero() && !includeIdle
-		if e.dueAt.After(now) || skipsAsIdle || s.isClaimed[e.Entry] {
+		isAwaited := e.IsAwaited != nil && e.IsAwaited.Load()
+		if e.dueAt.After(now) || skipsAsIdle || isAwaited {
 			return false
 		}
 		e.dueAt = time.Time{}

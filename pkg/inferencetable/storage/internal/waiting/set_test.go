@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -177,5 +178,20 @@ func TestRestartKeepsTheSendersNamespaces(t *testing.T) {
 	check(t, open(t, dir, fsync.None{}).Add(newEntries("a", 0, []string{}...)))
 	if got := open(t, dir, fsync.None{}).All(); len(got) != 1 || got[0].Namespaces == nil {
 		t.Errorf("got %+v, want one entry with an empty list", got)
+	}
+}
+
+func TestAwaitedEntryIsNotDue(t *testing.T) {
+	set := open(t, t.TempDir(), fsync.None{})
+	var isAwaited atomic.Bool
+	entries := newEntries("awaited", 0)
+	entries[0].IsAwaited = &isAwaited
+	check(t, set.Add(entries))
+
+	for _, awaits := range []bool{true, false} {
+		isAwaited.Store(awaits)
+		if isDue := len(set.TakeDue(noon.Add(time.Minute), false)) > 0; isDue == awaits {
+			t.Errorf("got due=%t for an entry with awaited=%t", isDue, awaits)
+		}
 	}
 }
