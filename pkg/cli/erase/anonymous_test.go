@@ -399,15 +399,17 @@ func TestLettasDefaultUserIsAnonymous(t *testing.T) {
 
 func TestScriptCannotEraseMostRequestsByText(t *testing.T) {
 	for _, test := range []struct {
-		matches, others int
-		conditions      string
-		wantStatus      int
-		want            string
+		matches, others, withoutBody int
+		conditions                   string
+		wantStatus                   int
+		want                         string
 	}{
-		{20, 19, "", 2, "nothing was erased: the text is in 20 of 39 requests"},
-		{20, 20, "", 0, "has the text in 20 of 40 requests"},
-		{20, 20, "service=llm", 2, "run the command without --yes"},
-		{19, 0, "", 0, "has the text in 19 of 19 requests"},
+		{20, 19, 0, "", 2, "nothing was erased: the text is in 20 of 39 requests"},
+		{20, 20, 0, "", 0, "has the text in 20 of 40 requests"},
+		{20, 20, 0, "service=llm", 2, "run the command without --yes"},
+		{20, 19, 30, "", 2, "the text is in 20 of 69 requests, which is most of those with a stored body"},
+		{20, 20, 30, "", 0, "30 requests had no stored body to search."},
+		{19, 0, 0, "", 0, "has the text in 19 of 19 requests"},
 	} {
 		s := newShop(t, 1)
 		at := time.Now().Add(-time.Minute)
@@ -417,11 +419,16 @@ func TestScriptCannotEraseMostRequestsByText(t *testing.T) {
 		for i := range test.others {
 			s.fraud.chat(fmt.Sprint("o", i), at, time.Millisecond, "", "Hello", 1)
 		}
+		for i := range test.withoutBody {
+			for _, kind := range []string{"request", "response"} {
+				s.fraud.send(kind, fmt.Sprint("b", i), at, "", map[string]string{"omitted": "policy"})
+			}
+		}
 		clitest.CheckResult(t, s.run(strings.TrimSpace("erase --yes Ann "+test.conditions)), test.wantStatus, test.want)
 		if test.wantStatus == 0 {
 			continue
 		}
-		if got := s.count(table.Filter{}); got != test.matches+test.others {
+		if got := s.count(table.Filter{}); got != test.matches+test.others+test.withoutBody {
 			t.Errorf("%+v: got %d rows after a refusal", test, got)
 		}
 		confirmed := cli.RunWithInput(t, "y\n", "erase", "Ann", "--from", s.servers[0].URL)

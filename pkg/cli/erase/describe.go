@@ -53,6 +53,9 @@ func (t *eraseTarget) summary() string {
 		summary += fmt.Sprintf("\nThe erasure also takes %s: inner hops, replays, judgments, fetches or other halves.",
 			strutil.Count(t.preview.Linked, "linked request"))
 	}
+	if t.unsearchedWarning != "" {
+		summary += "\n" + t.unsearchedWarning
+	}
 	if len(t.preview.Kept) > 0 {
 		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked request"))
 	}
