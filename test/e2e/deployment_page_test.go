@@ -9,9 +9,13 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
@@ -60,9 +64,17 @@ func TestStandardDeploymentPage(t *testing.T) {
 	}
 	ns.kubectl("patch", "service/my-model", "--patch", "spec: {ports: [{port: 80, targetPort: 8000}]}")
 	ns.createKeepAliveClient("my-model")
-	if err := predict("bypassing"); err == nil {
-		t.Error("the NetworkPolicy admits a client to the model's own port")
-	}
+	// The client answers 502 if it cannot reach the model. Any other error says nothing about the NetworkPolicy.
+	ns.waitFor("the client to fail at the model's own port", func() error {
+		err := predict("bypassing")
+		if err == nil {
+			t.Fatal("the NetworkPolicy admits a client to the model's own port")
+		}
+		if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.Status().Code == http.StatusBadGateway {
+			return nil
+		}
+		return err
+	})
 	ns.kubectl("patch", "service/my-model", "--patch", "spec: {ports: [{port: 80, targetPort: 9081}]}")
 	ns.waitFor("a response through the NetworkPolicy", func() error { return predict("admitted") })
 
