@@ -204,6 +204,8 @@ func TestPanelLeavesOtherClicksAndPathsAlone(t *testing.T) {
 	b.navigate(server.url + "/?_open=/exchange/erased")
 	b.waitVisible(`//*[@id="panel"]//h1[text()="Not Found"]`)
 
+	// Close the panel first. On a phone it would start to load its own page, in a race with the next navigation.
+	b.navigate(server.url)
 	b.run(chromedp.EmulateViewport(375, 844))
 	b.navigate(server.url)
 	if evaluate[bool](b, isTaken+`({})`) {
