@@ -339,6 +339,8 @@ func (m *heapMeter) Select(ctx context.Context, q table.Query) iter.Seq2[*table.
 
 func liveHeap() uint64 {
 	var stats runtime.MemStats
+	// Two collections empty a sync.Pool, which an earlier test may have filled.
+	runtime.GC()
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
 	return stats.HeapAlloc

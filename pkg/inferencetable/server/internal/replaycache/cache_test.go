@@ -156,6 +156,8 @@ func TestHeapStaysWithinTheBudget(t *testing.T) {
 	const maxBytes = 4 << 20
 	heapBytes := func() int {
 		var stats runtime.MemStats
+		// Two collections empty a sync.Pool, which an earlier test may have filled.
+		runtime.GC()
 		runtime.GC()
 		runtime.ReadMemStats(&stats)
 		return int(stats.HeapAlloc)
