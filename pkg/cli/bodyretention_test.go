@@ -44,7 +44,7 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 
 	execute := func(args string) string {
 		var output agenttest.SyncBuffer
-		err := runCLI(t.Context(), &output, &output, strings.Fields(args+" --from "+tt.URL)...)
+		err := runCLI(t.Context(), &output, &output, clitest.Split(args+" --from "+tt.URL)...)
 		return fmt.Sprint(output.String(), "error: ", err)
 	}
 	if got := execute("find refund"); strings.Contains(got, "Warning") {

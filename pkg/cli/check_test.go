@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 )
 
 // serveEmptyCluster is an API server with the namespace team-a and nothing else.
@@ -49,7 +50,7 @@ clusters: [{name: staging, cluster: {server: %q}}]
 
 	var out, errOut strings.Builder
 	root := NewCommand("test", &out, &errOut)
-	root.SetArgs(append([]string{"check", "--kubeconfig", kubeconfig}, strings.Fields(args)...))
+	root.SetArgs(append([]string{"check", "--kubeconfig", kubeconfig}, clitest.Split(args)...))
 	return exitstatus.Of(root.ExecuteContext(ctx)), out.String(), errOut.String()
 }
 
@@ -102,7 +103,7 @@ func TestCheckRemediesNameTheCluster(t *testing.T) {
 	defer cluster.Close()
 
 	_, stdout, _ := runCheckCommand(t.Context(), t, cluster.URL, "--context staging")
-	want := regexp.MustCompile(`kubectl --kubeconfig \S+ --context staging -n team-a edit deployment llm\n`)
+	want := regexp.MustCompile(`kubectl --kubeconfig .+ --context staging -n team-a edit deployment llm\n`)
 	if !want.MatchString(stdout) {
 		t.Errorf("got the report %q, want a match of %q", stdout, want)
 	}

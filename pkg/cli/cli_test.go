@@ -18,6 +18,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 )
@@ -66,7 +67,7 @@ func startHostileServer(t *testing.T) (url string) {
 func execute(args, tableURL string) (stdout, stderr string) {
 	var stdoutBuffer, stderrBuffer bytes.Buffer
 	cmd := NewCommand("test", &stdoutBuffer, &stderrBuffer)
-	cmd.SetArgs(append(strings.Fields(args), "--from", tableURL))
+	cmd.SetArgs(append(clitest.Split(args), "--from", tableURL))
 	_ = cmd.Execute()
 	return stdoutBuffer.String(), stderrBuffer.String()
 }

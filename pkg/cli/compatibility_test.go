@@ -8,6 +8,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 )
 
 // TestTableOfFirstReleaseIsRead holds the promise of docs/reference/stability.md, so never write its table again. That
@@ -26,7 +28,7 @@ func TestTableOfFirstReleaseIsRead(t *testing.T) {
 	for commandLine, want := range tests {
 		var output strings.Builder
 		root := NewCommand("test", &output, &output)
-		root.SetArgs(append(strings.Fields(commandLine), "--from", dir))
+		root.SetArgs(append(clitest.Split(commandLine), "--from", dir))
 		if err := root.ExecuteContext(t.Context()); err != nil || !strings.Contains(output.String(), want) {
 			t.Errorf("sidenote %s: got %v and this output, want %q:\n%s", commandLine, err, want, &output)
 		}

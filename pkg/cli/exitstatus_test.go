@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 )
 
 // The tests of each command cover its findings, and what it does when there are none.
@@ -50,7 +51,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 	for _, commandLine := range slices.Sorted(maps.Keys(want)) {
 		var stderr strings.Builder
 		root := NewCommand("test", io.Discard, &stderr)
-		root.SetArgs(strings.Fields(commandLine))
+		root.SetArgs(clitest.Split(commandLine))
 		got := exitstatus.Of(root.ExecuteContext(t.Context()))
 		if got != want[commandLine] || (got != exitstatus.OK) != (stderr.Len() > 0) {
 			t.Errorf("sidenote %s: got status %d and the message %q, want %d", commandLine, got, &stderr, want[commandLine])

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -35,7 +36,7 @@ func TestBadAnswersAreExportedAndReplayed(t *testing.T) {
 
 	execute := func(args string) string {
 		var output agenttest.SyncBuffer
-		_ = runCLI(t.Context(), &output, &output, strings.Fields(args+" --from "+tableURL)...) // The output has the error.
+		_ = runCLI(t.Context(), &output, &output, clitest.Split(args+" --from "+tableURL)...) // The output has the error.
 		return output.String()
 	}
 	post := func(url, contentType, requestID, body string) {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 )
 
 func TestDemo(t *testing.T) {
@@ -59,7 +60,7 @@ func TestDemo(t *testing.T) {
 		"drift":                         `! distance .* stuck at 0`,
 		"drift " + firstSecond:          `! distance .* stuck at 0`,
 	} {
-		args := strings.Fields(command + " --from " + tableURL)
+		args := clitest.Split(command + " --from " + tableURL)
 		check(command, runTableCommand(args[0], args[1:]...), pattern)
 	}
 

@@ -29,6 +29,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
@@ -474,7 +475,7 @@ func TestUnsplitConnectionIsVisible(t *testing.T) {
 		"export --output " + file + ".parquet": table.UnsplitSummary,
 		"export --format chats --output " + file + ".jsonl": table.UnsplitSummary,
 	} {
-		args := append(strings.Fields(command), "--from", dir)
+		args := append(clitest.Split(command), "--from", dir)
 		if got := runTableCommand(args[0], args[1:]...); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want it to contain %q", command, got, want)
 		}

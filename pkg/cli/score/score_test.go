@@ -30,7 +30,7 @@ func newTable(t *testing.T) (*clitest.Table, func(stdin, commandLine string) cli
 	server.AddChat(1, "Where is it?", "In Bern.")
 	server.AddChat(2, "When?", "Today.")
 	return server, func(stdin, commandLine string) clitest.Result {
-		return cli.RunWithInput(t, stdin, append(strings.Fields(commandLine), "--from", server.URL)...)
+		return cli.RunWithInput(t, stdin, append(clitest.Split(commandLine), "--from", server.URL)...)
 	}
 }
 

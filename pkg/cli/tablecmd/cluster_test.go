@@ -8,7 +8,6 @@ package tablecmd
 import (
 	"errors"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
@@ -97,7 +96,7 @@ func TestEraseReachesAllTablesOfTheNamespace(t *testing.T) {
 	cluster := &clitest.FakeCluster{Own: &tableclient.ClusterTable{Context: "prod", Namespace: "team-a", ServerNamespace: "team-a"}}
 	cluster.Own.Servers = []tableclient.ClusterServer{clitest.NewClusterServer("sidenote-table", own.URL)}
 	run := func(commandLine string) clitest.Result {
-		return cli.RunWithBackends(t, tableclient.Backends{Cluster: cluster}, "y\n", strings.Fields(commandLine+" -n team-a"))
+		return cli.RunWithBackends(t, tableclient.Backends{Cluster: cluster}, "y\n", clitest.Split(commandLine+" -n team-a"))
 	}
 
 	cluster.ServerURLs = []string{"http://127.0.0.1:1"}

@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 package clitest
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"io/fs"
@@ -50,9 +51,20 @@ func (c CLI) newRoot(backends tableclient.Backends) *cobra.Command {
 	return root
 }
 
-// Run runs a command line whose arguments contain no spaces.
+// Split splits a command line at its spaces, but keeps a path from t.TempDir in one piece even if TMPDIR has a space.
+func Split(commandLine string) []string {
+	const placeholder = "\x00"
+	tempDir := filepath.Clean(cmp.Or(os.Getenv("GOTMPDIR"), os.TempDir()))
+	args := strings.Fields(strings.ReplaceAll(commandLine, tempDir, placeholder))
+	for i, arg := range args {
+		args[i] = strings.ReplaceAll(arg, placeholder, tempDir)
+	}
+	return args
+}
+
+// Run runs a command line, which [Split] turns into arguments.
 func (c CLI) Run(t *testing.T, commandLine string) Result {
-	return c.RunWithInput(t, "", strings.Fields(commandLine)...)
+	return c.RunWithInput(t, "", Split(commandLine)...)
 }
 
 // RunWithInput runs a command that reads stdin.
@@ -63,7 +75,7 @@ func (c CLI) RunWithInput(t *testing.T, stdin string, args ...string) Result {
 // RunInCluster runs a command line against a [FakeCluster] with the given servers.
 func (c CLI) RunInCluster(t *testing.T, serverURLs []string, stdin, commandLine string) Result {
 	backends := tableclient.Backends{Cluster: &FakeCluster{ServerURLs: serverURLs}}
-	return c.RunWithBackends(t, backends, stdin, strings.Fields(commandLine))
+	return c.RunWithBackends(t, backends, stdin, Split(commandLine))
 }
 
 // RunWithBackends runs a command of a binary that has the given backends.
