@@ -334,8 +334,14 @@ func TestSampledRateEstimatesTotal(t *testing.T) {
 		tolerance = 6 * 70 // Six standard deviations.
 	)
 	h := newHarness(t, agenttest.WithSettings("sampling: {percent: 30}"))
+	client := agenttest.HTTP1Client(t) // h.Post would keep a connection open for each request.
 	for range exchanges {
-		h.Post(predictPath, `{}`)
+		response, err := client.Post(h.URL+predictPath, "application/json", strings.NewReader(`{}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		agenttest.ReadAll(t, response)
+		response.Body.Close()
 	}
 	h.WaitIdle()
 

@@ -35,6 +35,9 @@ func newMachine(t *testing.T) *machine {
 }
 
 func (m *machine) mount(dir string) {
+	if m.syncer != nil {
+		m.syncer.Close()
+	}
 	m.dir = dir
 	m.syncer = fsynctest.New(m.t, dir)
 	m.syncer.AlwaysDurable("*.db")

@@ -120,6 +120,7 @@ func TestScoresSurviveACrashAtEachSync(t *testing.T) {
 			t.Fatalf("got %q without a crash, want both scores", acknowledged)
 		}
 		check(t, m.shutDown())
+		m.syncer.Close()
 	}
 }
 

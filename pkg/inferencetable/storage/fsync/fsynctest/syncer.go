@@ -50,11 +50,7 @@ type Syncer struct {
 func New(t testing.TB, root string) *Syncer {
 	t.Helper()
 	s := &Syncer{t: t, root: root}
-	t.Cleanup(func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.inodes.close()
-	})
+	t.Cleanup(s.Close)
 
 	var err error
 	if s.rootInode, err = s.inodes.lookup(root); err != nil {
@@ -73,6 +69,14 @@ func New(t testing.TB, root string) *Syncer {
 		}
 	}
 	return s
+}
+
+// Close closes the handle that the Syncer keeps for each file. The end of the test does so too, but a test with many
+// Syncers would run out of open files before then.
+func (s *Syncer) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inodes.close()
 }
 
 // AlwaysDurable declares that files whose base names match a pattern, such as "*.db", sync themselves. A crash keeps
