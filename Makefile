@@ -149,6 +149,13 @@ fuzz: FUZZ_TIME ?= 20s
 fuzz: ## Run each fuzz target for FUZZ_TIME (default 20s).
 	@./hack/fuzz.sh $(FUZZ_TIME)
 
+.PHONY: stress
+stress: ROUNDS := 5
+stress: PACKAGES := ./...
+stress: export GOGC := 400
+stress: ## Look for flaky tests: repeat the short tests, or those of PACKAGES, in ROUNDS (default 5) random orders.
+	@packages=$(call with-tests,.,$(PACKAGES)) && ./hack/stress.sh $(ROUNDS) $$packages
+
 .PHONY: soak
 soak: SOAK_TIME ?= 1h
 soak: ## Repeat the fuzz and fault tests for SOAK_TIME (default 1h).
