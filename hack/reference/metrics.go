@@ -37,16 +37,16 @@ func renderMetrics(out *bytes.Buffer) error {
 	out.WriteString("## Sidecar\n\n" +
 		"The sidecar serves these at `:9082/metrics`. " +
 		"[Inside queue-proxy](../install/queue-proxy.md#differences-from-the-sidecar), " +
-		"they are exported with Knative's request metrics, except for `sidenote_requests_limit`, " +
-		"`sidenote_requests_delayed_total`, `sidenote_http2_connections_dropped_total`, " +
-		"`sidenote_model_dials_refused_total` " +
-		"and `sidenote_admin_connections_dropped_total`. " +
+		"they are exported with Knative's request metrics, except for those that are marked as sidecar only. " +
 		"The values of `reason` are listed under [lost events](events.md#lost-events), " +
 		"[filtered events](events.md#filtered-events) and the attribute [`omitted`](events.md#attributes).\n\n")
 	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
 	for _, metric := range admin.Metrics {
-		agentRows = append(agentRows,
-			[]string{code(metric.Name), metric.Type, code(metric.Label), escapeMarkup(metric.Help)})
+		description := escapeMarkup(metric.Help)
+		if metric.SidecarOnly {
+			description += " Sidecar only."
+		}
+		agentRows = append(agentRows, []string{code(metric.Name), metric.Type, code(metric.Label), description})
 	}
 	agentRows.writeTo(out)
 

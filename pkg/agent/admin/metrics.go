@@ -33,6 +33,8 @@ type Metric struct {
 	// Read returns the samples keyed by label value. A metric without a label has one sample with an empty key.
 	// Read is not set for a histogram.
 	Read func(Status) map[string]float64
+	// SidecarOnly is true if only the sidecar container measures the metric. queue-proxy does not export it.
+	SidecarOnly bool
 }
 
 // DeliveryDuration is the only histogram. Its buckets are delivery.DurationBounds.
@@ -156,12 +158,16 @@ var Metrics = []Metric{
 		Type: TypeGauge,
 		Help: "Maximum number of in-flight HTTP/1 requests. Further ones wait, except for a few probes and scrapes.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.RequestLimit) },
+
+		SidecarOnly: true,
 	},
 	{
 		Name: "sidenote_requests_delayed_total",
 		Type: TypeCounter,
 		Help: "Total number of requests that had to wait in the sidecar, because the request limit was reached.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.DelayedRequests) },
+
+		SidecarOnly: true,
 	},
 	{
 		Name:  "sidenote_http2_connections_dropped_total",
@@ -169,12 +175,16 @@ var Metrics = []Metric{
 		Help:  "Total number of HTTP/2 connections that the sidecar closed, by reason: dial, undecodable or limit.",
 		Label: "reason",
 		Read:  func(s Status) map[string]float64 { return labeledSamples(s.DroppedHTTP2Connections) },
+
+		SidecarOnly: true,
 	},
 	{
 		Name: "sidenote_model_dials_refused_total",
 		Type: TypeCounter,
 		Help: "Total number of connections, for requests and probes, that the model server refused after it had listened.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.RefusedDials) },
+
+		SidecarOnly: true,
 	},
 	{
 		Name: "sidenote_settings_errors_total",
@@ -193,6 +203,8 @@ var Metrics = []Metric{
 		Type: TypeCounter,
 		Help: "Total number of connections that the admin port closed because too many were open.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.DroppedConnections) },
+
+		SidecarOnly: true,
 	},
 }
 

@@ -8,7 +8,6 @@ package queueproxy
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -17,12 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 )
-
-// sidecarMetrics names the metrics that apply only to the sidecar container, and are not exported from queue-proxy.
-var sidecarMetrics = []string{
-	"sidenote_requests_limit", "sidenote_requests_delayed_total", "sidenote_admin_connections_dropped_total",
-	"sidenote_http2_connections_dropped_total", "sidenote_model_dials_refused_total",
-}
 
 // registerMetrics registers the agent's counters and gauges with an OpenTelemetry meter, so that queue-proxy exports
 // them together with Knative's request metrics.
@@ -34,7 +27,7 @@ func registerMetrics(meter metric.Meter, getStatus func() admin.Status) error {
 	var metrics []registeredMetric
 	var observables []metric.Observable
 	for _, m := range admin.Metrics {
-		if m.Type == admin.TypeHistogram || slices.Contains(sidecarMetrics, m.Name) {
+		if m.Type == admin.TypeHistogram || m.SidecarOnly {
 			continue
 		}
 		instrument, err := newInstrument(meter, m)
