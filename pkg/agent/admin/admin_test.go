@@ -12,6 +12,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -152,12 +154,45 @@ func TestMetricsEndpoint(t *testing.T) {
 		}
 	}
 
-	lost := families["sidenote_events_lost_total"].GetMetric()
-	if len(lost) != 2 {
-		t.Fatalf("got %d samples of sidenote_events_lost_total, want 2", len(lost))
+	if want := `sidenote_events_lost_total{reason="memory"} 2`; !strings.Contains(body, want+"\n") {
+		t.Errorf("got no line %s in:\n%s", want, body)
 	}
-	if lost[0].GetLabel()[0].GetValue() != "memory" || lost[0].GetCounter().GetValue() != 2 {
-		t.Errorf("got first sample %v, want reason=memory with value 2", lost[0])
+}
+
+// increase() misses the first failure after a restart of the container, unless the series has been 0 in between.
+func TestAlertedSeriesExistFromTheStart(t *testing.T) {
+	rules, err := os.ReadFile("../../../config/monitoring/rules.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	reasons, err := os.ReadFile("../event/reasons.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	body := get(t, startServer(t, func() admin.Status { return admin.Status{} }), "/metrics", http.StatusOK)
+
+	var want []string
+	for _, m := range admin.Metrics {
+		selector := regexp.MustCompile(`increase\((` + m.Name + `(\{.*?\})?)\[`)
+		if match := selector.FindSubmatch(rules); match != nil {
+			want = append(want, string(match[1]))
+		}
+	}
+	for prefix, name := range map[string]string{
+		"Lost":    "sidenote_events_lost_total",
+		"Unsplit": "sidenote_connections_unsplit_total",
+	} {
+		for _, match := range regexp.MustCompile(prefix+`\w+ += ("\w+")`).FindAllSubmatch(reasons, -1) {
+			want = append(want, name+"{reason="+string(match[1])+"} 0")
+		}
+	}
+	if len(want) == 0 {
+		t.Fatal("got no series to look for")
+	}
+	for _, series := range want {
+		if !strings.Contains(body, "\n"+series) {
+			t.Errorf("a new sidecar does not export %s", series)
+		}
 	}
 }
 

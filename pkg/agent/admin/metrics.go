@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 )
 
@@ -58,7 +59,7 @@ var Metrics = []Metric{
 		Type:  TypeCounter,
 		Help:  "Total number of events that were neither delivered nor dead-lettered, by reason.",
 		Label: "reason",
-		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Events.Lost) },
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Events.Lost, event.LostReasons...) },
 	},
 	{
 		Name: "sidenote_events_dead_lettered_total",
@@ -78,14 +79,14 @@ var Metrics = []Metric{
 		Type:  TypeCounter,
 		Help:  "Total number of events whose body, or only a part, such as its media, was omitted, by reason.",
 		Label: "reason",
-		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Omitted) },
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Omitted, event.OmittedMemory) },
 	},
 	{
 		Name:  "sidenote_connections_unsplit_total",
 		Type:  TypeCounter,
 		Help:  "Total number of WebSockets and gRPC streams whose messages were not logged one by one, by reason.",
 		Label: "reason",
-		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Unsplit) },
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Unsplit, event.UnsplitReasons...) },
 	},
 	{
 		Name: "sidenote_attributes_omitted_total",
@@ -212,8 +213,13 @@ func singleSample[N int64 | uint64 | float64](value N) map[string]float64 {
 	return map[string]float64{"": float64(value)}
 }
 
-func labeledSamples(counts map[string]uint64) map[string]float64 {
+// labeledSamples returns the counts, and 0 for each of alertedValues that has none. Without that 0, a series would
+// vanish when the container restarts, and increase() would miss the failure that brings the series back.
+func labeledSamples(counts map[string]uint64, alertedValues ...string) map[string]float64 {
 	samples := make(map[string]float64, len(counts))
+	for _, labelValue := range alertedValues {
+		samples[labelValue] = 0
+	}
 	for labelValue, count := range counts {
 		samples[labelValue] = float64(count)
 	}

@@ -98,7 +98,10 @@ func (a *Agent) statusFromMetrics() string {
 					reason = label.GetValue()
 				}
 			}
-			values[reason] += uint64(metric.GetCounter().GetValue() + metric.GetGauge().GetValue())
+			// /status omits a reason that has not occurred.
+			if count := uint64(metric.GetCounter().GetValue() + metric.GetGauge().GetValue()); count > 0 {
+				values[reason] += count
+			}
 		}
 		return values
 	}
