@@ -4,6 +4,9 @@
 # Each series has a sample every minute. "5x30" is 31 samples of 5, and "_x30" is 30 minutes without one. The tests read
 # the series ALERTS, so that they do not repeat the annotations. The clock starts at 0, and "100000+60x300" is a
 # watermark that advances with it.
+#
+# alerts_test.go demands for each alert a case in which it fires, and one in which it does not. It counts an
+# alert_rule_test, and an expression with ALERTS{alertname="NAME", alertstate="firing"}.
 
 rule_files: [rules.yaml]
 evaluation_interval: 1m
@@ -516,3 +519,427 @@ tests:
     exp_samples:
     - {labels: '{alertname="SidenoteEventsDelayed", service="batches"}', value: 1}
     - {labels: '{alertname="SidenoteSinkFailing", service="outage"}', value: 1}
+
+- name: events are lost for the first time, again, and by a pod that is scraped once
+  interval: 1m
+  input_series:
+  - series: sidenote_events_lost_total{service="first", reason="rejected"}
+    values: _x30 1x60
+  - series: sidenote_events_lost_total{service="again", reason="rejected"}
+    values: 4x29 5x60
+  - series: sidenote_events_lost_total{service="short-lived", reason="shutdown"}
+    values: _x30 3 stale
+  - series: sidenote_events_lost_total{service="healthy", reason="rejected"}
+    values: 0x90
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsLost", alertstate="firing"})
+    eval_time: 29m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsLost", alertstate="firing"})
+    eval_time: 30m
+    exp_samples:
+    - {labels: '{service="first"}', value: 1}
+    - {labels: '{service="again"}', value: 1}
+    - {labels: '{service="short-lived"}', value: 1}
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsLost", alertstate="firing"})
+    eval_time: 38m
+    exp_samples:
+    - {labels: '{service="first"}', value: 1}
+    - {labels: '{service="again"}', value: 1}
+    - {labels: '{service="short-lived"}', value: 1}
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsLost", alertstate="firing"})
+    eval_time: 41m
+    exp_samples: []
+
+# The sidecar exports each reason from its start. Without the zeros, this loss would raise no alert.
+- name: a container restarts, and loses fewer events than before
+  interval: 1m
+  input_series:
+  - series: sidenote_events_lost_total{service="chat", reason="rejected"}
+    values: 9x29 0x29 2x20
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsLost", alertstate="firing"})
+    eval_time: 35m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsLost", alertstate="firing"})
+    eval_time: 60m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
+
+- name: a WebSocket is not split for the first time, and again
+  interval: 1m
+  input_series:
+  - series: sidenote_connections_unsplit_total{service="first", reason="memory"}
+    values: _x30 1x60
+  - series: sidenote_connections_unsplit_total{service="again", reason="memory"}
+    values: 4x29 5x60
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteConnectionsUnsplit", alertstate="firing"})
+    eval_time: 29m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteConnectionsUnsplit", alertstate="firing"})
+    eval_time: 30m
+    exp_samples: [{labels: '{service="first"}', value: 1}, {labels: '{service="again"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteConnectionsUnsplit", alertstate="firing"})
+    eval_time: 41m
+    exp_samples: []
+
+- name: a sink restarts, and another stays down
+  interval: 1m
+  input_series:
+  - series: sidenote_sink_failing_seconds{service="restart"}
+    values: 0+60x4 0x10
+  - series: sidenote_sink_failing_seconds{service="outage"}
+    values: 0+60x9 0x5
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteSinkFailing", alertstate="firing"})
+    eval_time: 4m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteSinkFailing", alertstate="firing"})
+    eval_time: 6m
+    exp_samples: [{labels: '{service="outage"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteSinkFailing", alertstate="firing"})
+    eval_time: 10m
+    exp_samples: []
+
+- name: a slow sink catches up
+  interval: 1m
+  input_series:
+  - series: sidenote_oldest_pending_event_age_seconds{service="chat"}
+    values: 5 55 90 5
+  - series: sidenote_sink_failing_seconds{service="chat"}
+    values: 0x3
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsDelayed", alertstate="firing"})
+    eval_time: 1m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsDelayed", alertstate="firing"})
+    eval_time: 2m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsDelayed", alertstate="firing"})
+    eval_time: 3m
+    exp_samples: []
+
+- name: components lose one replica, all replicas, and their target
+  interval: 1m
+  input_series:
+  - series: up{job="sidenote", component="webhook", pod="a"}
+    values: 1x9 0x20
+  - series: up{job="sidenote", component="webhook", pod="b"}
+    values: 1x30
+  - series: up{job="sidenote", component="controller", pod="c"}
+    values: 1x9 0x9 1x10
+  - series: up{job="sidenote", component="inferenceservice-controller", pod="d"}
+    values: 1x9 stale
+  promql_expr_test:
+  - expr: count by (component) (ALERTS{alertname="SidenoteControlPlaneDown", alertstate="firing"})
+    eval_time: 14m
+    exp_samples: []
+  - expr: count by (component) (ALERTS{alertname="SidenoteControlPlaneDown", alertstate="firing"})
+    eval_time: 15m
+    exp_samples:
+    - {labels: '{component="controller"}', value: 1}
+    - {labels: '{component="inferenceservice-controller"}', value: 1}
+  - expr: count by (component) (ALERTS{alertname="SidenoteControlPlaneDown", alertstate="firing"})
+    eval_time: 20m
+    exp_samples: [{labels: '{component="inferenceservice-controller"}', value: 1}]
+
+- name: a reconciliation fails once, fails at the longest backoff, or hangs
+  interval: 1m
+  input_series:
+  - series: sidenote_reconcile_errors_total{component="once"}
+    values: 0 1x80
+  - series: sidenote_reconcile_errors_total{component="retried"}
+    values: 0 1x16 2x16 3x45
+  - series: kn_workqueue_unfinished_work_seconds{job="sidenote", component="stuck"}
+    values: 0+60x49 0x30
+  - series: kn_workqueue_unfinished_work_seconds{job="knative", component="foreign"}
+    values: 0+60x80
+  promql_expr_test:
+  - expr: count by (component) (ALERTS{alertname="SidenoteReconcileErrors", alertstate="firing"})
+    eval_time: 30m
+    exp_samples: []
+  - expr: count by (component) (ALERTS{alertname="SidenoteReconcileErrors", alertstate="firing"})
+    eval_time: 32m
+    exp_samples: [{labels: '{component="retried"}', value: 1}]
+  - expr: count by (component) (ALERTS{alertname="SidenoteReconcileErrors", alertstate="firing"})
+    eval_time: 45m
+    exp_samples: [{labels: '{component="retried"}', value: 1}, {labels: '{component="stuck"}', value: 1}]
+  - expr: count by (component) (ALERTS{alertname="SidenoteReconcileErrors", alertstate="firing"})
+    eval_time: 60m
+    exp_samples: []
+
+- name: the root key is lost, and restored
+  interval: 1m
+  input_series:
+  - series: sidenote_settings_frozen_services{namespace="system"}
+    values: 0x9 3x9 0x5
+  promql_expr_test:
+  - expr: count by (namespace) (ALERTS{alertname="SidenoteSettingsFrozen", alertstate="firing"})
+    eval_time: 14m
+    exp_samples: []
+  - expr: count by (namespace) (ALERTS{alertname="SidenoteSettingsFrozen", alertstate="firing"})
+    eval_time: 15m
+    exp_samples: [{labels: '{namespace="system"}', value: 1}]
+  - expr: count by (namespace) (ALERTS{alertname="SidenoteSettingsFrozen", alertstate="firing"})
+    eval_time: 20m
+    exp_samples: []
+
+- name: settings are withheld briefly, and for long
+  interval: 1m
+  input_series:
+  - series: sidenote_settings_withheld_total{component="brief"}
+    values: 0+6x8 48x30
+  - series: sidenote_settings_withheld_total{component="long"}
+    values: 0+6x20 120x20
+  promql_expr_test:
+  - expr: count by (component) (ALERTS{alertname="SidenoteSettingsWithheld", alertstate="firing"})
+    eval_time: 15m
+    exp_samples: []
+  - expr: count by (component) (ALERTS{alertname="SidenoteSettingsWithheld", alertstate="firing"})
+    eval_time: 17m
+    exp_samples: [{labels: '{component="long"}', value: 1}]
+  - expr: count by (component) (ALERTS{alertname="SidenoteSettingsWithheld", alertstate="firing"})
+    eval_time: 26m
+    exp_samples: []
+
+- name: table servers reject few events, many, and all
+  interval: 1m
+  input_series:
+  - series: sidenote_table_events_accepted_total{server="few"}
+    values: 0+1000x30
+  - series: sidenote_table_events_rejected_total{server="few"}
+    values: 0+9x30
+  - series: sidenote_table_events_accepted_total{server="many"}
+    values: 0+1000x30
+  - series: sidenote_table_events_rejected_total{server="many"}
+    values: 0x9 11+11x9 110x10
+  - series: sidenote_table_events_accepted_total{server="all"}
+    values: 0x30
+  - series: sidenote_table_events_rejected_total{server="all"}
+    values: 0x9 1x20
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRejectingEvents", alertstate="firing"})
+    eval_time: 9m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRejectingEvents", alertstate="firing"})
+    eval_time: 12m
+    exp_samples: [{labels: '{server="all"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRejectingEvents", alertstate="firing"})
+    eval_time: 17m
+    exp_samples: [{labels: '{server="many"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRejectingEvents", alertstate="firing"})
+    eval_time: 26m
+    exp_samples: []
+
+- name: flushes fail briefly, and by timing out for long
+  interval: 1m
+  input_series:
+  - series: sidenote_table_flush_failures_total{server="brief"}
+    values: 0+1x5 5x40
+  - series: sidenote_table_flush_failures_total{server="long"}
+    values: 0 1x2 2x2 3x2 4x2 5x2 6x2 7x20
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableFlushFailing", alertstate="firing"})
+    eval_time: 15m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableFlushFailing", alertstate="firing"})
+    eval_time: 17m
+    exp_samples: [{labels: '{server="long"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableFlushFailing", alertstate="firing"})
+    eval_time: 25m
+    exp_samples: []
+
+- name: one block is stored outside the catalog
+  interval: 1m
+  input_series:
+  - series: sidenote_table_diverted_blocks_total{server="table"}
+    values: 0x9 1x130
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableBlocksDiverted", alertstate="firing"})
+    eval_time: 9m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableBlocksDiverted", alertstate="firing"})
+    eval_time: 10m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableBlocksDiverted", alertstate="firing"})
+    eval_time: 125m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableBlocksDiverted", alertstate="firing"})
+    eval_time: 131m
+    exp_samples: []
+
+- name: a row waits for longer than its server's flush interval
+  interval: 1m
+  input_series:
+  - series: sidenote_table_oldest_unflushed_row_age_seconds{server="hourly"}
+    values: 0+60x89 0x5
+  - series: sidenote_table_flush_interval_seconds{server="hourly"}
+    values: 3600x95
+  - series: sidenote_table_oldest_unflushed_row_age_seconds{server="daily"}
+    values: 0+60x95
+  - series: sidenote_table_flush_interval_seconds{server="daily"}
+    values: 86400x95
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableFlushOverdue", alertstate="firing"})
+    eval_time: 80m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableFlushOverdue", alertstate="firing"})
+    eval_time: 81m
+    exp_samples: [{labels: '{server="hourly"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableFlushOverdue", alertstate="firing"})
+    eval_time: 90m
+    exp_samples: []
+
+- name: the clock jumps ahead, and is corrected
+  interval: 1m
+  input_series:
+  - series: sidenote_table_retention_delay_seconds{server="table"}
+    values: 0x4 86400x14 0x5
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRetentionDelayed", alertstate="firing"})
+    eval_time: 14m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRetentionDelayed", alertstate="firing"})
+    eval_time: 15m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableRetentionDelayed", alertstate="firing"})
+    eval_time: 20m
+    exp_samples: []
+
+- name: corrupt data is found at startup, and later
+  interval: 1m
+  input_series:
+  - series: sidenote_table_quarantined_records_total{server="startup"}
+    values: _x70 1x70
+  - series: sidenote_table_quarantined_records_total{server="later"}
+    values: 0x69 1x70
+  - series: sidenote_table_quarantined_records_total{server="healthy"}
+    values: 0x140
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableDataCorrupt", alertstate="firing"})
+    eval_time: 69m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableDataCorrupt", alertstate="firing"})
+    eval_time: 70m
+    exp_samples: [{labels: '{server="startup"}', value: 1}, {labels: '{server="later"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableDataCorrupt", alertstate="firing"})
+    eval_time: 131m
+    exp_samples: []
+
+- name: a head grows beyond 2 GiB, and is flushed
+  interval: 1m
+  input_series:
+  - series: sidenote_table_head_bytes{server="table"}
+    values: 2.1e9x14 2.2e9x14 1e6x5
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableHeadLarge", alertstate="firing"})
+    eval_time: 24m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableHeadLarge", alertstate="firing"})
+    eval_time: 25m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableHeadLarge", alertstate="firing"})
+    eval_time: 30m
+    exp_samples: []
+
+- name: volumes fill
+  interval: 1m
+  input_series:
+  - series: kubelet_volume_stats_available_bytes{persistentvolumeclaim="sidenote-table"}
+    values: 16x14 14x20
+  - series: kubelet_volume_stats_capacity_bytes{persistentvolumeclaim="sidenote-table"}
+    values: 100x35
+  - series: kubelet_volume_stats_available_bytes{persistentvolumeclaim="sidenote-table-1"}
+    values: 16x14 14x20
+  - series: kubelet_volume_stats_capacity_bytes{persistentvolumeclaim="sidenote-table-1"}
+    values: 100x35
+  - series: kubelet_volume_stats_available_bytes{persistentvolumeclaim="postgres"}
+    values: 1x35
+  - series: kubelet_volume_stats_capacity_bytes{persistentvolumeclaim="postgres"}
+    values: 100x35
+  promql_expr_test:
+  - expr: count by (persistentvolumeclaim) (ALERTS{alertname="SidenoteTableVolumeFilling", alertstate="firing"})
+    eval_time: 24m
+    exp_samples: []
+  - expr: count by (persistentvolumeclaim) (ALERTS{alertname="SidenoteTableVolumeFilling", alertstate="firing"})
+    eval_time: 25m
+    exp_samples:
+    - {labels: '{persistentvolumeclaim="sidenote-table"}', value: 1}
+    - {labels: '{persistentvolumeclaim="sidenote-table-1"}', value: 1}
+
+- name: a model drifts until its gauge is gone, and one with a short history does not count
+  interval: 1m
+  input_series:
+  - series: sidenote_table_drift_features{service="old"}
+    values: 0x9 2x9 stale
+  - series: sidenote_table_drift_models{service="old", result="compared"}
+    values: 1x19 stale
+  - series: sidenote_table_drift_features{service="new"}
+    values: 2x150
+  - series: sidenote_table_drift_models{service="new", result="short_history"}
+    values: 1x150
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteModelDrifting", alertstate="firing"})
+    eval_time: 9m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteModelDrifting", alertstate="firing"})
+    eval_time: 10m
+    exp_samples: [{labels: '{service="old"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteModelDrifting", alertstate="firing"})
+    eval_time: 130m
+    exp_samples: [{labels: '{service="old"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteModelDrifting", alertstate="firing"})
+    eval_time: 141m
+    exp_samples: []
+
+- name: a check for drift fails for a while, for good, or cannot list the models
+  interval: 1m
+  input_series:
+  - series: sidenote_table_drift_models{server="brief", service="a", result="failed"}
+    values: 1x119 stale
+  - series: sidenote_table_drift_models{server="failed", service="b", result="failed"}
+    values: 1x160
+  - series: sidenote_table_drift_incomplete{server="incomplete"}
+    values: 1x160
+  - series: sidenote_table_drift_incomplete{server="healthy"}
+    values: 0x160
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteDriftCheckFailing", alertstate="firing"})
+    eval_time: 149m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteDriftCheckFailing", alertstate="firing"})
+    eval_time: 150m
+    exp_samples: [{labels: '{server="failed"}', value: 1}, {labels: '{server="incomplete"}', value: 1}]
+
+- name: a model that was compared yesterday has no rows, and another never has any
+  interval: 1m
+  input_series:
+  - series: sidenote_table_drift_models{server="changed", service="a", result="compared"}
+    values: 1x1439 stale
+  - series: sidenote_table_drift_models{server="changed", service="a", result="no_rows"}
+    values: _x1440 1x160
+  - series: sidenote_table_drift_models{server="never", service="b", result="no_rows"}
+    values: 1x1600
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteDriftCheckFailing", alertstate="firing"})
+    eval_time: 1589m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteDriftCheckFailing", alertstate="firing"})
+    eval_time: 1590m
+    exp_samples: [{labels: '{server="changed"}', value: 1}]
+
+- name: a drift event waits for its sink
+  interval: 1m
+  input_series:
+  - series: sidenote_table_drift_events_pending{server="table"}
+    values: 0x4 1x34 0x5
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteDriftEventsUndelivered", alertstate="firing"})
+    eval_time: 34m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteDriftEventsUndelivered", alertstate="firing"})
+    eval_time: 35m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteDriftEventsUndelivered", alertstate="firing"})
+    eval_time: 40m
+    exp_samples: []
