@@ -17,10 +17,6 @@ metadata:
 spec:
   group: bindings.sidenote.dev
   names:
-    categories:
-    - all
-    - knative
-    - bindings
     kind: ClusterLoggerBinding
     listKind: ClusterLoggerBindingList
     plural: clusterloggerbindings

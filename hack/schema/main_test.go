@@ -7,6 +7,7 @@ package main
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -112,6 +113,33 @@ func TestLoggerBindingCRDSize(t *testing.T) {
 	content, _ := readCRD(t, loggerBindingCRDFile)
 	if len(content) > maxCRDBytes {
 		t.Errorf("got %d bytes, want at most %d", len(content), maxCRDBytes)
+	}
+}
+
+// kubectl ignores the namespace for a cluster-scoped resource. So "kubectl delete all --all -n scratch" would delete it
+// for the whole cluster, and "kubectl get all" would fail for a user of one namespace.
+func TestClusterScopedCRDsHaveNoCategory(t *testing.T) {
+	files, _ := filepath.Glob("../../config/300-*.yaml")
+	scopes := make(map[string]int)
+	for _, file := range files {
+		content, _ := readCRD(t, file)
+		var crd struct {
+			Spec struct {
+				Scope string
+				Names struct{ Categories []string }
+			}
+		}
+		if err := yaml.Unmarshal(content, &crd); err != nil {
+			t.Fatal(err)
+		}
+		scopes[crd.Spec.Scope]++
+		categories := crd.Spec.Names.Categories
+		if isNamespaced := crd.Spec.Scope == "Namespaced"; isNamespaced != (len(categories) > 0) {
+			t.Errorf("%s: got the scope %s and the categories %q", file, crd.Spec.Scope, categories)
+		}
+	}
+	if scopes["Cluster"] == 0 || scopes["Namespaced"] == 0 {
+		t.Errorf("got the scopes %v, want both", scopes)
 	}
 }
 

@@ -109,7 +109,7 @@ const (
 // +genreconciler
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true
-// +kubebuilder:resource:path=clusterloggerbindings,singular=clusterloggerbinding,scope=Cluster,shortName=clb,categories={all,knative,bindings}
+// +kubebuilder:resource:path=clusterloggerbindings,singular=clusterloggerbinding,scope=Cluster,shortName=clb
 // +kubebuilder:subresource:status
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=='Ready')].status`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=='Ready')].reason`
