@@ -835,12 +835,6 @@ spec:
                   enableServiceLinks:
                     description: See kubectl explain pod.spec.enableServiceLinks
                     type: boolean
-                  ephemeralContainers:
-                    description: See kubectl explain pod.spec.ephemeralContainers
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                    type: array
                   hostAliases:
                     description: See kubectl explain pod.spec.hostAliases
                     items:
@@ -945,10 +939,6 @@ spec:
                                     description: APIVersion is the API version of
                                       the referenced object.
                                     type: string
-                                  group:
-                                    description: Group is the API group of the referenced
-                                      object, without a version.
-                                    type: string
                                   kind:
                                     description: Kind is the kind of the referenced
                                       object.
@@ -971,10 +961,6 @@ spec:
                                   If ref is set, it is resolved relative to that address.
                                 type: string
                             type: object
-                          format:
-                            description: Format is not supported. The sidecar chooses
-                              the encoding.
-                            type: string
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
@@ -1125,25 +1111,6 @@ spec:
                           ConfigMap. Buffered events can use up to a quarter of the
                           memory limit.
                         properties:
-                          claims:
-                            description: Claims is not supported.
-                            items:
-                              description: ResourceClaim references one entry in PodSpec.ResourceClaims.
-                              properties:
-                                name:
-                                  description: Name must match the name of one entry
-                                    in pod.spec.resourceClaims of the Pod where this
-                                    field is used. It makes that resource available
-                                    inside a container.
-                                  type: string
-                                request:
-                                  description: Request is the name chosen for a request
-                                    in the referenced claim. If empty, everything
-                                    from the claim is made available, otherwise only
-                                    the result of this request.
-                                  type: string
-                              type: object
-                            type: array
                           limits:
                             additionalProperties:
                               anyOf:
@@ -1217,10 +1184,6 @@ spec:
                               apiVersion:
                                 description: APIVersion is the API version of the
                                   referenced object.
-                                type: string
-                              group:
-                                description: Group is the API group of the referenced
-                                  object, without a version.
                                 type: string
                               kind:
                                 description: Kind is the kind of the referenced object.
@@ -2795,12 +2758,6 @@ spec:
                   enableServiceLinks:
                     description: See kubectl explain pod.spec.enableServiceLinks
                     type: boolean
-                  ephemeralContainers:
-                    description: See kubectl explain pod.spec.ephemeralContainers
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                    type: array
                   hostAliases:
                     description: See kubectl explain pod.spec.hostAliases
                     items:
@@ -3583,10 +3540,6 @@ spec:
                                     description: APIVersion is the API version of
                                       the referenced object.
                                     type: string
-                                  group:
-                                    description: Group is the API group of the referenced
-                                      object, without a version.
-                                    type: string
                                   kind:
                                     description: Kind is the kind of the referenced
                                       object.
@@ -3609,10 +3562,6 @@ spec:
                                   If ref is set, it is resolved relative to that address.
                                 type: string
                             type: object
-                          format:
-                            description: Format is not supported. The sidecar chooses
-                              the encoding.
-                            type: string
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
@@ -3763,25 +3712,6 @@ spec:
                           ConfigMap. Buffered events can use up to a quarter of the
                           memory limit.
                         properties:
-                          claims:
-                            description: Claims is not supported.
-                            items:
-                              description: ResourceClaim references one entry in PodSpec.ResourceClaims.
-                              properties:
-                                name:
-                                  description: Name must match the name of one entry
-                                    in pod.spec.resourceClaims of the Pod where this
-                                    field is used. It makes that resource available
-                                    inside a container.
-                                  type: string
-                                request:
-                                  description: Request is the name chosen for a request
-                                    in the referenced claim. If empty, everything
-                                    from the claim is made available, otherwise only
-                                    the result of this request.
-                                  type: string
-                              type: object
-                            type: array
                           limits:
                             additionalProperties:
                               anyOf:
@@ -3855,10 +3785,6 @@ spec:
                               apiVersion:
                                 description: APIVersion is the API version of the
                                   referenced object.
-                                type: string
-                              group:
-                                description: Group is the API group of the referenced
-                                  object, without a version.
                                 type: string
                               kind:
                                 description: Kind is the kind of the referenced object.
@@ -5779,12 +5705,6 @@ spec:
                   enableServiceLinks:
                     description: See kubectl explain pod.spec.enableServiceLinks
                     type: boolean
-                  ephemeralContainers:
-                    description: See kubectl explain pod.spec.ephemeralContainers
-                    items:
-                      type: object
-                      x-kubernetes-preserve-unknown-fields: true
-                    type: array
                   hostAliases:
                     description: See kubectl explain pod.spec.hostAliases
                     items:
@@ -5889,10 +5809,6 @@ spec:
                                     description: APIVersion is the API version of
                                       the referenced object.
                                     type: string
-                                  group:
-                                    description: Group is the API group of the referenced
-                                      object, without a version.
-                                    type: string
                                   kind:
                                     description: Kind is the kind of the referenced
                                       object.
@@ -5915,10 +5831,6 @@ spec:
                                   If ref is set, it is resolved relative to that address.
                                 type: string
                             type: object
-                          format:
-                            description: Format is not supported. The sidecar chooses
-                              the encoding.
-                            type: string
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
@@ -6069,25 +5981,6 @@ spec:
                           ConfigMap. Buffered events can use up to a quarter of the
                           memory limit.
                         properties:
-                          claims:
-                            description: Claims is not supported.
-                            items:
-                              description: ResourceClaim references one entry in PodSpec.ResourceClaims.
-                              properties:
-                                name:
-                                  description: Name must match the name of one entry
-                                    in pod.spec.resourceClaims of the Pod where this
-                                    field is used. It makes that resource available
-                                    inside a container.
-                                  type: string
-                                request:
-                                  description: Request is the name chosen for a request
-                                    in the referenced claim. If empty, everything
-                                    from the claim is made available, otherwise only
-                                    the result of this request.
-                                  type: string
-                              type: object
-                            type: array
                           limits:
                             additionalProperties:
                               anyOf:
@@ -6161,10 +6054,6 @@ spec:
                               apiVersion:
                                 description: APIVersion is the API version of the
                                   referenced object.
-                                type: string
-                              group:
-                                description: Group is the API group of the referenced
-                                  object, without a version.
                                 type: string
                               kind:
                                 description: Kind is the kind of the referenced object.

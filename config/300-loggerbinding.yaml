@@ -150,10 +150,6 @@ spec:
                                 description: APIVersion is the API version of the
                                   referenced object.
                                 type: string
-                              group:
-                                description: Group is the API group of the referenced
-                                  object, without a version.
-                                type: string
                               kind:
                                 description: Kind is the kind of the referenced object.
                                 type: string
@@ -174,10 +170,6 @@ spec:
                               ref is set, it is resolved relative to that address.
                             type: string
                         type: object
-                      format:
-                        description: Format is not supported. The sidecar chooses
-                          the encoding.
-                        type: string
                       retry:
                         description: Retry is the maximum number of retries after
                           the first attempt, from 0 to 1000. If it is not set, the
@@ -323,25 +315,6 @@ spec:
                       overrides the corresponding default in the config-agent ConfigMap.
                       Buffered events can use up to a quarter of the memory limit.
                     properties:
-                      claims:
-                        description: Claims is not supported.
-                        items:
-                          description: ResourceClaim references one entry in PodSpec.ResourceClaims.
-                          properties:
-                            name:
-                              description: Name must match the name of one entry in
-                                pod.spec.resourceClaims of the Pod where this field
-                                is used. It makes that resource available inside a
-                                container.
-                              type: string
-                            request:
-                              description: Request is the name chosen for a request
-                                in the referenced claim. If empty, everything from
-                                the claim is made available, otherwise only the result
-                                of this request.
-                              type: string
-                          type: object
-                        type: array
                       limits:
                         additionalProperties:
                           anyOf:
@@ -413,10 +386,6 @@ spec:
                           apiVersion:
                             description: APIVersion is the API version of the referenced
                               object.
-                            type: string
-                          group:
-                            description: Group is the API group of the referenced
-                              object, without a version.
                             type: string
                           kind:
                             description: Kind is the kind of the referenced object.

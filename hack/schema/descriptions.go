@@ -34,8 +34,6 @@ var loggerDescriptions = map[string]string{
 		"Retry-After, as an ISO 8601 duration. PT0S ignores the header. Defaults to PT20S.",
 	"delivery.deadLetterSink": "DeadLetterSink receives the events that could not be delivered to the sink. " +
 		"If it is not set, those events are lost.",
-	"delivery.format":    "Format is not supported. The sidecar chooses the encoding.",
-	"resources.claims":   "Claims is not supported.",
 	"resources.limits":   "Limits sets the sidecar container's limits for cpu, memory and ephemeral-storage.",
 	"resources.requests": "Requests sets the sidecar container's requests for cpu, memory and ephemeral-storage.",
 }
@@ -49,7 +47,6 @@ var destinationDescriptions = map[string]string{
 	"ref":            "Ref refers to an Addressable, such as a Broker or a Knative Service.",
 	"ref.address":    "Address selects one of the referenced object's addresses by name. Defaults to the first.",
 	"ref.apiVersion": "APIVersion is the API version of the referenced object.",
-	"ref.group":      "Group is the API group of the referenced object, without a version.",
 	"ref.kind":       "Kind is the kind of the referenced object.",
 	"ref.name":       "Name is the name of the referenced object.",
 	"uri":            "URI is an absolute http or https URL. If ref is set, it is resolved relative to that address.",

@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 // and writes the version that is installed to standard output. It
 //
 //   - adds the release labels, and declares the duck types,
+//   - removes the fields of imported types that would do nothing,
 //   - removes defaults and required fields that Knative Serving and the webhook handle,
 //   - replaces the descriptions of PodSpec fields with a reference, to keep the CRD small enough for kubectl apply, and
 //   - overrides the descriptions of fields whose types come from Knative or Kubernetes.
@@ -17,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"reflect"
 	"strings"
@@ -59,13 +61,19 @@ type schema = map[string]any
 // components are the fields of an InferenceService's spec that inline a PodSpec.
 var components = []string{"predictor", "transformer", "explainer"}
 
-// The schemas of these PodSpec fields are dropped to reduce the size of the CRD. Knative Serving still validates them.
-var (
-	// unsupportedPodFields are always rejected by Knative Serving. They are dropped from all components.
-	unsupportedPodFields = []string{"ephemeralContainers"}
-	// largePodFields are rarely used in a transformer or an explainer. They are dropped from those components.
-	largePodFields = []string{"affinity", "initContainers", "volumes"}
-)
+// largePodFields are rarely used in a transformer or an explainer. Their schemas are dropped from those components, to
+// reduce the size of the CRD. Knative Serving still validates them.
+var largePodFields = []string{"affinity", "initContainers", "volumes"}
+
+// unsupportedFields come with the types of Knative and Kubernetes, and are always rejected or never read. Each is the
+// end of a field's path.
+var unsupportedFields = []string{
+	".logger.delivery.format",
+	".logger.delivery.deadLetterSink.ref.group",
+	".logger.resources.claims",
+	".logger.sink.ref.group",
+	".ephemeralContainers",
+}
 
 func main() {
 	if err := run(os.Stdin, os.Stdout); err != nil {
@@ -120,6 +128,8 @@ func patchCRD(crd map[string]any) error {
 			return err
 		}
 
+		walkSchema("spec", spec, removeUnsupportedFields)
+
 		var descriptions map[string]string
 		if hasProperty(spec, "predictor") {
 			labels["duck.knative.dev/addressable"] = "true"
@@ -161,7 +171,6 @@ func relaxInferenceServiceSpec(spec schema) error {
 			return err
 		}
 		relaxComponent(component)
-		dropFieldSchemas(component, unsupportedPodFields)
 		if name != "predictor" {
 			dropFieldSchemas(component, largePodFields)
 		}
@@ -214,6 +223,13 @@ func removeDefaultAndListKeys(_ string, node schema) {
 	delete(node, "x-kubernetes-list-map-keys")
 	if items, ok := node["items"].(schema); ok {
 		delete(items, "required")
+	}
+}
+
+func removeUnsupportedFields(path string, node schema) {
+	properties, _ := node["properties"].(schema)
+	for _, suffix := range unsupportedFields {
+		maps.DeleteFunc(properties, func(name string, _ any) bool { return strings.HasSuffix(path+"."+name, suffix) })
 	}
 }
 
