@@ -214,7 +214,7 @@ func TestOutcomeFromBody(t *testing.T) {
 		name: "cache writes", path: "/v1/messages",
 		response: `{"type":"message","stop_reason":"end_turn",` +
 			`"usage":{"input_tokens":1,"cache_creation_input_tokens":5,"output_tokens":2}}`,
-		wantKind: "response", want: map[string]string{"genaicachewritetokens": "5", "genaiinputtokens": "6"},
+		wantKind: "response", want: map[string]string{"genaicachewrites": "5", "genaiinputtokens": "6"},
 	}}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

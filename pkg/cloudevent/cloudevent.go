@@ -116,21 +116,21 @@ const (
 
 // The extensions of LLM and MCP calls. They follow OpenTelemetry's gen_ai conventions.
 const (
-	GenAIOperation        = "genaioperation"        // Such as chat or embeddings.
-	GenAIRequestModel     = "genairequestmodel"     // The model that the client asked for.
-	GenAIResponseModel    = "genairesponsemodel"    // The model that answered.
-	GenAIResponseID       = "genairesponseid"       // With Omitted: the ID of the response.
-	GenAIInputTokens      = "genaiinputtokens"      // Includes the two counts of the cache.
-	GenAICachedTokens     = "genaicachedtokens"     // Input tokens that were read from a cache.
-	GenAICacheWriteTokens = "genaicachewritetokens" // Input tokens that were written to a cache.
-	GenAIOutputTokens     = "genaioutputtokens"     // Includes the reasoning tokens.
-	GenAIReasoningTokens  = "genaireasoningtokens"  // Output tokens that were spent on reasoning.
-	GenAIFinishReasons    = "genaifinishreasons"    // One for each choice, separated by commas.
-	GenAIFirstChunkMS     = "genaifirstchunkms"     // Milliseconds until the first byte of a stream.
-	GenAIFirstTokenMS     = "genaifirsttokenms"     // Milliseconds until its first generated output.
-	GenAIErrorType        = "genaierrortype"        // The type or code of an error in the body.
-	GenAITool             = "genaitool"             // The tool of an MCP call.
-	MCPMethod             = "mcpmethod"             // The method of an MCP call.
+	GenAIOperation        = "genaioperation"       // Such as chat or embeddings.
+	GenAIRequestModel     = "genairequestmodel"    // The model that the client asked for.
+	GenAIResponseModel    = "genairesponsemodel"   // The model that answered.
+	GenAIResponseID       = "genairesponseid"      // With Omitted: the ID of the response.
+	GenAIInputTokens      = "genaiinputtokens"     // Includes the two counts of the cache.
+	GenAICachedTokens     = "genaicachedtokens"    // Input tokens that were read from a cache.
+	GenAICacheWriteTokens = "genaicachewrites"     // Input tokens that were written to a cache.
+	GenAIOutputTokens     = "genaioutputtokens"    // Includes the reasoning tokens.
+	GenAIReasoningTokens  = "genaireasoningtokens" // Output tokens that were spent on reasoning.
+	GenAIFinishReasons    = "genaifinishreasons"   // One for each choice, separated by commas.
+	GenAIFirstChunkMS     = "genaifirstchunkms"    // Milliseconds until the first byte of a stream.
+	GenAIFirstTokenMS     = "genaifirsttokenms"    // Milliseconds until its first generated output.
+	GenAIErrorType        = "genaierrortype"       // The type or code of an error in the body.
+	GenAITool             = "genaitool"            // The tool of an MCP call.
+	MCPMethod             = "mcpmethod"            // The method of an MCP call.
 )
 
 // The extensions that only KServe's format has.

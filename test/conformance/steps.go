@@ -60,7 +60,7 @@ var Steps = []Step{
 	{Row: "merged", Settings: []string{"streams: frames"}, Check: checkMerged},
 	{Row: "genairequestmodel", Check: checkGenAIRequest},
 	{
-		Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaicachewritetokens, genaioutputtokens, " +
+		Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaicachewrites, genaioutputtokens, " +
 			"genaireasoningtokens, genaifinishreasons, genaifirstchunkms, genaifirsttokenms, genaierrortype",
 		Check: checkGenAIResponse,
 	},

@@ -31,7 +31,7 @@ func TestAttributesBecomeColumns(t *testing.T) {
 	failure := newEvent(table.KindFailure, 1, "/predict", `{"id":"a"}`, append(common,
 		"statuscode", "500", "grpcstatus", "0", "genaifirstchunkms", "7", "genairesponsemodel", "answered",
 		"genaifinishreasons", "stop", "genaierrortype", "overloaded", "genaiinputtokens", "1", "genaicachedtokens", "2",
-		"genaifirsttokenms", "9", "genaicachewritetokens", "3", "genaireasoningtokens", "5")...)
+		"genaifirsttokenms", "9", "genaicachewrites", "3", "genaireasoningtokens", "5")...)
 	failure.SetExtension("genaioutputtokens", 4)
 
 	want := &table.Exchange{
