@@ -72,6 +72,9 @@ func ValidateName(name string) error {
 		return fmt.Errorf("invalid attribute name %q: must be 1 to %d characters a-z or 0-9, starting with a letter",
 			name, MaxNameLength)
 	}
+	if prefix := reservedPrefix(name); prefix != "" {
+		return fmt.Errorf("attribute name %q is reserved, as are all names that begin with %q", name, prefix)
+	}
 	if IsReserved(name) {
 		return fmt.Errorf("attribute name %q is reserved by CloudEvents, Knative or Sidenote", name)
 	}

@@ -28,7 +28,7 @@ func TestDefaultName(t *testing.T) {
 }
 
 func TestValidateName(t *testing.T) {
-	validNames := []string{"team", "t", "v2", strings.Repeat("a", MaxNameLength)}
+	validNames := []string{"team", "t", "v2", "agent", "gen", "mc", "mymcp", "side", strings.Repeat("a", MaxNameLength)}
 	for _, name := range validNames {
 		if err := ValidateName(name); err != nil {
 			t.Errorf("ValidateName(%q) = %v, want nil", name, err)
@@ -40,6 +40,8 @@ func TestValidateName(t *testing.T) {
 		strings.Repeat("a", MaxNameLength+1), "", "2v", "Team", "cost-center",
 		// Reserved.
 		"id", "traceparent", "clienttraceparent", "correlationid", "knativearrivaltime", "requestid",
+		// Reserved for later releases.
+		"genaiprovider", "mcp", "mcpserver", "sidenotenode",
 	}
 	for _, name := range invalidNames {
 		if ValidateName(name) == nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 )
 
-// reservedPrefix covers the attributes that Knative Brokers add during delivery, such as knativearrivaltime and
-// knativeerrorcode.
-const reservedPrefix = "knative"
+// reservedPrefixes cover the attributes that Knative Brokers add during delivery, such as knativearrivaltime, and all
+// that Sidenote adds after 0.1.0. The list cannot grow, because a new prefix would reject names that owners use.
+var reservedPrefixes = []string{"genai", "knative", "mcp", "sidenote"}
 
 // reservedNames are reserved besides the attributes of package cloudevent.
 var reservedNames = toSet(
@@ -37,7 +37,17 @@ func IsReserved(name string) bool {
 	if properties, isDefined := cloudevent.Lookup(name); isDefined {
 		return !properties.IsMetadata
 	}
-	return reservedNames[name] || strings.HasPrefix(name, reservedPrefix)
+	return reservedNames[name] || reservedPrefix(name) != ""
+}
+
+// reservedPrefix returns the reserved prefix with which name begins, or "".
+func reservedPrefix(name string) string {
+	for _, prefix := range reservedPrefixes {
+		if strings.HasPrefix(name, prefix) {
+			return prefix
+		}
+	}
+	return ""
 }
 
 func toSet(names ...string) map[string]bool {
