@@ -122,7 +122,7 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	// A service has a count of missing events from its first report on.
 	now := time.Now()
 	report := &table.Event{
-		Kind: table.KindReport, Sequence: 1, Time: now, ReceivedAt: now, Exchange: table.Exchange{Agent: "agent"},
+		Kind: table.KindReport, Sequence: 1, Time: now, ReceivedAt: now, Exchange: table.Exchange{AgentInstance: "agent"},
 	}
 	if err := tableServer.Database.Append(context.Background(), report); err != nil {
 		return nil, errors.Join(err, tableServer.Close())

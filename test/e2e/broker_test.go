@@ -167,7 +167,7 @@ func TestCheckOneBlockedSidecar(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	storedInstance := slices.Collect(maps.Values(rows))[0][0].Agent
+	storedInstance := slices.Collect(maps.Values(rows))[0][0].AgentInstance
 	pods := strings.Fields(ns.kubectl("get", "pods", "--selector="+model.serviceSelector(),
 		"--output=jsonpath={.items[*].metadata.name}"))
 	working, blocked := pods[0], pods[1]

@@ -143,7 +143,7 @@ func (l *exchangeLookup) findByUUIDTime(ctx context.Context, query table.Query, 
 	query.Filter.Since, query.Filter.Until = at.Add(-margin), at.Add(margin)
 	matches, err := l.firstTwo(ctx, query)
 	// A client of KServe's logger can choose the ID, and reuse it at any time.
-	if slices.ContainsFunc(matches, func(x *table.Exchange) bool { return x.Agent == "" }) {
+	if slices.ContainsFunc(matches, func(x *table.Exchange) bool { return x.AgentInstance == "" }) {
 		return nil, nil
 	}
 	return matches, err

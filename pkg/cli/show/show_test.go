@@ -66,7 +66,7 @@ func TestShowLooksAtTheTimeInAnIDFirst(t *testing.T) {
 				options.Bucket = bucket
 			})
 			add := func(id string, r row) {
-				x := table.Exchange{CorrelationID: id, Time: table.NewTimestamp(time.Now().Add(-r.age)), Agent: r.agent}
+				x := table.Exchange{CorrelationID: id, Time: table.NewTimestamp(time.Now().Add(-r.age)), AgentInstance: r.agent}
 				event := &table.Event{Kind: table.KindResponse, ID: table.NewDigest(id, r.age.String()), IsUnpaired: true}
 				event.Exchange = x
 				if err := source.Append(t.Context(), event); err != nil {

@@ -48,7 +48,7 @@ func getBody(t *testing.T, handler http.Handler, path string) string {
 func appendReport(t *testing.T, s *embedded.Server, service string, sequence uint64, at time.Time) {
 	t.Helper()
 	event := &table.Event{Kind: table.KindReport, Sequence: sequence, Time: at, ReceivedAt: at}
-	event.Exchange = table.Exchange{Namespace: "a", Service: service, Agent: service}
+	event.Exchange = table.Exchange{Namespace: "a", Service: service, AgentInstance: service}
 	copy(event.ID[:], fmt.Sprint(sequence, service))
 	mustSucceed(t, s.Database.Append(t.Context(), event))
 }

@@ -23,8 +23,8 @@ type Event struct {
 	// HasScopedID is true if ID is already unique across tenants. Otherwise deduplication combines ID with the tenant of
 	// Exchange.
 	HasScopedID bool
-	// Sequence is the sequence number that Exchange.Agent gave the event, starting at 1. It is 0 if the event has none,
-	// and then Exchange.Agent is empty.
+	// Sequence is the sequence number that Exchange.AgentInstance gave the event, starting at 1. It is 0 if the event
+	// has none, and then Exchange.AgentInstance is empty.
 	Sequence uint64
 	// Time is when the event was sent, or ReceivedAt if the sender's clock is implausible.
 	Time time.Time

@@ -102,7 +102,7 @@ func (e *ledgerEvent) event(receivedAt time.Time) *table.Event {
 		CorrelationID: fmt.Sprint("exchange-", (e.sequence+1)/2),
 		Namespace:     "risk",
 		Service:       "fraud",
-		Agent:         "agent",
+		AgentInstance: "agent",
 		UserID:        e.user,
 	}
 	kind := table.KindRequest

@@ -29,7 +29,7 @@ func TestServersShareScores(t *testing.T) {
 	}
 	addRow := func(s server, id, requestID string) {
 		row := table.Exchange{
-			Time: table.NewTimestamp(rowTime), CorrelationID: id, RequestID: requestID, Agent: "agent",
+			Time: table.NewTimestamp(rowTime), CorrelationID: id, RequestID: requestID, AgentInstance: "agent",
 			Namespace: "default", Metadata: map[string]string{"team": "risk"},
 		}
 		event := table.Event{Kind: table.KindResponse, ID: table.NewDigest(id), IsUnpaired: true, Exchange: row}

@@ -176,7 +176,8 @@ func TestEvent(t *testing.T) {
 	want := table.Exchange{
 		Time:      table.NewTimestamp(time.Date(2026, 12, 26, 9, 0, 0, 0, time.UTC)),
 		Namespace: "shop", Service: "chat", Source: "chat-predictor", Component: "predictor", Revision: "chat-00001",
-		CorrelationID: "c1", Agent: "a1", Status: 200, Request: `{"q":"<b>"}`, Response: `{}`, Input: "in", Output: "out",
+		CorrelationID: "c1", AgentInstance: "a1", Status: 200,
+		Request: `{"q":"<b>"}`, Response: `{}`, Input: "in", Output: "out",
 		Metadata: map[string]string{"team": "東京", "header.x_tenant": "acme", "namespace": "other"},
 	}
 	x := want

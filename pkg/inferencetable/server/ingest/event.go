@@ -109,7 +109,7 @@ func setEventID(event *table.Event, cloudEvent *cloudevents.Event, attributes at
 	}
 	event.ID = table.NewDigest(cloudEvent.Source(), cloudEvent.ID(), cloudEvent.Type())
 	event.Sequence = uint64(*sequence)
-	event.Exchange.Agent = agent
+	event.Exchange.AgentInstance = agent
 }
 
 func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attributes attributes) {

@@ -48,7 +48,7 @@ func TestAttributesBecomeColumns(t *testing.T) {
 		Output: `{"id":"a"}`, Response: `{"id":"a"}`, ResponseType: "application/json", ResponseBytes: new(int64(10)),
 		RequestID: "r-1", ClientRequestID: "c-1", CorrelationID: "00000000-0000-4000-8000-000000000001", ResponseID: "a",
 		TraceID: traceID, SpanID: spanID, SampledRate: new(int64(10)),
-		Agent: "agent-1", RequestSequence: 1, ResponseSequence: 2,
+		AgentInstance: "agent-1", RequestSequence: 1, ResponseSequence: 2,
 		Metadata: map[string]string{"team": "risk", "userid": "ada"},
 	}
 	if diff := cmp.Diff(want, newFixture(t, PipelineOptions{}).row(request, failure)); diff != "" {
@@ -88,7 +88,7 @@ func TestReports(t *testing.T) {
 	for data, wantFinal := range map[string]bool{`{"final":true}`: true, `{"final":false}`: false, `{`: false} {
 		got := newFixture(t, PipelineOptions{}).ingest(newEvent(table.KindReport, 2, "", data))
 		if got.Kind != table.KindReport || got.IsFinal != wantFinal || got.Sequence != 3 ||
-			got.Exchange.Agent != "agent-1" {
+			got.Exchange.AgentInstance != "agent-1" {
 			t.Errorf("%s: event = %+v", data, got)
 		}
 	}
@@ -136,7 +136,7 @@ func TestKServeLogger(t *testing.T) {
 		event := newKServeEvent(table.KindResponse, "b1c6", `{"predictions":[1]}`, annotations)
 		event.SetExtension("stage", "test")
 		x := f.row(event)
-		isBare := x.Agent == "" && x.Status == 0 && x.DurationMS == nil && x.ConversationID == ""
+		isBare := x.AgentInstance == "" && x.Status == 0 && x.DurationMS == nil && x.ConversationID == ""
 		if !isBare || x.CorrelationID != "b1c6" || x.Service != "iris" || !maps.Equal(x.Metadata, wantMetadata) {
 			t.Errorf("%s: row = %+v", annotations, x)
 		}
@@ -246,7 +246,7 @@ func TestUnusableNamesAreDropped(t *testing.T) {
 		event := newFixture(t, PipelineOptions{}).ingest(newEvent(table.KindRequest, 1, "/", "",
 			"namespace", name, "inferenceservicename", name, "agentinstance", name))
 		x := event.Exchange
-		if x.Namespace != "" || x.Service != x.Source || x.Agent != "" || event.Sequence != 0 {
+		if x.Namespace != "" || x.Service != x.Source || x.AgentInstance != "" || event.Sequence != 0 {
 			t.Errorf("%.10q: event = %+v", name, event)
 		}
 	}

@@ -213,7 +213,7 @@ func (h *Handler) storeEvent(
 	}
 
 	// Append the event to the table, which makes it durable.
-	instance, sequence := x.Agent, event.Sequence
+	instance, sequence := x.AgentInstance, event.Sequence
 	if err := h.options.Appender.Append(ctx, event); err != nil {
 		h.recordRejected(err)
 		return fmt.Errorf("append event: %w", err)

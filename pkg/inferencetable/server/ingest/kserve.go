@@ -29,7 +29,7 @@ var (
 
 // isFromKServeLogger reports whether KServe's own logger sent x. It is false for a sidecar that uses KServe's format.
 func isFromKServeLogger(x *table.Exchange) bool {
-	return x.Agent == "" && x.Path == ""
+	return x.AgentInstance == "" && x.Path == ""
 }
 
 // setKServeColumns derives the columns that a sidecar sends as attributes, but KServe's logger does not. Like a

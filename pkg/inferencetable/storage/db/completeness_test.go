@@ -102,7 +102,7 @@ func (p *pod) report(at time.Time, isFinal bool) *table.Event {
 	return &table.Event{
 		Kind: table.KindReport, ID: table.NewDigest(p.name, fmt.Sprint(p.sequence)), Sequence: p.sequence,
 		Time: at, ReceivedAt: at, IsFinal: isFinal,
-		Exchange: table.Exchange{Namespace: "models", Service: p.service, Agent: p.name},
+		Exchange: table.Exchange{Namespace: "models", Service: p.service, AgentInstance: p.name},
 	}
 }
 

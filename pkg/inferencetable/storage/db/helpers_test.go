@@ -134,7 +134,7 @@ func (s exchangeSpec) event(kind table.EventKind, receivedAt time.Time) *table.E
 			Service:        cmp.Or(s.service, "fraud"),
 			Source:         "fraud-predictor",
 			UserID:         s.user,
-			Agent:          s.agent,
+			AgentInstance:  s.agent,
 		},
 	}
 	if s.team != "" {

@@ -61,7 +61,7 @@ func (l *lookup) hasCorrelationID(x *table.Exchange) bool {
 // observeExact makes x the score's exchange if the score names x's correlation ID, a sidecar generated that ID (so it
 // is unique), and x is not pending. It reports whether the lookup has found such an exact match.
 func (l *lookup) observeExact(x *table.Exchange) bool {
-	if x.Agent != "" && l.hasCorrelationID(x) && !x.IsPending {
+	if x.AgentInstance != "" && l.hasCorrelationID(x) && !x.IsPending {
 		l.exchange, l.isExact = x, true
 	}
 	return l.isExact

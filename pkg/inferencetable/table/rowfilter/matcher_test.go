@@ -122,7 +122,7 @@ func TestWordsOfTheProtocolAreNotSearched(t *testing.T) {
 		"Finish":  {InferenceStatus: "finished"},
 		"Ring":    {Cancelled: "during_output", Unsplit: "pairing"},
 		"expired": {RequestOmitted: "expired", ResponseOmitted: "expired"},
-		"Ada":     {Agent: "ada1", ConversationID: "ada2", ParentConversationID: "ada3"},
+		"Ada":     {AgentInstance: "ada1", ConversationID: "ada2", ParentConversationID: "ada3"},
 		"Chang":   {Outcome: "changed"},
 		"Ording":  {ChangeKind: "wording"},
 		"Human":   {ScoreSource: "human"},

@@ -40,7 +40,7 @@ func IsRequest(half *table.Exchange) bool {
 
 // MayComplete reports whether an unpaired request or response can pair with an event with the same IDs at otherTime.
 func MayComplete(half *table.Exchange, otherTime table.Timestamp) bool {
-	if half.Agent != "" {
+	if half.AgentInstance != "" {
 		return true // An agent uses an ID once.
 	}
 	duration := half.Time.Time().Sub(otherTime.Time())
@@ -87,7 +87,7 @@ func (s *Set) add(x *table.Exchange) {
 
 func (s *Set) key(x *table.Exchange) rowKey {
 	shared := exchangeKey{
-		tenant: x.Tenant(s.teamBy), service: x.Service, component: x.Component, agent: x.Agent,
+		tenant: x.Tenant(s.teamBy), service: x.Service, component: x.Component, agent: x.AgentInstance,
 		correlationID: x.CorrelationID,
 	}
 	return rowKey{exchangeKey: shared, time: x.Time, isRequest: IsRequest(x)}
@@ -103,7 +103,7 @@ func (s *Set) Contains(x *table.Exchange) bool {
 	// x holds both a request and a response. Look for its request in the set, which has the same time as x. If our
 	// sidecar logged x, the correlation ID is unique, so a request or response with that ID matches at any time.
 	key.isRequest = true
-	hasUniqueMatch := x.Agent != "" && s.exchanges[key.exchangeKey]
+	hasUniqueMatch := x.AgentInstance != "" && s.exchanges[key.exchangeKey]
 	return s.rows[key] != nil || hasUniqueMatch
 }
 

@@ -29,7 +29,7 @@ func parse(t *testing.T, text, agent string) (rows rowset.Rows) {
 			t.Fatal(err)
 		}
 		at := table.NewTimestamp(midnight.Add(minutes * time.Minute))
-		x := &table.Exchange{Time: at, CorrelationID: "1", Agent: agent, Model: name}
+		x := &table.Exchange{Time: at, CorrelationID: "1", AgentInstance: agent, Model: name}
 		if kind != 'q' {
 			x.Failed = new(false)
 		}

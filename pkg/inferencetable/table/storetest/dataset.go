@@ -202,7 +202,7 @@ func (g *generator) addChat(number int) {
 		x := turn
 		x.Time = slotTime(slot)
 		x.Request = `{"messages":[` + history + `]}`
-		x.Agent = fmt.Sprintf("%s.%s.%d.%d", x.Namespace, x.Service, slot/slotsPerDay, g.random.IntN(2))
+		x.AgentInstance = fmt.Sprintf("%s.%s.%d.%d", x.Namespace, x.Service, slot/slotsPerDay, g.random.IntN(2))
 		g.answerChat(&x)
 		history += "," + message("assistant", x.Output)
 		if i == 0 {
@@ -279,10 +279,10 @@ func (g *generator) identify(x *table.Exchange) {
 	x.SampledRate = []*int64{nil, nil, new(int64(0)), new(int64(1)), new(int64(100))}[g.exchanges%5]
 	x.CorrelationID = fmt.Sprintf("%d-%d", g.random.IntN(100), g.exchanges)
 	x.TraceID = pick(g.random, "", fmt.Sprintf("ada%029d", g.random.IntN(20)))
-	if x.Agent != "" {
-		g.sequences[x.Agent] += 2
-		x.RequestSequence = g.sequences[x.Agent] - 1
-		x.ResponseSequence = g.sequences[x.Agent]
+	if x.AgentInstance != "" {
+		g.sequences[x.AgentInstance] += 2
+		x.RequestSequence = g.sequences[x.AgentInstance] - 1
+		x.ResponseSequence = g.sequences[x.AgentInstance]
 	}
 }
 
@@ -329,7 +329,7 @@ func responseEvent(x table.Exchange) table.Event {
 func newEvent(kind table.EventKind, x table.Exchange, sequence int64) table.Event {
 	return table.Event{
 		Kind:       kind,
-		ID:         table.NewDigest(x.Agent, x.RequestID, string(kind)),
+		ID:         table.NewDigest(x.AgentInstance, x.RequestID, string(kind)),
 		Sequence:   uint64(sequence),
 		Time:       x.Time.Time(),
 		ReceivedAt: x.Time.Time(),
@@ -342,16 +342,16 @@ func (g *generator) addFinalReports() {
 	hasEnded := make(map[string]bool)
 	for i, record := range slices.Backward(g.data) {
 		x := record.Exchange
-		if x.Agent == "" || hasEnded[x.Agent] {
+		if x.AgentInstance == "" || hasEnded[x.AgentInstance] {
 			continue
 		}
-		hasEnded[x.Agent] = true
+		hasEnded[x.AgentInstance] = true
 		if oneIn(g.random, 4) {
 			continue
 		}
-		sender := table.Exchange{Namespace: x.Namespace, Service: x.Service, Source: x.Source, Agent: x.Agent}
+		sender := table.Exchange{Namespace: x.Namespace, Service: x.Service, Source: x.Source, AgentInstance: x.AgentInstance}
 		sender.Time = table.NewTimestamp(x.Time.Time().Add(time.Minute))
-		report := newEvent(table.KindReport, sender, g.sequences[x.Agent]+1)
+		report := newEvent(table.KindReport, sender, g.sequences[x.AgentInstance]+1)
 		report.IsFinal = true
 		g.data[i].events = append(record.events, report)
 	}

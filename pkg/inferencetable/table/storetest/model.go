@@ -403,7 +403,7 @@ func wantCompleteness(data Dataset, since time.Time) []completeness.Summary {
 			if events[key] == nil {
 				events[key] = make(map[string][]table.Event)
 			}
-			events[key][event.Exchange.Agent] = append(events[key][event.Exchange.Agent], event)
+			events[key][event.Exchange.AgentInstance] = append(events[key][event.Exchange.AgentInstance], event)
 		}
 	}
 

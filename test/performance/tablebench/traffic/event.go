@@ -28,7 +28,7 @@ func NewEventRequest(ctx context.Context, url string, x *table.Exchange, kind ta
 		"correlationid":        x.CorrelationID,
 		"namespace":            x.Namespace,
 		"inferenceservicename": x.Service,
-		"agentinstance":        x.Agent,
+		"agentinstance":        x.AgentInstance,
 		TeamBy:                 x.Metadata[TeamBy],
 	}
 	body, sentAt, sequence := x.Request, x.Time.Time(), x.RequestSequence

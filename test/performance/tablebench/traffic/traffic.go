@@ -97,7 +97,7 @@ func (a *agents) newExchange(team int, start time.Time, random *rand.Rand) *tabl
 		Source:           service,
 		Model:            models[team%len(models)],
 		ResponseModel:    models[team%len(models)],
-		Agent:            fmt.Sprintf("%s-%d", service, a.started.Unix()),
+		AgentInstance:    fmt.Sprintf("%s-%d", service, a.started.Unix()),
 		RequestSequence:  a.sequences[team] - 1,
 		ResponseSequence: a.sequences[team],
 		RequestType:      jsonType,

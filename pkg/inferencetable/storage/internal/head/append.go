@@ -82,10 +82,10 @@ var errNeedsRollback = errors.New("an earlier write has failed")
 // tenant returns the scope within which x's event IDs must be unique: its sidecar if known, or else its namespace and
 // team. The sidecar is preferred so that a redelivery is recognized even after Options.TeamBy changes.
 func (h *Head) tenant(x *table.Exchange) table.Digest {
-	if x.Agent == "" {
+	if x.AgentInstance == "" {
 		return x.Tenant(h.options.TeamBy)
 	}
-	return table.NewDigest("agent", x.Namespace, x.Agent)
+	return table.NewDigest("agent", x.Namespace, x.AgentInstance)
 }
 
 // stage deduplicates an event and writes it to the log, without waiting for an fsync.

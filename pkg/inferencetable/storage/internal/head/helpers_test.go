@@ -97,7 +97,7 @@ func newEvent(line string, now time.Time) *table.Event {
 		x.Metadata = map[string]string{"team": team}
 	}
 	if sequence > 0 {
-		x.Agent = cmp.Or(options["agent"], "a")
+		x.AgentInstance = cmp.Or(options["agent"], "a")
 	}
 	switch event.Kind {
 	case table.KindRequest:

@@ -95,7 +95,7 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		r.sender = table.NewDigest("service", x.Namespace, x.Service)
 	} else {
 		// Identify the sender without the team, because a sidecar uses one sequence of numbers for all teams.
-		r.sender = table.NewDigest("agent", x.Namespace, x.Agent)
+		r.sender = table.NewDigest("agent", x.Namespace, x.AgentInstance)
 	}
 	return r
 }

@@ -163,7 +163,7 @@ func (h *Head) dropCopies(receipts []*receipt, tombstones timeChanges) (int, err
 		switch {
 		case numNew == 0:
 			return len(own) > 0, false
-		case stored.exchange.Agent != "" && hasTombstone(stored.key, isRequestOnly(stored.exchange)):
+		case stored.exchange.AgentInstance != "" && hasTombstone(stored.key, isRequestOnly(stored.exchange)):
 			return true, false
 		case numNew == len(own):
 			return false, false
