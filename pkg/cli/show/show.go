@@ -172,7 +172,10 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 	addValue(table.TimeColumn.Name, format.ExactTime(x.Time.Time().Local()))
 	for _, column := range table.Columns {
 		if column.IsShort() && column != table.MetadataColumn && column != table.TimeColumn {
-			column.Values(x, func(value table.Value) { addValue(column.Name, column.Format(value)) })
+			value, isSet := column.Get(x)
+			if isDefault := column.HasDefault && value == column.Default; isSet && !isDefault {
+				addValue(column.Name, column.Format(value))
+			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(x.Metadata)) {

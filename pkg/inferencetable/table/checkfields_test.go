@@ -26,7 +26,7 @@ func TestCheckFields(t *testing.T) {
 		"team": "", "tier": "", "metadata.team": "", "service": "",
 		"user": "use user_id", "taem": "use team", "TEAM": "use team", "servce": "use service",
 		"input": "use input:x", "tol": "use tool", "prediction": "use one of", "revis": "use one of",
-		"metadata.service": "use service", "secret": "use ", "zzz": "use one of team, tier, agent, ",
+		"metadata.service": "use service", "secret": "use ", "zzz": "use one of team, tier, agent_instance, ",
 	} {
 		filter := table.Filter{Where: map[string][]string{name: {"x"}}, Scope: &table.Scope{Teams: []string{"a"}}}
 		err := table.CheckFields(t.Context(), engine, filter)

@@ -23,6 +23,7 @@ import (
 //	json:"NAME,omitempty"   the name of the column
 //	column:"ID,CLASS"       its ID, and one of the values of Class
 //	search:"yes" or "no"    for strings, bytes and maps: whether a text search reads it; see [SearchedColumns]
+//	default:"NUMBER"        optional, for an integer: its value while the field is not set; see Column.Default
 //	attribute:"NAME"        optional: the metadata attribute that fills the column
 //	files:"KIND,..."        optional: each [FileKind] that has the column; the default is requests,replays
 type Column struct {
@@ -35,6 +36,10 @@ type Column struct {
 	Attribute string
 	// IsSearched means that the column is one of [SearchedColumns].
 	IsSearched bool
+	// HasDefault means that the column is never NULL, because it has the value Default while its field is not set. So
+	// "WHERE NOT redacted" selects what it says. The default of a bool field is false.
+	HasDefault bool
+	Default    Value
 
 	files []FileKind
 	// fieldOffset is the field's byte offset in an Exchange. toPointer converts its address to a typed pointer.
@@ -194,6 +199,23 @@ func (c *Column) Format(value Value) string {
 // Get returns the column's value in x, or false for NULL. The value shares its memory with x. Get must not be called
 // for a map column: see [Column.Values].
 func (c *Column) Get(x *Exchange) (Value, bool) {
+	value, isSet := c.fieldValue(x)
+	if !isSet && c.HasDefault {
+		return c.Default, true
+	}
+	return value, isSet
+}
+
+// IsDefaulted reports whether the column has its default in x only because the field is not set.
+func (c *Column) IsDefaulted(x *Exchange) bool {
+	if !c.HasDefault {
+		return false
+	}
+	_, isSet := c.fieldValue(x)
+	return !isSet
+}
+
+func (c *Column) fieldValue(x *Exchange) (_ Value, isSet bool) {
 	switch field := c.field(x).(type) {
 	case *Timestamp:
 		return Value{Int: int64(*field)}, true
@@ -344,6 +366,7 @@ func parseColumn(field reflect.StructField) (*Column, error) {
 		column.Type, column.toPointer = TypeInt, toPointer[*int64]
 	case bool:
 		column.Type, column.toPointer = TypeBool, toPointer[bool]
+		column.HasDefault = true
 	case *bool:
 		column.Type, column.toPointer = TypeBool, toPointer[*bool]
 	case string:
@@ -354,6 +377,14 @@ func parseColumn(field reflect.StructField) (*Column, error) {
 		column.Type, column.toPointer = TypeMap, toPointer[map[string]string]
 	default:
 		return nil, fmt.Errorf("type %s cannot be stored", field.Type)
+	}
+
+	if text, hasDefault := field.Tag.Lookup("default"); hasDefault {
+		number, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || column.Type != TypeInt {
+			return nil, errors.New("the tag default needs an integer, and a column of integers")
+		}
+		column.HasDefault, column.Default = true, Value{Int: number}
 	}
 
 	search := field.Tag.Get("search")

@@ -38,11 +38,11 @@ func TestEachColumnStoresItsOwnValue(t *testing.T) {
 		column.Set(&x, samples[column.Type])
 		for _, other := range table.Columns {
 			var want []table.Value
-			switch other {
-			case column:
+			switch {
+			case other == column:
 				want = []table.Value{samples[column.Type]}
-			case table.TimeColumn:
-				want = []table.Value{{}}
+			case other == table.TimeColumn || other.HasDefault:
+				want = []table.Value{other.Default}
 			}
 			if got := columnValues(other, &x); !cmp.Equal(got, want) {
 				t.Errorf("after setting %s, %s has %v, want %v", column.Name, other.Name, got, want)
@@ -51,9 +51,9 @@ func TestEachColumnStoresItsOwnValue(t *testing.T) {
 	}
 }
 
-func TestZeroIsNullUnlessTheFieldIsAPointer(t *testing.T) {
+func TestZeroIsNullUnlessTheFieldIsAPointerOrABool(t *testing.T) {
 	for name, wantSet := range map[string]bool{
-		"duration_ms": true, "grpc_status": true, "failed": true, "status": false, "redacted": false, "service": false,
+		"duration_ms": true, "grpc_status": true, "failed": true, "status": false, "redacted": true, "service": false,
 	} {
 		var x table.Exchange
 		table.MustColumn(name).Set(&x, table.Value{})
@@ -65,7 +65,10 @@ func TestZeroIsNullUnlessTheFieldIsAPointer(t *testing.T) {
 
 func TestRowsReadReturnsCopies(t *testing.T) {
 	original := func() *table.Exchange {
-		return &table.Exchange{DurationMS: new(int64(1)), RequestBinary: []byte{1}, Metadata: map[string]string{"a": "b"}}
+		return &table.Exchange{
+			DurationMS: new(int64(1)), SampledRate: new(int64(2)), RequestBinary: []byte{1},
+			Metadata: map[string]string{"a": "b"},
+		}
 	}
 	rows := rowset.Rows{{}, original()}
 	read, err := rows.Read(t.Context(), rowset.Selection{1}, table.AllColumns)

@@ -126,17 +126,17 @@ func Join(request, response *Exchange) *Exchange {
 	return &row
 }
 
-// fillNulls copies the columns that are NULL in x from another exchange.
+// fillNulls copies the columns that are not set in x from another exchange.
 func fillNulls(x, from *Exchange) {
 	for _, column := range Columns {
-		if isNull(column, x) {
+		if !isSet(column, x) && isSet(column, from) {
 			column.Values(from, func(value Value) { column.Set(x, value) })
 		}
 	}
 }
 
-func isNull(column *Column, x *Exchange) bool {
+func isSet(column *Column, x *Exchange) bool {
 	hasValue := false
 	column.Values(x, func(Value) { hasValue = true })
-	return !hasValue
+	return hasValue && !column.IsDefaulted(x)
 }

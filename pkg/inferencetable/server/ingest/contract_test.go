@@ -60,7 +60,9 @@ func TestEveryColumnIsFilled(t *testing.T) {
 	for name := range cloudevent.Attributes() {
 		for _, event := range storedChanges(t, name) {
 			for _, column := range table.Columns {
-				column.Values(&event.Exchange, func(table.Value) { isFilled[column] = true })
+				if !column.IsDefaulted(&event.Exchange) {
+					column.Values(&event.Exchange, func(table.Value) { isFilled[column] = true })
+				}
 			}
 		}
 	}

@@ -131,7 +131,9 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 	x.CorrelationID = cmp.Or(attributes.text(cloudevent.CorrelationID), cloudEvent.ID())
 	traceParent := cmp.Or(attributes.text(cloudevent.ClientTraceParent), attributes.text(cloudevent.TraceParent))
 	x.TraceID, x.SpanID = payload.ParseTraceParent(traceParent)
-	x.SampledRate = attributes.integer(cloudevent.SampledRate)
+	if weight := attributes.integer(cloudevent.SampledRate); weight != nil {
+		x.SampledRate = new(max(*weight, 1))
+	}
 	x.Unsplit = attributes.text(cloudevent.Unsplit)
 }
 

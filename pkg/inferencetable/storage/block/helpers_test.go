@@ -120,7 +120,8 @@ func assertRows(t testing.TB, got, want rowset.Rows) {
 		t.Fatalf("got %d rows, want %d", len(got), len(want))
 	}
 	for i := range want {
-		if !reflect.DeepEqual(got[i], want[i]) {
+		// The projection fills in the defaults.
+		if !reflect.DeepEqual(table.AllColumns.Apply(got[i]), table.AllColumns.Apply(want[i])) {
 			t.Fatalf("row %d:\ngot  %.2000s\nwant %.2000s", i, fmt.Sprintf("%+v", got[i]), fmt.Sprintf("%+v", want[i]))
 		}
 	}

@@ -7,6 +7,7 @@ package block
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,12 +107,16 @@ func TestOnlyCommonEncodingsAreWritten(t *testing.T) {
 	}
 }
 
-func TestUnsetFieldsAreNull(t *testing.T) {
+func TestUnsetFieldsAreNullOrTheirDefault(t *testing.T) {
+	defaults := map[string]string{
+		"time": fmt.Sprint(int64(noon)), "sampled_rate": "1",
+		"query_partial": "false", "redacted": "false", "request_redacted": "false",
+	}
 	file := openParquet(t, writeRows(t, rowset.Rows{{Time: noon}}))
 	for i, path := range schemas[anyFile].parquet.Columns() {
 		value := readPages(t, file.RowGroups()[0].ColumnChunks()[i])[0][0]
-		if value.IsNull() == (path[0] == "time") {
-			t.Errorf("%s: got %v", path, value)
+		if want := cmp.Or(defaults[path[0]], parquet.NullValue().String()); value.String() != want {
+			t.Errorf("%s: got %v, want %s", path, value, want)
 		}
 	}
 }

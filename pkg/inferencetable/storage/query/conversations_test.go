@@ -100,6 +100,7 @@ func TestLongConversationIsOneLine(t *testing.T) {
 	_, executor := newStorage(t, sets...)
 
 	latest := *sets[19][9]
+	latest.SampledRate = new(int64(1))
 	latest.Input, latest.Request = strings.Repeat("word ", 24)+" … rd"+strings.Repeat(" word", 35), ""
 	expectEqual(t, "pages", listPages(t, executor, table.ConversationQuery{Limit: 1}, nil), [][]table.Conversation{{{
 		Latest: &latest, FirstInput: "First", Start: table.NewTimestamp(noon),

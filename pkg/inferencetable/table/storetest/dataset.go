@@ -230,6 +230,7 @@ func (g *generator) answerChat(x *table.Exchange) {
 	x.InferenceStatus = []string{
 		"", table.InferenceAuxiliary, table.InferenceFinished, table.InferenceCutOff, table.InferenceInterrupted,
 	}[g.exchanges%5]
+	x.QueryPartial = g.exchanges%3 == 0
 	x.ResponseID = fmt.Sprint("response-", g.exchanges)
 	x.InputTokens = pick(g.random, nil, new(g.random.Int64N(20)), new(g.random.Int64N(20)))
 	x.OutputTokens = pick(g.random, nil, new(g.random.Int64N(5)))

@@ -39,8 +39,12 @@ type row struct {
 func newModel(data Dataset) model {
 	var m model
 	for _, record := range data {
-		r := &row{Exchange: record.Exchange, isPending: record.IsPending}
-		if err := json.Unmarshal([]byte(toJSON(record.Exchange)), &r.columns); err != nil {
+		x := *record.Exchange
+		if x.SampledRate == nil {
+			x.SampledRate = new(int64(1))
+		}
+		r := &row{Exchange: &x, isPending: record.IsPending, columns: map[string]any{"query_partial": false}}
+		if err := json.Unmarshal([]byte(toJSON(&x)), &r.columns); err != nil {
 			panic(err)
 		}
 		r.columns["time"] = float64(r.Time)

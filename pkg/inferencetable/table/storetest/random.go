@@ -19,6 +19,7 @@ var (
 	// orderedFields lists the columns to compare and sort by. They cover each type, NULLs, and zeros that are not NULL.
 	orderedFields = []string{
 		"service", "model", "user_id", "conversation_id", "status", "grpc_status", "duration_ms", "input_tokens", "failed",
+		"query_partial", "sampled_rate",
 	}
 	attributeFields = []string{TeamAttribute, "tier", "metadata.model"}
 

@@ -499,6 +499,7 @@ func TestTurnKeepsWhatAnExportNeeds(t *testing.T) {
 
 	short := *first
 	short.Request, short.Response, short.Output = "", "", ""
+	short.SampledRate = new(int64(1))
 	want := &transcript.Turn{
 		Number:      11,
 		Exchange:    &short,

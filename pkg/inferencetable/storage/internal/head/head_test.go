@@ -309,6 +309,44 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	}
 }
 
+// An event without a sampling weight or a redaction must not overwrite what the other event of its exchange says.
+func TestDefaultsYieldToTheOtherEvent(t *testing.T) {
+	tests := map[string]struct {
+		request, response table.Exchange
+		want              string
+	}{
+		"neither":           {want: "1 false"},
+		"only the request":  {request: table.Exchange{SampledRate: new(int64(10)), Redacted: true}, want: "10 true"},
+		"only the response": {response: table.Exchange{SampledRate: new(int64(10)), Redacted: true}, want: "10 true"},
+		"an unsampled failure": {
+			request:  table.Exchange{SampledRate: new(int64(10))},
+			response: table.Exchange{SampledRate: new(int64(1))},
+			want:     "1 false",
+		},
+	}
+	for name, tc := range tests {
+		for _, order := range [][]string{{"request", "response"}, {"response", "request"}} {
+			dir := t.TempDir()
+			for _, kind := range order {
+				event := newEvent(kind+" c1", noon)
+				columns := map[string]table.Exchange{"request": tc.request, "response": tc.response}[kind]
+				event.Exchange.SampledRate, event.Exchange.Redacted = columns.SampledRate, columns.Redacted
+				h := openHead(t, head.Options{Dir: dir})
+				check(t, h.Append(t.Context(), event))
+				check(t, h.Close())
+			}
+
+			rows := readAll(t, openHead(t, head.Options{Dir: dir}))
+			if len(rows) != 1 {
+				t.Fatalf("%s, %v: got %d rows, want 1", name, order, len(rows))
+			}
+			if got := fmt.Sprint(*rows[0].SampledRate, rows[0].Redacted); got != tc.want {
+				t.Errorf("%s, %v: got %s, want %s", name, order, got, tc.want)
+			}
+		}
+	}
+}
+
 func TestMisuse(t *testing.T) {
 	h := openHead(t, head.Options{})
 	if err := h.RemoveSegment(takeSnapshot(t, h).Segments[0].ID); !errors.Is(err, table.ErrInvalid) {

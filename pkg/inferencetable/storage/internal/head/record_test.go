@@ -74,7 +74,7 @@ func FuzzRecord(f *testing.F) {
 		}
 		// Reading a row from memory turns empty values into NULL, as encoding does.
 		normalized, err := rowset.Rows{wantRow}.Read(t.Context(), rowset.Selection{0}, table.AllColumns)
-		if err != nil || !reflect.DeepEqual(gotRow, normalized[0]) {
+		if err != nil || !reflect.DeepEqual(table.AllColumns.Apply(gotRow), normalized[0]) {
 			t.Fatalf("got %+v and error %v, want %+v", gotRow, err, wantRow)
 		}
 	})

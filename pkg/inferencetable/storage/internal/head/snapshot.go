@@ -136,11 +136,14 @@ func (r *RowSet) Scan(
 	bit := columnBit(column)
 
 	var row int
-	visitValue := func(value table.Value) { visit(row, value) }
-	for _, row = range rows {
-		at := r.rows[row]
+	var isStored bool
+	visitValue := func(value table.Value) {
+		isStored = true
+		visit(row, value)
+	}
+	visitStored := func(at location) error {
 		if at.columns&bit == 0 {
-			continue
+			return nil
 		}
 		if err := ctx.Err(); err != nil {
 			return err
@@ -151,6 +154,16 @@ func (r *RowSet) Scan(
 		}
 		if err := readValues(at, visitValue); err != nil {
 			return r.readError(at, err)
+		}
+		return nil
+	}
+	for _, row = range rows {
+		isStored = false
+		if err := visitStored(r.rows[row]); err != nil {
+			return err
+		}
+		if !isStored && column.HasDefault {
+			visit(row, column.Default)
 		}
 	}
 	return ctx.Err()
@@ -188,6 +201,12 @@ func (r *RowSet) Read(
 		for _, column := range columnsBySection[textSection] {
 			if !projection.Includes(column) {
 				column.Set(x, table.Value{})
+			}
+		}
+		// A row must read the same before and after its flush, which writes the defaults.
+		for _, column := range columnsBySection[shortSection] {
+			if column.IsDefaulted(x) {
+				column.Set(x, column.Default)
 			}
 		}
 		x.Sanitize()
