@@ -15,11 +15,11 @@ import (
 // BodySet is a set of the two bodies of an exchange.
 type BodySet uint8
 
-// Values of BodySet.
+// Values of BodySet. They are stored, as positions in a file's [MissingBodyCounts].
 const (
-	RequestBody BodySet = 1 << iota
-	ResponseBody
-	BothBodies = RequestBody | ResponseBody
+	RequestBody  BodySet = 1
+	ResponseBody BodySet = 2
+	BothBodies           = RequestBody | ResponseBody
 )
 
 // OmittedColumns maps each body to the column that says why it is omitted.

@@ -17,37 +17,41 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// journalVersion is the format version of the journal objects that this release writes, and the newest that it reads.
+// journalVersion is the format version of the journal objects that this release writes, and the only one it reads.
 const journalVersion = 1
 
-// journalHeader is part of the first JSON object in every journal object. All releases must keep it there, so that an
-// older release can tell a newer format from corruption.
+// journalHeader is part of the first JSON object in every journal object. All releases must keep it there, so that
+// each release can tell another format from corruption.
 type journalHeader struct {
 	FormatVersion int `json:"format_version"`
 }
 
 var currentHeader = journalHeader{FormatVersion: journalVersion}
 
-// newerFormatError names a journal object that a later release has written. It matches table.ErrUnavailable.
-type newerFormatError struct {
+// formatError names a journal object that a build with another format has written. It matches table.ErrUnavailable.
+type formatError struct {
 	name    string
 	version int
 }
 
-func (e *newerFormatError) Error() string {
-	return fmt.Sprintf("%s/%s has format version %d, but this program reads only up to %d: upgrade Sidenote",
-		objstore.JournalName, e.name, e.version, journalVersion)
+func (e *formatError) Error() string {
+	remedy := "upgrade Sidenote to the release that wrote it, which must flush this table"
+	if e.version < journalVersion {
+		remedy = "the older build that wrote it must flush this table"
+	}
+	return fmt.Sprintf("%s/%s has format version %d, but this build reads only version %d: %s",
+		objstore.JournalName, e.name, e.version, journalVersion, remedy)
 }
 
-func (*newerFormatError) Unwrap() error {
+func (*formatError) Unwrap() error {
 	return table.ErrUnavailable
 }
 
-// journal is an [objstore.Journal] that refuses to read objects in a newer format. It is safe for concurrent use.
+// journal is an [objstore.Journal] that refuses to read objects in another format. It is safe for concurrent use.
 type journal struct {
 	objstore.Journal
-	// newer describes the last journal object that could not be read because of its newer format. It may be nil.
-	newer atomic.Pointer[newerFormatError]
+	// unreadable describes the last journal object that could not be read because of its format. It may be nil.
+	unreadable atomic.Pointer[formatError]
 }
 
 // Get implements [objstore.Journal].
@@ -56,37 +60,37 @@ func (j *journal) Get(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Ignore a decoding error, which the caller reports. In a JSON array, the first element carries the header.
-	var header journalHeader
+	// An object without a header is corrupt, which the caller reports. In a JSON array, the first element has the header.
+	header := currentHeader
 	_ = json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(content, []byte("[")))).Decode(&header)
-	if header.FormatVersion > journalVersion {
-		newer := &newerFormatError{name: name, version: header.FormatVersion}
-		j.newer.Store(newer)
-		return nil, newer
+	if header.FormatVersion != journalVersion {
+		unreadable := &formatError{name: name, version: header.FormatVersion}
+		j.unreadable.Store(unreadable)
+		return nil, unreadable
 	}
 	return content, nil
 }
 
-// checkFormat fails, without I/O, while the journal is known to contain an object in a newer format. The server cannot
+// checkFormat fails, without I/O, while the journal is known to contain an object in another format. The server cannot
 // flush then, so it must not acknowledge events.
 func (j *journal) checkFormat() error {
-	if newer := j.newer.Load(); newer != nil {
-		return newer
+	if unreadable := j.unreadable.Load(); unreadable != nil {
+		return unreadable
 	}
 	return nil
 }
 
-// recheckFormat rereads the journal object, if any, whose format was too new for this server and made it refuse events.
+// recheckFormat rereads the journal object, if any, whose format made this server refuse events.
 // If that object has been deleted or is now readable, the server accepts events again.
 func (j *journal) recheckFormat(ctx context.Context) error {
-	newer := j.newer.Load()
-	if newer == nil {
+	unreadable := j.unreadable.Load()
+	if unreadable == nil {
 		return nil
 	}
-	if _, err := j.Get(ctx, newer.name); err != nil && !errors.Is(err, table.ErrNotFound) {
+	if _, err := j.Get(ctx, unreadable.name); err != nil && !errors.Is(err, table.ErrNotFound) {
 		return err
 	}
-	j.newer.CompareAndSwap(newer, nil)
+	j.unreadable.CompareAndSwap(unreadable, nil)
 	return nil
 }
 

@@ -81,8 +81,10 @@ func (c *checkpoint) initialize(tx *bolt.Tx) error {
 		}
 	}
 	meta := tx.Bucket(metaBucket)
-	if version := decodeUint(meta.Get(versionKey)); version > FormatVersion {
-		return newerFormatError(version)
+	if stored := meta.Get(versionKey); stored != nil {
+		if err := checkVersion(checkpointName, decodeUint(stored)); err != nil {
+			return err
+		}
 	}
 	c.lastSegment = decodeUint(meta.Get(lastSegmentKey))
 	return meta.Put(versionKey, encodeUint(FormatVersion))

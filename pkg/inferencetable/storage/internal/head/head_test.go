@@ -13,11 +13,13 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	bolt "go.etcd.io/bbolt"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -295,17 +297,40 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-func TestNewerFormatIsRefused(t *testing.T) {
-	name, content, _ := twoRowLog(t)
-	content[len("SIDENOTE")] = head.FormatVersion + 1
-	dir := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
-
-	for _, isReadOnly := range []bool{true, false} {
-		_, err := head.Open(head.Options{Dir: dir, ReadOnly: isReadOnly})
-		if err == nil || !strings.Contains(err.Error(), "upgrade Sidenote") {
-			t.Errorf("read-only: %t: got %v, want advice to upgrade", isReadOnly, err)
+func TestOtherFormatIsRefused(t *testing.T) {
+	remedies := map[byte]string{
+		head.FormatVersion - 1: "the older build that wrote it must flush it",
+		head.FormatVersion + 1: "upgrade Sidenote to the release that wrote it",
+	}
+	for version, remedy := range remedies {
+		expectRefusal := func(name string, options head.Options) {
+			before := readFiles(t, options.Dir)
+			_, err := head.Open(options)
+			if err == nil || !strings.Contains(err.Error(), remedy) {
+				t.Errorf("%s of version %d: got %v, want %q", name, version, err, remedy)
+			}
+			// The build that wrote the files must still be able to flush them.
+			if !reflect.DeepEqual(readFiles(t, options.Dir), before) {
+				t.Errorf("%s of version %d: the files have changed", name, version)
+			}
 		}
+
+		name, content, _ := twoRowLog(t)
+		content[len("SIDENOTE")] = version
+		dir := t.TempDir()
+		check(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
+		expectRefusal("a segment", head.Options{Dir: dir})
+		expectRefusal("a reader's segment", head.Options{Dir: dir, ReadOnly: true})
+
+		dir = t.TempDir()
+		check(t, openHead(t, head.Options{Dir: dir}).Close())
+		checkpoint, err := bolt.Open(filepath.Join(dir, "checkpoint.db"), 0o600, nil)
+		check(t, err)
+		check(t, checkpoint.Update(func(tx *bolt.Tx) error {
+			return tx.Bucket([]byte("meta")).Put([]byte("version"), []byte{7: version})
+		}))
+		check(t, checkpoint.Close())
+		expectRefusal("a checkpoint", head.Options{Dir: dir})
 	}
 }
 

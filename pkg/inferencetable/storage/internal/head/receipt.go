@@ -23,24 +23,24 @@ type eventKind byte
 
 const (
 	// kindResponse is a response, or the failure of a request.
-	kindResponse eventKind = iota
-	kindRequest
-	kindReport
+	kindResponse eventKind = 0
+	kindRequest  eventKind = 1
+	kindReport   eventKind = 2
 	// kindFinalReport announces that the agent sends no more events.
-	kindFinalReport
+	kindFinalReport eventKind = 3
 )
 
 // arrivalStatus says how an event relates to the events that arrived before it. The values are stored.
 type arrivalStatus byte
 
 const (
-	statusNew arrivalStatus = iota
+	statusNew arrivalStatus = 0
 	// statusConflict is a new event that reuses the sequence number of a different event.
-	statusConflict
+	statusConflict arrivalStatus = 1
 	// statusDuplicate is a redelivery of a stored event.
-	statusDuplicate
+	statusDuplicate arrivalStatus = 2
 	// statusCorrupt is an event whose record in the log has become corrupt.
-	statusCorrupt
+	statusCorrupt arrivalStatus = 3
 )
 
 // receipt records the arrival of one event. A receipt contains no personal data.

@@ -27,6 +27,10 @@ func (h *Head) open() (err error) {
 	if h.dir, err = os.OpenRoot(h.options.Dir); err != nil {
 		return err
 	}
+	// Check before a checkpoint is created, which the build that must flush these segments would refuse.
+	if err := h.checkVersions(); err != nil {
+		return err
+	}
 	if h.options.ReadOnly {
 		return h.openReadOnly()
 	}
@@ -44,6 +48,20 @@ func (h *Head) open() (err error) {
 		return err
 	}
 	return h.resumeLog()
+}
+
+func (h *Head) checkVersions() error {
+	names, err := h.listSegments()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		// A running server can rename or delete a segment meanwhile.
+		if err := checkSegmentVersion(h.dir, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // openReadOnly replays the log, and starts over if a writer adds, renames or deletes a segment meanwhile.

@@ -27,8 +27,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// FormatVersion is the version of the files that this package writes. It refuses to open newer ones.
-const FormatVersion = 1
+// FormatVersion is the version of the files that this package writes, and the only one that it reads. Raise it for each
+// change to the meaning of a stored byte. The builds before 0.1.0 wrote several formats as version 1.
+const FormatVersion = 2
 
 // A segment starts with segmentMagic, FormatVersion (uint32, little-endian) and its ID. Records follow.
 const (
@@ -266,18 +267,43 @@ func (s *segment) skipHeader(reader io.Reader) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	version := binary.LittleEndian.Uint32(header[len(segmentMagic):])
-	if bytes.HasPrefix(header, []byte(segmentMagic)) && version > FormatVersion {
-		return 0, newerFormatError(uint64(version))
-	}
 	if !bytes.Equal(header, s.header()) {
 		s.markCorrupt(extent{size: int64(size)})
 	}
 	return int64(size), nil
 }
 
-func newerFormatError(version uint64) error {
-	return fmt.Errorf("format version %d is newer than %d: upgrade Sidenote", version, FormatVersion)
+// checkSegmentVersion refuses a segment of another format. The replay reports a header that is corrupt.
+func checkSegmentVersion(dir *os.Root, name segmentName) error {
+	file, err := dir.Open(name.fileName())
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+
+	header := make([]byte, len(segmentMagic)+4)
+	size, err := file.ReadAt(header, 0)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if size < len(header) || !bytes.HasPrefix(header, []byte(segmentMagic)) {
+		return nil
+	}
+	return checkVersion(name.fileName(), uint64(binary.LittleEndian.Uint32(header[len(segmentMagic):])))
+}
+
+// checkVersion returns an error, which names the build that can read the file, unless version is FormatVersion.
+func checkVersion(fileName string, version uint64) error {
+	if version == FormatVersion {
+		return nil
+	}
+	remedy := "upgrade Sidenote to the release that wrote it, which must flush it"
+	if version < FormatVersion {
+		remedy = "the older build that wrote it must flush it: start that build, and stop it. If it exits with 0, " +
+			"delete the directories head and scores/head. That loses only the events that are not paired yet"
+	}
+	return fmt.Errorf("%s has format version %d, but this build reads only version %d: %s",
+		fileName, version, FormatVersion, remedy)
 }
 
 func (s *segment) markCorrupt(e extent) {

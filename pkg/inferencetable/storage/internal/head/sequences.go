@@ -33,11 +33,11 @@ const (
 )
 
 const (
-	slotAbsent byte = iota
-	slotArrived
+	slotAbsent  byte = 0
+	slotArrived byte = 1
 	// slotCorrupt is an event that arrived, but whose record became corrupt. The event is not a gap, and a redelivery
 	// is not a duplicate.
-	slotCorrupt
+	slotCorrupt byte = 2
 )
 
 type page [pageLength][slotBytes]byte
