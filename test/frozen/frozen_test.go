@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -74,6 +75,10 @@ func checkRules(line string, releases map[string]string) string {
 	case "column":
 		if isNew && !strings.Contains(words[2], "_") {
 			return "the column would hide an owner's attribute of the same name, so give its name an underscore"
+		}
+		hasDefault := func(column *table.Column) bool { return column.Name == words[2] && column.HasDefault }
+		if isNew && slices.ContainsFunc(table.Columns, hasDefault) {
+			return "a merge would write the default into older rows, which must stay NULL, so use *bool or *int64"
 		}
 	case "field":
 		if isNew && strings.HasSuffix(line, " required") && isParentOlder(words, releases) {
