@@ -32,7 +32,8 @@ var sqlTypes = map[table.Type]string{
 func renderTableColumns(out *bytes.Buffer) error {
 	out.WriteString("# Inference table columns\n\n" +
 		"Each row is one exchange. The Parquet files, the Iceberg tables and `sidenote find -o json` " +
-		"all use these names. See the guide for [example queries](sql.md). " +
+		"all use these names. JSON omits NULL, and false in a column that is never NULL. " +
+		"See the guide for [example queries](sql.md). " +
 		"The ID is the column's Iceberg field ID. A [text search](search.md#search), and so an erasure by text, " +
 		"reads the columns that are marked as searched.\n\n")
 
