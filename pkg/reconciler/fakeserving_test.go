@@ -6,9 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package reconciler_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 
+	admissionv1 "k8s.io/api/admission/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -51,7 +53,7 @@ func (c *fakeCluster) setQueueProxyImage(image string) {
 // createReadyService creates a Knative Service, bypassing Sidenote's webhook, and marks it ready.
 func (c *fakeCluster) createReadyService(name string, patches ...string) {
 	c.t.Helper()
-	c.must(c.admitAndStoreService(NewKnativeService(name, patches...)))
+	c.must(c.admitAndStoreService(NewKnativeService(name, patches...), ""))
 	c.markReady(name)
 }
 
@@ -77,14 +79,18 @@ func (c *fakeCluster) putService(service *servingv1.Service) {
 		c.revisions[template.Name] = &servingv1.Revision{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	}
 	c.services[service.Name] = service
+	if c.isServiceCacheFrozen {
+		return
+	}
 
 	cachedService, err := servicecache.Trim(service.DeepCopy())
 	c.must(err)
 	c.must(c.listers.Indexer(service).Update(cachedService))
 }
 
-// admitAndStoreService runs Knative Serving's defaulting and validation on a Knative Service and stores it.
-func (c *fakeCluster) admitAndStoreService(service *servingv1.Service) error {
+// admitAndStoreService runs Knative Serving's defaulting, Sidenote's webhook and Serving's validation on a Knative
+// Service, and stores it. An empty user bypasses Sidenote's webhook.
+func (c *fakeCluster) admitAndStoreService(service *servingv1.Service, user string) error {
 	previous := c.services[service.Name]
 
 	ctx := apis.WithinCreate(c.ctx)
@@ -98,6 +104,11 @@ func (c *fakeCluster) admitAndStoreService(service *servingv1.Service) error {
 	}
 
 	service.SetDefaults(ctx)
+	if user != "" {
+		if err := c.mutateService(previous, service, user); err != nil {
+			return err
+		}
+	}
 	if errs := service.Validate(ctx).Filter(apis.ErrorLevel); errs != nil {
 		return apierrors.NewBadRequest(errs.Error())
 	}
@@ -105,6 +116,20 @@ func (c *fakeCluster) admitAndStoreService(service *servingv1.Service) error {
 		c.putService(service)
 	}
 	return nil
+}
+
+// mutateService passes an update of a Knative Service through Sidenote's webhook.
+func (c *fakeCluster) mutateService(previous, service *servingv1.Service, user string) error {
+	request := &admissionv1.AdmissionRequest{Operation: admissionv1.Update, Name: service.Name}
+	request.UserInfo.Username = user
+	request.OldObject.Raw, _ = json.Marshal(previous) // API types always marshal.
+	request.Object.Raw, _ = json.Marshal(service)
+	result, err := c.admit(request)
+	if err != nil {
+		return err
+	}
+	*service = servingv1.Service{}
+	return json.Unmarshal(result, service)
 }
 
 // handleServiceAction is the reactor for get, create, update and patch requests for Knative Services.
@@ -121,10 +146,8 @@ func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, ru
 		if c.serviceWriteErr != nil {
 			return true, nil, c.serviceWriteErr
 		}
-		// As the webhook does for the controller, inject into the stored template.
 		service := Patched(c.services[patch.GetName()], string(patch.GetPatch()))
-		service.Spec.Template = *c.admitTemplate(service, nil, &c.services[service.Name].Spec.Template)
-		return true, service, c.admitAndStoreService(service)
+		return true, service, c.admitAndStoreService(service, controllerUser)
 	}
 
 	// A create action also implements UpdateAction.
@@ -133,7 +156,8 @@ func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, ru
 	if c.serviceWriteErr != nil {
 		return true, nil, c.serviceWriteErr
 	}
-	return true, service, c.admitAndStoreService(service)
+	// The webhook's configuration skips the Knative Services of an InferenceService.
+	return true, service, c.admitAndStoreService(service, "")
 }
 
 // handleRevisionGet is the reactor for reading a Revision.

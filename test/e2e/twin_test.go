@@ -24,7 +24,7 @@ import (
 )
 
 // The tests in this file run the same model with and without the sidecar, treat both alike, and compare what they
-// observe. The twins that need no cluster are in pkg/webhook.
+// observe. The twins that need no cluster are in pkg/reconciler.
 
 const (
 	alwaysOn    = "autoscaling.knative.dev/min-scale: '1', autoscaling.knative.dev/max-scale: '1'"

@@ -275,9 +275,11 @@ func testStolenControllerToken(t *testing.T, tn *tenant) {
 	assertUpdatesDenied("after opt-in")
 }
 
-// isDenied reports whether RBAC (Forbidden) or an admission policy (Invalid) rejected a request.
+// isDenied reports whether RBAC (Forbidden), an admission policy (Invalid) or Sidenote's webhook (Conflict) rejected a
+// request.
 func isDenied(err error) bool {
-	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err)
+	isFromWebhook := apierrors.IsConflict(err) && strings.Contains(err.Error(), "the controller may only inject")
+	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || isFromWebhook
 }
 
 // testLargeTemplate deploys a template that almost reaches the 256 KiB limit on an object's annotations, and verifies

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package webhook
+package reconciler_test
 
 import (
 	"fmt"
@@ -11,15 +11,17 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // history deploys one Knative Service again and again.
 type history struct {
-	*fakeAPIServer
+	*fakeCluster
 	binding *bindingsv1beta1.LoggerBinding
 	stored  *unstructured.Unstructured
 }
@@ -27,7 +29,7 @@ type history struct {
 func newHistory(t *testing.T) *history {
 	binding := newBinding()
 	binding.Spec.Subject.Selector.MatchLabels = map[string]string{"app": "iris"} // KServe's models have no live values.
-	return &history{fakeAPIServer: newFakeAPIServer(t, "registry.example/agent:v1", binding), binding: binding}
+	return &history{fakeCluster: newTeamCluster(t, "registry.example/agent:v1", binding), binding: binding}
 }
 
 // deploy stores a manifest, and returns its template. A dry run and a reinvocation must give the same result.
@@ -51,11 +53,7 @@ spec:
 	}
 	next.SetGeneration(next.GetGeneration() + 1)
 	h.stored = next
-	service, err := decodeService(toJSON(h.t, next), "")
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	return &service.Spec.Template
+	return &fixture.FromYAML[servingv1.Service](toYAML(h.t, next)).Spec.Template
 }
 
 func TestLastValuesAreRecordedByTheReplacingWrite(t *testing.T) {

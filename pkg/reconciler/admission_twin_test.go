@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package webhook
+package reconciler_test
 
 import (
 	"fmt"
@@ -23,7 +23,6 @@ import (
 	"knative.dev/pkg/logging"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
-	servingclient "knative.dev/serving/pkg/client/injection/client"
 	"knative.dev/serving/pkg/deployment"
 	"knative.dev/serving/pkg/observability"
 	revisionconfig "knative.dev/serving/pkg/reconciler/revision/config"
@@ -152,17 +151,18 @@ func runTwins(t *testing.T, rows []twinRow) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, probing := range []string{"enabled", "disabled"} {
-		features := map[string]string{"multi-container-probing": probing, "kubernetes.podspec-securitycontext": "enabled"}
-		server := newFakeAPIServerWithFeatures(t, features, "registry.example/agent:v1", newBinding())
+	for _, probing := range []servingconfig.Flag{servingconfig.Enabled, servingconfig.Disabled} {
+		c := newTeamCluster(t, "registry.example/agent:v1", newBinding())
+		c.servingConfig.Features.MultiContainerProbing = probing
+		c.servingConfig.Features.PodSpecSecurityContext = servingconfig.Enabled
 
 		for _, row := range rows {
-			if row.needsProbing && probing != "enabled" {
+			if row.needsProbing && probing != servingconfig.Enabled {
 				continue
 			}
-			t.Run(row.name+", multi-container-probing "+probing, func(t *testing.T) {
-				plain := observeTwin(server.forSubtest(t), features, row, false)
-				logged := observeTwin(server.forSubtest(t), features, row, true)
+			t.Run(row.name+", multi-container-probing "+string(probing), func(t *testing.T) {
+				plain := observeTwin(c.forSubtest(t), row, false)
+				logged := observeTwin(c.forSubtest(t), row, true)
 
 				diff := cmp.Diff(plain, logged, cmpopts.EquateEmpty())
 				switch {
@@ -180,15 +180,14 @@ func runTwins(t *testing.T, rows []twinRow) {
 
 // twin is one Knative Service, with the Revision of its first template.
 type twin struct {
-	*fakeAPIServer
-	features map[string]string
+	*fakeCluster
 	stored   *servingv1.Service
 	revision *servingv1.Revision
 }
 
 // newTwin creates a service, which the binding selects if isLogged is true. Knative Serving resolves each image to a
 // digest.
-func newTwin(server *fakeAPIServer, row twinRow, isLogged bool) *twin {
+func newTwin(c *fakeCluster, row twinRow, isLogged bool) *twin {
 	service := fixture.FromYAML[servingv1.Service](fmt.Sprintf(`
 apiVersion: serving.knative.dev/v1
 kind: Service
@@ -198,8 +197,8 @@ spec: {template: {spec: {containers: [{name: model, image: registry.example/mode
 		service.Labels = map[string]string{"serving.kserve.io/inferenceservice": "iris"}
 	}
 
-	w := &twin{fakeAPIServer: server}
-	w.stored = w.fromUnstructured(server.create(w.toUnstructured(service)))
+	w := &twin{fakeCluster: c}
+	w.stored = w.fromUnstructured(c.create(w.toUnstructured(service)))
 	w.stored.Status.LatestCreatedRevisionName = "iris-00001"
 	w.revision = &servingv1.Revision{
 		ObjectMeta: metav1.ObjectMeta{Name: "iris-00001", Namespace: "team-a"},
@@ -215,16 +214,11 @@ spec: {template: {spec: {containers: [{name: model, image: registry.example/mode
 
 // storeRevision makes the Revision readable, in place of the other twin's.
 func (w *twin) storeRevision() {
-	revisions := servingclient.Get(w.ctx).ServingV1().Revisions("team-a")
-	_ = revisions.Delete(w.ctx, w.revision.Name, metav1.DeleteOptions{})
-	if _, err := revisions.Create(w.ctx, w.revision, metav1.CreateOptions{}); err != nil {
-		w.t.Fatalf("create Revision: %v", err)
-	}
+	w.revisions[w.revision.Name] = w.revision.DeepCopy()
 }
 
-func observeTwin(server *fakeAPIServer, features map[string]string, row twinRow, isLogged bool) any {
-	w := newTwin(server, row, isLogged)
-	w.features = features
+func observeTwin(c *fakeCluster, row twinRow, isLogged bool) any {
+	w := newTwin(c, row, isLogged)
 	w.storeRevision()
 	if row.action != nil {
 		w.apply(row.action)
@@ -397,15 +391,8 @@ func observeUserTemplate(w *twin) any {
 
 // pod returns the pod that Knative Serving makes of the Revision.
 func (w *twin) pod() corev1.PodTemplateSpec {
-	config := servingconfig.FromContextOrDefaults(w.ctx)
-	features, err := servingconfig.NewFeaturesConfigFromMap(w.features)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	config.Features = features
-
 	result, err := revisionresources.MakeDeployment(w.revision, &revisionconfig.Config{
-		Config:        config,
+		Config:        w.servingConfig,
 		Deployment:    new(deployment.Config),
 		Logging:       new(logging.Config),
 		Network:       new(netconfig.Config),
@@ -485,7 +472,7 @@ func TestKnUpdateWithoutDigestWarns(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newTwin(newFakeAPIServer(t, "registry.example/agent:v1", newBinding()), twinRow{}, true)
+			w := newTwin(newTeamCluster(t, "registry.example/agent:v1", newBinding()), twinRow{}, true)
 			test.breakRevision(w.revision)
 			w.storeRevision()
 
@@ -503,7 +490,7 @@ func TestKnUpdateWithoutDigestWarns(t *testing.T) {
 func TestTagFromSidecarRepositoryIsKept(t *testing.T) {
 	const image = "registry.example/agent:model-v2"
 	// The Revision is not stored, so only the repository can identify the sidecar's image.
-	w := newTwin(newFakeAPIServer(t, "registry.example/agent:v1", newBinding()), twinRow{}, true)
+	w := newTwin(newTeamCluster(t, "registry.example/agent:v1", newBinding()), twinRow{}, true)
 
 	w.apply(kn(setImage(image)))
 
@@ -513,10 +500,10 @@ func TestTagFromSidecarRepositoryIsKept(t *testing.T) {
 }
 
 func TestRollbackToRevisionWithoutSidecarWarns(t *testing.T) {
-	server := newFakeAPIServer(t, "registry.example/agent:v1", newBinding())
-	unlogged := newTwin(server, twinRow{}, false)
+	c := newTeamCluster(t, "registry.example/agent:v1", newBinding())
+	unlogged := newTwin(c, twinRow{}, false)
 	unlogged.storeRevision()
-	w := newTwin(server, twinRow{model: h2cPort}, true)
+	w := newTwin(c, twinRow{model: h2cPort}, true)
 
 	w.apply(func(_ *twin, service *servingv1.Service) {
 		service.Spec.Template = *unlogged.stored.Spec.Template.DeepCopy()
