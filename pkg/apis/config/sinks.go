@@ -39,7 +39,8 @@ type SinkViolation struct {
 
 // CheckSink checks the sink of a logger in namespace against the cluster's policy, and returns nil if it is allowed.
 // A ref is checked against cross-namespace-sinks. A plain URI has no namespace and is checked against
-// allowed-uri-hosts. The SubjectAccessReview for CrossNamespaceReview is left to the webhook.
+// allowed-uri-hosts. The SubjectAccessReview for CrossNamespaceReview is left to the webhook. A URI beside a ref is
+// checked once the ref has been resolved.
 func (l *Logger) CheckSink(destination duckv1.Destination, namespace string) *SinkViolation {
 	if destination.Ref != nil {
 		return l.checkSinkRef(destination.Ref, namespace)

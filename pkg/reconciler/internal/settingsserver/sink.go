@@ -10,6 +10,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"knative.dev/pkg/apis"
@@ -138,6 +140,12 @@ func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) (addres
 			fixable.Errorf("could not be resolved (%w)", err).WithRemedy("create it or specify a different sink"))
 		return sink.lastAddress, false
 	}
+	if !r.staysWithinRef(ctx, sink, address.URL) {
+		r.addProblem(sink, v1beta1.ReasonSinkNotAllowed,
+			fixable.Errorf("is not allowed and receives no events: its uri leaves the address of its ref").
+				WithRemedy("remove uri, or set it to a path below that address"))
+		return nil, true
+	}
 	if r.isSinkLoop(address.URL) {
 		r.problems.Add(sink.conditionType, "SinkIsSelf", v1beta1.SinkLoopError(sink.description()))
 		return nil, true
@@ -150,6 +158,27 @@ func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) (addres
 	address = address.DeepCopy()
 	address.Audience = r.permittedAudience(sink, address.Audience)
 	return address, false
+}
+
+// staysWithinRef reports whether url, the resolved address of a sink, has the host and port of the sink's ref and lies
+// at or below its path. The restrictions on sinks judge the ref, and the token is for that object alone. The path
+// matters because Brokers share one host. A sink that does not have both a ref and a uri passes.
+func (r *sinkResolver) staysWithinRef(ctx context.Context, sink sinkTarget, url *apis.URL) bool {
+	destination := sink.destination
+	if destination.Ref == nil || destination.URI == nil || sink.isClusterDefault {
+		return true
+	}
+	destination.URI = nil
+	base, err := r.uriResolver.URIFromDestinationV1(ctx, destination, r.parent)
+	if err != nil {
+		return false // The object has just lost its address, which triggers another attempt.
+	}
+
+	basePath := strings.TrimSuffix(base.URL().EscapedPath(), "/")
+	isBelow := strings.HasPrefix(url.URL().EscapedPath()+"/", basePath+"/")
+	// Resolving a URL leaves escaped dot segments, which a server may follow.
+	hasParentSegment := slices.Contains(strings.Split(url.Path, "/"), "..")
+	return url.Host == base.Host && isBelow && !hasParentSegment
 }
 
 // checkDestination reports whether a sink may be resolved. If not, it records the reason as a problem.
