@@ -690,10 +690,11 @@ spec:
                     a binding selects.
                   properties:
                     message:
-                      description: Message explains why the state is not Bound and
+                      description: 'Message explains why the state is not Bound and
                         how to fix it. For a bound Knative Service in a cluster that
-                        uses Sidenote's queue-proxy, it describes where the sidecar
-                        runs.
+                        uses Sidenote''s queue-proxy, it describes where the sidecar
+                        runs. It also names another binding whose payload: None removes
+                        the bodies.'
                       type: string
                     name:
                       description: Name is the name of the Knative Service.

@@ -458,8 +458,8 @@ spec:
                   bindings.sidenote.dev/include=true. If several bindings select the
                   same Knative Service, only one applies: a ClusterLoggerBinding comes
                   first, then a subject by name before a selector, and then the binding
-                  whose name sorts first. But payload: None in any of them holds.
-                  Required.'
+                  whose name sorts first. But payload: None in any of them holds,
+                  except in a LoggerBinding against a ClusterLoggerBinding. Required.'
                 properties:
                   apiVersion:
                     description: APIVersion must be serving.knative.dev/v1. Required.
@@ -704,10 +704,11 @@ spec:
                     a binding selects.
                   properties:
                     message:
-                      description: Message explains why the state is not Bound and
+                      description: 'Message explains why the state is not Bound and
                         how to fix it. For a bound Knative Service in a cluster that
-                        uses Sidenote's queue-proxy, it describes where the sidecar
-                        runs.
+                        uses Sidenote''s queue-proxy, it describes where the sidecar
+                        runs. It also names another binding whose payload: None removes
+                        the bodies.'
                       type: string
                     name:
                       description: Name is the name of the Knative Service.

@@ -147,7 +147,7 @@ spec:
           The binding {{ with $labels.binding_namespace }}{{ . }}/{{ end }}{{ $labels.binding }} selects services that
           are not logged.
         description: >-
-          Services that serve without a sidecar: {{ $value }} (reason: {{ $labels.reason }}). The binding's status
+          Services that the binding does not log: {{ $value }} (reason: {{ $labels.reason }}). The binding's status
           names them, with a remedy.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
     - alert: SidenoteSettingsFrozen

@@ -56,7 +56,7 @@ func renderMetrics(out *bytes.Buffer) error {
 	markdownTable{
 		{"Metric", "Type", "Description"},
 		{code("sidenote_binding_unlogged_services"), "gauge",
-			"Number of Knative Services that a binding selects and that serve without a sidecar, by `binding_namespace`, " +
+			"Number of Knative Services that a binding selects and does not log, by `binding_namespace`, " +
 				"`binding` and [`reason`](../guides/monitoring.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
 				"itself, services that another binding governs, and rollouts in progress. Only the leader reports it, " +
 				"and only above 0."},

@@ -51,14 +51,15 @@ type SubjectStatus struct {
 
 // String returns the kind and the name, as in the annotation that the binding leaves on a template.
 func (b *Binding) String() string {
-	if b.Namespace == "" {
-		return "ClusterLoggerBinding " + b.Name
-	}
-	return "LoggerBinding " + b.Name
+	return b.rank().String()
 }
 
 func (b *Binding) rank() selection.Rank {
 	return selection.Rank{Namespace: b.Namespace, Name: b.Name, SubjectName: b.Spec.Subject.Name}
+}
+
+func (b *Binding) bansPayload() bool {
+	return b.Spec.Logger.Payload == agentconfig.PayloadNone
 }
 
 // selects reports whether the binding selects a Knative Service, regardless of the namespace's opt-in.
@@ -96,7 +97,7 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 			binding:      findFunc(candidates, func(b *Binding) bool { return b.selects(s, service) }),
 		}
 		ban := findFunc(candidates, func(b *Binding) bool {
-			return b.Spec.Logger.Payload == agentconfig.PayloadNone && b.selects(s, service)
+			return b.bansPayload() && b.selects(s, service) && b.rank().CanBan(m.binding.rank())
 		})
 		if ban != nil {
 			m.banningBinding = ban.String()
@@ -272,6 +273,11 @@ func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
 	}
 	if m.banningBinding != "" && m.banningBinding != m.Logger {
 		return []Result{okf("%s, with payload: None from %s", m.binding, m.banningBinding)}
+	}
+	overruled := findFunc(s.Bindings.Items, func(b *Binding) bool { return b.bansPayload() && b.selects(s, m.service) })
+	if m.banningBinding == "" && overruled != nil {
+		return []Result{warningf("%s, which ignores payload: None in %s", m.binding, overruled).
+			withRemedy("Ask the owner of %s to exclude the model.", m.binding)}
 	}
 	return []Result{okf("%s", m.binding)}
 }

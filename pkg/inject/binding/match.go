@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"context"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
@@ -32,8 +32,11 @@ const (
 type Match struct {
 	sidecar.LoggedService
 
-	// Binding is the metadata of the binding. Its namespace is empty for a ClusterLoggerBinding.
-	Binding metav1.ObjectMeta
+	// Binding and BindingUID identify the binding.
+	Binding    selection.Rank
+	BindingUID types.UID
+	// BannedBy names another binding whose "payload: None" removes the bodies that this one asks for, or is empty.
+	BannedBy string
 	// NeedsTokens is true if the binding has a separate sink in each namespace and those sinks require OIDC tokens.
 	NeedsTokens bool
 }
@@ -42,13 +45,8 @@ type Match struct {
 // owner of the Service might not be allowed to read ClusterLoggerBindings.
 func (m *Match) DesiredAgent(ctx context.Context, cfg *config.Config) *sidecar.Agent {
 	agent := m.LoggedService.DesiredAgent(ctx, cfg)
-	if m.Binding.Namespace != "" {
-		agent.Binding = "LoggerBinding " + m.Binding.Name
-		return agent
-	}
-
-	agent.Binding = "ClusterLoggerBinding " + m.Binding.Name
-	if m.HasSinkRefWithoutNamespace(cfg.Logger) {
+	agent.Binding = m.Binding.String()
+	if m.Binding.Namespace == "" && m.HasSinkRefWithoutNamespace(cfg.Logger) {
 		agent.Audience, agent.DeadLetterAudience = m.perNamespaceAudiences(cfg.Logger)
 	}
 	return agent

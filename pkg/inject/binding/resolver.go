@@ -123,7 +123,7 @@ func (r Resolver) ApplyPayloadPolicy(object metav1.Object, logger *v1beta1.Logge
 	if err != nil {
 		return err
 	}
-	if forbidsPayload(candidates, object) {
+	if findBan(candidates, selection.Rank{Namespace: object.GetNamespace()}, object) != nil {
 		logger.Payload = agentconfig.PayloadNone
 	}
 	return nil
@@ -184,8 +184,10 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	}
 	// The binding might have bypassed the defaulting webhook.
 	loggedService.Logger.SetDefaults(context.Background())
-	if forbidsPayload(r.candidates, service) {
+	var bannedBy string
+	if ban := findBan(r.candidates, winner.rank, service); ban != nil && ban.rank != winner.rank {
 		loggedService.Logger.Payload = agentconfig.PayloadNone
+		bannedBy = ban.rank.String()
 	}
 
 	// A stale status might hold the addresses of sinks that the spec no longer names.
@@ -196,7 +198,13 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 		loggedService.SinkRefused = sinkResolved.GetReason() == v1beta1.ReasonSinkNotAllowed
 	}
 
-	return &Match{LoggedService: loggedService, Binding: *winner.meta, NeedsTokens: winner.status.NeedsTokens}
+	return &Match{
+		LoggedService: loggedService,
+		Binding:       winner.rank,
+		BindingUID:    winner.meta.UID,
+		BannedBy:      bannedBy,
+		NeedsTokens:   winner.status.NeedsTokens,
+	}
 }
 
 // SelectionChangeHandler returns an event handler for bindings and namespaces. It calls onChange for each event that

@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package binding
 
 import (
-	"slices"
-
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -80,10 +78,14 @@ func newClusterCandidate(
 	}, true
 }
 
-// forbidsPayload reports whether any binding that selects object has "payload: None". That restriction applies even if
-// another binding takes precedence.
-func forbidsPayload(candidates []candidate, object metav1.Object) bool {
-	return slices.ContainsFunc(candidates, func(c candidate) bool {
-		return c.spec.Logger != nil && c.spec.Logger.Payload == agentconfig.PayloadNone && c.selector.Selects(object)
-	})
+// findBan returns the first binding whose "payload: None" holds for object, given the rank of the binding that applies
+// to object. It returns nil if there is none.
+func findBan(candidates []candidate, winner selection.Rank, object metav1.Object) *candidate {
+	for i, c := range candidates {
+		bansPayload := c.spec.Logger != nil && c.spec.Logger.Payload == agentconfig.PayloadNone
+		if bansPayload && c.rank.CanBan(winner) && c.selector.Selects(object) {
+			return &candidates[i]
+		}
+	}
+	return nil
 }

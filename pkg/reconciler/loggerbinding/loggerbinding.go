@@ -19,15 +19,18 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/controller"
@@ -48,10 +51,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // refusalRetryInterval is how soon a refused write is tried again. The controller cannot watch a cluster's policies.
 const refusalRetryInterval = time.Minute
+
+// errStaleCache means that a Knative Service has changed since it was cached, perhaps through the rollout itself.
+var errStaleCache = apierrors.NewConflict(servingv1.Resource("services"), "", errors.New("the informer cache is stale"))
 
 // Reconciler holds the dependencies and logic that both kinds of binding share.
 type Reconciler struct {
@@ -63,6 +70,10 @@ type Reconciler struct {
 
 	// unlogged maps the UID of a binding to its latest rolloutPlan.unlogged.
 	unlogged sync.Map
+	// failures maps the UID of a binding to its latest rolloutPlan.failures(). The status is too short to hold them.
+	failures sync.Map
+	// failureCount is the source of failedWrite.sequence.
+	failureCount atomic.Uint64
 }
 
 // NamespacedReconciler reconciles LoggerBindings.
@@ -131,6 +142,21 @@ func (b bindingView) isClusterScoped() bool {
 	return b.meta.Namespace == ""
 }
 
+func (b bindingView) rank() selection.Rank {
+	return selection.Rank{Namespace: b.meta.Namespace, Name: b.meta.Name}
+}
+
+func (b bindingView) logger() *v1beta1.LoggerSpec {
+	return cmp.Or(b.spec.Logger, new(v1beta1.LoggerSpec))
+}
+
+// onlyBans reports whether the logger sets nothing but "payload: None". Its owner then expects no events.
+func (b bindingView) onlyBans() bool {
+	var ban v1beta1.LoggerSpec
+	ban.Payload = agentconfig.PayloadNone
+	return equality.Semantic.DeepEqual(b.logger(), &ban)
+}
+
 // reconcile updates the status of a binding and advances its rollout. services are the Knative Services that the
 // binding selects. selectionErr explains why the binding cannot apply to any Service, and is nil if it can.
 func (r *Reconciler) reconcile(
@@ -149,6 +175,9 @@ func (r *Reconciler) reconcile(
 	}
 	b.status.Problems = sharedProblems.Statuses()
 	plan := planRollout(ctx, b, subjects, time.Now())
+	if failures, found := r.failures.Load(b.meta.UID); found && plan.rolloutNow {
+		plan.recallFailures(failures.(map[string]failedWrite))
+	}
 
 	// The webhook performs the injection and reads the sink addresses from the stored status. For a new generation,
 	// wait until the status has been stored. That update triggers another reconcile.
@@ -163,7 +192,9 @@ func (r *Reconciler) reconcile(
 
 	plan.completeStatuses(b, problems)
 	r.unlogged.Store(b.meta.UID, plan.unlogged)
+	r.failures.Store(b.meta.UID, plan.failures())
 	b.status.MarkLogger(problems)
+	b.status.MarkBans(sets.List(plan.bans))
 	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionErr)
 	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.status.Status,
 		v1beta1.SinkResolved, bindingsv1beta1.SubjectsBound)
@@ -173,14 +204,14 @@ func (r *Reconciler) reconcile(
 	if err := errors.Join(injectErr, deleteErr); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(subjects, func(s *subject) bool { return s.refusal != nil }) {
+	if slices.ContainsFunc(subjects, func(s *subject) bool { return isRefusal(s.failure.err) }) {
 		return controller.NewRequeueAfter(refusalRetryInterval)
 	}
 	return settingsserver.RequeueIfUnresolved(problems)
 }
 
 // matchSubjects pairs each Knative Service with the binding that takes precedence for it, sorted by namespace and name.
-// It skips those that are being deleted or that no binding applies to.
+// It skips those that are being deleted, and those that no binding applies to unless an InferenceService is the cause.
 func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Service) ([]*subject, error) {
 	slices.SortFunc(services, func(a, b *servingv1.Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
@@ -198,8 +229,15 @@ func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Se
 			}
 		}
 
+		if service.DeletionTimestamp != nil {
+			continue
+		}
+		if selection.IsOwnedBySidenote(service) {
+			subjects = append(subjects, &subject{service: service, problems: make(v1beta1.Problems)})
+			continue
+		}
 		match := resolver.Resolve(service)
-		if match == nil || service.DeletionTimestamp != nil {
+		if match == nil {
 			continue
 		}
 		olderRevisions, err := r.RevisionCache.ListOlder(ctx, service)
@@ -225,7 +263,7 @@ func (r *Reconciler) resolveSinks(
 
 	// The addresses in the status are the fallback for sinks that cannot be resolved now. Ignore the status of an older
 	// generation, whose addresses might belong to different sinks.
-	base := sidecar.LoggedService{Logger: cmp.Or(b.spec.Logger, new(v1beta1.LoggerSpec))}
+	base := sidecar.LoggedService{Logger: b.logger()}
 	if b.status.ObservedGeneration == b.meta.Generation {
 		base.Sink = b.status.Sink
 		base.DeadLetterSink = b.status.DeadLetterSink
@@ -272,7 +310,9 @@ func (r *Reconciler) resolveSinks(
 
 	b.status.NeedsTokens = needsTokens && hasPerNamespaceSinks
 	for _, s := range subjects {
-		s.match.NeedsTokens = b.status.NeedsTokens
+		if s.isGovernedBy(b) {
+			s.match.NeedsTokens = b.status.NeedsTokens
+		}
 	}
 	return sharedProblems
 }
@@ -281,9 +321,9 @@ func requiresToken(sink *duckv1.Addressable) bool {
 	return sink != nil && sink.Audience != nil
 }
 
-// injectAgents injects the agent into up to freeSlots Knative Services, continuing after errors. A refused write takes
-// no slot, so that one team's policy does not hold up the others. No requeue is needed for the next batch: the Services'
-// status changes when they become ready, which triggers a reconcile.
+// injectAgents injects the agent into up to freeSlots Knative Services, continuing after errors. A write that was
+// certainly rejected takes no slot, so that one team's policy does not hold up the others. No requeue is needed for the
+// next batch: the Services' status changes when they become ready, which triggers a reconcile.
 func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, candidates []*subject, freeSlots int) error {
 	var errs []error
 	for _, s := range candidates {
@@ -291,12 +331,17 @@ func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, candidates
 			break
 		}
 		err := r.injectAgent(ctx, s)
+		s.failure = failedWrite{}
+		// A stale cache may hide an update in progress, so the subject keeps its slot and its place in the queue.
+		if err != nil && !errors.Is(err, errStaleCache) {
+			s.failure = failedWrite{sequence: r.failureCount.Add(1), err: err}
+		}
 		if isRefusal(err) {
-			s.refusal = explainRefusal(err)
 			continue
 		}
-		s.refusal = nil
-		freeSlots--
+		if !apierrors.IsConflict(s.failure.err) {
+			freeSlots--
+		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("inject the sidecar into Knative Service %q: %w", s.service.Name, err))
 			continue
@@ -308,7 +353,7 @@ func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, candidates
 }
 
 // isRefusal reports whether admission has denied a write. A ValidatingAdmissionPolicy chooses among the last four
-// reasons, and a webhook's denial is a bad request unless it sets another code.
+// reasons, and a webhook's denial is a bad request unless it sets another code. Sidenote's webhook sets 409.
 func isRefusal(err error) bool {
 	return apierrors.IsBadRequest(err) || apierrors.IsInvalid(err) || apierrors.IsForbidden(err) ||
 		apierrors.IsUnauthorized(err) || apierrors.IsRequestEntityTooLargeError(err)
@@ -325,13 +370,12 @@ func (r *Reconciler) injectAgent(ctx context.Context, s *subject) error {
 		return err
 	}
 	if service.Generation != s.service.Generation {
-		cause := errors.New("the informer cache is stale")
-		return apierrors.NewConflict(servingv1.Resource("services"), service.Name, cause)
+		return errStaleCache
 	}
 
 	userTemplate := sidecar.ExtractUserTemplate(withServingContext(ctx, service), nil, &service.Spec.Template)
 	service.Spec.Template = *sidecar.Inject(userTemplate, s.desiredAgent)
-	sidecar.RecordRolloutAttempt(service, s.match.Binding.UID)
+	sidecar.RecordRolloutAttempt(service, s.match.BindingUID)
 
 	// Use a patch. An update would drop the fields that the Go types do not know, and the API server would count that
 	// as a write to those fields by the controller.

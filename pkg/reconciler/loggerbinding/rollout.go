@@ -6,17 +6,19 @@ SPDX-License-Identifier: Apache-2.0
 package loggerbinding
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
 
 // A rollout starts slowly, so that a bad change breaks only a few Knative Services. It speeds up as updates succeed, so
@@ -29,8 +31,6 @@ const (
 	// Services that already serve with the sidecar.
 	boundServicesPerUpdate = 10
 )
-
-const reasonWriteRefused = "WriteRefused"
 
 // rolloutPlan holds the status of each Knative Service that a binding selects, and determines which ones are updated
 // next. Each update creates a Revision.
@@ -56,8 +56,10 @@ type rolloutPlan struct {
 	// failedService is the namespace/name of a Knative Service that failed to become ready after its update, or "" if
 	// there is none. A failure halts the rollout.
 	failedService string
-	// unlogged counts the Knative Services that the binding governs and does not log, by subject.unloggedReason.
+	// unlogged counts the Knative Services that the binding should log and does not, by the reason.
 	unlogged map[string]int64
+	// bans holds binding.Match.BannedBy of the subjects that the binding governs.
+	bans sets.Set[string]
 }
 
 // pendingSubject is a subject that is waiting for a rollout.
@@ -74,13 +76,13 @@ func planRollout(ctx context.Context, b bindingView, subjects []*subject, now ti
 		rolloutNow: b.spec.Rollout == bindingsv1beta1.RolloutNow,
 		subjects:   subjects,
 		unlogged:   make(map[string]int64),
+		bans:       sets.New[string](),
 	}
 	for _, s := range subjects {
 		plan.results = append(plan.results, plan.addSubject(ctx, b, s, now))
 	}
 	if plan.rolloutNow {
 		plan.markPendingRollingOut()
-		plan.recallRefusals(b.status.Subjects)
 	}
 	return plan
 }
@@ -91,9 +93,12 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 	for i, s := range p.subjects {
 		status := &p.statuses[i]
 		problem := p.results[i].problem
-		if s.refusal != nil {
-			refused := notBound(reasonWriteRefused, s.refusal)
+		if isRefusal(s.failure.err) {
+			refused := notBound("WriteRefused", explainRefusal(s.failure.err))
 			status.State, status.Message, problem = refused.state, refused.message, refused.problem
+		} else if apierrors.IsConflict(s.failure.err) {
+			// No alert counts conflicts, so one that lasts must show here.
+			status.Message += "; the latest attempt will be repeated: " + s.failure.err.Error()
 		}
 
 		isRollingOut := status.State == bindingsv1beta1.SubjectRollingOut && p.failedService == ""
@@ -101,6 +106,9 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 			if reason := s.unloggedReason(status.State); reason != "" {
 				p.unlogged[reason]++
 			}
+		}
+		if s.match == nil && !b.onlyBans() {
+			p.unlogged["inference_service"]++
 		}
 
 		// Report NotBound while an agent cannot apply the binding, even during a rollout. That agent may still run with
@@ -112,6 +120,14 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 		}
 		if status.State == bindingsv1beta1.SubjectNotBound {
 			s.problems.Add(bindingsv1beta1.SubjectsBound, problem.Reason, problem.Err)
+		}
+
+		if s.isGovernedBy(b) && s.match.BannedBy != "" {
+			p.bans.Insert(s.match.BannedBy)
+			if status.Message != "" {
+				status.Message += "; "
+			}
+			status.Message += "bodies are omitted because of payload: None in " + s.match.BannedBy
 		}
 
 		problems.Merge(status.FullName()+": ", s.problems)
@@ -129,7 +145,7 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 	if s.isGovernedBy(b) {
 		result = s.evaluate(ctx, isNew)
 	} else {
-		result = superseded(s.match.Binding, b)
+		result = s.explainNotGoverned(ctx, b)
 	}
 
 	status := bindingsv1beta1.SubjectStatus{Name: service.Name, State: result.state, Message: result.message}
@@ -137,7 +153,7 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 		status.Namespace = service.Namespace
 	}
 
-	injectedByController := sidecar.WasInjectedByController(service, b.meta.UID)
+	injectedByController := s.match != nil && sidecar.WasInjectedByController(service, b.meta.UID)
 	switch {
 	case result.canInject && isNew:
 		p.newSubjects = append(p.newSubjects, s)
@@ -181,18 +197,23 @@ func (p *rolloutPlan) markPendingRollingOut() {
 	}
 }
 
-// recallRefusals keeps the refusal of each pending subject until its next attempt, which may have to wait for a slot.
-func (p *rolloutPlan) recallRefusals(previous []bindingsv1beta1.SubjectStatus) {
-	refusals := make(map[string]error)
-	isRefusal := func(problem v1beta1.ProblemStatus) bool { return problem.Reason == reasonWriteRefused }
-	for _, status := range previous {
-		if i := slices.IndexFunc(status.Problems, isRefusal); i >= 0 {
-			refusals[status.FullName()] = fixable.Error{Message: status.Problems[i].Message, Remedy: status.Problems[i].Remedy}
+// recallFailures restores the result of failures from the previous reconcile. A subject keeps its failure until its
+// next attempt, which may have to wait for a slot.
+func (p *rolloutPlan) recallFailures(failures map[string]failedWrite) {
+	for _, pending := range p.pending {
+		pending.subject.failure = failures[p.statuses[pending.statusIndex].FullName()]
+	}
+}
+
+// failures returns the failed writes by the name of their subject.
+func (p *rolloutPlan) failures() map[string]failedWrite {
+	failures := make(map[string]failedWrite)
+	for i, s := range p.subjects {
+		if s.failure.sequence > 0 {
+			failures[p.statuses[i].FullName()] = s.failure
 		}
 	}
-	for _, pending := range p.pending {
-		pending.subject.refusal = refusals[p.statuses[pending.statusIndex].FullName()]
-	}
+	return failures
 }
 
 // pendingNames returns the names of the Knative Services for which rollout: Now creates a Revision.
@@ -205,14 +226,18 @@ func (p *rolloutPlan) pendingNames() []string {
 }
 
 // nextBatch returns the pending subjects that the rollout may try in this reconcile, and how many it may update.
+// Those without a failure come first, and then the oldest failure, so each gets its turn however many are refused.
 func (p *rolloutPlan) nextBatch() (candidates []*subject, freeSlots int) {
 	if !p.rolloutNow || p.failedService != "" {
 		return nil, 0
 	}
-	for _, pending := range p.pending[:min(len(p.pending), maxConcurrentUpdates)] {
+	for _, pending := range p.pending {
 		candidates = append(candidates, pending.subject)
 	}
-	return candidates, p.concurrency() - p.inProgressCount
+	slices.SortStableFunc(candidates, func(a, b *subject) int {
+		return cmp.Compare(a.failure.sequence, b.failure.sequence)
+	})
+	return candidates[:min(len(candidates), maxConcurrentUpdates)], p.concurrency() - p.inProgressCount
 }
 
 // concurrency returns how many updates may be in progress at the same time.

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // maxNewServiceAge is how long a Knative Service without a ready Revision counts as new. Helm and Argo CD create a
@@ -34,7 +35,7 @@ const maxNewServiceAge = time.Minute
 type subject struct {
 	service *servingv1.Service
 	// match is the binding that takes precedence for the Knative Service. It might differ from the one being
-	// reconciled.
+	// reconciled. It is nil if the Knative Service names one of Sidenote's InferenceServices as its controller.
 	match *binding.Match
 	// olderRevisions are the Revisions of earlier templates that still receive traffic or are reachable by a tag.
 	olderRevisions []revisioncache.Revision
@@ -44,13 +45,20 @@ type subject struct {
 	// sinkProblems are the errors from resolving the sinks of this namespace. They are separate from problems, because
 	// resolveSinks has already added them to the binding's conditions, which would otherwise repeat them per subject.
 	sinkProblems v1beta1.Problems
-	// refusal explains why the API server has refused the latest attempt to inject the sidecar, or is nil.
-	refusal error
+	// failure is the latest attempt to inject the sidecar if that attempt has failed, and otherwise the zero value.
+	failure failedWrite
+}
+
+// failedWrite is an attempt to inject the sidecar that has failed.
+type failedWrite struct {
+	// sequence orders the failures. It starts at 1.
+	sequence uint64
+	err      error
 }
 
 // isGovernedBy reports whether b is the binding that takes precedence for the subject.
 func (s *subject) isGovernedBy(b bindingView) bool {
-	return s.match.Binding.UID == b.meta.UID
+	return s.match != nil && s.match.BindingUID == b.meta.UID
 }
 
 // evaluation is the state of a subject with respect to a binding.
@@ -203,7 +211,7 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 		return notBound("NoAgent", err)
 	}
 	injectedTemplate := sidecar.Inject(userTemplate, s.desiredAgent)
-	if err := sidecar.CheckRevertLoop(service, injectedTemplate, s.match.Binding.UID); err != nil {
+	if err := sidecar.CheckRevertLoop(service, injectedTemplate, s.match.BindingUID); err != nil {
 		return notBound("NoAgent", err)
 	}
 
@@ -244,22 +252,38 @@ func explainRefusal(refusal error) error {
 			v1beta1.AgentContainerName)
 }
 
-// superseded explains that the given winner takes precedence over binding b for a Knative Service that both select.
-func superseded(winner metav1.ObjectMeta, b bindingView) evaluation {
-	winnerIsNamespaced := winner.Namespace != ""
+// explainNotGoverned says why binding b does not log a subject that it selects and does not govern.
+func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluation {
+	reason := "OwnedByInferenceService"
+	var err fixable.Error
 	switch {
-	case winnerIsNamespaced:
-		return notBound("OtherBindingApplies", fixable.Errorf("the LoggerBinding %q takes precedence, "+
-			"but payload: None in either binding applies", winner.Name).
-			WithRemedy("change spec.subject in one of the two bindings"))
-	case b.isClusterScoped():
-		return notBound("OtherBindingApplies", fixable.Errorf("the ClusterLoggerBinding %q takes precedence, "+
-			"but payload: None in either binding applies", winner.Name).
-			WithRemedy("change the selectors in one of the two bindings"))
+	case s.match == nil:
+		err = fixable.Errorf("its controller is Sidenote's InferenceService %q, whose services no binding logs",
+			metav1.GetControllerOfNoCopy(s.service).Name).
+			WithRemedy("give that InferenceService a logger, and exclude the service in spec.selector")
+
+	case b.rank().CanBan(s.match.Binding):
+		reason = "OtherBindingApplies"
+		err = fixable.Errorf("the %s %q takes precedence, but payload: None in either binding applies",
+			s.match.Binding.Kind(), s.match.Binding.Name).
+			WithRemedy("change what one of the two bindings selects")
+
 	default:
-		return notBound("ClusterBindingApplies", fixable.Errorf("the ClusterLoggerBinding %q takes precedence", winner.Name).
-			WithRemedy("add a Trigger to its Broker to receive its events"))
+		err = fixable.Errorf("the ClusterLoggerBinding %q takes precedence", s.match.Binding.Name).
+			WithRemedy("add a Trigger to its Broker to receive its events")
+		settings, _ := s.match.Settings(config.FromContext(ctx))
+		logsBodies := settings == nil || settings.Payload != agentconfig.PayloadNone
+		if logsBodies && b.logger().Payload == agentconfig.PayloadNone {
+			err = fixable.Errorf("%s, and logs the bodies despite payload: None in this binding", err.Message).
+				WithRemedy("ask its owner to exclude the service")
+		}
+		return notBound("ClusterBindingApplies", err)
 	}
+
+	if b.onlyBans() {
+		return notBound(bindingsv1beta1.ReasonOnlyBans, fixable.Error{Message: err.Message})
+	}
+	return notBound(reason, err)
 }
 
 // isNewService reports whether a Knative Service was just created and is not serving yet.

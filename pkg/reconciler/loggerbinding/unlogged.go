@@ -57,11 +57,12 @@ func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 }
 
 // exportUnlogged exports r.unlogged as the gauge sidenote_binding_unlogged_services. A replica reports only the
-// bindings that it leads, because only the leader's counts are kept current.
+// bindings that it leads, because only the leader's counts are kept current. It also forgets deleted bindings.
 func (r *Reconciler) exportUnlogged(ctx context.Context, impl *controller.Impl, informer cache.SharedInformer) {
 	informer.AddEventHandler(cache.ResourceEventHandlerFuncs{DeleteFunc: func(object any) {
 		if b, err := kmeta.DeletionHandlingAccessor(object); err == nil {
 			r.unlogged.Delete(b.GetUID())
+			r.failures.Delete(b.GetUID())
 		}
 	}})
 
@@ -70,7 +71,7 @@ func (r *Reconciler) exportUnlogged(ctx context.Context, impl *controller.Impl, 
 	})
 	meter := otel.Meter("sidenote")
 	gauge, err := meter.Int64ObservableGauge("sidenote.binding.unlogged_services",
-		metric.WithDescription("Number of Knative Services that a binding selects and that serve without a sidecar."))
+		metric.WithDescription("Number of Knative Services that a binding selects and does not log."))
 	if err != nil {
 		logging.FromContext(ctx).Fatalw("Failed to create the gauge of unlogged services", "error", err)
 	}

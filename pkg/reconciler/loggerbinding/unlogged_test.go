@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	sidenoteclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client"
+	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1beta1/clusterloggerbinding"
 	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1beta1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
@@ -158,5 +159,28 @@ func assertUnlogged(t *testing.T, when, want string) {
 	}
 	if got := strings.Join(series, " "); got != want {
 		t.Errorf("%s: got %q, want %q", when, got, want)
+	}
+}
+
+func TestClusterBindingCountsOwnedServiceAsUnlogged(t *testing.T) {
+	owned := iris(WithServicePatch(`metadata: {ownerReferences: [
+  {apiVersion: serving.kubeflow.org/v1beta1, kind: InferenceService, name: iris, controller: true}]}`))
+	for logger, want := range map[string]int64{"{}": 1, "{payload: None}": 0} {
+		b := NewClusterBinding("audit", "spec: {logger: "+logger+"}")
+		var r *Reconciler
+		row := &TableRow{Objects: []runtime.Object{namespace, b, owned}}
+		MakeFactory(func(ctx context.Context, listers Listers) controller.Reconciler {
+			r = newTestReconciler(ctx, listers)
+			return clusterbindingreconciler.NewReconciler(ctx, logging.FromContext(ctx), sidenoteclient.Get(ctx),
+				r.BindingResolver.Cluster, controller.GetEventRecorder(ctx), ClusterReconciler{r})
+		})(t, row)
+		if err := (ClusterReconciler{r}).ReconcileKind(row.Ctx, b.DeepCopy()); err != nil {
+			t.Fatalf("reconcile: %v", err)
+		}
+
+		counts, _ := r.unlogged.Load(b.UID)
+		if got := counts.(map[string]int64)["inference_service"]; got != want {
+			t.Errorf("logger %s: got %d unlogged services, want %d", logger, got, want)
+		}
 	}
 }

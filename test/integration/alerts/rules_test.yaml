@@ -88,7 +88,7 @@ tests:
       exp_annotations:
         summary: The binding audit selects services that are not logged.
         description: >-
-          Services that serve without a sidecar: 2 (reason: obstacle). The binding's status names them, with a remedy.
+          Services that the binding does not log: 2 (reason: obstacle). The binding's status names them, with a remedy.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
 
 - name: a late event fills the gap

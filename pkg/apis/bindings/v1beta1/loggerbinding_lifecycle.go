@@ -27,6 +27,10 @@ const (
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 
+// ReasonOnlyBans is the reason of a subject that a binding does not log, if that binding only bans bodies. Such a
+// subject is counted as NotBound, but needs no action and does not affect Ready.
+const ReasonOnlyBans = "OnlyBans"
+
 // maxStatusEntries is the maximum length of status.subjects and status.newRevisions.
 const maxStatusEntries = 100
 
@@ -43,6 +47,15 @@ func (b *LoggerBinding) IsReady() bool {
 // MarkLogger sets each logger condition to false if problems has an entry for it, and to true otherwise.
 func (s *LoggerBindingStatus) MarkLogger(problems v1beta1.Problems) {
 	problems.Mark(conditionSet.Manage(s), v1beta1.LoggerConditions()...)
+}
+
+// MarkBans names the other bindings whose "payload: None" removes bodies from this binding's events, since
+// status.subjects may be truncated. A ban is no fault, so it only annotates a LoggerValid that MarkLogger set to true.
+func (s *LoggerBindingStatus) MarkBans(bans []string) {
+	if len(bans) > 0 && s.GetCondition(v1beta1.LoggerValid).IsTrue() {
+		conditionSet.Manage(s).MarkTrueWithReason(v1beta1.LoggerValid, "PayloadBanned",
+			"bodies are omitted because of payload: None in %s", v1beta1.JoinTruncated(bans))
+	}
 }
 
 // SetSink records the address of the sink, which may be nil.
@@ -69,7 +82,12 @@ func (s SubjectStatus) FullName() string {
 // Subjects that wait for their next template change do not block Ready, because deployment tools wait for Ready.
 func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionErr error) {
 	messagesByState := make(map[SubjectState][]string)
+	onlyBannedCount := 0
 	for _, subject := range subjects {
+		if subject.isOnlyBanned() {
+			onlyBannedCount++
+			continue
+		}
 		message := subject.FullName() + ": " + subject.Message
 		messagesByState[subject.State] = append(messagesByState[subject.State], message)
 	}
@@ -79,7 +97,7 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 
 	s.Bound = int32(len(messagesByState[SubjectBound]))
 	s.Waiting = int32(len(waitingMessages) + len(rollingOutMessages))
-	s.NotBound = int32(len(notBoundMessages))
+	s.NotBound = int32(len(notBoundMessages) + onlyBannedCount)
 	s.Subjects, s.OmittedProblemTypes = truncateSubjects(subjects)
 	s.NewRevisions = newRevisions[:min(len(newRevisions), maxStatusEntries)]
 
@@ -141,6 +159,9 @@ func countFitting(subjects []SubjectStatus) int {
 
 // urgency is higher for a subject that needs more attention.
 func (s SubjectStatus) urgency() int {
+	if s.isOnlyBanned() {
+		return -1
+	}
 	states := []SubjectState{SubjectBound, SubjectWaiting, SubjectRollingOut, SubjectNotBound}
 	urgency := slices.Index(states, s.State)
 	if slices.ContainsFunc(s.Problems, needsAction) {
@@ -149,7 +170,11 @@ func (s SubjectStatus) urgency() int {
 	return urgency
 }
 
-// needsAction is false for an outdated image, which every subject has after an upgrade.
+func (s SubjectStatus) isOnlyBanned() bool {
+	return slices.ContainsFunc(s.Problems, func(p v1beta1.ProblemStatus) bool { return p.Reason == ReasonOnlyBans })
+}
+
+// needsAction is false for ReasonOnlyBans, and for an outdated image, which every subject has after an upgrade.
 func needsAction(problem v1beta1.ProblemStatus) bool {
-	return problem.Reason != v1beta1.ReasonBehind
+	return problem.Reason != v1beta1.ReasonBehind && problem.Reason != ReasonOnlyBans
 }

@@ -67,7 +67,8 @@ type LoggerBindingSpec struct {
 	// Subject selects Knative Services in the binding's namespace, by name or by label selector. The namespace must
 	// have the label bindings.sidenote.dev/include=true. If several bindings select the same Knative Service, only one
 	// applies: a ClusterLoggerBinding comes first, then a subject by name before a selector, and then the binding whose
-	// name sorts first. But payload: None in any of them holds. Required.
+	// name sorts first. But payload: None in any of them holds, except in a LoggerBinding against a
+	// ClusterLoggerBinding. Required.
 	Subject tracker.Reference `json:"subject"`
 
 	CommonSpec `json:",inline"`
@@ -230,7 +231,8 @@ type SubjectStatus struct {
 	// State is one of Bound, RollingOut, Waiting and NotBound.
 	State SubjectState `json:"state"`
 	// Message explains why the state is not Bound and how to fix it. For a bound Knative Service in a cluster that uses
-	// Sidenote's queue-proxy, it describes where the sidecar runs.
+	// Sidenote's queue-proxy, it describes where the sidecar runs. It also names another binding whose payload: None
+	// removes the bodies.
 	// +optional
 	Message string `json:"message,omitempty"`
 	// Problems lists what is wrong with the logging of this Knative Service, in addition to status.problems.

@@ -93,6 +93,25 @@ func (r Rank) Compare(other Rank) int {
 	return cmp.Or(cmp.Compare(r.class(), other.class()), cmp.Compare(r.Name, other.Name))
 }
 
+// CanBan reports whether "payload: None" in this binding holds for a Knative Service to which winner applies. A ban
+// holds against bindings of the same or a lower scope, and never upwards, so that a tenant cannot empty an audit.
+func (r Rank) CanBan(winner Rank) bool {
+	return r.Namespace == "" || winner.Namespace != ""
+}
+
+// Kind returns LoggerBinding or ClusterLoggerBinding.
+func (r Rank) Kind() string {
+	if r.Namespace == "" {
+		return "ClusterLoggerBinding"
+	}
+	return "LoggerBinding"
+}
+
+// String returns the kind and the name of the binding, as in "LoggerBinding payloads".
+func (r Rank) String() string {
+	return r.Kind() + " " + r.Name
+}
+
 func (r Rank) class() int {
 	switch {
 	case r.Namespace == "":
