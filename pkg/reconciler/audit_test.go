@@ -36,32 +36,36 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 		winner   string
 		// wantBan is what the status of the winner names. It is empty if the bodies are logged.
 		wantBan string
-		// wantReady and wantMessage describe the binding "quiet".
-		wantReady, wantMessage string
+		// These describe the binding "quiet". The CLI reads wantReason.
+		wantReady, wantReason, wantMessage string
 	}{
 		"team against the cluster": {
 			bindings:    []kubeObject{NewClusterBinding("audit"), NewLoggerBinding("quiet", withOnlyBan)},
 			winner:      "audit",
 			wantReady:   "False",
+			wantReason:  "BanOverruled",
 			wantMessage: `ClusterLoggerBinding "audit" takes precedence, and logs the bodies`,
 		},
 		"team against a team": {
-			bindings:  []kubeObject{NewLoggerBinding("quiet", withOnlyBan)},
-			winner:    bindingName,
-			wantBan:   "in LoggerBinding quiet",
-			wantReady: "True",
+			bindings:   []kubeObject{NewLoggerBinding("quiet", withOnlyBan)},
+			winner:     bindingName,
+			wantBan:    "in LoggerBinding quiet",
+			wantReady:  "True",
+			wantReason: "OnlyBans",
 		},
 		"cluster against the cluster": {
-			bindings:  []kubeObject{NewClusterBinding("audit"), NewClusterBinding("quiet", withOnlyBan)},
-			winner:    "audit",
-			wantBan:   "in ClusterLoggerBinding quiet",
-			wantReady: "True",
+			bindings:   []kubeObject{NewClusterBinding("audit"), NewClusterBinding("quiet", withOnlyBan)},
+			winner:     "audit",
+			wantBan:    "in ClusterLoggerBinding quiet",
+			wantReady:  "True",
+			wantReason: "OnlyBans",
 		},
 		"ban that expects events too": {
 			bindings:    []kubeObject{NewLoggerBinding("quiet", withBan)},
 			winner:      bindingName,
 			wantBan:     "in LoggerBinding quiet",
 			wantReady:   "False",
+			wantReason:  "OtherBindingApplies",
 			wantMessage: "payload: None in either binding applies",
 		},
 	} {
@@ -81,6 +85,7 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 				t.Errorf("got the message %q, want %q", message, test.wantBan)
 			}
 			c.assertCondition("quiet", apis.ConditionReady, test.wantReady, test.wantMessage)
+			c.assertProblems(c.bindingStatus("quiet").Subjects[0].Problems, "SubjectsBound/"+test.wantReason)
 
 			args := strings.Join(c.deployNewImage("iris").Spec.Containers[1].Args, " ")
 			c.assertEqual("the ban in a new Revision", strings.Contains(args, "payload: None"), isBanned)
@@ -92,7 +97,7 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 	}
 }
 
-// Whatever the cluster bans, a team is not told that its bodies are logged.
+// Whatever the cluster bans, a team is not told that its bodies are logged. A team that wants only the ban has it.
 func TestTeamBanUnderClusterBan(t *testing.T) {
 	for name, ban := range map[string]func(*fakeCluster){
 		"in the audit":       func(c *fakeCluster) { c.patchBinding("audit", withBan) },
@@ -108,6 +113,10 @@ func TestTeamBanUnderClusterBan(t *testing.T) {
 
 			c.assertEqual("payload", c.pollSettings("iris").Payload, agentconfig.PayloadNone)
 			c.assertCondition(bindingName, apis.ConditionReady, "False", `"audit" takes precedence; to fix`)
+
+			c.patchBinding(bindingName, withOnlyBan)
+			c.converge()
+			c.assertCondition(bindingName, apis.ConditionReady, "True")
 		})
 	}
 }

@@ -165,3 +165,9 @@ func toAgentDestination(address *duckv1.Addressable) *agentconfig.Destination {
 	}
 	return &agentconfig.Destination{URL: address.URL.String(), Audience: tokenAudience(address)}
 }
+
+// OmitsBodies reports whether the logger or the cluster's configuration has "payload: None". Unlike Settings, it also
+// answers for an invalid logger.
+func (s LoggedService) OmitsBodies(cfg *config.Config) bool {
+	return s.Logger.Payload == agentconfig.PayloadNone || cfg.Logger.Payload == agentconfig.PayloadNone
+}

@@ -254,10 +254,11 @@ func explainRefusal(refusal error) error {
 
 // explainNotGoverned says why binding b does not log a subject that it selects and does not govern.
 func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluation {
-	reason := "OwnedByInferenceService"
+	var reason string
 	var err fixable.Error
 	switch {
 	case s.match == nil:
+		reason = "OwnedByInferenceService"
 		err = fixable.Errorf("its controller is Sidenote's InferenceService %q, whose services no binding logs",
 			metav1.GetControllerOfNoCopy(s.service).Name).
 			WithRemedy("give that InferenceService a logger, and exclude the service in spec.selector")
@@ -268,16 +269,15 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 			s.match.Binding.Kind(), s.match.Binding.Name).
 			WithRemedy("change what one of the two bindings selects")
 
+	case b.logger().Payload == agentconfig.PayloadNone && !s.match.OmitsBodies(config.FromContext(ctx)):
+		return notBound("BanOverruled", fixable.Errorf("the ClusterLoggerBinding %q takes precedence, "+
+			"and logs the bodies despite payload: None in this binding", s.match.Binding.Name).
+			WithRemedy("ask its owner to exclude the service"))
+
 	default:
+		reason = "ClusterBindingApplies"
 		err = fixable.Errorf("the ClusterLoggerBinding %q takes precedence", s.match.Binding.Name).
 			WithRemedy("add a Trigger to its Broker to receive its events")
-		settings, _ := s.match.Settings(config.FromContext(ctx))
-		logsBodies := settings == nil || settings.Payload != agentconfig.PayloadNone
-		if logsBodies && b.logger().Payload == agentconfig.PayloadNone {
-			err = fixable.Errorf("%s, and logs the bodies despite payload: None in this binding", err.Message).
-				WithRemedy("ask its owner to exclude the service")
-		}
-		return notBound("ClusterBindingApplies", err)
 	}
 
 	if b.onlyBans() {

@@ -45,9 +45,7 @@ func (b *Builder) Build(
 	settings, loggerProblems := loggedService.Settings(clusterConfig)
 	problems.AddLoggerProblems(loggerProblems)
 	if settings == nil {
-		mustOmitBodies := clusterConfig.Logger.Payload == agentconfig.PayloadNone ||
-			loggedService.Logger.Payload == agentconfig.PayloadNone
-		if mustOmitBodies {
+		if loggedService.OmitsBodies(clusterConfig) {
 			// Turn logging off, because the agents' current settings might still send bodies.
 			return &agentconfig.Settings{Off: true, Payload: agentconfig.PayloadNone}, nil
 		}
