@@ -153,7 +153,7 @@ func (m *boundModel) resolve(s *Snapshot) {
 	case err != nil:
 		m.Logger = m.service.Spec.Template.Annotations[bindings.BindingAnnotationKey]
 		m.setSettings(s, nil, nil)
-		checkLogger = always(StepLogger, unread(err))
+		checkLogger = always(StepLogger, m.explainHiddenBinding(s, err))
 	case m.binding == nil:
 		m.rules = []rule{always(StepLogger, m.explainUnbound(s))}
 		return
@@ -185,9 +185,7 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	if m.binding != nil && m.binding.Namespace != "" {
 		// Use the LoggerBinding's status to see whether a ClusterLoggerBinding overrides it. The binding annotation on the
 		// Knative Service's template may be outdated.
-		subject := m.subject(s)
-		hasClusterBinding = subject != nil &&
-			slices.ContainsFunc(subject.Problems, func(p Problem) bool { return p.Reason == "ClusterBindingApplies" })
+		hasClusterBinding = m.subjectProblem(s, m.binding, "ClusterBindingApplies", "BanOverruled", "OnlyBans") != nil
 	}
 
 	switch {
@@ -200,6 +198,20 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	default:
 		return nil
 	}
+}
+
+// explainHiddenBinding reports err, the result of hiddenBinding, unless a LoggerBinding's status says that its ban is
+// overruled. The roles of a team cannot read ClusterLoggerBindings.
+func (m *boundModel) explainHiddenBinding(s *Snapshot, err error) Result {
+	for i := range s.Bindings.Items {
+		binding := &s.Bindings.Items[i]
+		if problem := m.subjectProblem(s, binding, "BanOverruled"); problem != nil {
+			result := problem.result(Warning)
+			result.Message = binding.String() + ": " + result.Message
+			return result
+		}
+	}
+	return unread(err)
 }
 
 func (m *boundModel) explainUnbound(s *Snapshot) Result {
@@ -223,16 +235,25 @@ func (m *boundModel) explainUnbound(s *Snapshot) Result {
 	}
 }
 
-// subject returns the binding's entry for the model, or nil. The list has at most 100 entries.
-func (m *boundModel) subject(s *Snapshot) *SubjectStatus {
-	return findFunc(m.binding.Status.Subjects, func(subject *SubjectStatus) bool {
+// subject returns the entry for the model in the status of a binding, or nil. The list has at most 100 entries.
+func (m *boundModel) subject(s *Snapshot, binding *Binding) *SubjectStatus {
+	return findFunc(binding.Status.Subjects, func(subject *SubjectStatus) bool {
 		return subject.Name == m.Workload && (subject.Namespace == "" || subject.Namespace == s.Namespace)
 	})
 }
 
+// subjectProblem returns the model's problem in the status of a binding if it has one of the reasons, or nil.
+func (m *boundModel) subjectProblem(s *Snapshot, binding *Binding, reasons ...string) *Problem {
+	subject := m.subject(s, binding)
+	if subject == nil {
+		return nil
+	}
+	return findFunc(subject.Problems, func(p *Problem) bool { return slices.Contains(reasons, p.Reason) })
+}
+
 func (m *boundModel) readBindingStatus(s *Snapshot) {
 	status := &m.binding.Status
-	subject := m.subject(s)
+	subject := m.subject(s, m.binding)
 	if subject == nil {
 		m.problems = status.Problems
 		m.truncated = status.OmittedProblemTypes
@@ -275,7 +296,7 @@ func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
 		return []Result{okf("%s, with payload: None from %s", m.binding, m.banningBinding)}
 	}
 	overruled := findFunc(s.Bindings.Items, func(b *Binding) bool { return b.bansPayload() && b.selects(s, m.service) })
-	if m.banningBinding == "" && overruled != nil {
+	if overruled != nil && m.banningBinding == "" && !s.bansPayload() {
 		return []Result{warningf("%s, which ignores payload: None in %s", m.binding, overruled).
 			withRemedy("Ask the owner of %s to exclude the model.", m.binding)}
 	}

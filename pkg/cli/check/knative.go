@@ -488,17 +488,23 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 	return result
 }
 
+// bansPayload reports whether the ConfigMap config-logger is known to have payload: None.
+func (s *Snapshot) bansPayload() bool {
+	return slices.ContainsFunc(s.LoggerConfigs.Items, func(c corev1.ConfigMap) bool {
+		return c.Data["payload"] == string(agentconfig.PayloadNone)
+	})
+}
+
 // findIgnoredBan names a setting that a sidecar violates by sending bodies, such as "payload: None in LoggerBinding
 // payloads". It returns an empty string if there is none.
 func (m *Model) findIgnoredBan(s *Snapshot, settings admin.SettingsStatus) string {
 	mode := cmp.Or(m.eventSpec.Mode, agentconfig.ModeAll)
-	bansBodies := func(c corev1.ConfigMap) bool { return c.Data["payload"] == string(agentconfig.PayloadNone) }
 	switch {
 	case m.controller == "" || settings.Off || settings.Payload == agentconfig.PayloadNone:
 		return ""
 	case m.eventSpec.Payload == agentconfig.PayloadNone:
 		return "payload: None in " + cmp.Or(m.banningBinding, m.Logger)
-	case slices.ContainsFunc(s.LoggerConfigs.Items, bansBodies):
+	case s.bansPayload():
 		return "payload: None in ConfigMap config-logger"
 	case mode != agentconfig.ModeAll && mode != settings.Mode:
 		return fmt.Sprintf("mode: %s in %s", mode, m.Logger)
