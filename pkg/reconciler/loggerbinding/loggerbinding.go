@@ -70,7 +70,7 @@ type Reconciler struct {
 
 	// unlogged maps the UID of a binding to its latest rolloutPlan.unlogged.
 	unlogged sync.Map
-	// failures maps the UID of a binding to its latest rolloutPlan.failures(). The status is too short to hold them.
+	// failures maps the UID of a binding to its latest rolloutPlan.failures. The status is too short to hold them.
 	failures sync.Map
 	// failureCount is the source of failedWrite.sequence.
 	failureCount atomic.Uint64
@@ -192,7 +192,7 @@ func (r *Reconciler) reconcile(
 
 	plan.completeStatuses(b, problems)
 	r.unlogged.Store(b.meta.UID, plan.unlogged)
-	r.failures.Store(b.meta.UID, plan.failures())
+	r.failures.Store(b.meta.UID, plan.failures)
 	b.status.MarkLogger(problems)
 	b.status.MarkBans(sets.List(plan.bans))
 	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionErr)

@@ -58,6 +58,8 @@ type rolloutPlan struct {
 	failedService string
 	// unlogged counts the Knative Services that the binding should log and does not, by the reason.
 	unlogged map[string]int64
+	// failures holds the failed writes by the name of their subject.
+	failures map[string]failedWrite
 	// bans holds binding.Match.BannedBy of the subjects that the binding governs.
 	bans sets.Set[string]
 }
@@ -76,6 +78,7 @@ func planRollout(ctx context.Context, b bindingView, subjects []*subject, now ti
 		rolloutNow: b.spec.Rollout == bindingsv1beta1.RolloutNow,
 		subjects:   subjects,
 		unlogged:   make(map[string]int64),
+		failures:   make(map[string]failedWrite),
 		bans:       sets.New[string](),
 	}
 	for _, s := range subjects {
@@ -93,6 +96,9 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 	for i, s := range p.subjects {
 		status := &p.statuses[i]
 		problem := p.results[i].problem
+		if s.failure.err != nil {
+			p.failures[status.FullName()] = s.failure
+		}
 		if isRefusal(s.failure.err) {
 			refused := notBound("WriteRefused", explainRefusal(s.failure.err))
 			status.State, status.Message, problem = refused.state, refused.message, refused.problem
@@ -197,23 +203,12 @@ func (p *rolloutPlan) markPendingRollingOut() {
 	}
 }
 
-// recallFailures restores the result of failures from the previous reconcile. A subject keeps its failure until its
-// next attempt, which may have to wait for a slot.
+// recallFailures restores the failures of the previous reconcile. A subject keeps its failure until its next attempt,
+// which may have to wait for a slot.
 func (p *rolloutPlan) recallFailures(failures map[string]failedWrite) {
 	for _, pending := range p.pending {
 		pending.subject.failure = failures[p.statuses[pending.statusIndex].FullName()]
 	}
-}
-
-// failures returns the failed writes by the name of their subject.
-func (p *rolloutPlan) failures() map[string]failedWrite {
-	failures := make(map[string]failedWrite)
-	for i, s := range p.subjects {
-		if s.failure.sequence > 0 {
-			failures[p.statuses[i].FullName()] = s.failure
-		}
-	}
-	return failures
 }
 
 // pendingNames returns the names of the Knative Services for which rollout: Now creates a Revision.

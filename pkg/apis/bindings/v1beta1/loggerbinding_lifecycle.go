@@ -82,14 +82,11 @@ func (s SubjectStatus) FullName() string {
 // Subjects that wait for their next template change do not block Ready, because deployment tools wait for Ready.
 func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionErr error) {
 	messagesByState := make(map[SubjectState][]string)
-	onlyBannedCount := 0
 	for _, subject := range subjects {
-		if subject.isOnlyBanned() {
-			onlyBannedCount++
-			continue
+		if !subject.isOnlyBanned() {
+			message := subject.FullName() + ": " + subject.Message
+			messagesByState[subject.State] = append(messagesByState[subject.State], message)
 		}
-		message := subject.FullName() + ": " + subject.Message
-		messagesByState[subject.State] = append(messagesByState[subject.State], message)
 	}
 	notBoundMessages := messagesByState[SubjectNotBound]
 	rollingOutMessages := messagesByState[SubjectRollingOut]
@@ -97,7 +94,7 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 
 	s.Bound = int32(len(messagesByState[SubjectBound]))
 	s.Waiting = int32(len(waitingMessages) + len(rollingOutMessages))
-	s.NotBound = int32(len(notBoundMessages) + onlyBannedCount)
+	s.NotBound = int32(len(subjects)) - s.Bound - s.Waiting
 	s.Subjects, s.OmittedProblemTypes = truncateSubjects(subjects)
 	s.NewRevisions = newRevisions[:min(len(newRevisions), maxStatusEntries)]
 
