@@ -172,6 +172,7 @@ func TestURIStaysWithinItsRef(t *testing.T) {
 	const (
 		brokerURL  = "https://ingress.example/models/default"
 		brokerRef  = "ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}"
+		slashRef   = "ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: slash}"
 		serviceRef = "ref: {apiVersion: v1, kind: Service, name: default}"
 	)
 	// wantURL is empty if the sink is refused.
@@ -181,6 +182,9 @@ func TestURIStaysWithinItsRef(t *testing.T) {
 		{ref: brokerRef, uri: "default/a..b", wantURL: brokerURL + "/a..b"},
 		{ref: brokerRef, uri: "?a=b", wantURL: brokerURL + "?a=b"},
 		{ref: serviceRef, uri: "/route", wantURL: "http://default.models.svc.cluster.local/route"},
+		{ref: slashRef, uri: "a", wantURL: brokerURL + "/a"},
+		{ref: slashRef, uri: "../other"},
+		{ref: slashRef, uri: "..%2Fother"},
 		{ref: serviceRef, uri: "//elsewhere.example/route"},
 		{ref: brokerRef, uri: "//elsewhere.example/models/default"},
 		{ref: brokerRef, uri: "//ingress.example:8443/models/default"},
@@ -194,6 +198,7 @@ func TestURIStaysWithinItsRef(t *testing.T) {
 			destination := "{" + test.ref + ", uri: '" + test.uri + "'}"
 			c := newClusterWithBoundServices(t, "iris")
 			c.putBroker("default", "url: "+brokerURL)
+			c.putBroker("slash", "url: "+brokerURL+"/")
 
 			c.patchBinding(bindingName, "spec: {logger: {delivery: {deadLetterSink: "+destination+"}}}")
 			c.converge()
