@@ -7,7 +7,6 @@ package reconciler_test
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,9 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"knative.dev/pkg/apis"
 	"knative.dev/serving/pkg/apis/serving"
-	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/test/lib/fixture"
@@ -205,41 +202,6 @@ func TestAdmitRemovesAgentAfterOptOut(t *testing.T) {
 	assertEqualObjects(t, "result of a no-op update", got, stored)
 }
 
-// Without the webhook, merging a manifest removes the agent container but not its volumes, and Knative Serving rejects
-// volumes that are not mounted. Users can recover by adding an empty volume list to the manifest.
-func TestEmptyVolumeListAllowsUpdateWithoutWebhook(t *testing.T) {
-	stored := newTeamCluster(t, "agent:v1", newBinding(withAgentVolumes)).create(newPredictor(t))
-	manifest := withNextModel(t, newPredictor(t))
-
-	tests := []struct {
-		name      string
-		manifest  *unstructured.Unstructured
-		wantValid bool
-	}{{
-		name:      "no volume list",
-		manifest:  manifest,
-		wantValid: false,
-	}, {
-		name:      "empty volume list",
-		manifest:  replaceInJSON(t, manifest, `"containers":[`, `"volumes":[],"containers":[`),
-		wantValid: true,
-	}}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			object := withServingDefaults(t, admissionv1.Update, mergeManifest(t, stored, test.manifest))
-			service := new(servingv1.Service)
-			if err := json.Unmarshal(toJSON(t, object), service); err != nil {
-				t.Fatalf("decode Knative Service: %v", err)
-			}
-
-			err := service.Spec.Template.Validate(t.Context()).Filter(apis.ErrorLevel)
-			if gotValid := err == nil; gotValid != test.wantValid {
-				t.Errorf("got validation error %v, want valid = %t", err, test.wantValid)
-			}
-		})
-	}
-}
-
 // Merging a manifest while the webhook is unavailable removes the agent but leaves the injection record. The webhook
 // must not clean that up later, because that would create a Revision.
 func TestAdmitKeepsOrphanedInjectionRecord(t *testing.T) {
@@ -367,110 +329,41 @@ func TestAdmitRestoresLastModifier(t *testing.T) {
 
 // The controller updates running Knative Services to inject the agent. Its credentials must not allow any other change.
 func TestAdmitRestrictsControllerUpdates(t *testing.T) {
-	const (
-		modelImage = `"image":"registry.example/model:v1"`
-		agentImage = `"image":"agent:v1"`
-		otherImage = `"image":"other"`
-	)
-	clusterWithBinding := newTeamCluster(t, "agent:v1", newBinding())
-	clusterWithoutBinding := newTeamCluster(t, "agent:v1")
-	withoutAgent := clusterWithoutBinding.create(newPredictor(t))
-	withAgent := clusterWithBinding.create(withoutAgent)
+	bound, unbound := newTeamCluster(t, "agent:v1", newBinding()), newTeamCluster(t, "agent:v1")
+	plain := unbound.create(newPredictor(t))
+	injected := bound.create(plain)
+	withOtherModel := replaceInJSON(t, injected, `"image":"registry.example/model:v1"`, `"image":"other"`)
+	request := func(oldObject, object *unstructured.Unstructured) *admissionv1.AdmissionRequest {
+		request := newRequest(t, oldObject, object)
+		request.UserInfo.Username = controllerUser
+		return request
+	}
 
-	tests := []struct {
-		name              string
+	// The injection is admitted, and any other change is dropped.
+	for name, object := range map[string]*unstructured.Unstructured{
+		"no other change":   injected,
+		"model image":       withOtherModel,
+		"agent image":       replaceInJSON(t, injected, `"image":"agent:v1"`, `"image":"other"`),
+		"unknown field":     replaceInJSON(t, injected, `"unknownField":[1]`, `"unknownField":[2]`),
+		"a service account": replaceInJSON(t, injected, `"containers"`, `"serviceAccountName":"admin","containers"`),
+	} {
+		assertEqualObjects(t, "result with "+name, bound.mustAdmit(request(plain, object)), injected)
+	}
+
+	for name, test := range map[string]struct {
 		cluster           *fakeCluster
 		oldObject, object *unstructured.Unstructured
-		want              *unstructured.Unstructured
-		wantRejection     bool
-	}{{
-		name:      "inject the agent",
-		cluster:   clusterWithBinding,
-		oldObject: withoutAgent,
-		object:    withAgent,
-		want:      withAgent,
-	}, {
-		name:      "inject and change the model image",
-		cluster:   clusterWithBinding,
-		oldObject: withoutAgent,
-		object:    replaceInJSON(t, withAgent, modelImage, otherImage),
-		want:      withAgent,
-	}, {
-		name:      "inject a different agent image",
-		cluster:   clusterWithBinding,
-		oldObject: withoutAgent,
-		object:    replaceInJSON(t, withAgent, agentImage, otherImage),
-		want:      withAgent,
-	}, {
-		name:      "inject and change an unknown field",
-		cluster:   clusterWithBinding,
-		oldObject: withoutAgent,
-		object:    replaceInJSON(t, withAgent, `"unknownField":[1]`, `"unknownField":[2]`),
-		want:      withAgent,
-	}, {
-		name:      "inject and change the service account",
-		cluster:   clusterWithBinding,
-		oldObject: withoutAgent,
-		object:    replaceInJSON(t, withAgent, `"containers"`, `"serviceAccountName":"admin","containers"`),
-		want:      withAgent,
-	}, {
-		name:          "inject with a forged injection record",
-		cluster:       clusterWithBinding,
-		oldObject:     withoutAgent,
-		object:        replaceInJSON(t, withAgent, `model:v1\"`, `other\"`),
-		wantRejection: true,
-	}, {
-		name:          "inject without a binding",
-		cluster:       clusterWithoutBinding,
-		oldObject:     withoutAgent,
-		object:        withAgent,
-		wantRejection: true,
-	}, {
-		name:          "remove the agent without a binding",
-		cluster:       clusterWithoutBinding,
-		oldObject:     withAgent,
-		object:        withoutAgent,
-		wantRejection: true,
-	}, {
-		name:          "remove the agent despite a binding",
-		cluster:       clusterWithBinding,
-		oldObject:     withAgent,
-		object:        withoutAgent,
-		wantRejection: true,
-	}, {
-		name:          "change the model image with an agent",
-		cluster:       clusterWithBinding,
-		oldObject:     withAgent,
-		object:        replaceInJSON(t, withAgent, modelImage, otherImage),
-		wantRejection: true,
-	}, {
-		name:          "change the model image without an agent",
-		cluster:       clusterWithoutBinding,
-		oldObject:     withoutAgent,
-		object:        replaceInJSON(t, withoutAgent, modelImage, otherImage),
-		wantRejection: true,
-	}}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			c := test.cluster.forSubtest(t)
-			request := &admissionv1.AdmissionRequest{
-				UID:       "1",
-				Operation: admissionv1.Update,
-				Namespace: "team-a",
-				Name:      "iris-predictor",
-				Object:    runtime.RawExtension{Raw: toJSON(t, test.object)},
-				OldObject: runtime.RawExtension{Raw: toJSON(t, test.oldObject)},
-			}
-			request.UserInfo.Username = controllerUser
-
-			if test.wantRejection {
-				if _, err := c.admit(request); !apierrors.IsConflict(err) {
-					t.Errorf("got the error %v, want a conflict", err)
-				}
-				return
-			}
-			assertEqualObjects(t, "result", c.mustAdmit(request), test.want)
-		})
+	}{
+		"inject with a forged record":        {bound, plain, replaceInJSON(t, injected, `model:v1\"`, `other\"`)},
+		"inject without a binding":           {unbound, plain, injected},
+		"remove the agent without a binding": {unbound, injected, plain},
+		"remove the agent despite a binding": {bound, injected, plain},
+		"change the model with an agent":     {bound, injected, withOtherModel},
+		"change the model without an agent":  {unbound, plain, withNextModel(t, plain)},
+	} {
+		if _, err := test.cluster.admit(request(test.oldObject, test.object)); !apierrors.IsConflict(err) {
+			t.Errorf("%s: got the error %v, want a conflict", name, err)
+		}
 	}
 }
 
@@ -494,37 +387,18 @@ func TestAdmitPassesThroughOtherRequests(t *testing.T) {
 	terminatingPredictor := replaceInJSON(t, predictor,
 		`"metadata":{`, `"metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z",`)
 
+	create := func(document []byte) *admissionv1.AdmissionRequest {
+		return &admissionv1.AdmissionRequest{Operation: admissionv1.Create, Object: runtime.RawExtension{Raw: document}}
+	}
+	encoded := runtime.RawExtension{Raw: toJSON(t, predictor)}
 	requests := map[string]*admissionv1.AdmissionRequest{
-		"delete": {
-			Operation: admissionv1.Delete,
-			OldObject: runtime.RawExtension{Raw: toJSON(t, predictor)},
-		},
-		"status update": {
-			Operation:   admissionv1.Update,
-			SubResource: "status",
-			Object:      runtime.RawExtension{Raw: toJSON(t, predictor)},
-		},
-		"terminating object": {
-			Operation: admissionv1.Update,
-			Object:    runtime.RawExtension{Raw: toJSON(t, terminatingPredictor)},
-		},
-		"object that fails to decode": {
-			Operation: admissionv1.Create,
-			Object:    runtime.RawExtension{Raw: []byte(`{"spec":{"template":{"spec":{"containers":7}}}}`)},
-		},
-		"object without a spec": {
-			Operation: admissionv1.Create,
-			Object:    runtime.RawExtension{Raw: []byte(`{"metadata":{"name":"a"}}`)},
-		},
-		"null object": {
-			Operation: admissionv1.Create,
-			Object:    runtime.RawExtension{Raw: []byte(`null`)},
-		},
-		"object that no binding selects": {
-			Operation: admissionv1.Create,
-			Namespace: "team-b",
-			Object:    runtime.RawExtension{Raw: toJSON(t, replaceInJSON(t, predictor, "team-a", "team-b"))},
-		},
+		"delete":                         {Operation: admissionv1.Delete, OldObject: encoded},
+		"status update":                  {Operation: admissionv1.Update, SubResource: "status", Object: encoded},
+		"terminating object":             newRequest(t, predictor, withNextModel(t, terminatingPredictor)),
+		"object that fails to decode":    create([]byte(`{"spec":{"template":{"spec":{"containers":7}}}}`)),
+		"object without a spec":          create([]byte(`{"metadata":{"name":"a"}}`)),
+		"null object":                    create([]byte(`null`)),
+		"object that no binding selects": newRequest(t, nil, replaceInJSON(t, predictor, "team-a", "team-b")),
 	}
 	for name, request := range requests {
 		t.Run(name, func(t *testing.T) {

@@ -198,7 +198,7 @@ spec: {template: {spec: {containers: [{name: model, image: registry.example/mode
 	}
 
 	w := &twin{fakeCluster: c}
-	w.stored = w.fromUnstructured(c.create(w.toUnstructured(service)))
+	w.stored = toService(c.t, c.create(w.toUnstructured(service)))
 	w.stored.Status.LatestCreatedRevisionName = "iris-00001"
 	w.revision = &servingv1.Revision{
 		ObjectMeta: metav1.ObjectMeta{Name: "iris-00001", Namespace: "team-a"},
@@ -241,7 +241,7 @@ func (w *twin) apply(action func(*twin, *servingv1.Service)) {
 }
 
 func (w *twin) submit(service *servingv1.Service) {
-	w.stored = w.fromUnstructured(w.update(w.toUnstructured(w.stored), w.toUnstructured(service)))
+	w.stored = toService(w.t, w.update(w.toUnstructured(w.stored), w.toUnstructured(service)))
 }
 
 // toUnstructured also sets the default of Knative Serving's CRD, as the API server does for each object that it decodes.
@@ -256,10 +256,6 @@ func (w *twin) toUnstructured(service *servingv1.Service) *unstructured.Unstruct
 		w.t.Fatal(err)
 	}
 	return &unstructured.Unstructured{Object: object}
-}
-
-func (w *twin) fromUnstructured(object *unstructured.Unstructured) *servingv1.Service {
-	return fixture.FromYAML[servingv1.Service](toYAML(w.t, object))
 }
 
 func digest(digit string) string {

@@ -11,12 +11,10 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // history deploys one Knative Service again and again.
@@ -53,7 +51,7 @@ spec:
 	}
 	next.SetGeneration(next.GetGeneration() + 1)
 	h.stored = next
-	return &fixture.FromYAML[servingv1.Service](toYAML(h.t, next)).Spec.Template
+	return &toService(h.t, next).Spec.Template
 }
 
 func TestLastValuesAreRecordedByTheReplacingWrite(t *testing.T) {

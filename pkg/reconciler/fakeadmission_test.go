@@ -158,12 +158,7 @@ func withServingDefaults(
 	t *testing.T, operation admissionv1.Operation, object *unstructured.Unstructured,
 ) *unstructured.Unstructured {
 	t.Helper()
-	document := toJSON(t, object)
-	service := new(servingv1.Service)
-	if err := json.Unmarshal(document, service); err != nil {
-		t.Fatalf("decode Knative Service: %v", err)
-	}
-
+	service := toService(t, object)
 	ctx := apis.WithinCreate(t.Context())
 	if operation == admissionv1.Update {
 		ctx = apis.WithinUpdate(t.Context(), nil)
@@ -176,7 +171,7 @@ func withServingDefaults(
 	}
 	// The Go type has empty fields, such as a container's name, that the document may lack.
 	patch = bytes.ReplaceAll(patch, []byte(`"op":"replace"`), []byte(`"op":"add"`))
-	return fromJSON(t, applyPatch(t, document, patch))
+	return fromJSON(t, applyPatch(t, toJSON(t, object), patch))
 }
 
 // mergeManifest returns what a client such as kubectl or Flux submits after merging a manifest into the stored object.
@@ -202,20 +197,21 @@ func replaceInJSON(t *testing.T, object *unstructured.Unstructured, from, to str
 
 func fromYAML(t *testing.T, manifest string) *unstructured.Unstructured {
 	t.Helper()
-	object := new(unstructured.Unstructured)
-	if err := yaml.Unmarshal([]byte(manifest), &object.Object); err != nil {
+	data, err := yaml.YAMLToJSON([]byte(manifest))
+	if err != nil {
 		t.Fatalf("decode YAML: %v", err)
 	}
-	return object
+	return fromJSON(t, data)
 }
 
-func toYAML(t *testing.T, object *unstructured.Unstructured) string {
+// toService drops the fields that the Go type lacks.
+func toService(t *testing.T, object *unstructured.Unstructured) *servingv1.Service {
 	t.Helper()
-	data, err := yaml.Marshal(object.Object)
-	if err != nil {
-		t.Fatalf("encode YAML: %v", err)
+	service := new(servingv1.Service)
+	if err := json.Unmarshal(toJSON(t, object), service); err != nil {
+		t.Fatalf("decode Knative Service: %v", err)
 	}
-	return string(data)
+	return service
 }
 
 func fromJSON(t *testing.T, data []byte) *unstructured.Unstructured {
@@ -238,7 +234,7 @@ func toJSON(t *testing.T, object *unstructured.Unstructured) []byte {
 
 func assertEqualObjects(t *testing.T, description string, got, want *unstructured.Unstructured) {
 	t.Helper()
-	if diff := cmp.Diff(toYAML(t, want), toYAML(t, got)); diff != "" {
+	if diff := cmp.Diff(want.Object, got.Object); diff != "" {
 		t.Errorf("unexpected %s (-want, +got): %s", description, diff)
 	}
 }
