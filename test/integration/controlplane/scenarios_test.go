@@ -316,10 +316,11 @@ func testLargeTemplate(t *testing.T, tn *tenant) {
 	}
 }
 
-// testClusterBindingTakesPrecedence verifies that a ClusterLoggerBinding overrides a tenant's LoggerBinding, and that
-// both bindings report this in their status.
+// testClusterBindingTakesPrecedence verifies that a ClusterLoggerBinding overrides a tenant's LoggerBinding and its
+// ban, and that both bindings report this in their status.
 func testClusterBindingTakesPrecedence(t *testing.T, tn *tenant) {
 	clusterBindingName := "audit-" + tn.namespace
+	tn.loggerFields = "payload: None"
 	tn.optIn()
 	tn.applyBinding()
 	tn.kubectlAsAdmin(fmt.Sprintf(`
@@ -333,7 +334,7 @@ spec:
 	tn.deploy()
 
 	clusterBindings := tn.cluster.sidenoteClient.BindingsV1beta1().ClusterLoggerBindings()
-	apiserver.Eventually(t, "both bindings to report which one applies", func() error {
+	apiserver.Eventually(t, "the ClusterLoggerBinding to apply", func() error {
 		clusterBinding, err := clusterBindings.Get(t.Context(), clusterBindingName, metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -341,19 +342,13 @@ spec:
 		if status := clusterBinding.Status; len(status.Subjects) != len(deployTools) || status.NotBound > 0 {
 			return fmt.Errorf("ClusterLoggerBinding: got status %+v, want %d bound subjects", status, len(deployTools))
 		}
-
-		subjects := tn.waitForBindingStatus().Status.Subjects
-		if len(subjects) != len(deployTools) {
-			return fmt.Errorf("LoggerBinding: got subjects %+v, want %d", subjects, len(deployTools))
-		}
-		for _, subject := range subjects {
-			if subject.State != bindingsv1beta1.SubjectNotBound || !strings.Contains(subject.Message, clusterBindingName) {
-				return fmt.Errorf("LoggerBinding: got subject %+v, want NotBound because of %s",
-					subject, clusterBindingName)
-			}
-		}
 		return tn.forEachService(checkHasAgent)
 	})
+	tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, clusterBindingName+`" takes precedence, and logs the bodies`)
+
+	tn.kubectlAsAdmin("", "patch", "clusterloggerbinding", clusterBindingName, "--type=merge",
+		"--patch", "spec: {logger: {payload: None}}")
+	tn.waitForBindingReady()
 }
 
 // testBindingOfRunningServicesBecomesReady verifies that a binding becomes Ready even though its running services get
