@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -21,10 +22,12 @@ import (
 )
 
 const (
+	// requestTimeout counts from the connection, so that it does not end a slow name lookup.
 	requestTimeout = 5 * time.Second
-	// pollTimeout is for file reads, which requestTimeout cannot interrupt. It is longer than requestTimeout, so an
-	// HTTP request never reaches it.
-	pollTimeout = 2 * requestTimeout
+	// A poll counts as failed after filePollTimeout or httpPollTimeout, while its fetch goes on. Only a hung mount or a
+	// name lookup takes that long.
+	filePollTimeout = 10 * time.Second
+	httpPollTimeout = time.Minute
 
 	// maxSettingsBytes is large enough for the CA bundles of the sink and the dead letter sink.
 	maxSettingsBytes = 1 << 20
@@ -64,7 +67,13 @@ type fetchResult struct {
 
 func newSettingsPoller(url, root string, panics *paniclog.Logger) *settingsPoller {
 	transport := &http.Transport{
-		DialContext: egress.Dial,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := egress.Dial(ctx, network, address)
+			if err == nil {
+				_ = conn.SetDeadline(time.Now().Add(requestTimeout)) // If this fails, so does the request.
+			}
+			return conn, err
+		},
 		// An idle connection for every agent in the cluster would dominate the memory usage of the settings server.
 		DisableKeepAlives:      true,
 		DisableCompression:     true,
@@ -77,7 +86,6 @@ func newSettingsPoller(url, root string, panics *paniclog.Logger) *settingsPolle
 		root:   root,
 		panics: panics,
 		client: &http.Client{
-			Timeout:       requestTimeout,
 			Transport:     transport,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
@@ -93,12 +101,16 @@ func (p *settingsPoller) poll(ctx context.Context) (settingsYAML []byte, modifie
 	if p.pending == nil {
 		p.pending = p.startFetch(ctx)
 	}
+	timeout := httpPollTimeout
+	if strings.HasPrefix(p.url, "file:") {
+		timeout = filePollTimeout
+	}
 
 	select {
 	case result := <-p.pending:
 		p.pending = nil
 		return result.settingsYAML, result.modified, result.err
-	case <-time.After(pollTimeout):
+	case <-time.After(timeout):
 		return nil, false, context.DeadlineExceeded
 	case <-ctx.Done():
 		return nil, false, ctx.Err()

@@ -12,15 +12,22 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
 
-const dialTimeout = 5 * time.Second
+const (
+	connectTimeout = 5 * time.Second
+	// nextAddressDelay is the Connection Attempt Delay of Happy Eyeballs (RFC 8305), with net.Dialer's value.
+	nextAddressDelay = 300 * time.Millisecond
+)
 
-// forbiddenNetworks never contain a legitimate destination. Some of them host cloud metadata services, which hand out
-// the node's credentials to any local process, so a user who can configure a sink must not be able to reach them.
+// forbiddenNetworks reach the local host or a cloud metadata service, which hands out the node's credentials to any
+// local process. A user who can configure a sink must not be able to reach them. An address that is merely unusual does
+// not belong here: GKE and Istio give Services addresses in the reserved 240.0.0.0/4.
 var forbiddenNetworks = []netip.Prefix{
 	netip.MustParsePrefix("169.254.0.0/16"),     // IPv4 link-local, used by most metadata services
 	netip.MustParsePrefix("fe80::/10"),          // IPv6 link-local
@@ -31,8 +38,6 @@ var forbiddenNetworks = []netip.Prefix{
 	netip.MustParsePrefix("fd20:ce::254/128"),   // Google Cloud metadata service
 	netip.MustParsePrefix("0.0.0.0/8"),          // IPv4 "this network", which reaches the local host
 	netip.MustParsePrefix("::/128"),             // IPv6 unspecified address
-	netip.MustParsePrefix("224.0.0.0/3"),        // IPv4 multicast and reserved
-	netip.MustParsePrefix("ff00::/8"),           // IPv6 multicast
 }
 
 // ErrForbiddenAddress is wrapped by the error of Dial if the host resolves to an address that must not be dialed.
@@ -49,36 +54,86 @@ func IsLoopback(host string) bool {
 	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// Dial is like net.Dialer.DialContext with a timeout of five seconds, but does not connect to forbidden networks.
-// Loopback addresses are allowed only if IsLoopback is true for the host in address. The check runs after name
-// resolution, so DNS cannot bypass it.
+// Dial is like net.Dialer.DialContext for TCP, but does not connect to forbidden networks. Loopback addresses are
+// allowed only if IsLoopback is true for the host in address. The check runs after name resolution, so DNS cannot
+// bypass it.
+//
+// Each of the host's addresses has five seconds to accept. Only ctx and the resolver's own timeouts limit the lookup:
+// a resolver waits 5 s before it asks again, for each search domain, so a timeout here could end every lookup early.
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
 	check := func(resolvedAddress string) error { return checkAddress(resolvedAddress, IsLoopback(host)) }
-	return dial(ctx, net.Dialer{Timeout: dialTimeout}, network, address, check)
+	return dial(ctx, network, address, connectTimeout, check)
 }
 
-// DialTrusted is like Dial, but connects to any address, and has no timeout of its own.
-func DialTrusted(ctx context.Context, network, address string) (net.Conn, error) {
-	return dial(ctx, net.Dialer{}, network, address, func(string) error { return nil })
+// DialTrusted is like Dial, but connects to any address, and gives each address timeout to accept.
+func DialTrusted(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
+	return dial(ctx, network, address, timeout, func(string) error { return nil })
 }
 
 // dial connects from a port on which a server of the same pod can still listen. See yieldLocalPort.
-func dial(ctx context.Context, dialer net.Dialer, network, address string, check func(string) error) (net.Conn, error) {
+func dial(
+	ctx context.Context, network, address string, timeout time.Duration, check func(string) error,
+) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: timeout}
 	dialer.Control = func(_, resolvedAddress string, socket syscall.RawConn) error {
 		if err := check(resolvedAddress); err != nil {
 			return err
 		}
 		return socket.Control(yieldLocalPort)
 	}
-	conn, err := dialer.DialContext(ctx, network, address)
+	conn, err := lookUpAndDial(ctx, &dialer, network, address)
 	if tcpConn, isTCP := conn.(*net.TCPConn); isTCP {
 		_ = tcpConn.SetLinger(-1) // Undo yieldLocalPort's SO_LINGER, so that the connection ends without a reset.
 	}
 	return conn, err
+}
+
+// lookUpAndDial is like dialer.DialContext, but the dialer's timeout does not include the lookup. It tries the next
+// address as soon as one has failed or has been silent for nextAddressDelay. If all fail, it returns the error of the
+// first, which the resolver prefers.
+func lookUpAndDial(ctx context.Context, dialer *net.Dialer, network, address string) (net.Conn, error) {
+	host, port, _ := net.SplitHostPort(address) // The dialer reports an invalid address.
+	if host == "" || net.ParseIP(host) != nil {
+		return dialer.DialContext(ctx, network, address)
+	}
+	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	conns := make([]net.Conn, len(ips))
+	errs := make([]error, len(ips))
+	var attempts sync.WaitGroup
+	for i, ip := range ips {
+		hasEnded := make(chan struct{})
+		attempts.Go(func() {
+			defer close(hasEnded)
+			conns[i], errs[i] = dialer.DialContext(ctx, network, net.JoinHostPort(ip.String(), port))
+			if errs[i] == nil {
+				cancel() // The other attempts end at once, and later ones open no socket.
+			}
+		})
+		select {
+		case <-hasEnded:
+		case <-time.After(nextAddressDelay):
+		}
+	}
+	attempts.Wait()
+
+	conns = slices.DeleteFunc(conns, func(conn net.Conn) bool { return conn == nil })
+	if len(conns) == 0 {
+		return nil, errs[0]
+	}
+	for _, spare := range conns[1:] {
+		spare.Close()
+	}
+	return conns[0], nil
 }
 
 // checkAddress returns ErrForbiddenAddress if the resolved "ip:port" must not be dialed.

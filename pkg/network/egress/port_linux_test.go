@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
@@ -17,8 +18,10 @@ import (
 // The kernel may give a connection the port of a model server that is down.
 func TestServerCanListenOnThePortOfAConnection(t *testing.T) {
 	dials := map[string]dialFunc{
-		"Dial":        egress.Dial,
-		"DialTrusted": egress.DialTrusted,
+		"Dial": egress.Dial,
+		"DialTrusted": func(ctx context.Context, network, address string) (net.Conn, error) {
+			return egress.DialTrusted(ctx, network, address, time.Minute)
+		},
 	}
 	for name, dial := range dials {
 		t.Run(name, func(t *testing.T) {
