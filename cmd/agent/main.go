@@ -81,13 +81,16 @@ func main() {
 		Pod:          event.ReadPod(os.Getenv, clusterdns.Load().Namespace),
 	})
 
-	// The first signal starts a graceful shutdown. The second one aborts it.
+	// The first signal starts a graceful shutdown. Only Ctrl-C aborts it, because a container runtime may repeat SIGTERM.
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		<-signals
 		sidecar.Drain()
-		<-signals
-		cancel()
+		for received := range signals {
+			if received == os.Interrupt {
+				cancel()
+			}
+		}
 	}()
 
 	if os.Getenv("GOMEMLIMIT") == "" {

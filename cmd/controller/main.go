@@ -12,10 +12,11 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/metrics"
+	"github.com/sidenote-dev/sidenote/pkg/signals"
 )
 
 func main() {
-	sharedmain.Main("controller",
+	sharedmain.MainWithContext(signals.NewContext(), "controller",
 		metrics.WithErrorCounter(loggerbinding.NewController),
 		metrics.WithErrorCounter(loggerbinding.NewClusterController),
 	)

@@ -14,8 +14,10 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/metrics"
+	"github.com/sidenote-dev/sidenote/pkg/signals"
 )
 
 func main() {
-	sharedmain.Main("inferenceservice-controller", metrics.WithErrorCounter(inferenceservice.NewController))
+	sharedmain.MainWithContext(signals.NewContext(), "inferenceservice-controller",
+		metrics.WithErrorCounter(inferenceservice.NewController))
 }

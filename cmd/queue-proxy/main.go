@@ -9,6 +9,8 @@ package main
 
 import (
 	"os"
+	"os/signal"
+	"syscall"
 
 	"knative.dev/serving/pkg/queue/sharedmain"
 
@@ -18,9 +20,16 @@ import (
 
 func main() {
 	extension := new(queueproxy.Extension)
-	err := sharedmain.Main(extension.Extend)
+	err := sharedmain.Main(surviveRepeatedSIGTERM, extension.Extend)
 	extension.Drain()
 	if err != nil {
 		os.Exit(1)
 	}
+}
+
+// surviveRepeatedSIGTERM takes SIGTERM from Knative's handler, which would exit at the second one and lose the pending
+// events.
+func surviveRepeatedSIGTERM(defaults *sharedmain.Defaults) {
+	signal.Ignore(syscall.SIGTERM)
+	defaults.Ctx, _ = signal.NotifyContext(defaults.Ctx, syscall.SIGTERM) // The handler stays until the exit.
 }

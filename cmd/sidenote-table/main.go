@@ -8,10 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"context"
 	"os"
-	"os/signal"
-	"syscall"
 
 	_ "github.com/apache/iceberg-go/io/gocloud" // object storage for Iceberg tables
 	_ "gocloud.dev/blob/azureblob"              // azblob://
@@ -24,16 +21,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/signals"
 )
 
 // version is set with -ldflags in release builds.
 var version = "devel"
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	// The first signal starts a graceful shutdown. Restore the default handler so that a second one exits immediately.
-	context.AfterFunc(ctx, stop)
+	ctx := signals.NewContext()
 
 	// Validate S3 checksums only where required. Otherwise the SDK logs a line for each range read, which lacks one.
 	const checksumValidationEnv = "AWS_RESPONSE_CHECKSUM_VALIDATION"

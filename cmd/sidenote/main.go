@@ -7,23 +7,18 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"context"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/signals"
 )
 
 // version is set with -ldflags in release builds.
 var version = "devel"
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	// The first signal starts a graceful shutdown. Restore the default handler so that a second one exits immediately.
-	context.AfterFunc(ctx, stop)
+	ctx := signals.NewContext()
 
 	root := cli.NewCommand(version, os.Stdout, os.Stderr)
 	cli.SetArgs(root, os.Args)

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"knative.dev/pkg/injection/sharedmain"
-	"knative.dev/pkg/signals"
 	knativewebhook "knative.dev/pkg/webhook"
 	"knative.dev/pkg/webhook/certificates"
 
+	"github.com/sidenote-dev/sidenote/pkg/signals"
 	"github.com/sidenote-dev/sidenote/pkg/webhook"
 )
 

@@ -57,7 +57,8 @@ func testGracefulShutdown(t *testing.T, rng *rand.Rand, withBinary option, mode 
 	stopLoad := h.clients.startBackgroundLoad(5,
 		smallUnary(), smallUnary().overHTTP2(), sseStream(), sseStream().overHTTP2(), grpcStream())
 	h.waitForMoreExchanges(rng.IntN(100))
-	h.Signal(syscall.SIGTERM)
+	h.Terminate()
+	h.Signal(syscall.SIGTERM) // A container runtime may repeat the signal.
 	h.waitForMoreExchanges(rng.IntN(20))
 	stopLoad()
 
@@ -183,8 +184,8 @@ func testShutdownWithoutPreStopHook(t *testing.T) {
 	checkInvariants(t, h.observeAfterShutdown(), losslessInvariants...)
 }
 
-// TestSecondSignalForcesShutdown checks that a second SIGTERM closes open streams and WebSockets, and stops delivery.
-func TestSecondSignalForcesShutdown(t *testing.T) {
+// TestInterruptForcesShutdown checks that Ctrl-C in a shutdown closes open streams and WebSockets, and stops delivery.
+func TestInterruptForcesShutdown(t *testing.T) {
 	runParallel(t, func(t *testing.T, rng *rand.Rand) {
 		h := newHarness(t)
 		h.network.setMode(pickOne(rng, networkHealthy, networkRefuse, networkBlackhole))
@@ -198,7 +199,7 @@ func TestSecondSignalForcesShutdown(t *testing.T) {
 		h.Terminate()
 		webSocket.verifyEcho()
 
-		h.Signal(syscall.SIGTERM)
+		h.Signal(syscall.SIGINT)
 		h.waitForCleanExit()
 		stream.Wait()
 		webSocket.waitForRemoteClose()

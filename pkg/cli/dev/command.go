@@ -117,9 +117,9 @@ func NewCommand() *cobra.Command {
 	return cmd
 }
 
-// notifyOnSecondSignal returns a channel that is closed at the second SIGINT or SIGTERM. The first signal cancels the
-// command's context. The second is handled here so that the command can still count the discarded events and remove its
-// temporary files. A third signal terminates the process.
+// notifyOnSecondSignal returns a channel that is closed at a Ctrl-C that follows SIGINT or SIGTERM. The first signal
+// cancels the command's context. The second is handled here so that the command can still count the discarded events
+// and remove its temporary files. A further Ctrl-C terminates the process, and a repeated SIGTERM changes nothing.
 func notifyOnSecondSignal() (received <-chan struct{}, stop func()) {
 	const signalCount = 2
 	signals := make(chan os.Signal, signalCount)
@@ -129,14 +129,17 @@ func notifyOnSecondSignal() (received <-chan struct{}, stop func()) {
 	stopped := make(chan struct{})
 	go func() {
 		defer signal.Stop(signals)
-		for range signalCount {
+		for isShuttingDown := false; ; isShuttingDown = true {
 			select {
-			case <-signals:
+			case latest := <-signals:
+				if isShuttingDown && latest == os.Interrupt {
+					close(secondSignal)
+					return
+				}
 			case <-stopped:
 				return
 			}
 		}
-		close(secondSignal)
 	}()
 	return secondSignal, func() { close(stopped) }
 }
