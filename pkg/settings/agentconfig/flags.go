@@ -63,7 +63,7 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 
 	flags.StringVar(&settings.sinkURL, "sink", "",
 		"The http or https `URL` that receives the events, or \"stdout\" to print them as JSON lines. "+
-			"Overrides the sink in --settings.")
+			"Replaces the sink in --settings, unless that has the same URL.")
 	flags.StringVar(&settings.settingsYAML, "settings", "",
 		"The logger settings as inline `YAML`, such as the mode, path filters, sampling and delivery options.")
 	flags.Func("metadata",
@@ -174,13 +174,14 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 				UnknownFields:    settings.UnknownFields,
 			}
 		}
-		if err := errors.Join(err, c.reportUnknownFields(settings.UnknownFields)); err != nil {
+		err = errors.Join(err, settings.DiscardUnusableSinkFields(), c.reportUnknownFields(settings.UnknownFields))
+		if err != nil {
 			errs = append(errs, fmt.Errorf("invalid --settings: %w", err))
 		}
 		c.Settings = settings
 	}
 
-	if flags.sinkURL != "" {
+	if flags.sinkURL != "" && flags.sinkURL != c.Settings.Sink.URL {
 		sink := Destination{URL: flags.sinkURL}
 		if err := sink.validateURL(); err != nil {
 			errs = append(errs, fmt.Errorf("invalid --sink: %w", err))

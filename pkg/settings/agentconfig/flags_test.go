@@ -31,7 +31,6 @@ func TestArgsRoundTrip(t *testing.T) {
 		Service:      "/apis/serving.knative.dev/v1/namespaces/shop/services/churn",
 		Sink: agentconfig.Destination{
 			URL:      "https://broker/shop/default?x=1",
-			CACerts:  "-----BEGIN\nx\n",
 			Audience: "a",
 		},
 		Paths:    []string{"/v1/models/*:predict", "!/internal/*"},

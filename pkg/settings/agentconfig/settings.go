@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -345,6 +346,35 @@ func (d Destination) validateURL() error {
 	}
 	_, err := ParseURL(d.URL)
 	return err
+}
+
+// DiscardUnusableSinkFields removes the fields of the sink and the dead letter sink that cannot have an effect, and
+// returns an error for each: all fields of a sink without a URL, and CACerts without a certificate. It is for
+// hand-written settings. The controller checks its own before it serves them.
+func (s *Settings) DiscardUnusableSinkFields() error {
+	err := s.Sink.discardUnusableFields("sink")
+	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
+		err = errors.Join(err, deadLetterSink.discardUnusableFields("delivery.deadLetterSink"))
+		if deadLetterSink.URL == "" {
+			s.Delivery.DeadLetterSink = nil
+		}
+	}
+	return err
+}
+
+func (d *Destination) discardUnusableFields(path string) error {
+	switch {
+	case d.URL == "" && *d != Destination{}:
+		*d = Destination{}
+		return fixable.Errorf("%s.url: must be set together with the other fields", path).
+			WithRemedy("add the URL here, even if --sink has it too")
+	case d.CACerts != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(d.CACerts)):
+		d.CACerts = ""
+		return fixable.Errorf("%s.caCerts: must contain a PEM-encoded certificate", path).
+			WithRemedy("write the certificate itself, not a path or base64, and keep its line breaks with YAML's |")
+	default:
+		return nil
+	}
 }
 
 // ParseURL parses and validates the URL of a sink. The error does not include the URL, because its query string may

@@ -93,6 +93,13 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	s.lastYAML = settingsYAML
 
 	dynamic, err := s.config.parseDynamicSettings(settingsYAML)
+	if err == nil && !s.config.HasController() {
+		err = dynamic.DiscardUnusableSinkFields()
+		if err != nil && s.current.Sink.URL == "" {
+			// There is no earlier sink to keep, and a mistake in a CA must not switch logging off.
+			s.current = s.config.SettingsFor(&dynamic)
+		}
+	}
 	isValid := err == nil
 	// A newer controller repeats its field in every change, for as long as this sidecar runs.
 	newFields := slices.DeleteFunc(slices.Clone(dynamic.UnknownFields), func(field string) bool {

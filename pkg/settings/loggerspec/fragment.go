@@ -67,7 +67,7 @@ func applyFragment(
 
 	var fields map[string]yaml.Node
 	_ = yaml.Unmarshal(settingsYAML, &fields) // Override has decoded the same map.
-	var errs []error
+	errs := []error{settings.DiscardUnusableSinkFields()}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !agentconfig.IsAllowedInURL(name) {
 			errs = append(errs, fmt.Errorf("%s cannot be set in a URL", name))
