@@ -130,6 +130,16 @@ func TestSpoolDiskFailures(t *testing.T) {
 	}
 }
 
+// TestSpoolIsTriedAtTheStart checks that a directory that is not writable is reported before an outage needs it.
+func TestSpoolIsTriedAtTheStart(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, spoolOnTmpfs(t, "ro")...)
+	agenttest.Eventually(t, "the agent has counted a spool error", func() bool {
+		return h.fullStatus().Events.SpoolErrors > 0
+	})
+	h.verifyDeliveryWorks()
+}
+
 // spoolOnTmpfs puts the spool on a private tmpfs with the given mount options. It skips the test if it cannot mount.
 func spoolOnTmpfs(t *testing.T, mountOptions string) []option {
 	t.Helper()

@@ -69,6 +69,8 @@ type Status struct {
 	Unsplit map[string]uint64 `json:"unsplit"`
 	// Shedding is true while the agent skips logging some exchanges, because its memory or spool is nearly full.
 	Shedding bool `json:"shedding,omitempty"`
+	// SpoolFailing is true if the last attempt to open or write to the spool has failed.
+	SpoolFailing bool `json:"spoolFailing,omitempty"`
 	// MemoryUsed is the memory reserved for events, in bytes.
 	MemoryUsed int64 `json:"memoryUsed"`
 	// MemoryLimit is the upper bound of MemoryUsed.

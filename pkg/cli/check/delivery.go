@@ -102,6 +102,9 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		// started before the breaker opened.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
 			withRemedy("The sidecar's log has the status:\n%s", readLog)
+	case status.SpoolFailing:
+		return new(warningf("the sidecar cannot use its spool, so events wait only in memory").
+			withRemedy("Give each pod a writable directory of its own, with free space. The log has the error:\n%s", readLog))
 	case status.Shedding:
 		pending := strutil.Count(status.Events.Pending, "event")
 		return new(warningf("the sink does not keep up, so the sidecar sheds requests; %s pending", pending).
@@ -259,6 +262,9 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 		return "Check that the sink serves https under this name, and add its CA to CACerts or a trust bundle."
 	case failure.Reason == egress.ReasonDNS, failure.Reason == egress.ReasonForbidden:
 		return "Correct the host of the sink in " + m.Logger + ". A NetworkPolicy for egress must also allow DNS."
+	case failure.Reason == egress.ReasonTimeout:
+		return "Check that the sink listens on this port, and that no NetworkPolicy blocks the way to it or to DNS. " +
+			"A slow name lookup also keeps events waiting."
 	case failure.Reason == egress.ReasonOther:
 		return "Check that the sink speaks HTTP/1.1 on this port. " +
 			"With --log-level=debug, the sidecar logs the error:\n" + readLog

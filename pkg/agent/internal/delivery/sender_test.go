@@ -365,6 +365,7 @@ func TestSegmentLargerThanMemoryLimitIsDropped(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	existingSpool.Close()
 
 	sender := startSender(t, config)
 	sender.waitFor("the spool to be recovered", func(stats delivery.Stats) bool { return stats.Recovered == 2 })

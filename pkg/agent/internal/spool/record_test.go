@@ -82,6 +82,7 @@ func TestRecordRoundTrip(t *testing.T) {
 				t.Fatal(err)
 			}
 
+			s.Close()
 			record := readSingleRecord(t, directory)
 			if record.Sequence != 42 {
 				t.Errorf("got sequence number %d, want 42", record.Sequence)

@@ -51,6 +51,7 @@ func openSpool(t *testing.T, directory string, maxBytes int64) *spool.Spool {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(s.Close)
 	return s
 }
 
@@ -133,6 +134,7 @@ func TestOpenRecoversUnacknowledgedSegments(t *testing.T) {
 	s.Ack(middle)
 
 	// Reopen the directory as if the process had crashed.
+	s.Close()
 	s = openSpool(t, directory, largeLimit)
 	writeSegment(t, s, 8)
 
@@ -183,6 +185,7 @@ func TestCorruptSegment(t *testing.T) {
 				writeSegment(t, s, 7, 8, 9)
 				corruptRandomSegment(t, directory, corrupt)
 
+				s.Close()
 				s = openSpool(t, directory, largeLimit)
 				readCount := uint64(len(readAllRecords(t, s)))
 				if readCount < 6 {
