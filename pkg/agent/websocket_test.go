@@ -75,3 +75,76 @@ func TestH2CUpgradeIsNotForwarded(t *testing.T) {
 
 	checkEvents(t, h.Sink.WaitForEvents(2), "request", "failure statuscode=426 text/plain; charset=utf-8 no upgrade\n")
 }
+
+// serveUpgraded returns a model server that accepts an upgrade, waits for a byte, runs session and closes.
+func serveUpgraded(t *testing.T, session func(conn *net.TCPConn)) agenttest.Option {
+	return agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer conn.Close()
+		fmt.Fprint(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+		_, _ = conn.Read(make([]byte, 1))
+		session(conn.(*net.TCPConn))
+	}))
+}
+
+func sendUntilError(t *testing.T, conn net.Conn) {
+	t.Helper()
+	audio := make([]byte, 64<<10)
+	agenttest.Eventually(t, "a write fails", func() bool {
+		_, err := conn.Write(audio)
+		return err != nil
+	})
+}
+
+func TestWritesFailOnceTheModelHasClosedAWebSocket(t *testing.T) {
+	h := newHarness(t, serveUpgraded(t, func(*net.TCPConn) {}))
+	conn := h.Dial()
+	defer conn.Close()
+	reader := requestUpgrade(t, conn, "websocket", http.StatusSwitchingProtocols)
+	fmt.Fprint(conn, "1")
+	if _, err := io.ReadAll(reader); err != nil {
+		t.Error(err)
+	}
+
+	sendUntilError(t, conn)
+}
+
+// A speech client sends audio, and reads only at the end.
+func TestFailedWriteKeepsTheModelsLastMessage(t *testing.T) {
+	h := newHarness(t, serveUpgraded(t, func(conn *net.TCPConn) { fmt.Fprint(conn, "goodbye\n") }))
+	for range 10 {
+		conn := h.Dial()
+		defer conn.Close()
+		reader := requestUpgrade(t, conn, "websocket", http.StatusSwitchingProtocols)
+
+		sendUntilError(t, conn)
+		if line, err := reader.ReadString('\n'); line != "goodbye\n" {
+			t.Fatalf("got %q and the error %v, want the model's last message", line, err)
+		}
+	}
+}
+
+func TestHalfClosedModelStillReceives(t *testing.T) {
+	received := make(chan string, 1)
+	h := newHarness(t, serveUpgraded(t, func(conn *net.TCPConn) {
+		_ = conn.CloseWrite()
+		rest, _ := io.ReadAll(conn)
+		received <- string(rest)
+	}))
+	conn := h.Dial()
+	reader := requestUpgrade(t, conn, "websocket", http.StatusSwitchingProtocols)
+	fmt.Fprint(conn, "1")
+	if _, err := io.ReadAll(reader); err != nil {
+		t.Error(err)
+	}
+
+	fmt.Fprint(conn, "audio")
+	conn.Close()
+	if got := <-received; got != "audio" {
+		t.Errorf("the model got %q, want audio", got)
+	}
+}
