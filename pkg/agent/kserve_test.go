@@ -208,7 +208,7 @@ func TestKServeProfile(t *testing.T) {
 	for _, path := range []string{"/error", "/accepted", "/large"} {
 		h.Do(http.MethodPost, path, header, strings.NewReader(requestBody))
 	}
-	h.Do(http.MethodPost, irisPath, http.Header{"Content-Encoding": {"compress"}}, strings.NewReader(requestBody))
+	h.Do(http.MethodPost, irisPath, http.Header{"Content-Encoding": {"compress"}}, strings.NewReader("\x1f\x9d"))
 	if stats := h.WaitIdle().Events; stats.Filtered["profile"] != 4 {
 		t.Errorf("got stats %+v, want 4 events filtered by the profile", stats)
 	}

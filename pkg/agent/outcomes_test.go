@@ -251,9 +251,21 @@ func encodingCases(t *testing.T) []outcomeCase {
 			model:  respondEncoded(http.StatusOK, contentTypeJSON, encoding, responseBody),
 		}
 	}
+	falseEncoding := func(encoding string) outcomeCase {
+		return outcomeCase{
+			name:   "text that claims " + encoding,
+			header: encodedJSON(encoding),
+			model:  respondEncoded(http.StatusOK, contentTypeJSON, encoding, defaultResponseBody),
+		}
+	}
 	oneMiB := strings.Repeat("0", 1<<20)
 
 	return []outcomeCase{
+		falseEncoding("gzip"),
+		falseEncoding("deflate"),
+		falseEncoding("br"),
+		falseEncoding("zstd"),
+		falseEncoding("iso-8859-1"),
 		supportedEncoding("gzip"),
 		supportedEncoding("deflate"),
 		supportedEncoding("br"),
@@ -277,13 +289,15 @@ func encodingCases(t *testing.T) []outcomeCase {
 		{
 			name:         "unsupported encodings",
 			header:       encodedJSON("compress"),
-			model:        respondEncoded(http.StatusOK, contentTypeJSON, "gzip, br", "x"),
+			body:         "\x1f\x9d",
+			model:        respondEncoded(http.StatusOK, contentTypeJSON, "gzip, br", compress(t, "br", "x")),
 			wantRequest:  "request omitted=encoding",
 			wantResponse: "response statuscode=200 omitted=encoding",
 		},
 		{
 			name:         "corrupt compressed data",
 			header:       encodedJSON("gzip"),
+			body:         "\x1f",
 			model:        respondEncoded(http.StatusOK, contentTypeJSON, "zstd", "\x28\xb5 opaque"),
 			wantRequest:  "request omitted=encoding",
 			wantResponse: "response statuscode=200 omitted=encoding",

@@ -188,7 +188,7 @@ func TestOutcomeFromBody(t *testing.T) {
 		name: "stream without its end at an unknown path", path: "/stream", contentType: contentTypeSSE, response: token,
 		wantKind: "failure", want: map[string]string{"genaierrortype": "incomplete"},
 	}, {
-		name: "unknown encoding", path: chatPath, contentType: contentTypeSSE, encoding: "x", response: "?",
+		name: "unknown encoding", path: chatPath, contentType: contentTypeSSE, encoding: "x", response: "\x00",
 		wantKind: "response", want: map[string]string{"omitted": "encoding"},
 	}, {
 		name: "abandoned answer", path: "/api/chat", response: `{"model":"m","message":{"content":"a"},"done":false}`,
