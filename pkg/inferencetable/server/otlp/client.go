@@ -20,7 +20,9 @@ import (
 	"github.com/hashicorp/go-retryablehttp"
 	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
+	"go.uber.org/zap"
 	"golang.org/x/net/http/httpguts"
+	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
@@ -52,9 +54,12 @@ type client struct {
 	retrying  *retryablehttp.Client
 	tracesURL string
 	header    http.Header
+	logger    *zap.Logger
+	// retryWarnings limits the log lines about an endpoint that cannot be reached.
+	retryWarnings rate.Sometimes
 }
 
-func newClient(endpoint string, transport http.RoundTripper) (*client, error) {
+func newClient(endpoint string, transport http.RoundTripper, logger *zap.Logger) (*client, error) {
 	baseURL, err := url.Parse(strings.TrimSuffix(endpoint, tracesPath))
 	if err != nil {
 		return nil, errInvalidEndpoint
@@ -69,7 +74,9 @@ func newClient(endpoint string, transport http.RoundTripper) (*client, error) {
 		return nil, err
 	}
 
-	retrying := &retryablehttp.Client{
+	c := &client{tracesURL: baseURL.JoinPath(tracesPath).String(), header: header, logger: logger}
+	c.retryWarnings.Interval = time.Minute
+	c.retrying = &retryablehttp.Client{
 		HTTPClient: &http.Client{
 			Transport: transport,
 			Timeout:   attemptTimeout,
@@ -79,11 +86,11 @@ func newClient(endpoint string, transport http.RoundTripper) (*client, error) {
 		RetryWaitMin: minBackoff,
 		RetryWaitMax: maxBackoff,
 		RetryMax:     maxRetries,
-		CheckRetry:   shouldRetry,
+		CheckRetry:   c.shouldRetry,
 		Backoff:      backoff,
 		ErrorHandler: retryablehttp.PassthroughErrorHandler,
 	}
-	return &client{retrying: retrying, tracesURL: baseURL.JoinPath(tracesPath).String(), header: header}, nil
+	return c, nil
 }
 
 // parseHeaders returns the header of a request, with the fields of a list such as "name=value,name=value". Values are
@@ -162,14 +169,20 @@ func isRetryableStatus(status int) bool {
 	return false
 }
 
-// shouldRetry is a [retryablehttp.CheckRetry]. A refused connection is not retried: it usually means a wrong endpoint,
-// which the log should report at once.
-func shouldRetry(ctx context.Context, response *http.Response, err error) (bool, error) {
+// shouldRetry is a [retryablehttp.CheckRetry]. A backend that restarts refuses or breaks connections, and its name may
+// not resolve. So does a wrong endpoint, which the log should report before the retries have run out.
+func (c *client) shouldRetry(ctx context.Context, response *http.Response, err error) (bool, error) {
 	switch {
 	case ctx.Err() != nil:
 		return false, nil
 	case err != nil:
-		return os.IsTimeout(err), nil
+		if reason := egress.Classify(err); reason == egress.ReasonTLS || reason == egress.ReasonForbidden {
+			return false, nil
+		}
+		c.retryWarnings.Do(func() {
+			c.logger.Warn("failed to reach the OTLP endpoint; retrying for a minute", zap.Error(egress.WithoutURL(err)))
+		})
+		return true, nil
 	default:
 		return isRetryableStatus(response.StatusCode), nil
 	}

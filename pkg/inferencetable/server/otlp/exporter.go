@@ -7,8 +7,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // The main type is [Exporter]. The database calls [Exporter.Export] after it has committed a row. That call only queues
 // the row, so a slow backend never delays ingestion. One goroutine turns the queued rows into spans and sends them in
-// batches. A batch is retried for about a minute if the backend is overloaded or times out. Export is best effort: the
-// queue is in memory, and a span that does not fit or that the backend does not take is counted as lost.
+// batches. A batch is retried for about a minute if the backend is overloaded or unreachable. Export is best effort:
+// the queue is in memory, and a span that does not fit or that the backend does not take is counted as lost.
 //
 // Spans follow OpenTelemetry's semantic conventions for generative AI. They have no inputs or outputs unless
 // Options.IncludeContent is set.
@@ -25,6 +25,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -44,8 +45,10 @@ const (
 	maxPendingBytes = 64 << 20
 	// minRowBytes is the estimated memory of a row without any strings.
 	minRowBytes = 1 << 10
-	// maxBatchBytes is the size at which a batch is sent. OpenTelemetry's Collector accepts requests of 20 MiB.
-	maxBatchBytes = 4 << 20
+	// maxBatchWeight is the memory of the rows at which their batch is sent.
+	maxBatchWeight = 4 << 20
+	// maxRequestBytes bounds the body of a request. It is nginx's default limit.
+	maxRequestBytes = 1 << 20
 	// closeTimeout is how long Close waits for the backend.
 	closeTimeout = 5 * time.Second
 )
@@ -102,14 +105,15 @@ func New(options Options) (*Exporter, error) {
 }
 
 func newExporter(options Options, transport http.RoundTripper) (*Exporter, error) {
-	client, err := newClient(options.Endpoint, transport)
+	logger := cmp.Or(options.Logger, zap.NewNop())
+	client, err := newClient(options.Endpoint, transport, logger)
 	if err != nil {
 		return nil, err
 	}
 	e := &Exporter{
 		client:         client,
 		includeContent: options.IncludeContent,
-		logger:         cmp.Or(options.Logger, zap.NewNop()),
+		logger:         logger,
 		done:           make(chan struct{}),
 		// The queue has a slot for every row that fits maxPendingBytes, so sending on it never blocks.
 		queue: make(chan *record, maxPendingBytes/minRowBytes),
@@ -179,7 +183,7 @@ type batch struct {
 	spans []*tracepb.ResourceSpans
 	// weight is the estimated memory of the batch's rows, which counts against maxPendingBytes.
 	weight int
-	// encodedBytes is the spans' Protobuf size. It can exceed weight, because a span repeats its input and output.
+	// encodedBytes is the size of the request. It can exceed weight, because a span repeats its input and output.
 	encodedBytes int
 }
 
@@ -189,18 +193,7 @@ func (e *Exporter) run(ctx context.Context) {
 
 	var next batch
 	isFailing := false
-	for row := range e.queue {
-		if ctx.Err() != nil {
-			break
-		}
-		span := newSpan(row)
-		next.spans = append(next.spans, span)
-		next.weight += row.weight()
-		next.encodedBytes += proto.Size(span)
-		if len(e.queue) > 0 && max(next.weight, next.encodedBytes) < maxBatchBytes {
-			continue
-		}
-
+	sendBatch := func() {
 		accepted, err := e.client.send(ctx, next.spans)
 		// Log only the first failure of an outage.
 		if err != nil && !isFailing && ctx.Err() == nil {
@@ -209,6 +202,22 @@ func (e *Exporter) run(ctx context.Context) {
 		isFailing = err != nil
 		e.finishBatch(next, accepted)
 		next = batch{}
+	}
+	for row := range e.queue {
+		if ctx.Err() != nil {
+			break
+		}
+		span := newSpan(row)
+		spanBytes := protowire.SizeTag(1) + protowire.SizeBytes(proto.Size(span))
+		if len(next.spans) > 0 && next.encodedBytes+spanBytes > maxRequestBytes {
+			sendBatch()
+		}
+		next.spans = append(next.spans, span)
+		next.weight += row.weight()
+		next.encodedBytes += spanBytes
+		if len(e.queue) == 0 || next.weight >= maxBatchWeight {
+			sendBatch()
+		}
 	}
 
 	e.mu.Lock()

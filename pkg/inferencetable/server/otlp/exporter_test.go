@@ -7,10 +7,12 @@ package otlp
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -183,7 +185,7 @@ func TestRowsAreBatchedAndFreeTheirRoom(t *testing.T) {
 			batchSizes = append(batchSizes, len(backend.spans))
 		})
 		// The request counts toward the limits, but the span has only its readable form.
-		row := &table.Exchange{RequestBinary: make([]byte, maxBatchBytes/4)}
+		row := &table.Exchange{RequestBinary: make([]byte, maxBatchWeight/4)}
 		exporter.Export(row)
 		synctest.Wait()
 		for range 6 {
@@ -197,6 +199,55 @@ func TestRowsAreBatchedAndFreeTheirRoom(t *testing.T) {
 		exporter.Export(row)
 		if got := exporter.Stats(); got != (Stats{Total: 8, Exported: 7, Lost: 1}) {
 			t.Errorf("got %+v, want only the span after Close lost", got)
+		}
+	})
+}
+
+func TestBurstPassesAProxyThatTakesOneMiB(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		requests := 0
+		exporter := startExporter(t, Options{IncludeContent: true}, func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(time.Second)
+			requests++
+			if _, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20)); err != nil {
+				w.WriteHeader(http.StatusRequestEntityTooLarge)
+			}
+		})
+		for n := range 200 {
+			exporter.Export(&table.Exchange{Input: strings.Repeat("x", 20_000+n), Output: strings.Repeat("y", 20_000)})
+		}
+		time.Sleep(time.Hour)
+		if got := exporter.Stats(); got.Exported != 200 || requests < 8 || requests > 20 {
+			t.Errorf("got %+v in %d requests, want 200 spans in full batches", got, requests)
+		}
+	})
+}
+
+// restartingBackend is a transport that fails with each of its errors once.
+type restartingBackend []error
+
+func (b *restartingBackend) RoundTrip(*http.Request) (*http.Response, error) {
+	if len(*b) == 0 {
+		return httptest.NewRecorder().Result(), nil
+	}
+	err := (*b)[0]
+	*b = (*b)[1:]
+	return nil, err
+}
+
+func TestSpansSurviveARestartOfTheBackend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		core, logs := observer.New(zap.InfoLevel)
+		backend := &restartingBackend{io.EOF, syscall.ECONNRESET, syscall.ECONNREFUSED, syscall.EHOSTUNREACH}
+		exporter, err := newExporter(Options{Endpoint: "http://backend?key=secret", Logger: zap.New(core)}, backend)
+		if err != nil {
+			t.Fatal(err)
+		}
+		exporter.Export(newChat())
+		time.Sleep(time.Hour)
+		exporter.Close()
+		if got := exporter.Stats(); got.Exported != 1 || logs.Len() != 1 || strings.Contains(loggedErrors(logs), "secret") {
+			t.Errorf("got %+v, want the span and one warning without the URL. The log:\n%s", got, loggedErrors(logs))
 		}
 	})
 }
