@@ -13,6 +13,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"syscall"
 	"testing"
 	"time"
@@ -35,7 +36,11 @@ func TestMain(m *testing.M) {
 }
 
 func TestOnlyCtrlCEndsAShutdown(t *testing.T) {
-	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
+	// A shell's background job ignores Ctrl-C. The child would inherit that, unless this process handles the signal.
+	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	defer stop()
+
+	for _, sent := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		child := exec.Command(os.Args[0])
 		child.Env = append(os.Environ(), childEnv+"=true")
 		input, _ := child.StdinPipe()
@@ -45,17 +50,17 @@ func TestOnlyCtrlCEndsAShutdown(t *testing.T) {
 		}
 		lines := bufio.NewScanner(output)
 		lines.Scan()
-		_ = child.Process.Signal(signal)
+		_ = child.Process.Signal(sent)
 		lines.Scan()
 
 		// The child changes its handlers a moment after the first signal.
 		for range 100 {
-			_ = child.Process.Signal(signal)
+			_ = child.Process.Signal(sent)
 			time.Sleep(10 * time.Millisecond)
 		}
 		input.Close()
-		if err := child.Wait(); (err == nil) != (signal == syscall.SIGTERM) {
-			t.Errorf("repeated signal %q: got the error %v, want only Ctrl-C to kill the process", signal, err)
+		if err := child.Wait(); (err == nil) != (sent == syscall.SIGTERM) {
+			t.Errorf("repeated signal %q: got the error %v, want only Ctrl-C to kill the process", sent, err)
 		}
 	}
 }
