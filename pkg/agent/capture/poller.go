@@ -24,10 +24,8 @@ import (
 const (
 	// requestTimeout counts from the connection, so that it does not end a slow name lookup.
 	requestTimeout = 5 * time.Second
-	// A poll counts as failed after filePollTimeout or httpPollTimeout, while its fetch goes on. Only a hung mount or a
-	// name lookup takes that long.
-	filePollTimeout = 10 * time.Second
-	httpPollTimeout = time.Minute
+	// After pollTimeout, a poll counts as failed, but its fetch goes on. Only a hung mount or a name lookup is that slow.
+	pollTimeout = time.Minute
 
 	// maxSettingsBytes is large enough for the CA bundles of the sink and the dead letter sink.
 	maxSettingsBytes = 1 << 20
@@ -101,16 +99,12 @@ func (p *settingsPoller) poll(ctx context.Context) (settingsYAML []byte, modifie
 	if p.pending == nil {
 		p.pending = p.startFetch(ctx)
 	}
-	timeout := httpPollTimeout
-	if strings.HasPrefix(p.url, "file:") {
-		timeout = filePollTimeout
-	}
 
 	select {
 	case result := <-p.pending:
 		p.pending = nil
 		return result.settingsYAML, result.modified, result.err
-	case <-time.After(timeout):
+	case <-time.After(pollTimeout):
 		return nil, false, context.DeadlineExceeded
 	case <-ctx.Done():
 		return nil, false, ctx.Err()
