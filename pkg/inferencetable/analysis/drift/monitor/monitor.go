@@ -40,8 +40,8 @@ const (
 	pauseFactor = 3
 	maxPause    = time.Minute
 
-	// sendTimeout bounds one attempt to deliver an event.
-	sendTimeout = 10 * time.Second
+	// sendTimeout bounds one attempt to deliver an event. A name lookup alone can take 20 s if a name server is silent.
+	sendTimeout = time.Minute
 	// deliveryInterval is how often Run looks for events whose retry is due.
 	deliveryInterval = time.Second
 )
