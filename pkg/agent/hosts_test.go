@@ -62,12 +62,16 @@ func TestHandWrittenCA(t *testing.T) {
 		wantError           string
 	}{
 		"--sink has the same URL":       {settings: "sink: {url: URL, " + ca + "}", hasSinkFlag: true, hasTLS: true},
-		"--sink has another URL":        {settings: "sink: {url: http://other, " + ca + "}", hasSinkFlag: true},
+		"--sink has another URL":        {settings: "sink: {url: http://other}", hasSinkFlag: true},
 		"file":                          {file: "sink: {url: URL, " + ca + "}", hasTLS: true},
 		"no URL":                        {settings: "sink: {" + ca + "}", hasSinkFlag: true, wantError: noURL},
 		"no URL in a file":              {file: "sink: {" + ca + "}", hasSinkFlag: true, wantError: noURL},
 		"path":                          {settings: "sink: {url: URL, caCerts: /ca.crt}", wantError: noCertificate},
 		"folded lines in the only file": {file: "sink: {url: URL, " + folded + "}", wantError: noCertificate},
+		"misspelled URL in a file":      {file: "sink: {uri: http://other}", hasSinkFlag: true, wantError: noURL},
+		"CA for another URL than --sink": {
+			settings: "sink: {url: http://other, " + ca + "}", hasSinkFlag: true, wantError: "sink.caCerts: is ignored",
+		},
 		"file keeps the earlier sink": {
 			settings: "sink: {url: URL, " + ca + "}", file: "sink: {url: URL, " + folded + "}", hasTLS: true,
 			wantError: noCertificate,

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -182,6 +183,10 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 	}
 
 	if flags.sinkURL != "" && flags.sinkURL != c.Settings.Sink.URL {
+		if c.Settings.Sink.CACerts != "" && flags.sinkURL != Stdout {
+			errs = append(errs, fixable.Errorf("invalid --settings: sink.caCerts: is ignored, because --sink has another URL").
+				WithRemedy("write the same URL in both, or remove --sink"))
+		}
 		sink := Destination{URL: flags.sinkURL}
 		if err := sink.validateURL(); err != nil {
 			errs = append(errs, fmt.Errorf("invalid --sink: %w", err))

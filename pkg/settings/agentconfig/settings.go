@@ -348,6 +348,9 @@ func (d Destination) validateURL() error {
 	return err
 }
 
+var errMissingURL = fixable.Errorf("url: must be set together with the other fields").
+	WithRemedy("add the URL here, even if --sink has it too")
+
 // DiscardUnusableSinkFields removes the fields of the sink and the dead letter sink that cannot have an effect, and
 // returns an error for each: all fields of a sink without a URL, and CACerts without a certificate. It is for
 // hand-written settings. The controller checks its own before it serves them.
@@ -366,8 +369,7 @@ func (d *Destination) discardUnusableFields(path string) error {
 	switch {
 	case d.URL == "" && *d != Destination{}:
 		*d = Destination{}
-		return fixable.Errorf("%s.url: must be set together with the other fields", path).
-			WithRemedy("add the URL here, even if --sink has it too")
+		return fmt.Errorf("%s.%w", path, errMissingURL)
 	case d.CACerts != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(d.CACerts)):
 		d.CACerts = ""
 		return fixable.Errorf("%s.caCerts: must contain a PEM-encoded certificate", path).

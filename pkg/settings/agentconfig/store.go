@@ -144,6 +144,7 @@ func (c Config) parseDynamicSettings(settingsYAML []byte) (Settings, error) {
 	}
 
 	settings, err := base.Override(settingsYAML)
+	sinkFields, _ := fields["sink"].(map[string]any) // A misspelled field is only here, and not in settings.
 	switch {
 	case err != nil:
 		return settings, err
@@ -151,6 +152,8 @@ func (c Config) parseDynamicSettings(settingsYAML []byte) (Settings, error) {
 		return settings, errors.New("must not be empty: to set no field, use {}")
 	case len(fields) > 0 && !setsKnownField:
 		return settings, errors.New("must set a known field, such as payload: to set none, use {}")
+	case len(sinkFields) > 0 && settings.Sink.URL == "" && !c.HasController():
+		return settings, fmt.Errorf("sink.%w", errMissingURL)
 	}
 	return settings, nil
 }
