@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -116,14 +116,13 @@ func TestSpoolBelongsToOneSidecar(t *testing.T) {
 	t.Parallel()
 	spoolFlag := agenttest.WithArgs("--spool-dir=" + t.TempDir())
 	isFailing := func(h *agenttest.Harness) bool { return strings.Contains(h.AdminBody("/status"), `"spoolFailing"`) }
-	old := newHarness(t, spoolFlag, agenttest.WithSinkResponder(agenttest.RespondWithStatuses(
-		slices.Repeat([]int{http.StatusServiceUnavailable}, 10_000)...)))
+	old := newHarness(t, spoolFlag, agenttest.WithSink(agenttest.NewSink(t, agenttest.StartUnavailable)))
 	old.Post(predictPath, "{}")
 	agenttest.Eventually(t, "the events are spooled", func() bool { return old.Status().Events.Spooled == 2 })
 
 	next := newHarness(t, spoolFlag)
 	agenttest.Eventually(t, "the conflict is counted", func() bool {
-		return metricValue(t, next, "sidenote_spool_errors_total") > 0
+		return metricValue(t, next, "sidenote_spool_errors_total") > 0 && isFailing(next)
 	})
 	next.Post(predictPath, "{}")
 	events := next.WaitIdle().Events
@@ -133,9 +132,27 @@ func TestSpoolBelongsToOneSidecar(t *testing.T) {
 
 	old.Kill()
 	next.Sink.WaitForEvents(4)
-	if got := strings.Count(next.Logs.String(), "another sidecar uses it"); got != 1 || isFailing(next) {
-		t.Errorf("got %d log lines and the status %s, want one line and a working spool", got, next.AdminBody("/status"))
+	agenttest.Eventually(t, "the spool works", func() bool { return !isFailing(next) })
+	if !strings.Contains(next.Logs.String(), "another sidecar uses it") {
+		t.Errorf("the log does not name the conflict:\n%s", next.Logs)
 	}
+}
+
+// Once the sink is back, no write follows that could show that the disk has room again.
+func TestSpoolStopsFailingAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	sink := agenttest.NewSink(t, agenttest.StartUnavailable)
+	directory := t.TempDir()
+	if err := os.MkdirAll(directory+"/unfinished/in-the-way", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	h := newHarness(t, agenttest.WithArgs("--spool-dir="+directory), agenttest.WithSink(sink))
+	isFailing := func() bool { return strings.Contains(h.AdminBody("/status"), `"spoolFailing"`) }
+
+	h.Post(predictPath, "{}")
+	agenttest.Eventually(t, "a write has failed", isFailing)
+	sink.Recover()
+	agenttest.Eventually(t, "the spool no longer counts as failing", func() bool { return !isFailing() })
 }
 
 func TestAcceptedTLSVersions(t *testing.T) {

@@ -69,7 +69,7 @@ type Status struct {
 	Unsplit map[string]uint64 `json:"unsplit"`
 	// Shedding is true while the agent skips logging some exchanges, because its memory or spool is nearly full.
 	Shedding bool `json:"shedding,omitempty"`
-	// SpoolFailing is true if the last attempt to open or write to the spool has failed.
+	// SpoolFailing is true if an attempt to open or write to the spool has failed in the last few seconds.
 	SpoolFailing bool `json:"spoolFailing,omitempty"`
 	// MemoryUsed is the memory reserved for events, in bytes.
 	MemoryUsed int64 `json:"memoryUsed"`

@@ -102,13 +102,13 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		// started before the breaker opened.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
 			withRemedy("The sidecar's log has the status:\n%s", readLog)
-	case status.SpoolFailing:
-		return new(warningf("the sidecar cannot use its spool, so events wait only in memory").
-			withRemedy("Give each pod a writable directory of its own, with free space. The log has the error:\n%s", readLog))
 	case status.Shedding:
 		pending := strutil.Count(status.Events.Pending, "event")
 		return new(warningf("the sink does not keep up, so the sidecar sheds requests; %s pending", pending).
 			withRemedy("Make the sink faster, or log less with sampling."))
+	case status.SpoolFailing:
+		return new(warningf("the sidecar cannot use its spool, so events wait only in memory").
+			withRemedy("Give each pod a writable directory of its own, with free space. The log has the error:\n%s", readLog))
 	case status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent:
 		pending := strutil.Count(status.Events.Pending, "event")
 		return new(warningf("the sidecar's buffer is nearly full, with %s pending", pending).

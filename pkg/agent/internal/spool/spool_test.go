@@ -310,3 +310,16 @@ func runAndKillWriter(t *testing.T, directory string) []uint64 {
 	_ = writer.Wait()
 	return sequences
 }
+
+// The lock file outlives its pod, and the next pod may run as another user.
+func TestAnyUserCanOpenTheLockFile(t *testing.T) {
+	directory := t.TempDir()
+	openSpool(t, directory, largeLimit)
+	info, err := os.Stat(filepath.Join(directory, "lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := info.Mode().Perm(); got != 0o666 {
+		t.Errorf("got the mode %s, want read and write access for all", got)
+	}
+}
