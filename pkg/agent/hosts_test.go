@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package agent_test
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -30,6 +31,8 @@ func init() {
 
 func TestSlowLookupOnlyDelaysEventsAndPolls(t *testing.T) {
 	t.Parallel()
+	// The lookup of the last poll outlives the agent. Wait for its end, or TestMain would report a leak.
+	t.Cleanup(func() { _, _ = net.DefaultResolver.LookupIPAddr(context.Background(), slowHost) })
 	slow := strings.NewReplacer("127.0.0.1", slowHost).Replace
 	server := newFakeSettingsServer(t)
 	server.setSettings("payload: None")
