@@ -103,6 +103,40 @@ func TestGuardExplainsMissingToken(t *testing.T) {
 	}
 }
 
+// A browser sends its cookie to every port of the host, so the cookie's value must be of no use for the API.
+func TestBrowserCookieOpensOnlyTheWebUI(t *testing.T) {
+	serve := func(token, method, target string, header http.Header) *httptest.ResponseRecorder {
+		request := httptest.NewRequest(method, "http://localhost:9080"+target, nil)
+		request.Header = header
+		response := httptest.NewRecorder()
+		access.Guard{Token: token}.Wrap(respondOK).ServeHTTP(response, request)
+		return response
+	}
+	cookie, err := http.ParseSetCookie(serve(token, http.MethodGet, "/?token="+token, nil).Header().Get("Set-Cookie"))
+	if err != nil || strings.Contains(cookie.Value, token) {
+		t.Fatalf("got the cookie %v and the error %v, want a cookie without the token", cookie, err)
+	}
+	asCookie := http.Header{"Cookie": {cookie.Name + "=" + cookie.Value}}
+	asBearer := http.Header{"Authorization": {"Bearer " + cookie.Value}}
+	for _, test := range []struct {
+		token, method, target string
+		header                http.Header
+		want                  int
+	}{
+		{token, http.MethodGet, "/", asCookie, http.StatusOK},
+		{token, http.MethodPost, "/exchange/1/thumb", asCookie, http.StatusOK},
+		{"restarted", http.MethodGet, "/", asCookie, http.StatusForbidden},
+		{token, http.MethodDelete, "/api/v1/exchanges", asCookie, http.StatusForbidden},
+		{token, http.MethodDelete, "/api/v1/exchanges", asBearer, http.StatusForbidden},
+		{token, http.MethodPost, "/api/internal/exchanges/erase", asCookie, http.StatusForbidden},
+		{token, http.MethodGet, "/?token=" + cookie.Value, nil, http.StatusForbidden},
+	} {
+		if got := serve(test.token, test.method, test.target, test.header).Code; got != test.want {
+			t.Errorf("%+v: got status %d", test, got)
+		}
+	}
+}
+
 func TestBrowserKeepsTokensOfTwoServers(t *testing.T) {
 	first := httptest.NewServer(access.Guard{Token: "first"}.Wrap(respondOK))
 	defer first.Close()

@@ -26,6 +26,9 @@ import (
 // TokenParameter is the URL parameter that carries the token in the URL that is printed at startup.
 const TokenParameter = "token"
 
+// apiPrefix begins every path of the public and the internal API.
+const apiPrefix = "/api/"
+
 // Guard rejects requests for unknown hosts, from other sites, or without the token.
 type Guard struct {
 	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses. Their ports and
@@ -34,7 +37,8 @@ type Guard struct {
 	// ExternalURL is optional. Its host is allowed too, and its origin is no other site even if a proxy replaces the Host
 	// header.
 	ExternalURL url.URL
-	// Token must be presented as a bearer token or in a cookie. If it is empty, no token is required.
+	// Token must be presented as a bearer token or in a cookie. If it is empty, no token is required. A browser gets
+	// another value for its cookie, which opens the web UI but not the API.
 	Token string
 }
 
@@ -44,6 +48,7 @@ func (g Guard) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		SetSecurityHeaders(w.Header())
 		host := hostname(r.Host)
+		isAPI := strings.HasPrefix(r.URL.Path, apiPrefix)
 
 		switch {
 		case !g.allowsHost(host):
@@ -53,15 +58,15 @@ func (g Guard) Wrap(next http.Handler) http.Handler {
 			http.Error(w, "cross-site requests are not allowed", http.StatusForbidden)
 		case g.Token == "":
 			next.ServeHTTP(w, r)
-		case r.Method == http.MethodGet && g.isToken(r.URL.Query().Get(TokenParameter)):
+		case r.Method == http.MethodGet && isEqual(r.URL.Query().Get(TokenParameter), g.Token):
 			g.exchangeTokenForCookie(w, r)
-		case g.hasToken(r):
+		case g.hasToken(r), !isAPI && hasCookie(r, g.browserToken()):
 			next.ServeHTTP(w, r)
-		case strings.Contains(r.Header.Get("Accept"), "text/html"):
+		case !isAPI && strings.Contains(r.Header.Get("Accept"), "text/html"):
 			writeTokenPage(w)
 		default:
 			const message = "missing or invalid token: use the web UI URL that was printed at startup, " +
-				"in the browser or with --from"
+				"in the browser or with --from. The API also takes its token as a bearer token, but no browser's cookie"
 			http.Error(w, message, http.StatusForbidden)
 		}
 	})
@@ -86,18 +91,26 @@ func (g Guard) allowsHost(host string) bool {
 	return host == "localhost" || net.ParseIP(host).IsLoopback() || isListed || isExternal
 }
 
-func (g Guard) isToken(candidate string) bool {
-	return subtle.ConstantTimeCompare([]byte(candidate), []byte(g.Token)) == 1
+func isEqual(candidate, secret string) bool {
+	return subtle.ConstantTimeCompare([]byte(candidate), []byte(secret)) == 1
 }
 
 func (g Guard) hasToken(r *http.Request) bool {
-	if bearer, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); isBearer && g.isToken(bearer) {
-		return true
-	}
-	return slices.ContainsFunc(r.Cookies(), func(cookie *http.Cookie) bool { return g.isToken(cookie.Value) })
+	bearer, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	return (isBearer && isEqual(bearer, g.Token)) || hasCookie(r, g.Token)
 }
 
-// exchangeTokenForCookie sets the token as a cookie, and redirects to the URL without it, which is safe to share.
+func hasCookie(r *http.Request, secret string) bool {
+	return slices.ContainsFunc(r.Cookies(), func(cookie *http.Cookie) bool { return isEqual(cookie.Value, secret) })
+}
+
+// browserToken returns the value of a browser's cookie. Every server on the same host receives that cookie, whatever
+// its port, so the value must not reveal the token that can erase.
+func (g Guard) browserToken() string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(g.Token)))
+}
+
+// exchangeTokenForCookie sets the browser's cookie, and redirects to the URL without the token, which is safe to share.
 func (g Guard) exchangeTokenForCookie(w http.ResponseWriter, r *http.Request) {
 	// Collapse leading slashes, because a redirect to //example.com would lead to another host.
 	location := "/" + strings.TrimLeft(r.URL.EscapedPath(), "/")
@@ -107,7 +120,7 @@ func (g Guard) exchangeTokenForCookie(w http.ResponseWriter, r *http.Request) {
 		location += "?" + parameters.Encode()
 	}
 
-	http.SetCookie(w, Cookie(r.Host, g.Token))
+	http.SetCookie(w, Cookie(r.Host, g.browserToken()))
 	http.Redirect(w, r, location, http.StatusSeeOther)
 }
 
