@@ -592,6 +592,24 @@ func TestPreviousResponseID(t *testing.T) {
 	}
 }
 
+// Ollama's IDs repeat, and with mode: response no row has a request.
+func TestOnlyAFetchIsLinkedByItsResponseID(t *testing.T) {
+	f := newFixture(t, PipelineOptions{})
+	var ids []string
+	for i, path := range []string{chatPath, chatPath, responsesPath, responsesPath + "/resp_1"} {
+		tn := responsesTurn("", "resp_1", outputText("An animal.")).at(path)
+		if path == chatPath {
+			tn.response = `{"id":"chatcmpl-7","choices":[{"message":` + assistant(fmt.Sprint("Order ", i)) + `}]}`
+		}
+		row := &f.ingest(tn.events(i + 1)[1]).Exchange
+		f.pipeline.FinalizeRow(row)
+		ids = append(ids, row.ConversationID)
+	}
+	if got := letterPattern(t, ids); got != "abcc" {
+		t.Errorf("conversations = %s, want abcc", got)
+	}
+}
+
 func TestAnthropicThreads(t *testing.T) {
 	const response = `{"type":"message","id":%q,"role":"assistant","stop_reason":"end_turn",` +
 		`"content":[{"type":"text","text":%[1]q}]}`
