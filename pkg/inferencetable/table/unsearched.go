@@ -22,24 +22,28 @@ const (
 	BothBodies           = RequestBody | ResponseBody
 )
 
-// OmittedColumns maps each body to the column that says why it is omitted.
-var OmittedColumns = map[BodySet]*Column{
-	RequestBody:  MustColumn("request_omitted"),
-	ResponseBody: MustColumn("response_omitted"),
+// BodyColumns maps each body to the columns that [Exchange.MissingBodies] judges by.
+var BodyColumns = map[BodySet]struct{ Omitted, Size *Column }{
+	RequestBody:  {MustColumn("request_omitted"), MustColumn("request_bytes")},
+	ResponseBody: {MustColumn("response_omitted"), MustColumn("response_bytes")},
 }
 
-// IsBodyMissing reports whether nothing is stored of a body that was omitted for this reason. An empty body is not
-// missing.
-func IsBodyMissing(omitted string) bool {
-	return omitted != "" && !IsShortened(omitted)
+// isBodyMissing reports whether nothing is stored of a body, given its reason for an omission, if any, and whether its
+// size is known. A body with neither belongs to an event that was not logged, as with mode: request, or has not
+// arrived. An empty body is not missing.
+func isBodyMissing(omitted string, hasSize bool) bool {
+	if omitted == "" {
+		return !hasSize
+	}
+	return !IsShortened(omitted)
 }
 
 // MissingBodies returns the bodies of the exchange of which nothing is stored.
 func (x *Exchange) MissingBodies() (missing BodySet) {
-	if IsBodyMissing(x.RequestOmitted) {
+	if isBodyMissing(x.RequestOmitted, x.RequestBytes != nil) {
 		missing |= RequestBody
 	}
-	if IsBodyMissing(x.ResponseOmitted) {
+	if isBodyMissing(x.ResponseOmitted, x.ResponseBytes != nil) {
 		missing |= ResponseBody
 	}
 	return missing

@@ -44,11 +44,17 @@ func (e *Executor) countUnsearched(ctx context.Context, filter table.Filter) (ta
 }
 
 func countMissingBodies(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*bodyCounts, error) {
-	missing := make([]table.BodySet, len(rows))
-	for body, column := range table.OmittedColumns {
-		err := rowset.ScanIndexed(ctx, set, column, rows, func(i int, reason table.Value) {
-			if table.IsBodyMissing(reason.Text) {
-				missing[i] |= body
+	stored := make([]table.BodySet, len(rows))
+	for body, columns := range table.BodyColumns {
+		// As in [table.Exchange.MissingBodies], a reason for an omission overrules the size.
+		err := rowset.ScanIndexed(ctx, set, columns.Size, rows, func(i int, _ table.Value) { stored[i] |= body })
+		if err != nil {
+			return nil, err
+		}
+		err = rowset.ScanIndexed(ctx, set, columns.Omitted, rows, func(i int, reason table.Value) {
+			stored[i] &^= body
+			if table.IsShortened(reason.Text) {
+				stored[i] |= body
 			}
 		})
 		if err != nil {
@@ -56,8 +62,8 @@ func countMissingBodies(ctx context.Context, set rowset.RowSet, rows rowset.Sele
 		}
 	}
 	counts := new(bodyCounts)
-	for _, bodies := range missing {
-		counts.MissingBodyCounts[bodies]++
+	for _, bodies := range stored {
+		counts.MissingBodyCounts[table.BothBodies&^bodies]++
 	}
 	return counts, nil
 }
