@@ -30,20 +30,27 @@ func (x *Exchange) Sanitize() (isTruncated bool) {
 	x.Time = min(max(x.Time, 0), MaxTimestamp)
 
 	for _, column := range Columns {
-		if column.Type != TypeString {
-			continue
-		}
-		field := column.field(x).(*string)
-		if column.IsShort() {
-			isTruncated = isTruncated || len(*field) > MaxShortBytes
-			*field = toShortUTF8(*field)
-		} else {
+		if column.Type == TypeString && !column.IsShort() {
+			field := column.field(x).(*string)
 			*field = strutil.ValidUTF8(*field)
 		}
 	}
-
+	isTruncated = x.SanitizeShortColumns()
 	if !isMetadataValid(x.Metadata) {
 		isTruncated = x.sanitizeMetadata() || isTruncated
+	}
+	return isTruncated
+}
+
+// SanitizeShortColumns is the part of [Exchange.Sanitize] for short columns. A blank value becomes NULL, because
+// reports put stored values into filters, which refuse a blank one. Sanitize also empties blank metadata values.
+func (x *Exchange) SanitizeShortColumns() (isTruncated bool) {
+	for _, column := range Columns {
+		if column.Type == TypeString && column.IsShort() {
+			field := column.field(x).(*string)
+			isTruncated = isTruncated || len(*field) > MaxShortBytes
+			*field = strutil.NonBlank(toShortUTF8(*field))
+		}
 	}
 	return isTruncated
 }
@@ -52,7 +59,8 @@ func isMetadataValid(metadata map[string]string) bool {
 	size := 0
 	for name, value := range metadata {
 		size += MetadataEntryBytes + len(name) + len(value)
-		if max(len(name), len(value)) > MaxShortBytes || !utf8.ValidString(name) || !utf8.ValidString(value) {
+		isValid := utf8.ValidString(name) && utf8.ValidString(value) && value == strutil.NonBlank(value)
+		if max(len(name), len(value)) > MaxShortBytes || !isValid {
 			return false
 		}
 	}
@@ -67,7 +75,7 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 		value := x.Metadata[name]
 		isTruncated = isTruncated || max(len(name), len(value)) > MaxShortBytes
 		name = toShortUTF8(name)
-		value = toShortUTF8(value)
+		value = strutil.NonBlank(toShortUTF8(value))
 
 		size += MetadataEntryBytes + len(name) + len(value)
 		if size > MaxMetadataBytes {

@@ -27,6 +27,12 @@ func TestSanitize(t *testing.T) {
 		{"long body", X{Request: longest + "x", UserID: longest}, X{Request: longest + "x", UserID: longest}, false},
 		{"long label", X{UserID: longest + "x"}, X{UserID: longest}, true},
 		{"cut inside a character", X{UserID: longest[4:] + "a😀"}, X{UserID: longest[4:] + "a\uFFFD"}, true},
+		{
+			"blank values",
+			X{Model: " ", Component: "\t\u00a0", UserID: " a ", Output: " ", Metadata: metadata{"a": " ", "b": " b"}},
+			X{UserID: " a ", Output: " ", Metadata: metadata{"a": "", "b": " b"}},
+			false,
+		},
 		{"early time", X{Time: -1}, X{}, false},
 		{"late time", X{Time: math.MaxInt64}, X{Time: table.MaxTimestamp}, false},
 		{

@@ -18,6 +18,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -91,11 +92,12 @@ func (s Score) Validate() error {
 	case s.Value != nil && (math.IsNaN(*s.Value) || math.Abs(*s.Value) > MaxScoreValue):
 		return Invalidf("invalid value %g: must be between -%d and %[2]d", *s.Value, MaxScoreValue)
 	case !isScoreText(s.Label):
-		return Invalidf("invalid label: must be one line of at most %d bytes; put more in explanation", MaxScoreTextBytes)
+		return Invalidf("invalid label: must be one line of at most %d bytes, and not blank; put more in explanation",
+			MaxScoreTextBytes)
 	case len(s.Explanation) > MaxExplanationBytes || !utf8.ValidString(s.Explanation):
 		return Invalidf("invalid explanation: must be at most %d bytes of UTF-8", MaxExplanationBytes)
 	case s.ID == "" || !isScoreText(s.ID):
-		return Invalidf("invalid id: must be one line of 1 to %d bytes", MaxScoreTextBytes)
+		return Invalidf("invalid id: must be one line of 1 to %d bytes, and not blank", MaxScoreTextBytes)
 	}
 	switch s.Source {
 	case "", ScoreSourceHuman, ScoreSourceCode, ScoreSourceLLM:
@@ -120,7 +122,8 @@ func (s *Score) IsComplete() bool {
 }
 
 func isScoreText(text string) bool {
-	return len(text) <= MaxScoreTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+	isOneLine := utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+	return isOneLine && len(text) <= MaxScoreTextBytes && text == strutil.NonBlank(text)
 }
 
 // ParseScoreValue reads a number, or true as 1 and false as 0, in any case.

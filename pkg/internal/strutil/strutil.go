@@ -101,6 +101,14 @@ func GroupThousands(number string) string {
 	return number
 }
 
+// NonBlank returns s unchanged, or "" if s has only white space.
+func NonBlank(s string) string {
+	if strings.TrimSpace(s) == "" {
+		return ""
+	}
+	return s
+}
+
 // ValidUTF8 replaces each run of invalid bytes with U+FFFD. It returns a valid string as it is.
 func ValidUTF8(s string) string {
 	return replaceInvalid(s, "\uFFFD")

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -128,7 +129,7 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 	x.ClientRequestID = attributes.text(cloudevent.ClientRequestID)
 	x.DerivedFrom = attributes.text(cloudevent.DerivedFrom)
 	// KServe's logger sends no correlation ID, but gives the request and the response the same event ID.
-	x.CorrelationID = cmp.Or(attributes.text(cloudevent.CorrelationID), cloudEvent.ID())
+	x.CorrelationID = cmp.Or(strutil.NonBlank(attributes.text(cloudevent.CorrelationID)), cloudEvent.ID())
 	traceParent := cmp.Or(attributes.text(cloudevent.ClientTraceParent), attributes.text(cloudevent.TraceParent))
 	x.TraceID, x.SpanID = payload.ParseTraceParent(traceParent)
 	if weight := attributes.integer(cloudevent.SampledRate); weight != nil {
@@ -204,12 +205,12 @@ func bodyBytes(cloudEvent *cloudevents.Event, attributes attributes) *int64 {
 	return &dataBytes
 }
 
-// validName returns name, or "" if it exceeds maxNameBytes or contains a NUL byte, which makes it unfit for a key.
+// validName returns name, or "" if it is unfit for a key: blank, longer than maxNameBytes, or with a NUL byte.
 func validName(name string) string {
 	if len(name) > maxNameBytes || strings.Contains(name, "\x00") {
 		return ""
 	}
-	return name
+	return strutil.NonBlank(name)
 }
 
 // attributes are the extension attributes of an event.

@@ -275,7 +275,8 @@ func TestEncodedAttributes(t *testing.T) {
 			metadata{"team": "risk", "omittedattributes": "userid"},
 		},
 		"malformed pair": {[]string{"a", "1", encoded, "a=%zz&&=&team=" + tokyo}, metadata{"team": "東京", "a": "1"}},
-		"outer spaces":   {[]string{"team", "", encoded, "team=%20"}, metadata{"team": " "}},
+		"outer spaces":   {[]string{"team", "", encoded, "team=%20a%20"}, metadata{"team": " a "}},
+		"only spaces":    {[]string{"team", "", encoded, "team=%20"}, metadata{"team": ""}},
 
 		"the Broker's attributes": {[]string{"knativekafkapartition", "3", "knativekafkaoffset", "17"}, unchanged},
 		"attribute was removed":   {[]string{encoded, "city=" + tokyo}, unchanged},

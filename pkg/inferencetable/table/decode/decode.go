@@ -41,6 +41,7 @@ func Request(x *table.Exchange) payload.Payload {
 	if decoder.Family() == payload.FamilyPredictive {
 		x.Model = cmp.Or(x.Model, request.RequestModel)
 	}
+	x.SanitizeShortColumns()
 	return request
 }
 
@@ -66,6 +67,7 @@ func Response(x *table.Exchange) payload.Payload {
 		inPath := payload.ForPath(x.Path).RequestMetadata(payload.Body{}).RequestModel
 		x.Model = cmp.Or(x.Model, inPath, response.ResponseModel)
 	}
+	x.SanitizeShortColumns()
 	return response
 }
 
@@ -114,6 +116,7 @@ func Reconcile(x *table.Exchange) {
 	Bodies(x)
 	if isLLM && x.Model == x.ResponseModel {
 		x.Model = cmp.Or(joint.RequestMetadata(request).RequestModel, x.Model)
+		x.SanitizeShortColumns()
 	}
 	if joint.Operation() != payload.OperationChat {
 		x.ConversationID = ""

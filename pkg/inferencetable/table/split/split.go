@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -130,14 +129,8 @@ func (s *Set) Filter() table.Filter {
 			team = ""
 		}
 	}
-	// Restrict the filter to the common namespace and team. Skip blank values, which a filter rejects.
-	shared := map[string]string{table.NamespaceColumn.Name: namespace, table.TeamField(s.teamBy): team}
-	for field, value := range shared {
-		if strings.TrimSpace(value) != "" {
-			filter = filter.With(field, value)
-		}
-	}
-	return filter
+	// Restrict the filter to the common namespace and team, if any.
+	return filter.With(table.NamespaceColumn.Name, namespace).With(table.TeamField(s.teamBy), team)
 }
 
 // FindOthers searches a table for the missing request or response of each row in the set. The set must hold only
