@@ -284,6 +284,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 		ids := strings.Fields(strings.Repeat("c-1 c&2 ", 500))
 		return collect(s.Select(ctx, table.Query{Filter: table.Filter{IDs: ids, DerivedFrom: ids}}))
 	},
+	"Aggregate by a long value": func(ctx context.Context, s fullStore) (any, error) {
+		return s.Aggregate(ctx, table.AggregateQuery{Filter: table.Filter{}.With("model", strings.Repeat("{", 64<<10))})
+	},
 	"Removals":   func(ctx context.Context, s fullStore) (any, error) { return s.Removals(ctx) },
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {

@@ -87,13 +87,7 @@ func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 		req.options[derivedFromParameter] = query.Filter.DerivedFrom
 		req.filter.DerivedFrom = nil
 	}
-	if values, err := req.encode(); err == nil && len(values) > maxQueryBytes {
-		req = request{
-			method: http.MethodPost, path: "/exchanges/select",
-			body: strings.NewReader(values), bodyType: "application/x-www-form-urlencoded",
-		}
-	}
-	return table.Exchanges(c.getStream(ctx, req))
+	return table.Exchanges(c.getStream(ctx, req.orForm("/exchanges/select")))
 }
 
 // Search implements [table.Querier].
@@ -110,7 +104,7 @@ func (c *Client) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 		return table.Aggregation{}, err
 	}
 	req := request{path: "/aggregate", filter: query.Filter, options: encodeAggregateOptions(query)}
-	return callJSON[table.Aggregation](ctx, c, req)
+	return callJSON[table.Aggregation](ctx, c, req.orForm("/aggregate"))
 }
 
 // Conversations implements [table.Querier].
@@ -244,6 +238,16 @@ func (r request) encode() (string, error) {
 	}
 	maps.Copy(values, r.options)
 	return values.Encode(), nil
+}
+
+// orForm returns the request, or a POST of its parameters to path if they are too long for a URL.
+func (r request) orForm(path string) request {
+	form, err := r.encode()
+	if err != nil || len(form) <= maxQueryBytes {
+		return r
+	}
+	const formMediaType = "application/x-www-form-urlencoded"
+	return request{method: http.MethodPost, path: path, body: strings.NewReader(form), bodyType: formMediaType}
 }
 
 func callJSON[T any](ctx context.Context, c *Client, req request) (T, error) {

@@ -187,6 +187,16 @@ paths:
                     format: date-time
                     description: Only from Trino, which sees flushed rows. Later exchanges can be missing.
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: aggregateExchangesByForm
+      summary: Like `GET /aggregate`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
+      responses:
+        '200': {$ref: '#/paths/~1aggregate/get/responses/200'}
+        default: {$ref: '#/components/responses/Error'}
 
   /count:
     get:

@@ -128,13 +128,14 @@ func (s *Server) routes() []route {
 	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter, scoresParameter}
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
-		{http.MethodPost, "/exchanges/select", nil, s.admit(s.selectByForm)},
+		{http.MethodPost, "/exchanges/select", nil, s.admit(s.withForm(queryOptions, s.selectExchanges))},
 		// Erasure uses DELETE, which browsers cannot send cross-site because no CORS preflight is granted. It bypasses
 		// admit, because an erasure must never be refused for lack of memory.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
 		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
 		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
 		{http.MethodGet, "/aggregate", aggregateOptions, s.admit(s.aggregate)},
+		{http.MethodPost, "/aggregate", nil, s.admit(s.withForm(aggregateOptions, s.aggregate))},
 		{http.MethodGet, "/count", nil, s.admit(s.count)},
 		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
 		{http.MethodGet, "/metadata-keys", []string{engineParameter}, s.admit(s.metadataKeys)},
@@ -176,22 +177,24 @@ func (s *Server) selectExchanges(w http.ResponseWriter, r *http.Request, params 
 	return s.writeStream(w, r, table.Hits(s.store.Select(r.Context(), query)))
 }
 
-// selectByForm is selectExchanges for parameters that are too long for a URL.
-func (s *Server) selectByForm(w http.ResponseWriter, r *http.Request, _ parameters) error {
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
-	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxFormBytes))
-	if err != nil {
-		return table.Invalidf("read the form: %w", err)
+// withForm wraps a handler, so that it gets its parameters from the body. That is for those too long for a URL.
+func (s *Server) withForm(options []string, handle handlerFunc) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, _ parameters) error {
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
+		form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxFormBytes))
+		if err != nil {
+			return table.Invalidf("read the form: %w", err)
+		}
+		_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+		params, err := parseParameters(r.Method, string(form), options)
+		if err == nil {
+			err = params.resolve(r.Context(), s.store)
+		}
+		if err != nil {
+			return err
+		}
+		return handle(w, r, params)
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-	params, err := parseParameters(r.Method, string(form), queryOptions)
-	if err == nil {
-		err = params.resolve(r.Context(), s.store)
-	}
-	if err != nil {
-		return err
-	}
-	return s.selectExchanges(w, r, params)
 }
 
 func (s *Server) search(w http.ResponseWriter, r *http.Request, params parameters) error {
