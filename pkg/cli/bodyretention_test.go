@@ -47,8 +47,8 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		err := runCLI(t.Context(), &output, &output, clitest.Split(args+" --from "+tt.URL)...)
 		return fmt.Sprint(output.String(), "error: ", err)
 	}
-	if got := execute("find refund"); strings.Contains(got, "Warning") {
-		t.Errorf("got a warning although all bodies are stored: %s", got)
+	if got := execute("find input:refund"); strings.Contains(got, "Warning") {
+		t.Errorf("got a warning although all requests are stored: %s", got)
 	}
 	report := func() string {
 		period := " --since " + time.Now().AddDate(0, 0, -2).Format(time.DateOnly)
@@ -77,7 +77,8 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		{"find secret", "No request matches"},
 		{"find secret", "Warning: 4 requests had no stored body to search"},
 		{"find refund team=risk -o csv", "Warning: 2 requests had no stored body to search"},
-		{"usage output!:refund", "Warning: 3 requests had no stored body to search"},
+		// The image has no response event.
+		{"usage output!:refund", "Warning: 4 requests had no stored body to search"},
 		{"usage refund -o json", `"4 requests had no stored body to search`},
 		// The report begins at the first match, but the warning covers all days.
 		{"usage input:refund --step day --time-zone UTC", "Warning: 4 requests had no stored body to search"},
@@ -90,10 +91,10 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		{"export --format rows --output " + output + ".parquet", "4 requests: no body stored"},
 		{"drift --where service=my-model --since 24h", "no request to a predictive model"},
 		// The image is no longer an opaque body, which would make this fail.
-		{"erase --yes secret", "error: <nil>"},
+		{"erase --yes --max-delete=99 secret", "error: <nil>"},
 		{"erase --yes --where user_id=u1", "Erased 1 request"},
 		// Only called_tools still holds this name.
-		{"erase --yes pay_out", "Erased 1 request"},
+		{"erase --yes --max-delete=99 pay_out", "Erased 1 request"},
 	} {
 		got := strings.Replace(execute(step.args), `Searched for the word "secret"`, "", 1)
 		if !strings.Contains(got, step.want) || strings.Contains(got, "secret") {

@@ -24,7 +24,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"check":   {"--kubeconfig=no-such-file", "--max-pods=0", "one two"},
 		"dev":     {"--filename=no-such-file.yaml", "--output=yaml", "surplus"},
 		"drift":   {"--from no-such-directory", "--from " + unreachable},
-		"erase":   {"--yes text --from " + unreachable, "--yes --from " + unreachable},
+		"erase":   {"--yes --max-delete=99 text --from " + unreachable, "--yes --from " + unreachable},
 		"export":  {"--from " + unreachable},
 		"find":    {"--from " + unreachable, "--from no-such-directory", "--since=never"},
 		"replay":  {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},

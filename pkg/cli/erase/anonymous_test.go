@@ -319,7 +319,7 @@ func TestEraseByTextCountsATurnThatLostTheMatch(t *testing.T) {
 	}
 	clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps 3 other turns", "nothing was erased")
 
-	command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes").String())
+	command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes --max-delete=99").String())
 	found := cli.Run(t, strings.ReplaceAll(command, "'", ""))
 	clitest.CheckResult(t, found, 0, "Goodbye")
 	if strings.Contains(found.String(), "Later") {
@@ -343,7 +343,7 @@ func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
 		}
 		clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps 2 other turns", "nothing was erased")
 
-		command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes").String())
+		command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes --max-delete=99").String())
 		found := cli.Run(t, strings.ReplaceAll(command, "'", ""))
 		clitest.CheckResult(t, found, 0, "charged twice", "Elm Lane")
 		if strings.Contains(found.String(), "Hello") {
@@ -395,43 +395,4 @@ func TestLettasDefaultUserIsAnonymous(t *testing.T) {
 	s.model.chat("2", at, time.Millisecond, "user-00000000-0000-4000-8000-000000000000", "I am ill", 1)
 	clitest.CheckResult(t, s.run("erase --yes user_id=42"), 1, `1 request of service "llm"`)
 	clitest.CheckResult(t, s.run("erase --yes user_id=(any)"), 2, "stands for every value")
-}
-
-func TestScriptCannotEraseMostRequestsByText(t *testing.T) {
-	for _, test := range []struct {
-		matches, others, withoutBody int
-		conditions                   string
-		wantStatus                   int
-		want                         string
-	}{
-		{20, 19, 0, "", 2, "nothing was erased: the text is in 20 of 39 requests"},
-		{20, 20, 0, "", 0, "has the text in 20 of 40 requests"},
-		{20, 20, 0, "service=llm", 2, "run the command without --yes"},
-		{20, 19, 30, "", 2, "the text is in 20 of 69 requests, which is most of those with a stored body"},
-		{20, 20, 30, "", 0, "30 requests had no stored body to search."},
-		{19, 0, 0, "", 0, "has the text in 19 of 19 requests"},
-	} {
-		s := newShop(t, 1)
-		at := time.Now().Add(-time.Minute)
-		for i := range test.matches {
-			s.model.chat(fmt.Sprint("m", i), at, time.Millisecond, "", "As planned", 1)
-		}
-		for i := range test.others {
-			s.fraud.chat(fmt.Sprint("o", i), at, time.Millisecond, "", "Hello", 1)
-		}
-		for i := range test.withoutBody {
-			for _, kind := range []string{"request", "response"} {
-				s.fraud.send(kind, fmt.Sprint("b", i), at, "", map[string]string{"omitted": "policy"})
-			}
-		}
-		clitest.CheckResult(t, s.run(strings.TrimSpace("erase --yes Ann "+test.conditions)), test.wantStatus, test.want)
-		if test.wantStatus == 0 {
-			continue
-		}
-		if got := s.count(table.Filter{}); got != test.matches+test.others+test.withoutBody {
-			t.Errorf("%+v: got %d rows after a refusal", test, got)
-		}
-		confirmed := cli.RunWithInput(t, "y\n", "erase", "Ann", "--from", s.servers[0].URL)
-		clitest.CheckResult(t, confirmed, 0, "pl«ann»ed", "Erased 20 requests")
-	}
 }

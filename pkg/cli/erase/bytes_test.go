@@ -50,7 +50,7 @@ func TestEraseLeavesNoBytes(t *testing.T) {
 				if len(findBytes(t, source.Dir, name)) == 0 {
 					t.Fatalf("the search does not find %s before the erasure", name)
 				}
-				clitest.CheckResult(t, cli.Run(t, "erase --yes --from "+source.URL+" "+filter), 0)
+				clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 --from "+source.URL+" "+filter), 0)
 				if paths := findBytes(t, source.Dir, name); len(paths) > 0 {
 					t.Errorf("after erase %s, %s is still in %s", filter, name, paths)
 				}

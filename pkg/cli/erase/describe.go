@@ -19,6 +19,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
+const linkedSummary = `
+The erasure also deletes %s. A linked request is one of these:
+  - a matching request as another service logged it, such as the model behind a gateway
+  - a copy that was sent to a model again, to replay or to evaluate it
+  - a later call that retrieved the response
+  - the request or the response of a match, if the two were stored separately`
+
 func (t *eraseTarget) summary() string {
 	subject, verb := "The table", "has"
 	if len(t.servers) > 1 {
@@ -50,8 +57,7 @@ func (t *eraseTarget) summary() string {
 	}
 	summary := fmt.Sprintf("%s %s %s.", subject, verb, matches)
 	if t.preview.Linked > 0 {
-		summary += fmt.Sprintf("\nThe erasure also takes %s: inner hops, replays, judgments, fetches or other halves.",
-			strutil.Count(t.preview.Linked, "linked request"))
+		summary += fmt.Sprintf(linkedSummary, strutil.Count(t.preview.Linked, "linked request"))
 	}
 	if t.unsearchedWarning != "" {
 		summary += "\n" + t.unsearchedWarning

@@ -42,7 +42,7 @@ func TestEraseDeletesWhatFindShows(t *testing.T) {
 			if !strings.Contains(found.Stdout, "SECRET") || strings.Contains(found.Stdout, "Nothing") {
 				t.Errorf("find: want only the first exchange, got %s", found)
 			}
-			erased := cli.Run(t, "erase --yes "+filter+from)
+			erased := cli.Run(t, "erase --yes --max-delete=99 "+filter+from)
 			if erased.Err != nil || !strings.Contains(erased.Stdout, "Erased 1 ") {
 				t.Errorf("erase: want one exchange, got %s", erased)
 			}
@@ -71,8 +71,14 @@ func TestTheAPIReadsAFilterAsTheCommandsDo(t *testing.T) {
 		{http.MethodGet, "/tail?teem=risk", http.StatusBadRequest, "use team"},
 		{http.MethodDelete, "/exchanges?teem=risk", 0, "use team"},
 		{http.MethodDelete, "/exchanges?user_id=0&search=user_id%3D1", http.StatusBadRequest, "one at a time"},
-		{http.MethodDelete, "/exchanges?search=parcel+secret", http.StatusOK, `"exchanges":0`},
-		{http.MethodDelete, "/exchanges?search=user_id%3D1+secret+parcel", http.StatusOK, `"exchanges":1`},
+		{http.MethodDelete, "/exchanges?text=parcel", http.StatusBadRequest, "set _max_delete"},
+		{http.MethodDelete, "/exchanges?search=parcel", http.StatusBadRequest, "set _max_delete"},
+		{http.MethodDelete, "/exchanges?text=parcel&_max_delete=-1", http.StatusBadRequest, "invalid _max_delete"},
+		{http.MethodDelete, "/exchanges?text=parcel&_max_delete=2", 0, "matches 3 requests, and the limit is 2"},
+		{http.MethodDelete, "/exchanges?team=risk&_max_delete=0", 0, "matches 3 requests, and the limit is 0"},
+		{http.MethodGet, "/count", http.StatusOK, `"exchanges":3`},
+		{http.MethodDelete, "/exchanges?search=parcel+secret&_max_delete=0", http.StatusOK, `"exchanges":0`},
+		{http.MethodDelete, "/exchanges?search=user_id%3D1+secret+parcel&_max_delete=1", http.StatusOK, `"exchanges":1`},
 	} {
 		request, err := http.NewRequestWithContext(t.Context(), step.method, source.URL+"/api/v1"+step.target, nil)
 		if err != nil {
@@ -113,7 +119,8 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		{name: "blank time", args: []string{"--yes", "--where=team=risk", "--until="}, wantOutput: `"until": must not be blank`},
 		{name: "repeated name", args: []string{"--yes", "--where=user_id=1", "--where=user_id=2"},
 			wantOutput: "erase by one at a time"},
-		{name: "condition as an argument", args: []string{"--yes", "user_id=1", "a", "parcel"}, wantErased: true},
+		{name: "condition as an argument", args: []string{"--yes", "--max-delete=99", "user_id=1", "a", "parcel"},
+			wantErased: true},
 		{name: "blank text after a condition", args: []string{"--yes", "user_id=1", ""}, wantOutput: "must not be blank"},
 		{name: "doubled operator", args: []string{"--yes", "user_id==1"}, wantOutput: "write a condition as name=value"},
 		{name: "empty variable", args: []string{"--yes", "user_id="}, wantOutput: "write a condition as name=value"},
@@ -214,12 +221,12 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 	source.MustFlush()
 	add("pending-")
 
-	erase := "erase --yes Müller --from " + source.URL
+	erase := "erase --yes --max-delete=99 Müller --from " + source.URL
 	clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 10 ", ": 4 bodies", "--allow-opaque-bodies")
 	clitest.CheckResult(t, cli.Run(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 4 bodies", lateEventsNote)
 	clitest.CheckResult(t, cli.Run(t, erase+" --where request_type=text/plain"), 0)
 	clitest.CheckResult(t, cli.Run(t, "erase --yes --where request_type=image/png --from "+source.URL), 0, "Erased 2 ")
-	clitest.CheckResult(t, cli.Run(t, "erase --yes iVBORw0KGgo --from "+source.URL), 0, "Erased 2 ")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 iVBORw0KGgo --from "+source.URL), 0, "Erased 2 ")
 	clitest.CheckResult(t, cli.Run(t, erase), 0)
 	clitest.CheckResult(t, cli.Run(t, "find Möller --from "+source.URL), 0, "2 of 2 requests")
 }
@@ -238,7 +245,7 @@ func TestEraseReachesAllServers(t *testing.T) {
 		from = append(from, " --from "+server.URL)
 	}
 	stranger := clitest.NewTableWith(t, func(options *db.Options) { options.Servers = 3 })
-	const erase = "erase --yes secret"
+	const erase = "erase --yes --max-delete=99 secret"
 	all := strings.Join(from, "")
 
 	for flags, want := range map[string]string{
@@ -279,7 +286,8 @@ func TestEraseLeavesNoFileInAnotherServersCache(t *testing.T) {
 		return nil
 	})
 
-	got := cli.Run(t, fmt.Sprintf("erase --yes secret --from %s --from %s", servers[0].URL, servers[1].URL))
+	got := cli.Run(t, fmt.Sprintf("erase --yes --max-delete=99 secret --from %s --from %s",
+		servers[0].URL, servers[1].URL))
 	clitest.CheckResult(t, got, 0, "Erased 1 ")
 	close(openMeanwhile)
 	if during, after := <-openMeanwhile, buckets[0].OpenReaders(); during != 1 || after != 0 {
@@ -302,7 +310,7 @@ func TestEraseNamesTheServerThatFails(t *testing.T) {
 	broken.AddChat(1, "What arrived?", "A secret.")
 	healthy.AddChat(2, "What arrived?", "A secret.")
 
-	got := cli.Run(t, fmt.Sprintf("erase --yes secret --from %s --from %s", broken.URL, healthy.URL))
+	got := cli.Run(t, fmt.Sprintf("erase --yes --max-delete=99 secret --from %s --from %s", broken.URL, healthy.URL))
 	clitest.CheckResult(t, got, 2, "Erased 1 ", strings.TrimPrefix(broken.URL, "http://")+": the erasure is incomplete")
 }
 
@@ -320,7 +328,7 @@ func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
 	clitest.CheckResult(t, cli.Run(t, "find müller --include-resent --from "+source.URL), 0, "friend", "1 of 1 request in")
 
 	// A log must not keep what was erased.
-	got = cli.Run(t, "erase --yes friend --from "+source.URL)
+	got = cli.Run(t, "erase --yes --max-delete=99 friend --from "+source.URL)
 	if got.Err != nil || strings.Contains(got.Stdout, "Erika") {
 		t.Errorf("want no snippet with --yes, got %s", got)
 	}
@@ -346,7 +354,8 @@ func TestEraseNeedsAnExplicitCluster(t *testing.T) {
 		"--namespace=":                  "must not be blank",
 		"-n audit --from " + server.URL: "both select a table",
 	} {
-		clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "erase --yes secret "+flags), 2, "nothing was erased", want)
+		clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "erase --yes --max-delete=99 secret "+flags),
+			2, "nothing was erased", want)
 	}
 
 	// The default location is replaced, because a developer's own table may be there.

@@ -52,7 +52,8 @@ func TestEraseReadsAFormFieldLikeABody(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			source := clitest.NewTable(t)
 			source.AddRequest("a", "application/x-www-form-urlencoded", test.body)
-			clitest.CheckResult(t, cli.Run(t, "erase Marisol --yes --from "+source.URL), test.wantStatus, test.want)
+			clitest.CheckResult(t, cli.Run(t, "erase Marisol --yes --max-delete=99 --from "+source.URL),
+				test.wantStatus, test.want)
 		})
 	}
 }

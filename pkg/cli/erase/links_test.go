@@ -89,7 +89,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 			gate gateway 300 requestid=q userid=42
 			mid transformer 200 requestid=q clientrequestid=r
 			model llm 100 requestid=r
-			other llm 100 requestid=s userid=7`, filter: byUser, output: "takes 2 linked", kept: "other", unlisted: "other"},
+			other llm 100 requestid=s userid=7`, filter: byUser, output: "also deletes 2 linked", kept: "other", unlisted: "other"},
 		"all hops match": {rows: `
 			gate gateway 300 requestid=q userid=42
 			model llm 100 requestid=q userid=42`, filter: byUser, output: "Erased 2 requests"},
@@ -130,17 +130,17 @@ func TestEraseFollowsLinks(t *testing.T) {
 			model llm 100 requestid=q
 			verdict judge 100 derivedfrom=model userid=judge
 			other judge 100 derivedfrom=x`,
-			filter: "response of chat", output: "takes 3 linked", kept: "other", unlisted: "other"},
+			filter: "response of chat", output: "also deletes 3 linked", kept: "other", unlisted: "other"},
 		"copy that matches": {rows: `
 			chat llm 100
 			chat2 gateway 300 derivedfrom=chat requestid=q
-			model llm 100 requestid=q`, filter: "response of chat", output: "takes 1 linked"},
+			model llm 100 requestid=q`, filter: "response of chat", output: "also deletes 1 linked"},
 		"copy in another team": {rows: `
 			chat llm 100 userid=42
 			copy llm 100 derivedfrom=chat namespace=bank`, filter: byUser, output: "another namespace", kept: "copy"},
 		"fetched response": {rows: `
 			post llm 100 response=resp_0123456789abcdef userid=42
-			get llm 100 response=resp_0123456789abcdef httpmethod=GET`, filter: byUser, output: "takes 1 linked"},
+			get llm 100 response=resp_0123456789abcdef httpmethod=GET`, filter: byUser, output: "also deletes 1 linked"},
 		"fetches of others": {rows: `
 			post llm 100 response=resp_0123456789abcdef userid=42
 			get llm 100 response=resp_0123456789abcdef httpmethod=GET
@@ -173,7 +173,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 				if test.kept != test.unlisted {
 					wantStatus = 1
 				}
-				result := cli.Run(t, "erase --yes "+test.filter+from)
+				result := cli.Run(t, "erase --yes --max-delete=99 "+test.filter+from)
 				clitest.CheckResult(t, result, wantStatus, test.output)
 				checkRows(t, test.kept, servers...)
 				followCommands(t, result)

@@ -52,7 +52,7 @@ func TestEraseCountsRowsWithARedactedValue(t *testing.T) {
 
 			// The first run reads the head, and the second one the files.
 			for range 2 {
-				result := cli.Run(t, "erase --yes --from "+source.URL+" "+filter)
+				result := cli.Run(t, "erase --yes --max-delete=99 --from "+source.URL+" "+filter)
 				if want == 0 {
 					clitest.CheckResult(t, result, 0)
 					continue

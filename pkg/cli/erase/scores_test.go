@@ -82,7 +82,7 @@ func TestEraseLeavesNoBytesOfScores(t *testing.T) {
 			addScore(t, source, 9, "judge", "Flamingo bit Erika", table.ScoreWaiting)
 			checkBytes(t, []string{source.Dir}, all, all)
 
-			clitest.CheckResult(t, cli.Run(t, "erase --yes --from "+source.URL+" "+test.filter), 0, test.want...)
+			clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 --from "+source.URL+" "+test.filter), 0, test.want...)
 			checkBytes(t, []string{source.Dir}, all, test.kept)
 		})
 	}
@@ -113,7 +113,7 @@ func TestEraseByUserTakesTheUsersVotes(t *testing.T) {
 			addScore(t, source, 1, "ui", "Elephant", table.ScoreAttached)
 			addScore(t, source, 2, "cli", "Flamingo", table.ScoreAttached)
 
-			result := cli.Run(t, "erase --yes --allow-anonymous=all --from "+source.URL+" "+test.filter)
+			result := cli.Run(t, "erase --yes --max-delete=99 --allow-anonymous=all --from "+source.URL+" "+test.filter)
 			clitest.CheckResult(t, result, 0, test.want)
 			checkBytes(t, []string{source.Dir}, all, test.kept)
 		})
@@ -169,12 +169,15 @@ func TestEraseReachesScoresOnOtherServers(t *testing.T) {
 		}
 		return nil
 	})
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 2, "no matching request was erased", "out of order")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 parcel"+from),
+		2, "no matching request was erased", "out of order")
 
 	isBroken.Store(false)
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 0, "Erased 2 requests", "Erased 2 scores")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 parcel"+from),
+		0, "Erased 2 requests", "Erased 2 scores")
 	checkBytes(t, dirs, all, "Dormouse Elephant Flamingo")
-	clitest.CheckResult(t, cli.Run(t, "erase --yes elephant"+from), 0, "text is in 2 scores.", "Erased 4 scores")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 elephant"+from),
+		0, "text is in 2 scores.", "Erased 4 scores")
 	checkBytes(t, dirs, all, "")
 }
 
@@ -189,7 +192,8 @@ func TestEraseAttachesNoScoreInBetween(t *testing.T) {
 		}
 		return nil
 	})
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+from+" --from "+b.URL), 0, "Erased 1 request")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 parcel --from "+from+" --from "+b.URL),
+		0, "Erased 1 request")
 
 	// The hold ends with the command.
 	b.AddExchange(2, "/chat", "Nothing.")
@@ -213,7 +217,8 @@ func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
 		}
 		return nil
 	})
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+from+" --from "+b.URL), 0, "Erased 1 request")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 parcel --from "+from+" --from "+b.URL),
+		0, "Erased 1 request")
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "scores")); err == nil {
 			t.Errorf("the erasure has created scores in %s", dir)
@@ -250,7 +255,7 @@ func TestEraseNamesAnUnreadableFileOfScores(t *testing.T) {
 		t.Fatalf("cannot damage one of the files %q", paths)
 	}
 	for range 2 {
-		clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+source.URL), 1, "\n  scores/month=")
+		clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 parcel --from "+source.URL), 1, "\n  scores/month=")
 	}
 }
 

@@ -36,7 +36,7 @@ func TestEraseCannotReadTokenIDs(t *testing.T) {
 			source := clitest.NewTable(t)
 			source.AddEvent(1, "request", test.path, test.body)
 
-			command := "erase Marisol --yes --from " + source.URL
+			command := "erase Marisol --yes --max-delete=99 --from " + source.URL
 			clitest.CheckResult(t, cli.Run(t, command), test.wantStatus)
 			clitest.CheckResult(t, cli.Run(t, command+" --allow-opaque-bodies"), 0)
 		})

@@ -678,7 +678,8 @@ func TestEraseDropsTheReplaysOfAllServers(t *testing.T) {
 		t.Fatalf("got %d results before the erasure, want 2", len(results))
 	}
 
-	clitest.CheckResult(t, cli.Run(t, "erase --yes secret --from "+first.URL+" --from "+second.URL), 0, "Erased 1 ")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=99 secret --from "+first.URL+" --from "+second.URL),
+		0, "Erased 1 ")
 	if status, _ := clitest.Get(t, report.WebURL); status != http.StatusNotFound {
 		t.Errorf("got status %d for the replay, want 404", status)
 	}

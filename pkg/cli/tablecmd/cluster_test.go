@@ -40,7 +40,8 @@ func TestCommandsUseAllServersOfACluster(t *testing.T) {
 		"Deployment sidenote-table-2": servers[:2],
 		"sidenote-table-1: ":          {servers[0], "http://127.0.0.1:1", servers[2]},
 	} {
-		for _, command := range []string{"find", "show id", "tail", "drift", export, "replay --to http://model", "erase --yes secret"} {
+		for _, command := range []string{"find", "show id", "tail", "drift", export, "replay --to http://model",
+			"erase --yes --max-delete=99 secret"} {
 			clitest.CheckResult(t, cli.RunInCluster(t, given, "", command+" -n audit"), 2, problem)
 		}
 	}
@@ -81,7 +82,8 @@ func TestSharedTableIsConfinedToTheNamespace(t *testing.T) {
 	for _, command := range []string{"find", "tail", "erase --yes"} {
 		clitest.CheckResult(t, cli.RunInCluster(t, servers, "", command+" -n team-a --where namespace=team-b"), 2, "use -n audit")
 	}
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "erase --yes -n team-a secret"), 0, "Erased 1 ")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "erase --yes --max-delete=99 -n team-a secret"),
+		0, "Erased 1 ")
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "1 of 1 request", "of team-b")
 }
 
@@ -109,6 +111,7 @@ func TestEraseReachesAllTablesOfTheNamespace(t *testing.T) {
 
 	cluster.Gap = nil
 	clitest.CheckResult(t, run("erase --where namespace=team-b"), 0, "Erased 1 ")
+	clitest.CheckResult(t, run("erase secret --max-delete=1"), 2, "nothing was erased: the filter matches 2 requests")
 	clitest.CheckResult(t, run("erase secret"), 0,
 		"The table has the text in 1 of 1 request in namespace team-a of context prod.\n",
 		"The table in namespace audit has the text in 1 of 1 request of namespace team-a of context prod.\n", "Erased 2 ")

@@ -29,7 +29,8 @@ func TestErasedScoresStayErased(t *testing.T) {
 	}
 	for _, want := range []int{2, 0} {
 		deliver()
-		result, err := s.client.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "zoe@mail.test"}})
+		request := erasure.Request{Filter: table.Filter{Text: "zoe@mail.test"}, MaxDelete: new(9)}
+		result, err := s.client.Erase(t.Context(), request)
 		if err != nil || result.Scores != want {
 			t.Fatalf("erased %d scores with the error %v, want %d", result.Scores, err, want)
 		}

@@ -39,7 +39,7 @@ func respondInTransit(w http.ResponseWriter, _ *http.Request) {
 }
 
 // Only the recorded response has these words, and no result of a replay.
-var eraseFirstTurn = erasure.Request{Filter: table.Filter{Text: "Which one?"}}
+var eraseFirstTurn = erasure.Request{Filter: table.Filter{Text: "Which one?"}, MaxDelete: new(9)}
 
 func TestErasureDropsReplays(t *testing.T) {
 	s := startServer(t, t.TempDir())

@@ -257,7 +257,7 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
 		return s.Erase(ctx, erasure.Request{
 			Filter: table.Filter{Where: sampleFilter.Where, Text: sampleFilter.Text, Since: noon},
-			Reason: " Ticket #7 & Zürich", AllServers: true, SkipsCascade: true,
+			Reason: " Ticket #7 & Zürich", AllServers: true, SkipsCascade: true, MaxDelete: new(0),
 		})
 	},
 	"AddScores": func(ctx context.Context, s fullStore) (any, error) {
@@ -435,7 +435,7 @@ func TestClientExplainsForeignResponses(t *testing.T) {
 		"302 Found":                            newTestClient(t, http.RedirectHandler("/login", http.StatusFound), "my-token"),
 		"cannot connect to a table server at ": NewClient(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}),
 	} {
-		_, err := client.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "personal"}})
+		_, err := client.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "personal"}, MaxDelete: new(1)})
 		if err == nil || !strings.Contains(err.Error(), wantMessage) || strings.Contains(err.Error(), "personal") {
 			t.Errorf("got error %v, want %q without the filter", err, wantMessage)
 		}

@@ -14,6 +14,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -193,6 +194,9 @@ func (c *Client) Erase(ctx context.Context, erase erasure.Request) (erasure.Resu
 	options := reasonOption(erase.Reason)
 	if len(erase.AllowedAnonymous) > 0 {
 		options.Set(allowAnonymousParameter, strings.Join(erase.AllowedAnonymous, ","))
+	}
+	if erase.MaxDelete != nil {
+		options.Set(maxDeleteParameter, strconv.Itoa(*erase.MaxDelete))
 	}
 	for name, flag := range eraseFlags(&erase) {
 		if *flag {

@@ -75,8 +75,9 @@ func TestLongErasureSendsItsProgress(t *testing.T) {
 
 				var progress []erasure.Progress
 				result, err := client.Erase(t.Context(), erasure.Request{
-					Filter:   table.Filter{Text: "name"},
-					Progress: func(next erasure.Progress) { progress = append(progress, next) },
+					Filter:    table.Filter{Text: "name"},
+					MaxDelete: new(7),
+					Progress:  func(next erasure.Progress) { progress = append(progress, next) },
 				})
 				if diff := cmp.Diff(wantProgress, progress); diff != "" {
 					t.Errorf("progress (-want +got):\n%s", diff)

@@ -59,6 +59,13 @@ paths:
           in: query
           description: Record the erasure as complete even if `opaque_bodies` remain.
           schema: {type: boolean}
+        - name: _max_delete
+          in: query
+          description: >-
+            Required if the filter has a text. If more exchanges match on this server, nothing is deleted, and the error
+            `invalid` names their number. Scores and linked exchanges do not count. If further matches arrive during the
+            erasure, it stops with the error `conflict` before it exceeds the limit.
+          schema: {type: integer, minimum: 0}
         - $ref: '#/components/parameters/Reason'
       responses:
         '200': {$ref: '#/components/responses/Stream'}

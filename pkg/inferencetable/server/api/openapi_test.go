@@ -90,7 +90,7 @@ func callPrices(ctx context.Context, client fullStore) (any, error) {
 }
 
 func callStableErase(ctx context.Context, client fullStore) (any, error) {
-	return client.Erase(ctx, erasure.Request{Filter: table.Filter{Text: "parcel"}})
+	return client.Erase(ctx, erasure.Request{Filter: table.Filter{Text: "parcel"}, MaxDelete: new(1)})
 }
 
 func TestResponsesMatchOpenAPI(t *testing.T) {

@@ -154,7 +154,7 @@ func (p parameters) query() (table.Query, error) {
 	query.Filter.IDs = p.options[idParameter]
 	query.Filter.DerivedFrom = p.options[derivedFromParameter]
 	var err error
-	if query.Limit, err = p.limit(0); err != nil {
+	if query.Limit, err = p.count(limitParameter, 0); err != nil {
 		return table.Query{}, err
 	}
 	if query.OldestFirst, err = p.flag(oldestFirstParameter); err != nil {
@@ -224,7 +224,7 @@ func (p parameters) aggregateQuery() (table.AggregateQuery, error) {
 	if query.CountsUnsearched, err = p.flag(unsearchedParameter); err != nil {
 		return table.AggregateQuery{}, err
 	}
-	if query.Limit, err = p.limit(0); err != nil {
+	if query.Limit, err = p.count(limitParameter, 0); err != nil {
 		return table.AggregateQuery{}, err
 	}
 	return query, nil
@@ -237,7 +237,9 @@ func (p parameters) engine() (engine table.Engine, err error) {
 
 // The URL parameters that an erasure accepts in the public API and in the internal API.
 var (
-	eraseOptions         = []string{allServersParameter, allowAnonymousParameter, allowOpaqueParameter, reasonParameter}
+	eraseOptions = []string{
+		allServersParameter, allowAnonymousParameter, allowOpaqueParameter, maxDeleteParameter, reasonParameter,
+	}
 	internalEraseOptions = append([]string{skipCascadeParameter, cascadeIncompleteParameter}, eraseOptions...)
 )
 
@@ -260,13 +262,20 @@ func (p parameters) eraseRequest() (erasure.Request, error) {
 			return erasure.Request{}, err
 		}
 	}
-	return request, request.Validate()
+	if p.options.Has(maxDeleteParameter) {
+		limit, err := p.count(maxDeleteParameter, 0)
+		if err != nil {
+			return erasure.Request{}, err
+		}
+		request.MaxDelete = &limit
+	}
+	return request, cmp.Or(request.Validate(), request.RequireLimit(maxDeleteParameter))
 }
 
 func (p parameters) conversationQuery() (table.ConversationQuery, error) {
 	const defaultLimit = 50
 
-	limit, err := p.limit(defaultLimit)
+	limit, err := p.count(limitParameter, defaultLimit)
 	if err != nil {
 		return table.ConversationQuery{}, err
 	}
@@ -292,16 +301,16 @@ func (p parameters) key(name string) (*table.Key, error) {
 	return &key, err
 }
 
-func (p parameters) limit(defaultLimit int) (int, error) {
-	if !p.options.Has(limitParameter) {
-		return defaultLimit, nil
+func (p parameters) count(name string, defaultCount int) (int, error) {
+	if !p.options.Has(name) {
+		return defaultCount, nil
 	}
-	text := p.options.Get(limitParameter)
-	limit, err := strconv.Atoi(text)
-	if err != nil || limit < 0 {
-		return 0, table.Invalidf("invalid %s %q: must be an integer that is not negative", limitParameter, text)
+	text := p.options.Get(name)
+	count, err := strconv.Atoi(text)
+	if err != nil || count < 0 {
+		return 0, table.Invalidf("invalid %s %q: must be an integer that is not negative", name, text)
 	}
-	return limit, nil
+	return count, nil
 }
 
 func (p parameters) flag(name string) (bool, error) {

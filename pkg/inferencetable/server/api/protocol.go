@@ -41,6 +41,7 @@ const (
 	histogramsParameter        = "_histograms"
 	includeResentParameter     = "_include_resent"
 	limitParameter             = "_limit"
+	maxDeleteParameter         = "_max_delete"
 	oldestFirstParameter       = "_oldest_first"
 	projectionParameter        = "_projection"
 	reasonParameter            = "_reason"

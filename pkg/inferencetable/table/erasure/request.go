@@ -17,6 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const maxReasonBytes = 1024
@@ -29,6 +31,10 @@ type Request struct {
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
 	Reason string
+	// MaxDelete is optional, and limits the exchanges that match Filter. Their scores and linked rows do not count. An
+	// erasure that finds more matches at its start deletes nothing. If further matches arrive later, it fails with
+	// [table.ErrConflict] before it exceeds the limit.
+	MaxDelete *int
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Result.Remains.
 	AllServers bool
@@ -139,10 +145,32 @@ func (r Request) Validate() error {
 		return table.Invalidf("refusing to erase by the value %[1]s, which stands for every value: name one value. "+
 			"If an ID really is %[1]s, erase it as a text", table.AnyValue)
 	}
+	if r.MaxDelete != nil && *r.MaxDelete < 0 {
+		return table.Invalidf("invalid limit %d for the requests to delete: must not be negative", *r.MaxDelete)
+	}
 	if err := r.validateAllowedAnonymous(); err != nil {
 		return err
 	}
 	return ValidateReason(r.Reason)
+}
+
+// RequireLimit refuses an erasure by text without MaxDelete, because a text can match by chance. option is the caller's
+// name for MaxDelete. The error matches [table.ErrInvalid].
+func (r Request) RequireLimit(option string) error {
+	if !r.Filter.HasWords() || r.MaxDelete != nil {
+		return nil
+	}
+	return table.Invalidf("refusing to erase by a text without a limit, because a name such as Son is also in every "+
+		"finish_reason: set %s to the most requests that you expect", option)
+}
+
+// CheckLimit refuses a number of matching exchanges that exceeds MaxDelete. The error matches [table.ErrInvalid].
+func (r Request) CheckLimit(matches int) error {
+	if r.MaxDelete == nil || matches <= *r.MaxDelete {
+		return nil
+	}
+	return table.Invalidf("the filter matches %s, and the limit is %s: review the matches with sidenote find, "+
+		"and narrow the filter or raise the limit", strutil.Count(matches, "request"), format.Count(*r.MaxDelete))
 }
 
 // validateAllowedAnonymous catches a flag that has taken the next argument for its value. For example,

@@ -111,7 +111,13 @@ func (s *suite) tryErase(filter table.Filter) error {
 
 	// Erase twice. The second run must find nothing.
 	for _, want := range []int{len(erased), 0} {
-		got, err := s.store().Erase(s.t.Context(), erasure.Request{Filter: filter, AllServers: true})
+		request := erasure.Request{Filter: filter, AllServers: true, MaxDelete: new(want - 1)}
+		_, err := s.store().Erase(s.t.Context(), request)
+		if err := expectInvalid(request, err); err != nil {
+			return err
+		}
+		request.MaxDelete = &want
+		got, err := s.store().Erase(s.t.Context(), request)
 		if err != nil {
 			return err
 		}
