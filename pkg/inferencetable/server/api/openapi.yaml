@@ -59,7 +59,7 @@ paths:
           in: query
           description: Record the erasure as complete even if `opaque_bodies` remain.
           schema: {type: boolean}
-        - name: _max_delete
+        - name: max_delete
           in: query
           description: >-
             Required if the filter has a text. If more exchanges match on this server, nothing is deleted, and the error

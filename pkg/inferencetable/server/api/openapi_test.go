@@ -63,7 +63,7 @@ func TestOpenAPIListsEveryRouteAndOption(t *testing.T) {
 				if name, isShared := strings.CutPrefix(parameter.Ref, "#/components/parameters/"); isShared {
 					parameter = document.Components.Parameters[name]
 				}
-				if strings.HasPrefix(parameter.Name, "_") {
+				if strings.HasPrefix(parameter.Name, "_") || parameter.Name == maxDeleteParameter {
 					options = append(options, parameter.Name)
 				}
 			}

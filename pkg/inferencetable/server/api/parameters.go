@@ -27,7 +27,7 @@ const (
 	maxFormBytes = 8 << 20
 )
 
-// parameters are the URL parameters of a request: a filter, and the options that begin with an underscore.
+// parameters are the URL parameters of a request: a filter, and the options of the route.
 type parameters struct {
 	filter  table.Filter
 	options url.Values
@@ -44,7 +44,7 @@ func parseParameters(method, rawQuery string, allowedOptions []string) (paramete
 	for name, list := range values {
 		isList := name == idParameter || name == derivedFromParameter
 		switch {
-		case !strings.HasPrefix(name, "_"):
+		case !strings.HasPrefix(name, "_") && name != maxDeleteParameter:
 			continue
 		case name != allowUnknownParameter && !slices.Contains(allowedOptions, name):
 			return parameters{}, table.Invalidf("unknown parameter %q: see %s/openapi.yaml", name, Prefix)

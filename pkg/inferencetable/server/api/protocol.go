@@ -41,7 +41,6 @@ const (
 	histogramsParameter        = "_histograms"
 	includeResentParameter     = "_include_resent"
 	limitParameter             = "_limit"
-	maxDeleteParameter         = "_max_delete"
 	oldestFirstParameter       = "_oldest_first"
 	projectionParameter        = "_projection"
 	reasonParameter            = "_reason"
@@ -59,6 +58,9 @@ const (
 	unsearchedParameter        = "_unsearched"
 	weightedParameter          = "_weighted"
 )
+
+// maxDeleteParameter is named after the flag --max-delete. It hides no attribute, whose names have no underscore.
+const maxDeleteParameter = "max_delete"
 
 const (
 	jsonMediaType      = "application/json"
