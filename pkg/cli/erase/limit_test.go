@@ -8,12 +8,10 @@ package erase
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -60,69 +58,42 @@ func TestLimitHoldsForAllServersTogether(t *testing.T) {
 	}
 }
 
-func TestLimitHoldsForMatchesThatArriveAfterTheCount(t *testing.T) {
+func TestMatchesAreCountedAgainAfterTheQuestion(t *testing.T) {
 	for _, test := range []struct {
-		name, flags string
-		servers     int
-		isPending   bool
-		wantStatus  int
-		want        string
-		wantLeft    int
+		args, wantErr string
+		wantLeft      int
 	}{
-		{"within the limit", "--yes --max-delete=3", 2, false, 0, "Erased 3 requests", 0},
-		{"one server", "--yes --max-delete=2", 1, false, 2, "matches 3 requests, and the limit is 2", 3},
-		{"beyond the confirmed number", "", 1, false, 2, "matches 3 requests, and the limit is 1", 3},
-		{"rows on the second server", "--yes --max-delete=2", 2, false, 2, "the erasure is incomplete", 2},
-		{"pending events on the second server", "--yes --max-delete=2", 2, true, 2, "the erasure is incomplete", 1},
+		{"Ann", "the filter matches 3 requests, and the limit is 1", 3},
+		{"Ann --max-delete=2", "the filter matches 3 requests, and the limit is 2", 3},
+		{"Ann --max-delete=3", "<nil>", 0},
+		// Only an erasure by text is limited to the confirmed number.
+		{"namespace=shop", "<nil>", 0},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			s, at := newShop(t, test.servers), time.Now().Add(-time.Minute)
-			s.gateway.chat("a", at, time.Second, "", "Ann", 1)
-			arrive := sync.OnceFunc(func() {
-				for _, id := range []string{"b", "c"} {
-					if test.isPending {
-						s.model.send("request", id, at, `{"prompt":"Ann"}`, nil)
-					} else {
-						s.model.chat(id, at, time.Second, "", "Ann", 1)
-					}
+		for servers := 1; servers <= 2; servers++ {
+			t.Run(fmt.Sprint(test.args, " on ", servers), func(t *testing.T) {
+				s, at := newShop(t, servers), time.Now().Add(-time.Minute)
+				s.gateway.chat("a", at, time.Second, "", "Ann", 1)
+				arrive := readerFunc(func([]byte) (int, error) {
+					s.model.chat("b", at, time.Second, "", "Ann", 1)
+					s.model.send("request", "pending", at, `{"prompt":"Ann"}`, nil)
+					return 0, io.EOF
+				})
+				args := strings.Fields(test.args)
+				for _, server := range s.servers {
+					args = append(args, "--from", server.URL)
+				}
+				command := NewCommand(tableclient.Backends{})
+				command.SetArgs(args)
+				command.SetIn(io.MultiReader(arrive, strings.NewReader("y\n")))
+				command.SetOut(io.Discard)
+				command.SetErr(io.Discard)
+
+				err := command.ExecuteContext(t.Context())
+				if left := s.count(table.Filter{}); !strings.Contains(fmt.Sprint(err), test.wantErr) || left != test.wantLeft {
+					t.Errorf("got the error %v and %d rows, want %q and %d rows", err, left, test.wantErr, test.wantLeft)
 				}
 			})
-			args := strings.Fields("erase Ann " + test.flags)
-			for _, server := range s.servers {
-				args = append(args, "--from", intercept(t, server, func(r *http.Request) error {
-					if r.Method == http.MethodDelete {
-						arrive()
-					}
-					return nil
-				}))
-			}
-
-			clitest.CheckResult(t, cli.RunWithInput(t, "y\n", args...), test.wantStatus, test.want)
-			if left := s.count(table.Filter{}); left != test.wantLeft {
-				t.Errorf("got %d rows, want %d", left, test.wantLeft)
-			}
-		})
-	}
-}
-
-// A second server would otherwise refuse only after the linked rows and the scores are gone.
-func TestMatchesAreCountedAgainAfterTheQuestion(t *testing.T) {
-	s, at := newShop(t, 2), time.Now().Add(-time.Minute)
-	s.gateway.chat("a", at, time.Second, "", "Ann", 1)
-	arrive := readerFunc(func([]byte) (int, error) {
-		s.model.chat("b", at, time.Second, "", "Ann", 1)
-		return 0, io.EOF
-	})
-	command := NewCommand(tableclient.Backends{})
-	command.SetArgs([]string{"Ann", "--from", s.servers[0].URL, "--from", s.servers[1].URL})
-	command.SetIn(io.MultiReader(arrive, strings.NewReader("y\n")))
-	command.SetOut(io.Discard)
-	command.SetErr(io.Discard)
-
-	err := command.ExecuteContext(t.Context())
-	const want = "nothing was erased: the filter matches 2 requests, and the limit is 1"
-	if rows := s.count(table.Filter{}); !strings.Contains(fmt.Sprint(err), want) || rows != 2 {
-		t.Errorf("got the error %v and %d rows, want %q and 2 rows", err, rows, want)
+		}
 	}
 }
 

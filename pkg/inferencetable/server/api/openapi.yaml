@@ -63,8 +63,8 @@ paths:
           in: query
           description: >-
             Required if the filter has a text. If more exchanges match on this server, nothing is deleted, and the error
-            `invalid` names their number. Scores and linked exchanges do not count. If further matches arrive during the
-            erasure, it stops with the error `conflict` before it exceeds the limit.
+            `invalid` names their number. Scores, linked exchanges and matches that arrive during the erasure do not
+            count.
           schema: {type: integer, minimum: 0}
         - $ref: '#/components/parameters/Reason'
       responses:

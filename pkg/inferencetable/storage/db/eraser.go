@@ -61,8 +61,6 @@ type eraseTarget struct {
 	selectRows func(context.Context, rowset.RowSet, rowset.Selection) (rowset.Selection, error)
 	// includes restricts the search to some files. It defaults to all.
 	includes func(block.Name) bool
-	// maxRows stops the erasure before it removes more rows and pending events than this.
-	maxRows *int
 	// onlyBodies keeps the matching rows, and removes only their bodies.
 	onlyBodies bool
 	// triesAllFiles goes on after a rewrite has failed, so that one team's broken table does not hold up the others.
@@ -137,17 +135,9 @@ func (e *eraseJob) erasePending(ctx context.Context) (err error) {
 		if isMatch {
 			times = append(times, x.Time)
 		}
-		return isMatch && e.checkLimit(len(times)) == nil
+		return isMatch
 	})
-	return errors.Join(err, e.recordDays.recordTimes(ctx, times), e.checkLimit(len(times)))
-}
-
-// checkLimit fails if the matches exceed maxRows, as they can if rows have arrived since the caller counted.
-func (e *eraseJob) checkLimit(matches int) error {
-	if e.maxRows == nil || matches <= *e.maxRows {
-		return nil
-	}
-	return fmt.Errorf("more requests match than at the start, and would exceed the limit: %w", table.ErrConflict)
+	return errors.Join(err, e.recordDays.recordTimes(ctx, times))
 }
 
 // purge deletes the old versions of the changed files. It adds the versions and snapshots that may still hold matching
@@ -310,13 +300,6 @@ func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Wei
 }
 
 func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error {
-	matches := e.result.Exchanges
-	for _, r := range removals {
-		matches += len(r.rows)
-	}
-	if err := e.checkLimit(matches); err != nil {
-		return err
-	}
 	e.progress(erasure.Progress{Stage: erasure.StageRewriting, Total: len(removals)})
 	if err := e.purger.schedule(affectedFiles(removals)); err != nil {
 		return err

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package erasure
 
 import (
+	"context"
+	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
@@ -31,9 +33,8 @@ type Request struct {
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
 	Reason string
-	// MaxDelete is optional, and limits the exchanges that match Filter. Their scores and linked rows do not count. An
-	// erasure that finds more matches at its start deletes nothing. If further matches arrive later, it fails with
-	// [table.ErrConflict] before it exceeds the limit.
+	// MaxDelete is optional. If more exchanges match Filter when the erasure begins, it deletes nothing. Their scores and
+	// linked rows do not count.
 	MaxDelete *int
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Result.Remains.
@@ -171,6 +172,19 @@ func (r Request) CheckLimit(matches int) error {
 	}
 	return table.Invalidf("the filter matches %s, and the limit is %s: review the matches with sidenote find, "+
 		"and narrow the filter or raise the limit", strutil.Count(matches, "request"), format.Count(*r.MaxDelete))
+}
+
+// EnforceLimit applies [Request.CheckLimit] to the exchanges that match now. Call it just before the first deletion.
+// With SkipsCascade it accepts any number, because the scores and linked rows of the matches are already gone.
+func (r Request) EnforceLimit(ctx context.Context, querier table.Querier) error {
+	if r.MaxDelete == nil || r.SkipsCascade {
+		return nil
+	}
+	matches, err := table.Count(ctx, querier, r.Filter)
+	if err != nil {
+		return fmt.Errorf("count the matches: %w", err)
+	}
+	return r.CheckLimit(matches.Exchanges)
 }
 
 // validateAllowedAnonymous catches a flag that has taken the next argument for its value. For example,
