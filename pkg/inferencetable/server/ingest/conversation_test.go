@@ -596,8 +596,12 @@ func TestPreviousResponseID(t *testing.T) {
 func TestOnlyAFetchIsLinkedByItsResponseID(t *testing.T) {
 	f := newFixture(t, PipelineOptions{})
 	var ids []string
-	for i, path := range []string{chatPath, chatPath, responsesPath, responsesPath + "/resp_1"} {
-		tn := responsesTurn("", "resp_1", outputText("An animal.")).at(path)
+	// A gateway's IDs can be base64, which some clients escape.
+	for i, path := range []string{
+		chatPath, chatPath, responsesPath, responsesPath + "/resp_MQ==", responsesPath + "/resp_MQ%3D%3D",
+		responsesPath + "/resp_MQ==/cancel", responsesPath + "/resp_MQ==2",
+	} {
+		tn := responsesTurn("", "resp_MQ==", outputText("An animal.")).at(path)
 		if path == chatPath {
 			tn.response = `{"id":"chatcmpl-7","choices":[{"message":` + assistant(fmt.Sprint("Order ", i)) + `}]}`
 		}
@@ -605,8 +609,8 @@ func TestOnlyAFetchIsLinkedByItsResponseID(t *testing.T) {
 		f.pipeline.FinalizeRow(row)
 		ids = append(ids, row.ConversationID)
 	}
-	if got := letterPattern(t, ids); got != "abcc" {
-		t.Errorf("conversations = %s, want abcc", got)
+	if got := letterPattern(t, ids); got != "abccccd" {
+		t.Errorf("conversations = %s, want abccccd", got)
 	}
 }
 
