@@ -63,7 +63,7 @@ func TestMatchesAreCountedAgainAfterTheQuestion(t *testing.T) {
 		args, wantErr string
 		wantLeft      int
 	}{
-		{"Ann", "the filter matches 3 requests, and the limit is 1", 3},
+		{"Ann", "nothing was erased: the filter matches 3 requests, and the limit is 1", 3},
 		{"Ann --max-delete=2", "the filter matches 3 requests, and the limit is 2", 3},
 		{"Ann --max-delete=3", "<nil>", 0},
 		// Only an erasure by text is limited to the confirmed number.

@@ -170,8 +170,9 @@ func (r Request) CheckLimit(matches int) error {
 	if r.MaxDelete == nil || matches <= *r.MaxDelete {
 		return nil
 	}
-	return table.Invalidf("the filter matches %s, and the limit is %s: review the matches with sidenote find, "+
-		"and narrow the filter or raise the limit", strutil.Count(matches, "request"), format.Count(*r.MaxDelete))
+	return table.Invalidf("nothing was erased: the filter matches %s, and the limit is %s. Review the matches with "+
+		"sidenote find, and erase again with a narrower filter or a higher limit",
+		strutil.Count(matches, "request"), format.Count(*r.MaxDelete))
 }
 
 // EnforceLimit applies [Request.CheckLimit] to the exchanges that match now. Call it just before the first deletion.
