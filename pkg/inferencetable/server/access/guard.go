@@ -66,7 +66,7 @@ func (g Guard) Wrap(next http.Handler) http.Handler {
 			writeTokenPage(w)
 		default:
 			const message = "missing or invalid token: use the web UI URL that was printed at startup, " +
-				"in the browser or with --from. The API also takes its token as a bearer token, but no browser's cookie"
+				"in the browser or with --from. The API needs that URL's token as a bearer token"
 			http.Error(w, message, http.StatusForbidden)
 		}
 	})
