@@ -89,7 +89,8 @@ func TestEraseFollowsLinks(t *testing.T) {
 			gate gateway 300 requestid=q userid=42
 			mid transformer 200 requestid=q clientrequestid=r
 			model llm 100 requestid=r
-			other llm 100 requestid=s userid=7`, filter: byUser, output: "also deletes 2 linked", kept: "other", unlisted: "other"},
+			other llm 100 requestid=s userid=7`,
+			filter: byUser, output: "also deletes 2 linked", kept: "other", unlisted: "other"},
 		"all hops match": {rows: `
 			gate gateway 300 requestid=q userid=42
 			model llm 100 requestid=q userid=42`, filter: byUser, output: "Erased 2 requests"},
