@@ -64,8 +64,15 @@ type Result struct {
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
 }
 
-// sampleBytes is the memory that a comparison reserves for its samples.
-const sampleBytes = 64 << 20
+const (
+	// sampleBytes is the memory that a comparison reserves for its samples.
+	sampleBytes = 64 << 20
+	// minThinnedRows is the fewest rows that thinning may leave for a whole report. A change in a tenth of the rows shows
+	// from about 350 rows on, and later if there are many features.
+	minThinnedRows = 500
+	// maxBias bounds thinning.bias for a whole report. Beyond it, a few exchanges stand for most of the traffic.
+	maxBias = 0.5
+)
 
 // Compare samples up to MaxRows rows of each period, and evaluates the current period. The result is deterministic. The
 // error matches [table.ErrInvalid] if a period does not start before it ends, and is a [*MismatchError] if no column of
@@ -86,8 +93,9 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
 	result.UnreadExchanges = s.withoutRows
 	omitted, rowsWithoutOutput := maps.Clone(s.omitted), current.countWithoutOutput()
-	// Thinning is unbiased, but a small sample can miss a change that the dropped exchanges would have shown.
-	isThinnedOut := sampled < spreadExchanges && s.thinnedTraffic > minChange*s.traffic
+	// A small sample can miss a change that the dropped exchanges would have shown.
+	isSmall := sampled < spreadExchanges || len(current.rows) < minThinnedRows
+	isThinnedOut := (isSmall && s.thinnedTraffic > minChange*s.traffic) || s.bias > maxBias
 
 	var features, outputs sides
 	if query.Reference != nil {
@@ -111,7 +119,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	result.noteIgnoredContent()
 	result.noteLargeRequests(current.sizes)
 	if isThinnedOut {
-		result.skip("Few requests remain once those with a low sampling weight, such as failures, count by their true " +
+		result.skip("The sampling weights differ so much that too few requests remain once each counts by its true " +
 			"share. Choose a longer period, or select one weight with a filter on sampled_rate.")
 	}
 	result.addNotes(omitted)

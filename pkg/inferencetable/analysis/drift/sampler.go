@@ -26,6 +26,8 @@ const (
 	// maxDecodedBytes take precedence.
 	spreadExchanges = 200
 	maxDecodedRows  = 20 * MaxRows
+	// maxReadExchanges includes the exchanges that thinning drops.
+	maxReadExchanges = 20 * MaxRows
 	// maxDecodedBytes bounds the bytes read when requests are large for their number of rows, as images are.
 	maxDecodedBytes = 128 << 20
 )
@@ -44,6 +46,8 @@ type sampler struct {
 	withoutRows, responses int
 	// traffic sums the sampling weights of the exchanges that were read. thinnedTraffic sums only the dropped ones.
 	traffic, thinnedTraffic float64
+	// bias is thinning.bias of the period that was visited last.
+	bias float64
 }
 
 func (d *Detector) newSampler(service Service) *sampler {
@@ -73,8 +77,10 @@ func (p progress) wantedExchanges() float64 {
 	}
 	rowsEach := float64(p.rows) / float64(p.exchanges)
 	bytesEach := float64(p.bytes) / float64(p.exchanges)
-	wanted := max(MaxRows/rowsEach, spreadExchanges)
-	return max(min(wanted, MaxRows, maxDecodedRows/rowsEach, maxDecodedBytes/bytesEach), minExchanges)
+	// Read more exchanges to replace the dropped ones.
+	keptShare := float64(p.exchanges-p.dropped) / float64(p.exchanges)
+	wanted := min(max(MaxRows/rowsEach, spreadExchanges/keptShare), MaxRows/keptShare, maxReadExchanges)
+	return max(min(wanted, maxDecodedRows/rowsEach, maxDecodedBytes/bytesEach), minExchanges)
 }
 
 // visit calls add for each readable exchange in the sample of a period. The batch is valid only during that call. visit
@@ -95,6 +101,7 @@ func (s *sampler) visit(
 	if err != nil {
 		return 0, 0, fmt.Errorf("count requests: %w", err)
 	}
+	s.bias = thinning.bias
 
 	var read progress
 	for total > 0 && query.Sample.To < 1 {

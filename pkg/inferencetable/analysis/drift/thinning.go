@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package drift
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -20,27 +21,38 @@ const thinningSeed uint64 = math.MaxUint64
 type thinning struct {
 	// fullWeight is the weight from which every exchange is kept.
 	fullWeight float64
+	// bias is the share of the traffic, from 0 to 1, by which the heavier exchanges are underrepresented.
+	bias float64
 }
 
 // newThinning takes the number of exchanges for each sampling weight. Weights are at least 1.
 //
-// The highest weight would give exact shares. But after load shedding, a single exchange can have a weight of
-// thousands, which would empty the sample. So the heaviest exchanges count too little, as long as they are fewer than
-// spreadExchanges, and stand for less than half of the traffic.
+// The highest weight would give exact shares. But after load shedding, a few exchanges can have weights of thousands,
+// which would empty the sample. So the full weight begins at the lowest weight, and each higher weight pulls it up in
+// proportion to its share of the traffic. There is no threshold at which the sample collapses.
 func newThinning(counts map[float64]int) thinning {
-	var traffic, heavyTraffic float64
-	var heavyExchanges int
+	const (
+		// fullShare is the share of the traffic with which a weight pulls the full weight all the way up.
+		fullShare = 1.0 / 3
+		// maxGrowth is the factor by which one exchange can raise the full weight, and so shrink the sample.
+		maxGrowth = 1.1
+	)
+	var t thinning
+	var traffic, keptTraffic float64
+	for _, weight := range slices.Sorted(maps.Keys(counts)) {
+		count := float64(counts[weight])
+		traffic += weight * count
+		t.fullWeight = cmp.Or(t.fullWeight, weight)
+		pull := min(weight*count/traffic/fullShare, 1)
+		t.fullWeight *= min(math.Pow(weight/t.fullWeight, pull), math.Pow(maxGrowth, count))
+	}
 	for weight, count := range counts {
-		traffic += weight * float64(count)
+		keptTraffic += min(weight, t.fullWeight) * float64(count)
 	}
-	for _, weight := range slices.Backward(slices.Sorted(maps.Keys(counts))) {
-		heavyExchanges += counts[weight]
-		heavyTraffic += weight * float64(counts[weight])
-		if heavyExchanges >= spreadExchanges || 2*heavyTraffic >= traffic {
-			return thinning{fullWeight: weight}
-		}
+	for weight, count := range counts {
+		t.bias += max(weight/traffic-min(weight, t.fullWeight)/keptTraffic, 0) * float64(count)
 	}
-	return thinning{fullWeight: 1}
+	return t
 }
 
 // keeps decides by a hash in [0, 1), with a probability that is proportional to the weight.

@@ -131,6 +131,8 @@ func TestDetectorRespectsSamplingWeights(t *testing.T) {
 	}
 	afterShedding := day(0, 990, 1, 10)
 	afterShedding[0].SampledRate = new(int64(800))
+	mostlyShed := day(0, 990, 1, 10)
+	mostlyShed[0].SampledRate = new(int64(1200))
 	shedWithFault := day(0, 870, 1, 150)
 	for _, x := range shedWithFault[:20] {
 		x.SampledRate = new(int64(40))
@@ -146,12 +148,50 @@ func TestDetectorRespectsSamplingWeights(t *testing.T) {
 		"hardly any are logged":   {day(0, 15, 100, 15), day(1, 990, 1, 10), drift.TooFewRows},
 		"10 % fail, few succeed":  {day(0, 60, 100, 700), day(1, 1000, 1, 0), drift.Partial},
 		"shedding beside a fault": {shedWithFault, day(1, 1000, 1, 0), drift.Drifted},
+		"one stands for most":     {mostlyShed, day(1, 990, 1, 10), drift.Partial},
+		"1 % logged, 20 % fail":   {day(0, 800, 100, 20_000), day(1, 800, 1, 200), drift.Usual},
 		"one heavy request":       {afterShedding, day(1, 990, 1, 10), drift.Usual},
 	} {
 		detector, _ := newDetector(test.today, test.yesterday)
 		result := compareOnlyService(t, detector, nil)
 		if result.Verdict != test.want || result.Exchanges != len(test.today) {
 			t.Errorf("%s: got %q for %d requests, want %s", name, describe(result), result.Exchanges, test.want)
+		}
+	}
+}
+
+// A tenth of the rows have lost a feature, and load shedding has left more and more exchanges with a high weight.
+func TestOverloadDoesNotHideDrift(t *testing.T) {
+	lostFeature := func(elapsed float64, n int) string {
+		if n%10 == 0 {
+			return lateFault(1, n)
+		}
+		return calmRow(elapsed, n)
+	}
+	yesterday := dayOfTraffic(1, 3000, 1, calmRow)
+	for _, test := range []struct {
+		exchanges, heavy, weight int
+		minSample                int
+	}{
+		{exchanges: 3000, heavy: 1, weight: 1_000_000, minSample: 2500},
+		{exchanges: 3000, heavy: 20, weight: 50},
+		{exchanges: 3000, heavy: 50, weight: 50},
+		{exchanges: 3000, heavy: 200, weight: 50},
+		{exchanges: 3000, heavy: 400, weight: 50},
+		{exchanges: 40_000, heavy: 199, weight: 20, minSample: 8000},
+		{exchanges: 40_000, heavy: 200, weight: 20, minSample: 8000},
+		{exchanges: 40_000, heavy: 200, weight: 50, minSample: 3000},
+	} {
+		today := dayOfTraffic(0, test.exchanges, 1, lostFeature)
+		for _, x := range today[1000:][:test.heavy] {
+			x.SampledRate = new(int64(test.weight))
+		}
+		detector, _ := newDetector(today, yesterday)
+		result := compareOnlyService(t, detector, nil)
+		isFound := result.Verdict == drift.Drifted
+		isExcused := result.IsPartial && test.minSample == 0
+		if (!isFound && !isExcused) || result.SampledExchanges < test.minSample {
+			t.Errorf("%+v: got %q from %d requests", test, describe(result), result.SampledExchanges)
 		}
 	}
 }
