@@ -61,8 +61,13 @@ func TestWebSocketIsProxied(t *testing.T) {
 		t.Errorf("after the half-close: got %q and error %v, want EOF", rest, err)
 	}
 
-	checkEvents(t, h.Sink.WaitForEvents(2),
-		"request unsplit=protocol", "response statuscode=101 omitted=upgrade unsplit=protocol")
+	events := h.Sink.WaitForEvents(2)
+	checkEvents(t, events, "request unsplit=protocol", "response statuscode=101 omitted=upgrade unsplit=protocol")
+	for _, event := range events {
+		if got := event.Attribute("durationms"); got != "" {
+			t.Errorf("got durationms %s for a handshake, want none", got)
+		}
+	}
 }
 
 // After an upgrade to h2c, requests would bypass logging, so the agent removes the Upgrade header.

@@ -99,7 +99,7 @@ const (
 const (
 	StatusCode = "statuscode" // The HTTP status. It is absent without a response.
 	GRPCStatus = "grpcstatus" // The gRPC status.
-	DurationMS = "durationms" // The latency in milliseconds.
+	DurationMS = "durationms" // The latency in milliseconds. A handshake has none.
 	EndedBy    = "endedby"    // EndedByClient or EndedByServer.
 	Cancelled  = "cancelled"  // With EndedByClient: BeforeOutput or DuringOutput.
 )

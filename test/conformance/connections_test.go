@@ -55,6 +55,31 @@ func testWebSocketTurns(t *testing.T, launch agenttest.Launcher) {
 	checkTwoExchanges(t, h.Sink, request, "data: "+response+"\n\n")
 }
 
+// testHandshake checks that the handshake of a WebSocket in an unknown protocol has no duration.
+func testHandshake(t *testing.T, launch agenttest.Launcher) {
+	model := func(w http.ResponseWriter, r *http.Request) {
+		if conn, err := new(websocket.Upgrader).Upgrade(w, r, nil); err == nil {
+			defer conn.Close()
+			_, _, _ = conn.ReadMessage()
+		}
+	}
+	h := agenttest.NewHarness(t, launch, agenttest.WithModel(http.HandlerFunc(model)))
+	conn, handshake, err := websocket.DefaultDialer.Dial("ws://"+h.Address()+"/listen", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer handshake.Body.Close()
+	defer conn.Close()
+	if err := conn.WriteMessage(websocket.BinaryMessage, []byte("audio")); err != nil {
+		t.Fatal(err)
+	}
+	for _, event := range h.Sink.WaitForEvents(2) {
+		if reason, duration := event.Attribute("unsplit"), event.Attribute("durationms"); reason == "" || duration != "" {
+			t.Errorf("got unsplit=%q and durationms=%q, want a reason and no duration", reason, duration)
+		}
+	}
+}
+
 // testStreamInfer checks that each inference of a ModelStreamInfer call is logged while the call is open.
 func testStreamInfer(t *testing.T, launch agenttest.Launcher) {
 	const (

@@ -34,6 +34,8 @@ func TestContract(t *testing.T) {
 
 	t.Run("agent", local.RunSteps)
 
+	t.Run("handshake", func(t *testing.T) { testHandshake(t, local.Launch) })
+
 	t.Run("admin address", func(t *testing.T) { testAdminAddress(t, local.AgentBinary, local.ModelURL) })
 
 	t.Run("queue-proxy", func(t *testing.T) {
@@ -49,6 +51,7 @@ func TestContract(t *testing.T) {
 		withQueueProxy.RunSteps(t)
 
 		t.Run("WebSocket", func(t *testing.T) { testWebSocketTurns(t, withQueueProxy.Launch) })
+		t.Run("Handshake", func(t *testing.T) { testHandshake(t, withQueueProxy.Launch) })
 		t.Run("ModelStreamInfer", func(t *testing.T) { testStreamInfer(t, withQueueProxy.Launch) })
 	})
 }

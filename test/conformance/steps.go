@@ -309,7 +309,11 @@ func checkUnsplit(f *Fixture) {
 	for body, want := range map[string]string{grpcMessage: "", grpcMessage + grpcMessage: "protocol"} {
 		call := echoExchange("/x", body)
 		call.Header.Set("Content-Type", "application/grpc")
-		f.ExpectAll(f.Call(call), map[string]string{"unsplit": want})
+		events := f.Call(call)
+		f.ExpectAll(events, map[string]string{"unsplit": want})
+		if events["response"].Attribute("durationms") == "" {
+			f.Errorf("durationms: got none, want the duration of the whole call")
+		}
 	}
 }
 

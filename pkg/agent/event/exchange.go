@@ -51,6 +51,8 @@ type Exchange struct {
 	ShedEvents int
 	// HasNoRequest is true for responses on a connection that belong to no known request.
 	HasNoRequest bool
+	// IsHandshake is true for the exchange that stands for an unsplit connection, whose end is not observed.
+	IsHandshake bool
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
 	// Chain lists a token for each agent whose events led to this exchange, to detect loops. It is empty if Hops is 0.

@@ -245,8 +245,10 @@ func (p *eventPrinter) formatHeading(x exchange) string {
 		if strings.HasPrefix(status, "2") && eventKind(event) == cloudevent.KindFailure {
 			status += " (failed)"
 		}
-		milliseconds, _ := strconv.Atoi(extension(event, cloudevent.DurationMS)) // An event with a status has one.
-		heading += "  " + status + " in " + format.Milliseconds(milliseconds)
+		heading += "  " + status
+		if milliseconds, err := strconv.Atoi(extension(event, cloudevent.DurationMS)); err == nil {
+			heading += " in " + format.Milliseconds(milliseconds)
+		}
 	}
 	if len(p.topology.models) > 1 {
 		heading += "  (" + x.model.Name + ")"
