@@ -9,6 +9,7 @@ package compare
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -25,6 +26,7 @@ const (
 	responseModelField = "response_model"
 	derivedFromField   = "derived_from"
 	requestBytesField  = "request_bytes"
+	unsplitField       = "unsplit"
 	maxListedServices  = 5
 )
 
@@ -52,6 +54,8 @@ type Comparison struct {
 	lacksBodies bool
 	// hasUnknownAPI is true if a candidate serves an API without a decoder.
 	hasUnknownAPI bool
+	// sessions counts the WebSockets and gRPC streams of which only the handshake was logged.
+	sessions int
 }
 
 // Pair compares a candidate with its baseline, such as two Revisions of one service.
@@ -125,7 +129,7 @@ func New(
 	query.Step = ""
 	query.By = withServiceFields(query.By)
 	query.Filter = query.Filter.Without(derivedFromField, table.AnyValue)
-	emptyRequests := query.Filter.With(requestBytesField, "0")
+	selection := query.Filter
 	// A condition such as path!=/metrics does not say that the other requests are inferences.
 	namesRoute := len(query.Filter.Where["method"]) > 0 || len(query.Filter.Where["path"]) > 0
 	if !namesRoute {
@@ -133,6 +137,9 @@ func New(
 	}
 	var err error
 	if c.Report, err = usage.NewReport(ctx, querier, query); err != nil {
+		return nil, err
+	}
+	if err := c.countSessions(ctx, querier, selection, baseline, candidate); err != nil {
 		return nil, err
 	}
 
@@ -163,6 +170,7 @@ func New(
 
 	lacksSide := len(c.Pairs) == 0 || min(c.Pairs[0].Baseline.whole.Logged, c.Pairs[0].Candidate.whole.Logged) == 0
 	if lacksSide && !namesRoute {
+		emptyRequests := selection.With(requestBytesField, "0")
 		emptyRequests.Engine = c.Report.Filter.Engine
 		count, err := table.Count(ctx, querier, emptyRequests)
 		if err != nil {
@@ -171,6 +179,35 @@ func New(
 		c.lacksBodies = count.Exchanges > 0
 	}
 	return c, nil
+}
+
+// countSessions sets c.sessions. An unsplit row that has failed, or has a gRPC status, shows its outcome, and is
+// evaluated like any other request. If the sides are named, only their sessions count.
+func (c *Comparison) countSessions(
+	ctx context.Context, querier table.Querier, filter table.Filter, named ...string,
+) error {
+	filter.Engine = c.Report.Filter.Engine
+	filter = filter.Without("grpc_status", table.AnyValue).Without("failed", "true")
+	query := table.AggregateQuery{Filter: filter, GroupBy: []string{usage.GroupField(c.Field)}}
+	if len(filter.Where[unsplitField]) == 0 {
+		query.Filter = filter.With(unsplitField, table.AnyValue)
+	}
+	result, err := querier.Aggregate(ctx, query)
+	if err != nil {
+		return fmt.Errorf("count the unsplit connections: %w", err)
+	}
+	c.Report.Unreadable.Add(result.Unreadable...)
+	for _, group := range result.Groups {
+		if !c.isNamed || slices.Contains(named, group.Values[0]) {
+			c.sessions += group.Exchanges
+		}
+	}
+	return nil
+}
+
+func (c *Comparison) describeSessions() string {
+	return fmt.Sprintf("%s on WebSockets or gRPC streams may have failed, but the messages were not logged. "+
+		"To compare only the other requests, add the filter 'unsplit!=(any)'", strutil.Count(c.sessions, "session"))
 }
 
 // withServiceFields puts [serviceFields] first, and keeps the compared field last, even if it is one of them.
@@ -275,7 +312,7 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 		}
 	}
 	pair.Summary = c.summarize(pair)
-	if pair.Verdict == Better || pair.Verdict == NoDifference {
+	if (pair.Verdict == Better || pair.Verdict == NoDifference) && c.sessions == 0 {
 		pair.RuledOut = pair.describeTolerances()
 	}
 	return pair, nil
@@ -380,6 +417,9 @@ func (p Pair) describeTolerances() string {
 // Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].
 func (c *Comparison) Notes() []string {
 	var notes []string
+	if c.sessions > 0 {
+		notes = append(notes, c.describeSessions()+".")
+	}
 	if c.lacksBodies {
 		notes = append(notes, emptyBodiesAdvice+".")
 	}
@@ -405,6 +445,9 @@ func (c *Comparison) Notes() []string {
 // cannot tell.
 func (c *Comparison) Gate() (isWorse bool, err error) {
 	isWorse, err = c.decide()
+	if !isWorse && c.sessions > 0 {
+		return false, errors.New(c.describeSessions())
+	}
 	if err != nil && c.lacksBodies {
 		return false, fmt.Errorf("%w. %s", err, emptyBodiesAdvice)
 	}

@@ -445,8 +445,9 @@ func TestPairDescribesItsPeriod(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if querier.passes != 4 {
-			t.Errorf("got %d passes, want one each for the names of scores, the report, the pair and its paths", querier.passes)
+		if querier.passes != 5 {
+			t.Errorf("got %d passes, want one each for the names of scores, the report, the sessions, the pair and its paths",
+				querier.passes)
 		}
 		pair := c.Pairs[0]
 		if want := (Period{Since: start.Add(10 * time.Minute), Until: test.wantUntil}); pair.Period != want {
@@ -495,6 +496,57 @@ func TestGateSaysWhatItCannotSee(t *testing.T) {
 		}
 		if notes := strings.Join(c.Notes(), " "); strings.Contains(notes, "inside a 200") != test.wantCaveat {
 			t.Errorf("%s: got the notes %q, want the caveat = %t", name, notes, test.wantCaveat)
+		}
+	}
+}
+
+func TestGateDoesNotPassOverSessions(t *testing.T) {
+	const pass, worse, remedy = "pass", "worse", "'unsplit!=(any)'"
+	var all table.Filter
+	upload := func(x *table.Exchange) { x.Method = "POST" }
+	session := func(x *table.Exchange) {
+		x.Method, x.Status, x.Unsplit, x.RequestBytes, x.DurationMS = "GET", 101, "protocol", new(int64(0)), nil
+	}
+	wholeCall := func(x *table.Exchange) { x.Unsplit, x.GRPCStatus = "protocol", new(int64(0)) }
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	bothMethods := table.Filter{Where: map[string][]string{"method": {"GET", "POST"}}}
+	one := steady("s-2", 1, 400, 900, session)
+	for name, test := range map[string]struct {
+		rows      rowset.Rows
+		filter    table.Filter
+		isUnnamed bool
+		want      string
+	}{
+		"one session":        {rows: one, want: remedy},
+		"of the baseline":    {rows: steady("s-1", 1, 400, 900, session), want: remedy},
+		"selected":           {rows: one, filter: bothMethods, want: remedy},
+		"only sessions":      {rows: steady("s-3", 9, 0, 900, session), isUnnamed: true, want: remedy},
+		"of a third":         {rows: steady("s-3", 9, 0, 900, session), want: pass},
+		"with the remedy":    {rows: one, filter: all.Without("unsplit", table.AnyValue), want: pass},
+		"only uploads":       {rows: one, filter: all.With("method", "POST"), want: pass},
+		"whole gRPC call":    {rows: steady("s-2", 9, 0, 900, wholeCall), want: pass},
+		"beside a slow side": {rows: slices.Concat(one, steady("s-2", 900, 0, 900, slow)), want: worse},
+	} {
+		querier := rowQuerier{
+			rows: slices.Concat(steady("s-1", 600, 0, 900, upload), steady("s-2", 600, 0, 900, upload), test.rows),
+		}
+		baseline, candidate := "s-1", "s-2"
+		if test.isUnnamed {
+			baseline, candidate = "", ""
+		}
+		query := usage.Query{By: []string{"revision"}, Filter: test.filter}
+		c, err := New(t.Context(), querier, query, baseline, candidate, now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := pass
+		if isWorse, err := c.Gate(); err != nil {
+			got = err.Error()
+		} else if isWorse {
+			got = worse
+		}
+		if !strings.HasSuffix(got, test.want) || (c.Pairs[0].RuledOut != "") != (test.want == pass) {
+			t.Errorf("%s: got %q and %q, want %q", name, got, c.Pairs[0].RuledOut, test.want)
 		}
 	}
 }
