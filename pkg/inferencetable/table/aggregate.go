@@ -26,6 +26,8 @@ const (
 	//
 	//	inference_status = 'interrupted'
 	//	OR inference_status <> 'auxiliary' AND NOT coalesce(input_tokens > 0 OR output_tokens > 0, false)
+	//
+	// It is 0 instead of 1 for a finished request to an [AudioPath]. So only [Sum.Count] includes those requests.
 	MissingTokens = "missing_tokens"
 )
 

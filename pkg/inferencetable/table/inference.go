@@ -5,7 +5,10 @@ SPDX-License-Identifier: Apache-2.0
 
 package table
 
-import "slices"
+import (
+	"regexp"
+	"slices"
+)
 
 // The values of [Exchange.InferenceStatus]. Package decode assigns them at ingest, so they outlive the bodies.
 const (
@@ -34,6 +37,10 @@ func IsMissingTokens(inferenceStatus string, hasCounts bool) bool {
 	isGeneration := inferenceStatus != "" && inferenceStatus != InferenceAuxiliary
 	return isGeneration && !hasCounts
 }
+
+// AudioPath matches the paths of OpenAI's transcription, translation and speech. Most of their servers count seconds or
+// characters, so a finished request needs token counts only if its price depends on them.
+var AudioPath = regexp.MustCompile(`/audio/(transcriptions|translations|speech)$`)
 
 // HasTokenCounts reports whether a token count is above 0. Some servers report 0 instead of omitting a count.
 func (x *Exchange) HasTokenCounts() bool {

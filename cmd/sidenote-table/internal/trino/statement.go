@@ -130,9 +130,11 @@ func measure(name string) fragment {
 		return scoreNumber(name)
 	case name == table.MissingTokens:
 		status := column(table.InferenceStatusColumn)
-		return build("if(? = ? OR ? <> ? AND NOT coalesce(? > 0 OR ? > 0, false), BIGINT '1')",
+		value := build("if(? = ? AND regexp_like(?, ?), BIGINT '0', BIGINT '1')",
+			status, table.InferenceFinished, named("path"), table.AudioPath.String())
+		return build("if(? = ? OR ? <> ? AND NOT coalesce(? > 0 OR ? > 0, false), ?)",
 			status, table.InferenceInterrupted, status, table.InferenceAuxiliary,
-			named("input_tokens"), named("output_tokens"))
+			named("input_tokens"), named("output_tokens"), value)
 	default:
 		return build("greatest(CAST(? AS BIGINT), 0)", named(name))
 	}

@@ -389,8 +389,8 @@ func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Gro
 // logged the requests, and whether their model lacks a price.
 func (r *reportBuilder) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
-	totals := newTotals(group, value("failed"), value("cancelled"), r.scores)
 	price, hasPrice := r.Prices.lookup(value("service"), value("response_model"), value("model"), query.Filter.Since)
+	totals := newTotals(group, value("failed"), value("cancelled"), r.scores, price)
 	origin := hop.Origin{Service: value("service"), Component: value("component")}
 	r.origins[origin] += totals.Requests
 	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)

@@ -51,8 +51,11 @@ var (
 
 // newTotals converts an aggregation group to Totals, without costs. failed and cancelled are the values that all of the
 // group's rows have in those columns. group.Sums ends with one sum for each name in scores.
-func newTotals(group table.Group, failed, cancelled string, scores []string) Totals {
+func newTotals(group table.Group, failed, cancelled string, scores []string, price Price) Totals {
 	t := Totals{Logged: group.Exchanges, Requests: group.Weight, WithoutTokens: group.Sums[4].Total}
+	if price.Input.Decimal.IsPositive() || price.Output.Decimal.IsPositive() {
+		t.WithoutTokens = group.Sums[4].Count // It includes finished transcriptions and speech.
+	}
 	// Leave the token counts unknown if input and output are both 0, which some servers report instead of counting.
 	if group.Sums[0].Total > 0 || group.Sums[3].Total > 0 {
 		t.InputTokens, t.CachedTokens = group.Sums[0], group.Sums[1]

@@ -302,6 +302,34 @@ func TestMissingCostHasAWarning(t *testing.T) {
 	}
 }
 
+func TestFinishedAudioLacksTokensOnlyForItsPrice(t *testing.T) {
+	const transcription, speech = "/v1/audio/transcriptions", "/openai/v1/audio/speech"
+	for name, test := range map[string]struct {
+		path, model, status string
+		tokens, want        int64
+	}{
+		"price per request": {transcription, "b", table.InferenceFinished, 0, 0},
+		"no price":          {speech, "c", table.InferenceFinished, 0, 0},
+		"price for tokens":  {transcription, "a", table.InferenceFinished, 0, 10},
+		"counted":           {transcription, "a", table.InferenceFinished, 7, 0},
+		"interrupted":       {speech, "b", table.InferenceInterrupted, 0, 10},
+		"chat":              {"/v1/chat/completions", "b", table.InferenceFinished, 0, 10},
+	} {
+		x := &table.Exchange{
+			Time: table.NewTimestamp(start), Path: test.path, Model: test.model, InferenceStatus: test.status,
+			InputTokens: &test.tokens, SampledRate: new(int64(10)), Failed: new(test.status != table.InferenceFinished),
+		}
+		engine := query.NewExecutor(querytest.RowsSource(rowset.Rows{{Time: x.Time}, x}))
+		report, err := usage.NewReport(t.Context(), engine, usage.Query{Prices: mustParse(t, priceFile)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := report.Total.WithoutTokens; got != test.want {
+			t.Errorf("%s: got %d requests without tokens, want %d", name, got, test.want)
+		}
+	}
+}
+
 func TestCSVHasSafeCellsAndNoFalseZeros(t *testing.T) {
 	for value, want := range map[string]string{
 		"=1+1":                "'=1+1",

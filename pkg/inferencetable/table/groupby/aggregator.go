@@ -330,9 +330,24 @@ func (s *aggregateScan) readMissingTokens(ctx context.Context) error {
 		}
 	}
 	fillWithNull(s.numbers)
-	return rowset.ScanIndexed(ctx, s.set, table.InferenceStatusColumn, s.rows, func(i int, status table.Value) {
-		if table.IsMissingTokens(status.Text, hasCounts[i]) {
-			s.numbers[i] = 1
+	// finished selects the rows whose path matters, and positions holds their indexes in s.rows.
+	var finished rowset.Selection
+	var positions []int
+	err := rowset.ScanIndexed(ctx, s.set, table.InferenceStatusColumn, s.rows, func(i int, status table.Value) {
+		if !table.IsMissingTokens(status.Text, hasCounts[i]) {
+			return
+		}
+		s.numbers[i] = 1
+		if status.Text == table.InferenceFinished {
+			finished, positions = append(finished, s.rows[i]), append(positions, i)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return rowset.ScanIndexed(ctx, s.set, table.MustColumn("path"), finished, func(i int, path table.Value) {
+		if table.AudioPath.MatchString(path.Text) {
+			s.numbers[positions[i]] = 0
 		}
 	})
 }

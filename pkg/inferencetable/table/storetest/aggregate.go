@@ -233,6 +233,9 @@ func (r *row) measureValue(name string) (value int64, isSet bool) {
 	if name == table.MissingTokens {
 		isAnswered := r.InferenceStatus == table.InferenceFinished || r.InferenceStatus == table.InferenceCutOff
 		isUncounted := isAnswered && orZero(r.InputTokens)+orZero(r.OutputTokens) == 0
+		if r.InferenceStatus == table.InferenceFinished && r.Path == speechPath {
+			return 0, isUncounted
+		}
 		return 1, isUncounted || r.InferenceStatus == table.InferenceInterrupted
 	}
 	if r.value(name) == true {

@@ -213,6 +213,9 @@ func (g *generator) addChat(number int) {
 	}
 }
 
+// speechPath is a [table.AudioPath].
+const speechPath = "/v1/audio/speech"
+
 func (g *generator) answerChat(x *table.Exchange) {
 	x.Status = pick[int64](g.random, 200, 200, 200, 200, 400, 429, 499, 500, 503)
 	x.Failed = new(x.Status != 200)
@@ -231,6 +234,9 @@ func (g *generator) answerChat(x *table.Exchange) {
 		"", table.InferenceAuxiliary, table.InferenceFinished, table.InferenceCutOff, table.InferenceInterrupted,
 	}[g.exchanges%5]
 	x.QueryPartial = g.exchanges%3 == 0
+	if g.exchanges%3 == 0 {
+		x.Path = speechPath
+	}
 	x.ResponseID = fmt.Sprint("response-", g.exchanges)
 	x.InputTokens = pick(g.random, nil, new(g.random.Int64N(20)), new(g.random.Int64N(20)))
 	x.OutputTokens = pick(g.random, nil, new(g.random.Int64N(5)))

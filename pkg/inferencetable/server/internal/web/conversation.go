@@ -231,7 +231,8 @@ func (c *conversationReader) readOutline(ctx context.Context, firstTurn int, pri
 			elapsedMS = max(elapsedMS, x.Time.Time().Sub(c.totals.Start.Time()).Milliseconds()+*x.DurationMS)
 			o.ElapsedMS, o.ModelMS = &elapsedMS, &modelMS
 		}
-		if table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts()) {
+		isFinishedAudio := x.InferenceStatus == table.InferenceFinished && table.AudioPath.MatchString(x.Path)
+		if table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts()) && !isFinishedAudio {
 			o.WithoutTokens++
 		}
 		o.addCost(prices, x)
