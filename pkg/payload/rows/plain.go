@@ -148,6 +148,28 @@ func hasLLMField(request gjson.Result) bool {
 	return false
 }
 
+// batchClassification turns the bodies of a Hugging Face text classifier into a batch of one text, and returns other
+// bodies unchanged. Text generation and embeddings take the same request, {"inputs":"Hi"}, so the response must show
+// labels and scores. Text Embeddings Inference answers with a list of them, and the Inference API nests that list.
+func batchClassification(request, response payload.Body) (_, _ payload.Body) {
+	question, answer := jsonview.View(request.Data), jsonview.View(response.Data)
+	isFlat := startsWith(answer, "[{")
+	if !isFlat && !startsWith(answer, "[[{") {
+		return request, response
+	}
+	first := gjson.Parse(answer[strings.IndexByte(answer, '{'):])
+	isClass := first.Get("label").Exists() && first.Get("score").Exists()
+	text := gjson.Get(question, "inputs")
+	if !isClass || text.Type != gjson.String || !jsonview.IsValid(question) {
+		return request, response
+	}
+	request.Data = []byte(`{"inputs":[` + text.Raw + "]}")
+	if isFlat {
+		response.Data = []byte("[" + answer + "]")
+	}
+	return request, response
+}
+
 // isStreamOrTokens reports whether a response is a stream of events, or comes from a tokenizer. The requests for both
 // can look like a record: {"content":"Hi"}.
 func isStreamOrTokens(response payload.Body) bool {

@@ -50,6 +50,7 @@ func (r *Reader) Read(source Source) *Batch {
 	if isStreamOrTokens(source.Response) {
 		return r.noRows(ProblemLLM)
 	}
+	source.Request, source.Response = batchClassification(source.Request, source.Response)
 	request := r.request.parse(source.Decoder, source.Request, roleRequest, 0)
 	if source.IsRequestTooLarge && request.preferred.problem == ProblemNoBody {
 		request = noLayout(ProblemTooLarge)
