@@ -38,11 +38,15 @@ def check_loading(lines):
             assert got == json.loads(line), f"got {got}, want {line}"
 
 
+def has_parallel_calls(chat):
+    return any(len(message.get("tool_calls", [])) > 1 for message in chat["messages"])
+
+
 def check_template(tokenizer, name, chat):
-    calls = [message.get("tool_calls", []) for message in chat["messages"]]
-    if name in SINGLE_CALL_TEMPLATES and any(len(parallel) > 1 for parallel in calls):
+    if name in SINGLE_CALL_TEMPLATES and has_parallel_calls(chat):
         return
-    tools = json.loads(chat["tools"] or "null")
+    calls = [message.get("tool_calls", []) for message in chat["messages"]]
+    tools = json.loads(chat["tools"] or "null") or None
     template = (TEMPLATES / f"{name}.jinja").read_text()
     text = tokenizer.apply_chat_template(chat["messages"], tools=tools, chat_template=template, tokenize=False)
 
@@ -58,13 +62,13 @@ def check_template(tokenizer, name, chat):
         assert want in text, f"{name} lacks {want!r}: {text}"
 
 
-def save_tiny_model(directory):
+def save_tiny_model(directory, template):
     alphabet = sorted(tokenizers.pre_tokenizers.ByteLevel.alphabet())
     backend = tokenizers.Tokenizer(tokenizers.models.BPE({char: i for i, char in enumerate(alphabet)}, []))
     backend.pre_tokenizer = tokenizers.pre_tokenizers.ByteLevel(add_prefix_space=False)
     backend.decoder = tokenizers.decoders.ByteLevel()
     tokenizer = transformers.PreTrainedTokenizerFast(tokenizer_object=backend, bos_token="<s>", eos_token="<|im_end|>")
-    tokenizer.chat_template = (TEMPLATES / "qwen3.jinja").read_text()
+    tokenizer.chat_template = (TEMPLATES / f"{template}.jinja").read_text()
     tokenizer.save_pretrained(directory)
     config = transformers.LlamaConfig(
         vocab_size=len(tokenizer), hidden_size=8, intermediate_size=8, num_hidden_layers=1, num_attention_heads=1
@@ -73,30 +77,44 @@ def save_tiny_model(directory):
     return tokenizer
 
 
+def check_training(chats, template):
+    """Runs the example of the guide, and returns the number of answers that it has trained on."""
+    tokenizer = save_tiny_model(template, template)
+    args = trl.SFTConfig(
+        "output", use_cpu=True, bf16=False, max_steps=1, max_length=8192, per_device_train_batch_size=1,
+    )
+    scope = {"model": template, "args": args}
+    exec(sys.argv[1], scope)
+    trainer = scope["trainer"]
+    assert trainer.state.global_step == 1
+    answers = [(chat, message) for chat in chats for message in chat["messages"] if message.get("weight")]
+    for example, (chat, answer) in zip(trainer.train_dataset, answers, strict=True):
+        text = tokenizer.decode(example["input_ids"])
+        tools = json.loads(chat["tools"] or "[]")
+        for tool in tools:
+            assert tool["function"]["description"] in text, f"the trainer lacks {tool}: {text}"
+        assert tools or "Environment: ipython" not in text, f"Llama announces tools without any: {text}"
+        if template == "qwen3":
+            assert answer.get("reasoning_content", "") in text, f"the trainer lacks the reasoning: {text}"
+    return len(answers)
+
+
 def main():
     datasets.disable_progress_bars()
-    lines = pathlib.Path("chats.jsonl").read_bytes().splitlines(keepends=True)
+    path = pathlib.Path("chats.jsonl")
+    lines = path.read_bytes().splitlines(keepends=True)
     check_loading(lines)
 
-    tokenizer = save_tiny_model("tiny")
+    tokenizer = save_tiny_model("tiny", "qwen3")
     for chat in datasets.load_dataset("json", data_files="chats.jsonl", split="train"):
         for name in TOOL_TEMPLATES + SINGLE_CALL_TEMPLATES:
             check_template(tokenizer, name, chat)
 
-    args = trl.SFTConfig(
-        "output", use_cpu=True, bf16=False, max_steps=1, max_length=4096, per_device_train_batch_size=1,
-    )
-    scope = {"model": "tiny", "args": args}
-    exec(sys.argv[1], scope)
-    trainer = scope["trainer"]
-    assert trainer.state.global_step == 1
-    chats = [json.loads(line) for line in lines]
-    answers = [chat for chat in chats for message in chat["messages"] if message.get("weight")]
-    for example, chat in zip(trainer.train_dataset, answers, strict=True):
-        text = tokenizer.decode(example["input_ids"])
-        for tool in json.loads(chat["tools"] or "null") or []:
-            assert tool["function"]["description"] in text, f"the trainer lacks {tool}: {text}"
-    print(f"trained on {len(answers)} answers of {len(lines)} conversations")
+    answers = check_training([json.loads(line) for line in lines], "qwen3")
+    single_calls = [line for line in lines if not has_parallel_calls(json.loads(line))]
+    path.write_bytes(b"".join(single_calls))
+    check_training([json.loads(line) for line in single_calls], "llama3_1")
+    print(f"trained on {answers} answers of {len(lines)} conversations")
 
 
 main()

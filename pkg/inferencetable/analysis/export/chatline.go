@@ -24,8 +24,8 @@ type chatLine struct {
 	// Messages holds lineMessage values as JSON. It must be the first field, because encode computes offsets from it.
 	Messages []json.RawMessage `json:"messages"`
 	// Tools is the list of tool definitions as a JSON string, which keeps its type the same in all lines. Without tools
-	// it is "null", because Llama's templates announce tools for an empty list. Axolotl and LlamaFactory refuse that
-	// string, so chatWriter replaces it with JSON's null in a file without any tools.
+	// it is "[]", because Axolotl, LlamaFactory and ms-swift refuse "null". mlx-lm and oumi refuse any string, so
+	// chatWriter writes JSON's null in a file without any tools.
 	Tools string `json:"tools"`
 	// ResponseFormat and ToolChoice are the request's settings: a word such as "auto", a JSON object, or "" if unset.
 	ResponseFormat string `json:"response_format"`
@@ -170,8 +170,8 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 	return text + "\n", weightOffsets, err
 }
 
-// pairResults gives each tool result the name and the ID of its tool call: see [llm.Part.Fit]. Parallel calls with
-// equal or missing IDs get unique IDs, because chat templates such as Gemma's match results to calls by ID alone.
+// pairResults gives each tool result the name and the ID of its tool call: see [llm.Part.Fit]. Calls with equal
+// or missing IDs get unique IDs, because templates such as Gemma's match results by ID alone, and NeMo requires one.
 func pairResults(messages []lineMessage) {
 	type pendingCall struct {
 		sent   llm.Part
@@ -189,7 +189,7 @@ func pairResults(messages []lineMessage) {
 				uses[call.ID]++
 			}
 			for j, call := range message.ToolCalls {
-				if uses[call.ID] > 1 {
+				if call.ID == "" || uses[call.ID] > 1 {
 					message.ToolCalls[j].ID = fmt.Sprintf("%s_%d_%d", cmp.Or(call.ID, "call"), i, j)
 				}
 				sent := llm.Part{ToolCallID: call.ID, ToolName: call.Function.Name}
@@ -222,7 +222,7 @@ func newLineCall(part llm.Part) lineCall {
 }
 
 func newLineTools(tools []llm.Tool) []lineTool {
-	var converted []lineTool
+	converted := []lineTool{}
 	for _, tool := range tools {
 		next := lineTool{Type: "function"}
 		next.Function.Name, next.Function.Description = tool.Name, tool.Description

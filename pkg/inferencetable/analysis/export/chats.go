@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -44,13 +45,14 @@ const (
 	alreadyWeighted = -1
 
 	// A line without tools contains one of these strings. They are equally long, so they can be swapped in place.
-	quotedNullTools = `"tools":"null"`
-	plainNullTools  = `"tools": null `
+	emptyTools = `"tools":"[]"`
+	nullTools  = `"tools":null`
 )
 
 // WriteChats writes conversations as JSON lines for fine-tuning, newest first. Each line is one logged request with its
 // history and its answer. A turn gets no line of its own if a later turn's history contains it, with the same system
-// prompt, tools and settings.
+// prompt, tools and settings, and neither the answer nor its copy has reasoning. Many clients do not resend reasoning,
+// and templates such as Qwen3's drop it from earlier turns.
 //
 // The answer of each exported exchange has the training weight 1 in exactly one line, so that it is learned once. All
 // other assistant messages have the weight 0. Memory does not grow with the number of conversations.
@@ -83,11 +85,13 @@ type chatWriter struct {
 	summary *Summary
 	// weightOffsets maps the digest of each answer in out to the offset of its weight.
 	weightOffsets *lru.Cache[table.Digest, int64]
-	// hasTools is true once a line with tools was written. nullOffsets locates plainNullTools in earlier lines.
+	// hasTools is true once a line with tools was written. nullOffsets locates nullTools in earlier lines.
 	hasTools    bool
 	nullOffsets []int64
 	// omittedChoices counts the alternative answers that were skipped in exchanges that were otherwise exported.
 	omittedChoices int
+	// redactedLines counts the lines with a redaction placeholder.
+	redactedLines int
 }
 
 // dialogue is a request with its answers.
@@ -98,6 +102,8 @@ type dialogue struct {
 	chat
 	answers []answer
 	scores  []table.Score
+	// isRedacted tells a placeholder from the same characters in ordinary text.
+	isRedacted bool
 }
 
 func newChatWriter(out io.WriterAt) *chatWriter {
@@ -156,7 +162,7 @@ func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d 
 			return nil, reason
 		}
 	}
-	d = &dialogue{source: newChatSource(x), scope: dialogueScope(x), scores: x.Scores}
+	d = &dialogue{source: newChatSource(x), scope: dialogueScope(x), scores: x.Scores, isRedacted: x.Redacted}
 	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
 	if reason = checkBody(request, x.RequestOmitted); reason != "" {
 		return d, reason
@@ -220,7 +226,7 @@ func (w *chatWriter) write(d *dialogue) error {
 			continue
 		case offset == alreadyWeighted:
 			reasons = append(reasons, reasonChatDuplicate)
-		case isInLine:
+		case isInLine && answer.message.Reasoning == "":
 			_, err = w.out.WriteAt([]byte("1"), offset)
 		default:
 			err = w.writeLine(line, d, answer.message, given.answers)
@@ -247,13 +253,19 @@ func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, e
 		return err
 	}
 	for i, digest := range earlier {
+		if digest == (table.Digest{}) {
+			continue
+		}
 		offset, _ := w.weightOffsets.Get(digest)
 		w.weightOffsets.Add(digest, cmp.Or(offset, w.size+int64(weightOffsets[i])))
 	}
+	if d.isRedacted && table.HasPlaceholder(text) {
+		w.redactedLines++
+	}
 	w.hasTools = w.hasTools || len(d.tools) > 0
 	if !w.hasTools {
-		start := strings.LastIndex(text, quotedNullTools) // The arguments of a call may have the same field.
-		text = text[:start] + plainNullTools + text[start+len(quotedNullTools):]
+		start := strings.LastIndex(text, emptyTools) // The arguments of a call may have the same field.
+		text = text[:start] + nullTools + text[start+len(emptyTools):]
 		if len(w.nullOffsets) < maxRememberedAnswers {
 			w.nullOffsets = append(w.nullOffsets, w.size+int64(start))
 		}
@@ -269,12 +281,16 @@ func (w *chatWriter) finish() error {
 		const note = "Choices that were left out because they are unusable or equal another: %d"
 		w.summary.Notes = append(w.summary.Notes, fmt.Sprintf(note, w.omittedChoices))
 	}
+	if w.redactedLines > 0 {
+		note := "A placeholder where a value was redacted: " + strutil.Count(w.redactedLines, "chat")
+		w.summary.Notes = append(w.summary.Notes, note)
+	}
 	if !w.hasTools {
 		return nil
 	}
-	// Quote the earlier "tools": null values, because Hugging Face's datasets rejects a string after only nulls.
+	// Replace the earlier nulls, because Hugging Face's datasets rejects a string after only nulls.
 	for _, offset := range w.nullOffsets {
-		if _, err := w.out.WriteAt([]byte(quotedNullTools), offset); err != nil {
+		if _, err := w.out.WriteAt([]byte(emptyTools), offset); err != nil {
 			return err
 		}
 	}
@@ -285,6 +301,7 @@ func (w *chatWriter) finish() error {
 // settings and the messages.
 type historyDigest struct {
 	// whole is the hash of the entire history. answers[i] is the hash up to and including the assistant's i-th answer.
+	// It is zero if that answer has reasoning, and so cannot stand for a logged answer.
 	whole   table.Digest
 	answers []table.Digest
 }
@@ -295,8 +312,12 @@ func digestHistory(d *dialogue, line chatLine) historyDigest {
 		string(d.scope[:]), instructions, line.Tools, line.ResponseFormat, line.ToolChoice, line.Settings)}
 	for _, message := range messages {
 		h.whole = h.next(message)
-		if message.Role == llm.RoleAssistant {
+		switch {
+		case message.Role != llm.RoleAssistant:
+		case message.Reasoning == "":
 			h.answers = append(h.answers, h.whole)
+		default:
+			h.answers = append(h.answers, table.Digest{})
 		}
 	}
 	return h

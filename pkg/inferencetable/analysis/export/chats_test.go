@@ -178,7 +178,7 @@ func TestChatScripts(t *testing.T) {
 func TestToolsHaveOneTypeInAFile(t *testing.T) {
 	const (
 		exchange = `> {"messages":[{"role":"user","content":"%d"}],"tools":[%s]}
-< {"choices":[{"message":{"tool_calls":[{"id":"1","function":{"name":"f","arguments":"{\"tools\":\"null\"}"}}]}}]}`
+< {"choices":[{"message":{"tool_calls":[{"id":"1","function":{"name":"f","arguments":"{\"tools\":\"[]\"}"}}]}}]}`
 		tool = `{"type":"function","function":{"name":"f"}}`
 	)
 	for _, test := range []struct {
@@ -199,9 +199,12 @@ func TestToolsHaveOneTypeInAFile(t *testing.T) {
 			t.Fatalf("%q: got %d lines, want %d", test.tools, len(lines), len(test.tools))
 		}
 		for _, line := range lines {
-			isIntact := gjson.Valid(line) && strings.Contains(line, `"arguments":{"tools":"null"}`)
+			isIntact := gjson.Valid(line) && strings.Contains(line, `"arguments":{"tools":"[]"}`)
 			if !isIntact || gjson.Get(line, "tools").Type != test.want {
 				t.Errorf("%q: got %s, want tools of the type %s, and unchanged arguments", test.tools, line, test.want)
+			}
+			if tools := gjson.Get(line, "tools"); tools.Type == gjson.String && !gjson.Parse(tools.Str).IsArray() {
+				t.Errorf("%q: got the tools %s, want a list", test.tools, tools.Raw)
 			}
 		}
 	}

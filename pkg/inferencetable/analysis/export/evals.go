@@ -126,7 +126,7 @@ func encodeEvalCase(x *table.Exchange, d *dialogue) (string, error) {
 	c := evalCase{
 		Target: recorded.evalTarget(),
 		Metadata: evalMetadata{
-			Tools:      append([]lineTool{}, newLineTools(d.tools)...),
+			Tools:      newLineTools(d.tools),
 			Settings:   d.settings,
 			ToolCalls:  newInspectCalls(recorded.message.ToolCalls),
 			Problem:    recorded.skipReason,
@@ -182,15 +182,12 @@ func (d *dialogue) evalMessages() []lineMessage {
 	messages = append(messages, turns...)
 	pairResults(messages)
 
-	// Invent an ID for each tool call that still lacks one, and give the same ID to its result.
+	// A result that fits no call needs an ID too, and gets that of the latest call.
 	var defaultID string
 	for i := range messages {
 		message := &messages[i]
-		for j, call := range message.ToolCalls {
-			if call.ID == "" {
-				defaultID = fmt.Sprintf("call_%d_%d", i, j)
-				message.ToolCalls[j].ID = defaultID
-			}
+		for _, call := range message.ToolCalls {
+			defaultID = call.ID
 		}
 		if message.Role == llm.RoleTool {
 			message.ToolCallID = cmp.Or(message.ToolCallID, defaultID)
