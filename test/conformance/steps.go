@@ -311,8 +311,10 @@ func checkUnsplit(f *Fixture) {
 		call.Header.Set("Content-Type", "application/grpc")
 		events := f.Call(call)
 		f.ExpectAll(events, map[string]string{"unsplit": want})
-		if events["response"].Attribute("durationms") == "" {
-			f.Errorf("durationms: got none, want the duration of the whole call")
+		for kind, event := range events {
+			if kind != "request" && event.Attribute("durationms") == "" {
+				f.Errorf("durationms: got none, want the duration of the whole call")
+			}
 		}
 	}
 }
