@@ -90,10 +90,10 @@ func TestTRL(t *testing.T) {
 			t.Fatalf("%s: got error %v, want %q in the output:\n%s", filepath.Base(program), err, want, output)
 		}
 	}
-	// The recording has three customers and two sub-agents, in 15 requests.
-	run("Wrote 9 chats from 19 requests",
+	// The recording has three customers and two sub-agents, in 15 requests. An answer with reasoning has its own line.
+	run("Wrote 18 chats from 19 requests",
 		dev.sidenoteBinary, "export", "--from", dev.uiURL, "--output", "chats.jsonl")
-	run("trained on 19 answers of 9 conversations", python, script, string(example[1]))
+	run("trained on 19 answers of 18 conversations", python, script, string(example[1]))
 
 	// In a file without any tools, that field has another type.
 	dir = t.TempDir()
