@@ -58,7 +58,8 @@ type redactionSample struct {
 	// Type is the content type, unless a body is JSON or a stream of events. Features is the attribute featurenames.
 	Type, Features string
 	Status         int
-	// Rows and Messages count what one instance exports: as rows, or as one chat.
+	// Rows and Messages count what one instance exports: as rows, or as one chat. An earlier answer with reasoning has
+	// a shorter line of its own.
 	Rows, Messages int
 	Turns          []struct {
 		Request, Response string
@@ -324,11 +325,15 @@ func exportSample(t *testing.T, dir string, sample redactionSample) []any {
 			t.Fatal(err)
 		}
 		messages, _ := chat["messages"].([]any)
-		if len(messages) != sample.Messages || !strings.Contains(fmt.Sprint(chat["tools"]), `"password"`) {
+		isWhole := len(messages) == sample.Messages
+		isReasoningTurn := len(messages) > 0 && strings.Contains(fmt.Sprint(messages[len(messages)-1]), "reasoning_content")
+		if (!isWhole && !isReasoningTurn) || !strings.Contains(fmt.Sprint(chat["tools"]), `"password"`) {
 			t.Errorf("got %v, want %d messages and the tool", chat, sample.Messages)
 		}
 		delete(chat, "conversation_id") // It is a digest of the stored text.
-		records = append(records, chat)
+		if isWhole {
+			records = append(records, chat)
+		}
 	}
 	return records
 }
