@@ -70,8 +70,6 @@ const (
 	// minThinnedRows is the fewest rows that thinning may leave for a whole report. A change in a tenth of the rows shows
 	// from about 350 rows on, and later if there are many features.
 	minThinnedRows = 500
-	// maxBias bounds thinning.bias for a whole report. Beyond it, a few exchanges stand for most of the traffic.
-	maxBias = 0.5
 )
 
 // Compare samples up to MaxRows rows of each period, and evaluates the current period. The result is deterministic. The
@@ -93,9 +91,9 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
 	result.UnreadExchanges = s.withoutRows
 	omitted, rowsWithoutOutput := maps.Clone(s.omitted), current.countWithoutOutput()
-	// A small sample can miss a change that the dropped exchanges would have shown.
+	// A change can hide in the exchanges that a small sample has dropped, and in those that count too little.
 	isSmall := sampled < spreadExchanges || len(current.rows) < minThinnedRows
-	isThinnedOut := (isSmall && s.thinnedTraffic > minChange*s.traffic) || s.bias > maxBias
+	isThinnedOut := (isSmall && s.thinnedTraffic > minChange*s.traffic) || s.bias > minChange
 
 	var features, outputs sides
 	if query.Reference != nil {
@@ -119,8 +117,8 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	result.noteIgnoredContent()
 	result.noteLargeRequests(current.sizes)
 	if isThinnedOut {
-		result.skip("The sampling weights differ so much that too few requests remain once each counts by its true " +
-			"share. Choose a longer period, or select one weight with a filter on sampled_rate.")
+		result.skip("The sampling weights differ so much that the sample cannot stand for all of the traffic. " +
+			"Choose a longer period, or select one weight with a filter on sampled_rate.")
 	}
 	result.addNotes(omitted)
 	return result, nil

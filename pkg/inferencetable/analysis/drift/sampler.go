@@ -72,15 +72,15 @@ func (p progress) wantedExchanges() float64 {
 	if p.exchanges == 0 {
 		return minExchanges
 	}
-	if p.rows == 0 {
-		return spreadExchanges
-	}
-	rowsEach := float64(p.rows) / float64(p.exchanges)
-	bytesEach := float64(p.bytes) / float64(p.exchanges)
 	// Read more exchanges to replace the dropped ones.
-	keptShare := float64(p.exchanges-p.dropped) / float64(p.exchanges)
-	wanted := min(max(MaxRows/rowsEach, spreadExchanges/keptShare), MaxRows/keptShare, maxReadExchanges)
-	return max(min(wanted, maxDecodedRows/rowsEach, maxDecodedBytes/bytesEach), minExchanges)
+	keptShare := float64(max(p.exchanges-p.dropped, 1)) / float64(p.exchanges)
+	wanted := spreadExchanges / keptShare
+	if p.rows > 0 {
+		rowsEach := float64(p.rows) / float64(p.exchanges)
+		wanted = min(max(wanted, MaxRows/rowsEach), MaxRows/keptShare, maxDecodedRows/rowsEach)
+	}
+	bytesEach := float64(p.bytes) / float64(p.exchanges)
+	return max(min(wanted, maxReadExchanges, maxDecodedBytes/bytesEach), minExchanges)
 }
 
 // visit calls add for each readable exchange in the sample of a period. The batch is valid only during that call. visit
@@ -131,7 +131,7 @@ func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total 
 	s.unreadable.Add(result.Unreadable...)
 	counts := make(map[float64]int)
 	for _, group := range result.Groups {
-		weight, _ := strconv.ParseFloat(group.Values[0], 64) // NULL gives 0.
+		weight, _ := strconv.ParseFloat(group.Values[0], 64) // The column is an integer.
 		counts[max(weight, 1)] += group.Exchanges
 	}
 	for _, group := range slices.Concat(result.Groups, result.Others) {

@@ -32,8 +32,9 @@ type thinning struct {
 // proportion to its share of the traffic. There is no threshold at which the sample collapses.
 func newThinning(counts map[float64]int) thinning {
 	const (
-		// fullShare is the share of the traffic with which a weight pulls the full weight all the way up.
-		fullShare = 1.0 / 3
+		// fullShare is the share of the traffic with which a weight pulls the full weight all the way up. A larger
+		// share would hide a fault in those exchanges, and a smaller one would let a short overload shrink the sample.
+		fullShare = 1.0 / 8
 		// maxGrowth is the factor by which one exchange can raise the full weight, and so shrink the sample.
 		maxGrowth = 1.1
 	)

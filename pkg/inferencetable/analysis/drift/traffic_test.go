@@ -131,8 +131,8 @@ func TestDetectorRespectsSamplingWeights(t *testing.T) {
 	}
 	afterShedding := day(0, 990, 1, 10)
 	afterShedding[0].SampledRate = new(int64(800))
-	mostlyShed := day(0, 990, 1, 10)
-	mostlyShed[0].SampledRate = new(int64(1200))
+	brieflyShed := day(0, 990, 1, 10)
+	brieflyShed[0].SampledRate = new(int64(40))
 	shedWithFault := day(0, 870, 1, 150)
 	for _, x := range shedWithFault[:20] {
 		x.SampledRate = new(int64(40))
@@ -148,9 +148,11 @@ func TestDetectorRespectsSamplingWeights(t *testing.T) {
 		"hardly any are logged":   {day(0, 15, 100, 15), day(1, 990, 1, 10), drift.TooFewRows},
 		"10 % fail, few succeed":  {day(0, 60, 100, 700), day(1, 1000, 1, 0), drift.Partial},
 		"shedding beside a fault": {shedWithFault, day(1, 1000, 1, 0), drift.Drifted},
-		"one stands for most":     {mostlyShed, day(1, 990, 1, 10), drift.Partial},
+		"one stands for 45 %":     {afterShedding, day(1, 990, 1, 10), drift.Partial},
+		"one stands for 4 %":      {brieflyShed, day(1, 990, 1, 10), drift.Usual},
+		"80 % fail, as before":    {day(0, 300, 10, 12_000), day(1, 600, 1, 2400), drift.Usual},
+		"nearly all are dropped":  {day(0, 120, 10_000, 60_000), day(1, 950, 1, 50), drift.Usual},
 		"1 % logged, 20 % fail":   {day(0, 800, 100, 20_000), day(1, 800, 1, 200), drift.Usual},
-		"one heavy request":       {afterShedding, day(1, 990, 1, 10), drift.Usual},
 	} {
 		detector, _ := newDetector(test.today, test.yesterday)
 		result := compareOnlyService(t, detector, nil)
@@ -178,9 +180,9 @@ func TestOverloadDoesNotHideDrift(t *testing.T) {
 		{exchanges: 3000, heavy: 50, weight: 50},
 		{exchanges: 3000, heavy: 200, weight: 50},
 		{exchanges: 3000, heavy: 400, weight: 50},
-		{exchanges: 40_000, heavy: 199, weight: 20, minSample: 8000},
-		{exchanges: 40_000, heavy: 200, weight: 20, minSample: 8000},
-		{exchanges: 40_000, heavy: 200, weight: 50, minSample: 3000},
+		{exchanges: 40_000, heavy: 199, weight: 20, minSample: 4000},
+		{exchanges: 40_000, heavy: 200, weight: 20, minSample: 4000},
+		{exchanges: 40_000, heavy: 200, weight: 50, minSample: 800},
 	} {
 		today := dayOfTraffic(0, test.exchanges, 1, lostFeature)
 		for _, x := range today[1000:][:test.heavy] {
@@ -191,6 +193,28 @@ func TestOverloadDoesNotHideDrift(t *testing.T) {
 		isFound := result.Verdict == drift.Drifted
 		isExcused := result.IsPartial && test.minSample == 0
 		if (!isFound && !isExcused) || result.SampledExchanges < test.minSample {
+			t.Errorf("%+v: got %q from %d requests", test, describe(result), result.SampledExchanges)
+		}
+	}
+}
+
+// Only the requests during an overload have lost a feature.
+func TestFaultDuringOverloadIsNotUsual(t *testing.T) {
+	yesterday := dayOfTraffic(1, 3000, 1, calmRow)
+	for _, test := range []struct {
+		calm, heavy, weight int
+		want                drift.Status
+	}{
+		{calm: 18_000, heavy: 200, weight: 10, want: drift.Drifted},
+		{calm: 20_000, heavy: 80, weight: 50, want: drift.Drifted},
+		{calm: 3000, heavy: 10, weight: 250, want: drift.Partial},
+	} {
+		overload := dayOfTraffic(0, test.heavy, 1, func(_ float64, n int) string { return lateFault(1, n) })
+		for _, x := range overload {
+			x.CorrelationID, x.SampledRate = x.CorrelationID+"-heavy", new(int64(test.weight))
+		}
+		detector, _ := newDetector(dayOfTraffic(0, test.calm, 1, calmRow), overload, yesterday)
+		if result := compareOnlyService(t, detector, nil); result.Verdict != test.want {
 			t.Errorf("%+v: got %q from %d requests", test, describe(result), result.SampledExchanges)
 		}
 	}
