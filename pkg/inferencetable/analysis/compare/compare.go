@@ -26,7 +26,6 @@ const (
 	responseModelField = "response_model"
 	derivedFromField   = "derived_from"
 	requestBytesField  = "request_bytes"
-	unsplitField       = "unsplit"
 	maxListedServices  = 5
 )
 
@@ -181,27 +180,22 @@ func New(
 	return c, nil
 }
 
-// countSessions sets c.sessions. An unsplit row that has failed, or has a gRPC status, shows its outcome, and is
-// evaluated like any other request. If the sides are named, only their sessions count.
+// countSessions sets c.sessions. A gRPC call that is logged as a whole is evaluated like any other request: it is
+// pending, has failed, or has a gRPC status. If the sides are named, only their sessions count.
 func (c *Comparison) countSessions(
 	ctx context.Context, querier table.Querier, filter table.Filter, named ...string,
 ) error {
+	filter = filter.With("unsplit", table.AnyValue).With("failed", "false").Without("grpc_status", table.AnyValue)
 	filter.Engine = c.Report.Filter.Engine
-	filter = filter.Without("grpc_status", table.AnyValue).Without("failed", "true")
-	query := table.AggregateQuery{Filter: filter, GroupBy: []string{usage.GroupField(c.Field)}}
-	if len(filter.Where[unsplitField]) == 0 {
-		query.Filter = filter.With(unsplitField, table.AnyValue)
+	if c.isNamed {
+		filter.Where[usage.GroupField(c.Field)] = named
 	}
-	result, err := querier.Aggregate(ctx, query)
+	count, err := table.Count(ctx, querier, filter)
 	if err != nil {
 		return fmt.Errorf("count the unsplit connections: %w", err)
 	}
-	c.Report.Unreadable.Add(result.Unreadable...)
-	for _, group := range result.Groups {
-		if !c.isNamed || slices.Contains(named, group.Values[0]) {
-			c.sessions += group.Exchanges
-		}
-	}
+	c.Report.Unreadable.Add(count.Unreadable...)
+	c.sessions = count.Exchanges
 	return nil
 }
 

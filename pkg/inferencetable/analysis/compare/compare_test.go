@@ -508,6 +508,7 @@ func TestGateDoesNotPassOverSessions(t *testing.T) {
 		x.Method, x.Status, x.Unsplit, x.RequestBytes, x.DurationMS = "GET", 101, "protocol", new(int64(0)), nil
 	}
 	wholeCall := func(x *table.Exchange) { x.Unsplit, x.GRPCStatus = "protocol", new(int64(0)) }
+	pendingCall := func(x *table.Exchange) { x.Unsplit, x.Status, x.Failed, x.DurationMS = "protocol", 0, nil, nil }
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	bothMethods := table.Filter{Where: map[string][]string{"method": {"GET", "POST"}}}
 	one := steady("s-2", 1, 400, 900, session)
@@ -525,6 +526,7 @@ func TestGateDoesNotPassOverSessions(t *testing.T) {
 		"with the remedy":    {rows: one, filter: all.Without("unsplit", table.AnyValue), want: pass},
 		"only uploads":       {rows: one, filter: all.With("method", "POST"), want: pass},
 		"whole gRPC call":    {rows: steady("s-2", 9, 0, 900, wholeCall), want: pass},
+		"pending gRPC call":  {rows: steady("s-2", 1, 899, 900, pendingCall), want: pass},
 		"beside a slow side": {rows: slices.Concat(one, steady("s-2", 900, 0, 900, slow)), want: worse},
 	} {
 		querier := rowQuerier{
