@@ -51,8 +51,6 @@ type Exchange struct {
 	ShedEvents int
 	// HasNoRequest is true for responses on a connection that belong to no known request.
 	HasNoRequest bool
-	// IsHandshake is true for the exchange that stands for an unsplit connection, whose end is not observed.
-	IsHandshake bool
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
 	// Chain lists a token for each agent whose events led to this exchange, to detect loops. It is empty if Hops is 0.
@@ -88,6 +86,8 @@ type Response struct {
 	Stream *payload.Stream
 	// Status is the HTTP status code, or 0 if the model did not respond.
 	Status int
+	// IsHandshake is true if the response stands for an unsplit connection, whose end is not observed.
+	IsHandshake bool
 	// GRPCStatus is the grpc-status header or trailer, or empty if there was none.
 	GRPCStatus string
 	// grpcMessage is the grpc-message that came with GRPCStatus.

@@ -248,7 +248,7 @@ func (c *connection) reportUnsplit(reason string) {
 	}
 	c.countUnsplit(reason)
 
-	x.info.IsHandshake = true
+	x.response.IsHandshake = true
 	x.requestBody.Unsplit = reason
 	x.onRequestRead(nil, io.EOF)
 	if response := c.response.Load(); response != nil && response.StatusCode == http.StatusSwitchingProtocols {

@@ -118,14 +118,6 @@ func (x *exchange) skipRequest() {
 	x.requestBody.Unsplit = event.UnsplitPairing
 }
 
-// setUpgraded marks the exchange as the handshake of a connection in an unknown protocol.
-func (x *exchange) setUpgraded() {
-	x.mu.Lock()
-	defer x.recoverAndUnlock()
-	x.info.IsHandshake = true
-	x.responseBody.Unsplit = event.UnsplitProtocol
-}
-
 func (x *exchange) setUnsplit(reason string) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()

@@ -74,7 +74,7 @@ func (t recordingTransport) record(request *http.Request, receivedAt time.Time) 
 	x.onResponseHeaders(response)
 	if response.StatusCode == http.StatusSwitchingProtocols {
 		// Only queue-proxy permits upgrades other than to WebSocket. Their traffic is not recorded.
-		x.setUpgraded()
+		x.setUnsplit(event.UnsplitProtocol)
 		context.AfterFunc(x.clientCtx, t.recorder.recordUnsplit(event.UnsplitProtocol))
 		finish(nil)
 		return response, nil
