@@ -205,7 +205,7 @@ func pairResults(messages []lineMessage) {
 				}
 			}
 			if bestFit > 0 {
-				message.Name, message.ToolCallID = pending[best].sent.ToolName, cmp.Or(pending[best].lineID, result.ToolCallID)
+				message.Name, message.ToolCallID = pending[best].sent.ToolName, pending[best].lineID
 				pending = slices.Delete(pending, best, best+1)
 			} else if result.ToolCallID != "" {
 				message.Name = cmp.Or(message.Name, toolNames[result.ToolCallID])

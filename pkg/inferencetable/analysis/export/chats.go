@@ -253,9 +253,6 @@ func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, e
 		return err
 	}
 	for i, digest := range earlier {
-		if digest == (table.Digest{}) {
-			continue
-		}
 		offset, _ := w.weightOffsets.Get(digest)
 		w.weightOffsets.Add(digest, cmp.Or(offset, w.size+int64(weightOffsets[i])))
 	}
@@ -301,7 +298,6 @@ func (w *chatWriter) finish() error {
 // settings and the messages.
 type historyDigest struct {
 	// whole is the hash of the entire history. answers[i] is the hash up to and including the assistant's i-th answer.
-	// It is zero if that answer has reasoning, and so cannot stand for a logged answer.
 	whole   table.Digest
 	answers []table.Digest
 }
@@ -312,12 +308,8 @@ func digestHistory(d *dialogue, line chatLine) historyDigest {
 		string(d.scope[:]), instructions, line.Tools, line.ResponseFormat, line.ToolChoice, line.Settings)}
 	for _, message := range messages {
 		h.whole = h.next(message)
-		switch {
-		case message.Role != llm.RoleAssistant:
-		case message.Reasoning == "":
+		if message.Role == llm.RoleAssistant {
 			h.answers = append(h.answers, h.whole)
-		default:
-			h.answers = append(h.answers, table.Digest{})
 		}
 	}
 	return h
@@ -332,5 +324,5 @@ func (h *historyDigest) next(message lineMessage) table.Digest {
 		parts = append(parts, llm.Part{Kind: llm.PartToolCall, ToolName: name, Text: arguments})
 	}
 	digest := llm.Message{Role: message.Role, Parts: parts}.Digest()
-	return table.NewDigest(string(h.whole[:]), message.Role, string(digest[:]))
+	return table.NewDigest(string(h.whole[:]), message.Role, message.Reasoning, string(digest[:]))
 }
