@@ -150,7 +150,8 @@ paths:
           in: query
           description: >-
             Up to 16 integer or boolean columns, `missing_tokens` or `score.NAME`, separated by commas. The total of a
-            score is in millionths, and can be negative.
+            score is in millionths, and can be negative. Finished transcriptions and speech are in the count of
+            `missing_tokens`, but not in its total.
           schema: {type: string}
         - name: _histograms
           in: query
