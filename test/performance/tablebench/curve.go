@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -56,7 +57,7 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 // writeDay writes one file for each team, as a compaction leaves them. It saves the head and the merges, which no
 // query of a past day reads, and holds all rows in memory instead.
 func writeDay(ctx context.Context, dir string, kind table.FileKind, rows rowset.Rows) error {
-	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.Must(uuid.NewV7()))
+	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.Must(uuid.NewV7()), time.Time{})
 	if err != nil {
 		return err
 	}

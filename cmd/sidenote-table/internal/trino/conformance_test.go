@@ -68,7 +68,7 @@ func flush(
 	t testing.TB, bucket objstore.Bucket, namespace string, kind table.FileKind, rows rowset.Rows,
 ) (tables [][]string) {
 	t.Helper()
-	plans, err := block.PlanFlush(t.Context(), rows, storetest.TeamAttribute, uuid.Must(uuid.NewV7()))
+	plans, err := block.PlanFlush(t.Context(), rows, storetest.TeamAttribute, uuid.Must(uuid.NewV7()), time.Time{})
 	check(t, err)
 	var change objstore.Change
 	for _, plan := range plans {

@@ -7,9 +7,10 @@ SPDX-License-Identifier: Apache-2.0
 // and the only one that parses file names.
 //
 // A block is written once, by [Write] or a [Writer], and is only ever replaced as a whole. [PlanFlush] divides a head
-// segment into one block for each day, namespace and team. The [Name] of a block says which these are and bounds its
-// times, so that most queries skip most blocks without opening them. [Open] reads the footer and returns a [Block],
-// which is a [rowset.RowSet]. A [Merge] writes several blocks as one, and [Superseded] finds its inputs in a listing.
+// segment into one block for each day or month, namespace and team. The [Name] of a block says which these are and
+// bounds its times, so that most queries skip most blocks without opening them. [Open] reads the footer and returns a
+// [Block], which is a [rowset.RowSet]. A [Merge] writes several blocks as one, and [Superseded] finds its inputs in a
+// listing.
 //
 // # Format
 //

@@ -29,7 +29,7 @@ const MaxFlushes = 4096
 // of two days gives two blocks, of which a merge may take only one.
 type FlushID struct {
 	Segment uuid.UUID
-	// Day is the day of the month.
+	// Day is the day of the month on which the block begins.
 	Day int
 }
 

@@ -81,8 +81,8 @@ type Name struct {
 	catalogTable string
 }
 
-// NewName returns the name of the block that holds a segment's rows of one tenant and day. times must be within that
-// day. Equal arguments give equal names, so a repeated flush cannot duplicate rows.
+// NewName returns the name of the block that holds a segment's rows of one tenant and day or month. times must be
+// within one month. Equal arguments give equal names, so a repeated flush cannot duplicate rows.
 func NewName(tenant Tenant, times table.TimeRange, segment uuid.UUID) Name {
 	name := Name{
 		kind:       KindFlushed,

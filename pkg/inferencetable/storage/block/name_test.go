@@ -220,7 +220,7 @@ func TestPlanFlush(t *testing.T) {
 		},
 	}
 	for teamBy, want := range tests {
-		plans, err := PlanFlush(t.Context(), rows, teamBy, segment)
+		plans, err := PlanFlush(t.Context(), rows, teamBy, segment, time.Time{})
 		check(t, err)
 		got := make(map[string]rowset.Selection)
 		for _, plan := range plans {

@@ -9,6 +9,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -31,9 +32,12 @@ type Plan struct {
 	Rows rowset.Selection
 }
 
-// PlanFlush divides the rows of a head segment into one block for each day and tenant, sorted by name. It reads only
-// the time, the namespace and the metadata.
-func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uuid.UUID) ([]Plan, error) {
+// PlanFlush divides the rows of a head segment into one block for each day and tenant, sorted by name. A UTC month
+// that has ended by monthlyUntil gets one block for each tenant instead. The zero time selects no month. PlanFlush
+// reads only the time, the namespace and the metadata.
+func PlanFlush(
+	ctx context.Context, set rowset.RowSet, teamBy string, segment uuid.UUID, monthlyUntil time.Time,
+) ([]Plan, error) {
 	rows := rowset.AllRows(set)
 	times, err := rowset.ScanTimes(ctx, set, rows)
 	if err != nil {
@@ -52,12 +56,16 @@ func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uu
 	}
 
 	type blockKey struct {
-		day    table.Timestamp
+		start  table.Timestamp
 		tenant Tenant
 	}
 	selections := make(map[blockKey]rowset.Selection)
+	firstDailyMonth := startOfMonth(monthlyUntil)
 	for _, row := range rows {
 		key := blockKey{truncate(times[row], day), Tenant{Namespace: namespaces[row], TeamBy: teamBy, Team: teams[row]}}
+		if key.start < firstDailyMonth {
+			key.start = startOfMonth(key.start.Time())
+		}
 		selections[key] = append(selections[key], row)
 	}
 
@@ -71,6 +79,11 @@ func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uu
 	}
 	slices.SortFunc(plans, func(a, b Plan) int { return strings.Compare(a.Name.text, b.Name.text) })
 	return plans, nil
+}
+
+func startOfMonth(t time.Time) table.Timestamp {
+	year, month, _ := t.UTC().Date()
+	return table.NewTimestamp(time.Date(year, month, 1, 0, 0, 0, 0, time.UTC))
 }
 
 // scanStrings returns a column's value in each of the given rows, or "" for NULL. key selects an entry of a map.

@@ -41,6 +41,10 @@ const (
 	shortRetentionDays = 62
 )
 
+func isShortRetention(days int) bool {
+	return days > 0 && days <= shortRetentionDays
+}
+
 // compactor merges the blocks that this table has written. Calls of its methods must not be concurrent.
 //
 // It merges within each day, and across days only after their month has ended. Another engine that reads the files can
@@ -106,11 +110,10 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	for _, period := range c.periods.list() {
 		isOver := period.times().Max < table.NewTimestamp(c.options.Now())
 		isSettled := isOver && !c.periods.hasFlushSince(period, quietSince)
-		hasShortRetention := c.options.RetentionDays > 0 && c.options.RetentionDays <= shortRetentionDays
 		var err error
 		switch {
 		case period.isMonth() && !isSettled:
-		case period.isMonth() && hasShortRetention:
+		case period.isMonth() && isShortRetention(c.options.RetentionDays):
 			err = c.periods.remove(period)
 		case period.isMonth() && c.awaitsBodyExpiry(period):
 		default:
@@ -131,8 +134,7 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 // awaitsBodyExpiry reports whether a month has bodies that will soon expire. The clock cannot tell: until retention has
 // run, the files may be too large to merge, and the month would leave the compaction list unmerged.
 func (c *compactor) awaitsBodyExpiry(month calendarPeriod) bool {
-	days := c.options.BodyRetentionDays
-	return days > 0 && days <= shortRetentionDays && int64(month.times().Max) >= c.bodyCutoff.Load()
+	return isShortRetention(c.options.BodyRetentionDays) && int64(month.times().Max) >= c.bodyCutoff.Load()
 }
 
 // completeInterrupted deletes the inputs of a merge that the shutdown interrupted. Otherwise other programs would see

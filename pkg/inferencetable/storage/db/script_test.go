@@ -64,7 +64,7 @@ import (
 //	    Let time pass, and call Tick at an interval. Unlike run, this does the background work in a fixed order.
 //	set-clock (time=2027-01-01T00:00 | right)
 //	    Make the wall clock jump, or undo all jumps.
-//	fail op=Create [name=PART] [times=1] [after] [unsupported]
+//	fail op=Create [name=PART] [times=1] [after] [unsupported] [scores]
 //	    Fail the calls to the bucket from now on. With after, they take effect, but their response is lost.
 //	heal
 //	write-file name=PATH
@@ -407,10 +407,14 @@ func (s *script) injectFailure(t *testing.T, d *datadriven.TestData) {
 		}
 		return nil
 	}
+	bucket := s.bucket
+	if d.HasArg("scores") {
+		bucket = bucket.Scores().(*objstoretest.FaultyBucket)
+	}
 	if d.HasArg("after") {
-		s.bucket.After(hook)
+		bucket.After(hook)
 	} else {
-		s.bucket.Before(hook)
+		bucket.Before(hook)
 	}
 }
 
