@@ -20,19 +20,20 @@ import (
 // These fractions divide the cache memory, 300 MiB by default. Separate caches keep the data of a large scan from
 // evicting the small but equally useful indexes.
 const (
-	listingsShare  = 0.06
-	tailsShare     = 0.08
-	chunksShare    = 0.43
-	blocksShare    = 0.06
-	summariesShare = 0.37
+	listingsShare    = 0.06
+	tailsShare       = 0.08
+	smallChunksShare = 0.06
+	chunksShare      = 0.37
+	blocksShare      = 0.06
+	summariesShare   = 0.37
 )
 
 // caches holds what a table has read from its bucket, for exchanges and scores alike. Except for the listings, each key
 // includes the version of a file, so no entry ever becomes wrong. It is safe for concurrent use.
 type caches struct {
 	listings *objstore.ListingCache
-	// tails and chunks hold the bytes of remote files: see [objstore.Chunked]. chunks also holds the head's short columns.
-	tails, chunks *membudget.Cache
+	// These hold the bytes of remote files: see [objstore.Chunked]. chunks also holds the head's short columns.
+	tails, smallChunks, chunks *membudget.Cache
 	// blocks holds open files with their decoded footers.
 	blocks *membudget.Cache
 	// summaries holds what lets a query skip a file: the end of its index, its conversation filter, and partial results.
@@ -50,11 +51,12 @@ type (
 func newCaches(options *Options) *caches {
 	budget := options.Budget
 	return &caches{
-		listings:  objstore.NewListingCache(budget.NewCache(listingsShare), options.Now),
-		tails:     budget.NewCache(tailsShare),
-		chunks:    budget.NewCache(chunksShare),
-		blocks:    budget.NewCache(blocksShare),
-		summaries: budget.NewCache(summariesShare),
+		listings:    objstore.NewListingCache(budget.NewCache(listingsShare), options.Now),
+		tails:       budget.NewCache(tailsShare),
+		smallChunks: budget.NewCache(smallChunksShare),
+		chunks:      budget.NewCache(chunksShare),
+		blocks:      budget.NewCache(blocksShare),
+		summaries:   budget.NewCache(summariesShare),
 	}
 }
 
@@ -63,6 +65,7 @@ func newCaches(options *Options) *caches {
 func (c *caches) purge() {
 	c.listings.Invalidate()
 	c.tails.Purge()
+	c.smallChunks.Purge()
 	c.chunks.Purge()
 	c.blocks.Purge()
 	c.summaries.Purge()
@@ -137,6 +140,7 @@ func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, look
 	if err != nil {
 		return false
 	}
+	b.SmallChunks = nil // The next search needs the same lists, so they must outlast a scan.
 	file, err := b.Open(ctx, object)
 	if err != nil {
 		return false

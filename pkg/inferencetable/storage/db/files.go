@@ -62,7 +62,7 @@ type fileStore struct {
 }
 
 func newFileStore(kind table.FileKind, bucket objstore.Bucket, caches *caches) *fileStore {
-	shared := objstore.Chunked{Bucket: bucket, Chunks: caches.chunks, Tails: caches.tails}
+	shared := objstore.Chunked{Bucket: bucket, Chunks: caches.chunks, Tails: caches.tails, SmallChunks: caches.smallChunks}
 	return &fileStore{kind: kind, bucket: bucket, caches: caches, cached: cachedBucket{Chunked: shared, caches: caches}}
 }
 

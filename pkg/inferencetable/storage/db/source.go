@@ -153,7 +153,8 @@ func (s *source) remotePartition(partition query.Partition, f file, lookups []ro
 		bytes += min(f.object.Size/50, objstore.ChunkBytes)
 	}
 	remote.Download = &query.Download{
-		Bytes: bytes,
+		Bytes:     bytes,
+		FileBytes: f.object.Size,
 		Run: func(ctx context.Context, conversationIDs []string) {
 			if conversationIDs != nil {
 				if mayContain, _ := s.mayContain(ctx, f, conversationIDs); !mayContain {

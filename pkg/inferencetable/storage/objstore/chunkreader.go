@@ -20,6 +20,8 @@ const (
 	// TailBytes is the size of an object's last chunk. That usually holds the Parquet footer, and the words of the search
 	// index unless the file is large.
 	TailBytes = 64 << 10
+	// maxSmallChunkBytes is the size of a chunk that holds the short columns of a small file.
+	maxSmallChunkBytes = 256 << 10
 )
 
 // Range is the bytes of an object from Start up to, but not including, End.
@@ -52,6 +54,8 @@ type Chunked struct {
 	// If Tails is set, all readers of an object share their chunks. A read can then succeed for a version that no longer
 	// exists, so set it only for queries. If Tails is nil, each reader downloads its own chunks, and drops them at Close.
 	Tails *membudget.Cache
+	// SmallChunks, if set, caches the other chunks of up to 256 KiB, for the same reason. It requires Tails.
+	SmallChunks *membudget.Cache
 	// ReadsAll ignores the parts, and makes the tail a full chunk. That saves requests if most of each object is needed.
 	ReadsAll bool
 }
@@ -146,6 +150,13 @@ func (r *chunkReader) ReadPart(ctx context.Context, buffer []byte, offset int64,
 // load returns a chunk from the target cache, into which it downloads the chunk if necessary.
 func (r *chunkReader) load(ctx context.Context, bytes Range, target *membudget.Cache) ([]byte, error) {
 	var key any = chunkKey{r.object, r.ownChunks, bytes}
+	isSmallChunk := target != r.bucket.Tails && bytes.End-bytes.Start <= maxSmallChunkBytes
+	if isSmallChunk && r.bucket.SmallChunks != nil {
+		// A reader without SmallChunks may have downloaded the chunk.
+		if _, isCached := target.Get(key); !isCached {
+			target = r.bucket.SmallChunks
+		}
+	}
 	return membudget.Load(ctx, target, key, func() ([]byte, int64, error) {
 		if r.ownChunks != nil {
 			r.ownChunks.Store(key, true)

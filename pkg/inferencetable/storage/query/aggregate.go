@@ -110,12 +110,18 @@ func (a aggregation[T]) mergePlan(ctx context.Context, p *plan, maxBytes int) (T
 	newKey := func(partition *Partition) cacheKey {
 		return cacheKey{partition: partition.CacheKey, aggregation: a.name, filter: filterKeys[p.matcherFor(partition)]}
 	}
-	var uncached []Partition
+	var small, others []Partition
+	readsTexts := p.matcher.Filter().ReadsTexts()
 	for _, partition := range p.partitions {
-		if cached, exists := p.cache.Get(newKey(&partition)); !exists {
-			uncached = append(uncached, partition)
-		} else if err := sum.add(ctx, cached.(T)); err != nil {
-			return sum.total, err
+		switch cached, isCached := p.cache.Get(newKey(&partition)); {
+		case isCached:
+			if err := sum.add(ctx, cached.(T)); err != nil {
+				return sum.total, err
+			}
+		case !readsTexts && partition.Download != nil && partition.Download.FileBytes <= maxSmallFileBytes:
+			small = append(small, partition)
+		default:
+			others = append(others, partition)
 		}
 	}
 
@@ -131,18 +137,26 @@ func (a aggregation[T]) mergePlan(ctx context.Context, p *plan, maxBytes int) (T
 			return merge(ctx, partition, result)
 		})
 	}
-	err := inParallel(ctx, len(uncached), p.parallelism(), func(ctx context.Context, i int) error {
-		partition := &uncached[i]
+	mergeFirst := func(ctx context.Context, upcoming []Partition) error {
+		partition := &upcoming[0]
 		if a.readFromIndex != nil {
 			// Prefetch nothing, because most of the upcoming partitions will not be opened either.
 			if result, isKnown := a.readFromIndex(ctx, partition, p.matcherFor(partition)); isKnown {
 				return merge(ctx, partition, result)
 			}
-		} else if err := p.prefetcher.advance(uncached[i:]); err != nil {
+		} else if err := p.prefetcher.advance(upcoming); err != nil {
 			return err
 		}
 		return p.handleFailure(partition, retryReplaced(func() error { return mergePartition(ctx, partition) }))
-	})
+	}
+	mergeAll := func(partitions []Partition, limit int) error {
+		task := func(ctx context.Context, i int) error { return mergeFirst(ctx, partitions[i:]) }
+		return inParallel(ctx, len(partitions), limit, task)
+	}
+	err := mergeAll(small, maxParallelSmallScans)
+	if err == nil {
+		err = mergeAll(others, p.parallelism())
+	}
 	return sum.total, err
 }
 

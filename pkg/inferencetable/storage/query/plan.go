@@ -25,6 +25,10 @@ import (
 const (
 	// maxParallelScans is how many partitions a query reads at once. It hides the latency of a bucket.
 	maxParallelScans = 16
+	// maxParallelSmallScans is how many remote files of up to maxSmallFileBytes an aggregation scans at once. Such a scan
+	// takes little memory, and mostly waits for its requests.
+	maxParallelSmallScans = 64
+	maxSmallFileBytes     = 4 << 20
 	// maxParallelReads is how many partitions a query reads texts or bodies from at once. Such pages take up to 16 MiB.
 	maxParallelReads = 4
 	// maxAttempts limits the retries for a partition whose file is replaced during a query. It bounds both the reads

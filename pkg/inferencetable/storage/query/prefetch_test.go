@@ -7,7 +7,10 @@ package query
 
 import (
 	"context"
+	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
@@ -53,5 +56,57 @@ func TestFinishedQueryLeavesItsDownloadsRunning(t *testing.T) {
 			t.Errorf("a download has ended with %v, so a repeated query would not find its result", err)
 		}
 		close(source.resumed)
+	}
+}
+
+// fixedSource has the same partitions in every snapshot.
+type fixedSource []Partition
+
+func (fixedSource) Periods(context.Context) ([]table.TimeRange, error) { return nil, nil }
+
+func (s fixedSource) Snapshot(context.Context, *rowfilter.Matcher) (Snapshot, error) {
+	return Snapshot{Partitions: s}, nil
+}
+
+func TestAggregationScansMoreSmallFilesAtOnce(t *testing.T) {
+	const partitions = 100
+	remote := func(bytes int64) *Download {
+		return &Download{FileBytes: bytes, Run: func(context.Context, []string) {}}
+	}
+	for name, test := range map[string]struct {
+		download *Download
+		filter   table.Filter
+		want     int64
+	}{
+		"small files":          {download: remote(4 << 20), want: 64},
+		"larger files":         {download: remote(4<<20 + 1), want: 16},
+		"local files":          {want: 16},
+		"texts of small files": {download: remote(1), filter: table.Filter{Text: "zebrafish"}, want: 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var opened atomic.Int64
+				resumed := make(chan struct{})
+				open := func(context.Context) (rowset.RowSet, func(), error) {
+					opened.Add(1)
+					<-resumed
+					return rowset.Rows{}, nil, nil
+				}
+				var source fixedSource
+				for i := range partitions {
+					source = append(source, Partition{Name: fmt.Sprint(i), Open: open, Download: test.download})
+				}
+				go func() {
+					synctest.Wait()
+					if got := opened.Load(); got != test.want {
+						t.Errorf("got %d scans at once, want %d", got, test.want)
+					}
+					close(resumed)
+				}()
+				if _, err := table.Count(t.Context(), NewExecutor(source), test.filter); err != nil || opened.Load() != partitions {
+					t.Errorf("got %v after %d scans, want all %d", err, opened.Load(), partitions)
+				}
+			})
+		})
 	}
 }

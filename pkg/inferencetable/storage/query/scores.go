@@ -94,7 +94,7 @@ func joinDownloads(exchanges, scores *Download) *Download {
 			scores.Run(ctx, nil)
 		}
 	}
-	return &Download{Bytes: exchanges.Bytes + scores.Bytes, Run: run}
+	return &Download{Bytes: exchanges.Bytes + scores.Bytes, FileBytes: exchanges.FileBytes + scores.FileBytes, Run: run}
 }
 
 // findSources returns the partitions that can have scores for a partition of exchanges.

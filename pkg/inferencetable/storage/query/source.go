@@ -91,6 +91,8 @@ type Partition struct {
 type Download struct {
 	// Bytes is the memory that Run takes.
 	Bytes int64
+	// FileBytes is the size of the files that a scan of the partition opens.
+	FileBytes int64
 	// Run fetches what Open reads first. Unless conversationIDs is nil, it skips a partition that cannot contain one of them.
 	// It ignores errors, which Open then reports.
 	Run func(ctx context.Context, conversationIDs []string)
