@@ -29,6 +29,7 @@ The inference table:
            Needs 4 GB.
   bucket   A month and a year on MinIO at 30 ms a request, against Polars and ClickHouse, which it installs with pip.
            Needs what make stores needs, and 8 GB for each build. FLAGS=-help lists its options.
+  erasure  The simulated time and the requests of an erasure on an Iceberg catalog with 20 busy teams.
   usage    The CPU time of a month's usage report, against DuckDB's, which it installs with pip.
   trino    A month's usage report on Trino, against the embedded engine. Needs what make trino needs, and 16 GB.
   phoenix  The time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
@@ -89,6 +90,9 @@ bucket)
   bin/duckdb/bin/pip install --quiet polars==2.1.0 chdb==4.5.1 chdb-core==26.11.1
   read -ra flags <<<"${FLAGS:-}"
   PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench bucket -baseline="${BASELINE:-}" "${flags[@]}"
+  ;;
+erasure)
+  go -C cmd/sidenote-table test -v -run='^TestErasureOnBusyCatalog$' -timeout=1h ./internal/icebergbucket -busy-teams=20
   ;;
 usage)
   python3 -m venv bin/duckdb

@@ -308,12 +308,15 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 
 // DeleteCurrent deletes an object without checking its version. A missing object is no error.
 func (b *Bucket) DeleteCurrent(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
-	defer cancel()
-	err := b.client.Load().Delete(ctx, name)
-	if bloberror.HasCode(err, bloberror.SnapshotsPresent) {
-		err = b.client.Load().DeleteWithOptions(ctx, name, &blob.DeleteOptions{BeforeDelete: includeSnapshots})
-	}
+	err := send(ctx, func() error {
+		ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+		defer cancel()
+		err := b.client.Load().Delete(ctx, name)
+		if bloberror.HasCode(err, bloberror.SnapshotsPresent) {
+			return b.client.Load().DeleteWithOptions(ctx, name, &blob.DeleteOptions{BeforeDelete: includeSnapshots})
+		}
+		return err
+	})
 	if err != nil && !isNotFound(err) {
 		return unavailable(err)
 	}
@@ -375,7 +378,7 @@ func (b *Bucket) upload(
 		return err
 	}
 	if w.stream == nil {
-		return writeError(b.client.Load().WriteAll(ctx, name, w.buffered, options))
+		return writeError(send(ctx, func() error { return b.client.Load().WriteAll(ctx, name, w.buffered, options) }))
 	}
 	return writeError(w.stream.Close())
 }

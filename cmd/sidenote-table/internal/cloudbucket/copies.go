@@ -74,7 +74,7 @@ func (b *Bucket) listCopies(ctx context.Context, prefix string, needsSoftDeleted
 func listAmazonCopies(ctx context.Context, client *s3.Client, bucket, prefix string, visit func(oldCopy)) error {
 	pages := s3.NewListObjectVersionsPaginator(client, &s3.ListObjectVersionsInput{Bucket: &bucket, Prefix: &prefix})
 	for pages.HasMorePages() {
-		page, err := pages.NextPage(ctx)
+		page, err := Send(ctx, func() (*s3.ListObjectVersionsOutput, error) { return pages.NextPage(ctx) })
 		if err != nil {
 			return classifyListError(err)
 		}
@@ -95,7 +95,7 @@ func listGoogleCopies(
 		Prefix: prefix, Versions: kind == noncurrent, SoftDeleted: kind == softDeleted,
 	})
 	for {
-		object, err := objects.Next()
+		object, err := Send(ctx, objects.Next)
 		switch {
 		case errors.Is(err, iterator.Done) || isSoftDeleteOff(err):
 			return nil
@@ -121,7 +121,7 @@ func listAzureCopies(ctx context.Context, client *container.Client, prefix strin
 	include := container.ListBlobsInclude{Versions: true, Snapshots: true, Deleted: true}
 	pages := client.NewListBlobsFlatPager(&container.ListBlobsFlatOptions{Prefix: &prefix, Include: include})
 	for pages.More() {
-		page, err := pages.NextPage(ctx)
+		page, err := Send(ctx, func() (container.ListBlobsFlatResponse, error) { return pages.NextPage(ctx) })
 		if err != nil {
 			return fmt.Errorf("cannot list %s, %s and %s: %w", noncurrent, snapshot, softDeleted, shorten(err))
 		}

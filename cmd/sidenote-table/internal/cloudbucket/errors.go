@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package cloudbucket
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -14,9 +15,11 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 	"gocloud.dev/gcerrors"
 	"google.golang.org/api/googleapi"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -66,6 +69,28 @@ func isNotFound(err error) bool {
 	isForbidden := isGoogle && google.Code == http.StatusForbidden
 	_, isUnresolved := errors.AsType[*net.DNSError](err)
 	return gcerrors.Code(err) == gcerrors.NotFound && !isForbidden && !isUnresolved
+}
+
+// Send calls [objstore.Send] for a request to a cloud.
+func Send[T any](ctx context.Context, request func() (T, error)) (T, error) {
+	return objstore.Send(ctx, isThrottled, request)
+}
+
+// send is like [Send] for a request without a response.
+func send(ctx context.Context, request func() error) error {
+	_, err := Send(ctx, func() (any, error) { return nil, request() })
+	return err
+}
+
+// isThrottled reports whether S3 or Azure has asked for fewer requests. Google's SDK retries until the deadline.
+func isThrottled(err error) bool {
+	var status int
+	if amazon, isAmazon := errors.AsType[*smithyhttp.ResponseError](err); isAmazon {
+		status = amazon.HTTPStatusCode()
+	} else if azure, isAzure := errors.AsType[*azcore.ResponseError](err); isAzure {
+		status = azure.StatusCode
+	}
+	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
 }
 
 func writeError(err error) error {

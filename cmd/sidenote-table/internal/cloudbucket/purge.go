@@ -52,7 +52,7 @@ func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(na
 		if c.isSoftDeleted() || !match(b.trimKeyPrefix(&c.key)) {
 			return
 		}
-		if err := c.delete(); err != nil {
+		if err := send(ctx, c.delete); err != nil {
 			errs = append(errs, err)
 		}
 	})
@@ -127,7 +127,7 @@ func (p *s3Purge) run(ctx context.Context, prefix string, match func(key *string
 	var currentMarkers []types.DeleteMarkerEntry
 	pages := s3.NewListObjectVersionsPaginator(p.client, &s3.ListObjectVersionsInput{Bucket: &p.bucket, Prefix: &prefix})
 	for pages.HasMorePages() {
-		page, err := pages.NextPage(ctx)
+		page, err := Send(ctx, func() (*s3.ListObjectVersionsOutput, error) { return pages.NextPage(ctx) })
 		if err != nil {
 			return classifyListError(err)
 		}
@@ -174,14 +174,18 @@ func classifyListError(err error) error {
 }
 
 func (p *s3Purge) deleteVersion(ctx context.Context, key, versionID *string) {
-	_, err := p.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &p.bucket, Key: key, VersionId: versionID})
+	_, err := Send(ctx, func() (*s3.DeleteObjectOutput, error) {
+		return p.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &p.bucket, Key: key, VersionId: versionID})
+	})
 	if err == nil {
 		return
 	}
 	p.remaining++
 	p.lastError = err
 
-	head, err := p.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &p.bucket, Key: key, VersionId: versionID})
+	head, err := Send(ctx, func() (*s3.HeadObjectOutput, error) {
+		return p.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &p.bucket, Key: key, VersionId: versionID})
+	})
 	if err != nil {
 		return
 	}

@@ -110,10 +110,13 @@ var errBrokenBody = errors.New("the response broke off")
 // request after an error response or a failed connection, but not always in these two cases.
 func repeatIfInterrupted(ctx context.Context, request func(context.Context) error) (err error) {
 	for _, timeout := range attemptTimeouts {
-		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
-		err = request(attemptCtx)
-		hasStalled := attemptCtx.Err() != nil
-		cancel()
+		var hasStalled bool
+		hasStalled, err = Send(ctx, func() (bool, error) {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			err := request(ctx)
+			return ctx.Err() != nil, err
+		})
 		isInterrupted := hasStalled || errors.Is(err, errBrokenBody) || errors.Is(err, io.ErrUnexpectedEOF)
 		if err == nil || !isInterrupted || ctx.Err() != nil {
 			break

@@ -81,8 +81,8 @@ type Bucket struct {
 	// failingSince maps a table's name to the time.Time since which every flush to the table has failed.
 	failingSince sync.Map
 	diverted     atomic.Uint64
-	// purgedMetadata maps a table's name to the metadata location at which its history was last purged.
-	purgedMetadata sync.Map
+	// purgeLimit bounds the requests of all purges of a [Storage].
+	purgeLimit objstore.RequestLimit
 }
 
 var (
@@ -136,11 +136,11 @@ func New(options Options) *Storage {
 	}
 	scoresNamespace := slices.Clone(options.Namespace)
 	scoresNamespace[len(scoresNamespace)-1] += "_" + objstore.ScoresName
-	return &Storage{
-		Bucket:  options.newBucket(table.RequestFile, options.Namespace, options.Fallback),
-		scores:  options.newBucket(table.ScoreFile, scoresNamespace, options.Fallback.Scores()),
-		outside: options.Fallback,
-	}
+	requests := options.newBucket(table.RequestFile, options.Namespace, options.Fallback)
+	scores := options.newBucket(table.ScoreFile, scoresNamespace, options.Fallback.Scores())
+	requests.purgeLimit = objstore.NewRequestLimit(maxConcurrentRequests)
+	scores.purgeLimit = requests.purgeLimit
+	return &Storage{Bucket: requests, scores: scores, outside: options.Fallback}
 }
 
 func (o Options) newBucket(kind table.FileKind, namespace []string, fallback objstore.Bucket) *Bucket {

@@ -16,6 +16,7 @@ import (
 	"github.com/apache/iceberg-go"
 	icebergtable "github.com/apache/iceberg-go/table"
 
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -71,7 +72,7 @@ func (b *Bucket) commitStaged(ctx context.Context, team *teamTable, stage stageF
 			return before, err
 		}
 
-		_, commitErr := transaction.Commit(ctx)
+		_, commitErr := cloudbucket.Send(ctx, func() (*icebergtable.Table, error) { return transaction.Commit(ctx) })
 		if team, err = b.tables.load(ctx, before.name); err != nil {
 			return nil, err
 		}
@@ -109,6 +110,8 @@ func stageDeletedEntries(ctx context.Context, team *teamTable, transaction *iceb
 	isRevealing := func(manifest iceberg.ManifestFile) bool { return slices.Contains(revealing, manifest.FilePath()) }
 	// Put all files into one cluster to force the rewrite. Otherwise iceberg-go leaves a single manifest unchanged.
 	oneCluster := icebergtable.WithRewriteManifestClusterBy(func(iceberg.DataFile) any { return 0 })
-	_, err = transaction.RewriteManifests(ctx, icebergtable.WithRewriteManifestPredicate(isRevealing), oneCluster)
+	_, err = cloudbucket.Send(ctx, func() (any, error) {
+		return transaction.RewriteManifests(ctx, icebergtable.WithRewriteManifestPredicate(isRevealing), oneCluster)
+	})
 	return err
 }

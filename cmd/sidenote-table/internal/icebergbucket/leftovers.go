@@ -23,6 +23,7 @@ import (
 // FinishPurge implements objstore.Versioned. It expires all old snapshots of a table if one of them may still hold
 // erased rows.
 func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
+	ctx = b.purgeLimit.Attach(ctx)
 	var errs []error
 	if fallback, isVersioned := b.fallback.(objstore.Versioned); isVersioned {
 		errs = fallback.FinishPurge(ctx, mayMatch)
@@ -40,23 +41,22 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 		errs = append(errs, fmt.Errorf("cannot check the old snapshots of Iceberg table %s: it cannot be loaded", name))
 	}
 
-	// A table gets a second try after all others, because another server may have been about to commit an upload.
-	var unclean []*teamTable
+	var names []string
 	for _, team := range tables {
-		if isIgnored(team.name) {
-			continue
-		}
-		if err := b.finishTablePurge(ctx, team.name, mayMatch); err != nil {
-			unclean = append(unclean, team)
-		}
+		names = append(names, team.name)
 	}
-	slices.SortFunc(unclean, func(a, b *teamTable) int { return strings.Compare(a.name, b.name) })
-	for _, team := range unclean {
-		switch err := b.finishTablePurge(ctx, team.name, mayMatch); {
+	finish := func(name string) error { return b.finishTablePurge(ctx, name, mayMatch) }
+	failures := inParallel(slices.DeleteFunc(names, isIgnored), finish)
+	// A table gets a second try after all others, because another server may have been about to commit an upload.
+	maps.DeleteFunc(failures, func(_ string, err error) bool { return err == nil })
+	unclean := slices.Sorted(maps.Keys(failures))
+	failures = inParallel(unclean, finish)
+	for _, name := range unclean {
+		switch err := failures[name]; {
 		case errors.Is(err, errors.ErrUnsupported):
 			errs = append(errs, err) // It is the same for all tables, and so is reported once.
 		case err != nil:
-			errs = append(errs, fmt.Errorf("in Iceberg table %s: %w", team.name, err))
+			errs = append(errs, fmt.Errorf("in Iceberg table %s: %w", name, err))
 		}
 	}
 	return errs

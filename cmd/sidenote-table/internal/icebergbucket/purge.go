@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -24,57 +25,86 @@ import (
 // PurgeVersions implements objstore.Bucket. It expires all old snapshots of the object's Iceberg table, so a query that
 // is already running in another engine, such as Spark, may fail.
 func (b *Bucket) PurgeVersions(ctx context.Context, objectName string) error {
-	return b.PurgeVersionsAfter(ctx, objectName, 0)
+	return b.PurgeVersionsAfter(ctx, []string{objectName}, 0)[objectName]
 }
 
-// PurgeVersionsAfter implements objstore.Catalog.
-func (b *Bucket) PurgeVersionsAfter(ctx context.Context, objectName string, grace time.Duration) error {
-	fallbackErr := b.fallback.PurgeVersions(ctx, objectName)
-	name, isBlock := parseBlockName(objectName)
-	if !isBlock {
-		return fallbackErr
+// PurgeVersionsAfter implements objstore.Catalog. It works on several tables at a time.
+func (b *Bucket) PurgeVersionsAfter(ctx context.Context, objectNames []string, grace time.Duration) map[string]error {
+	ctx = b.purgeLimit.Attach(ctx)
+	errs := inParallel(objectNames, func(objectName string) error { return b.fallback.PurgeVersions(ctx, objectName) })
+
+	blocks := map[string][]block.Name{}
+	for _, objectName := range objectNames {
+		if name, isBlock := parseBlockName(objectName); isBlock {
+			blocks[name.CatalogTable()] = append(blocks[name.CatalogTable()], name)
+		}
 	}
-	// If purging the Iceberg table really fails, return that error in preference to the fallback bucket's. The latter may
-	// be errors.ErrUnsupported, which would stop the caller from retrying.
-	err := b.purgeTable(ctx, name, grace)
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		return fmt.Errorf("%s: %w", name, err)
+	purge := func(tableName string) map[block.Name]error {
+		return b.purgeTable(ctx, tableName, blocks[tableName], grace)
 	}
-	return cmp.Or(fallbackErr, err)
+	for _, tableErrs := range inParallel(slices.Sorted(maps.Keys(blocks)), purge) {
+		for name, err := range tableErrs {
+			// If purging the Iceberg table really fails, return that error in preference to the fallback bucket's. The latter
+			// may be errors.ErrUnsupported, which would stop the caller from retrying.
+			if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+				errs[name.String()] = fmt.Errorf("%s: %w", name, err)
+			} else {
+				errs[name.String()] = cmp.Or(errs[name.String()], err)
+			}
+		}
+	}
+	return errs
 }
 
-func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Duration) error {
+// purgeTable drops the history of a table once, and then purges its named blocks. It returns the error of each block.
+func (b *Bucket) purgeTable(
+	ctx context.Context, tableName string, names []block.Name, grace time.Duration,
+) map[block.Name]error {
+	// Read the clock before loading the table. An older upload has then been committed, or will never be.
+	abandonedBefore := b.now().Add(-cloudbucket.WriteTimeout)
+	team, keptID, historyErr := b.loadWithoutHistory(ctx, tableName, grace)
+	if team == nil {
+		return inParallel(names, func(block.Name) error { return historyErr })
+	}
+
+	// The purge of a file that another engine compacted deletes the old versions of all data files, so it runs alone.
+	isCompacted := func(name block.Name) bool { return name.Kind() == block.KindCompacted }
+	purge := func(name block.Name) error { return b.purgeBlock(ctx, team, keptID, name, abandonedBefore) }
+	errs := inParallel(slices.DeleteFunc(slices.Clone(names), isCompacted), purge)
+	var metadataErr error
+	if team.allowsDeletion() {
+		// Purge old versions of the expired manifests and statistics, where other engines may have stored column values.
+		prefix := objectKey(team.Location() + "/metadata/")
+		metadataErr = team.storage.PurgeMatching(ctx, prefix, func(string) bool { return true })
+	}
+	for _, name := range names {
+		if isCompacted(name) {
+			errs[name] = purge(name)
+		}
+		errs[name] = cmp.Or(errs[name], metadataErr)
+	}
+	return errs
+}
+
+// loadWithoutHistory loads a table, and calls [Bucket.dropHistory] if the table allows that. team is nil after an
+// error, and if there is no such table.
+func (b *Bucket) loadWithoutHistory(
+	ctx context.Context, tableName string, grace time.Duration,
+) (team *teamTable, keptID int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
 	defer cancel()
-	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
-	if err != nil || team == nil {
-		return err
+	if team, err = b.tables.loadIfExists(ctx, tableName); team == nil || !team.allowsDeletion() {
+		return team, 0, err
 	}
+	return b.dropHistory(ctx, team, grace)
+}
 
-	if !team.allowsDeletion() {
-		current, err := team.find(ctx, name)
-		if err != nil {
-			return err
-		}
-		return b.purgeDataFiles(ctx, team, name, current)
-	}
-
-	// This function runs once per purged file, so skip expiring snapshots if the table is unchanged since its last purge.
-	keptID := team.snapshotID()
-	purged, _ := b.purgedMetadata.Load(team.name)
-	isPurged := purged == team.MetadataLocation()
-	if !isPurged {
-		before := team.MetadataLocation()
-		if team, keptID, err = b.dropHistory(ctx, team, grace); err != nil {
-			return err
-		}
-		// If no snapshot expired, skip the metadata purge. After a merge, this saves one bucket listing per replaced block.
-		isPurged = grace > 0 && team.MetadataLocation() == before
-	}
-
+func (b *Bucket) purgeBlock(
+	ctx context.Context, team *teamTable, keptID int64, name block.Name, abandonedBefore time.Time,
+) error {
 	var current dataFile
-	team, err = b.tables.read(ctx, team, func(team *teamTable) (err error) {
-		if current, err = team.find(ctx, name); err != nil {
+	team, err := b.tables.read(ctx, team, func(team *teamTable) (err error) {
+		if current, err = team.find(ctx, name); err != nil || !team.allowsDeletion() {
 			return err
 		}
 		return team.checkOldSnapshots(ctx, keptID, nameMonths(name))
@@ -82,15 +112,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 	if err != nil {
 		return err
 	}
-	if err := b.purgeDataFiles(ctx, team, name, current); err != nil || isPurged {
-		return err
-	}
-	// Purge old versions of the expired manifests and statistics, where other engines may have stored column values.
-	err = team.storage.PurgeMatching(ctx, objectKey(team.Location()+"/metadata/"), func(string) bool { return true })
-	if err == nil && team.snapshotID() == keptID {
-		b.purgedMetadata.Store(team.name, team.MetadataLocation())
-	}
-	return err
+	return purgeDataFiles(ctx, team, name, current, abandonedBefore)
 }
 
 // oldSnapshots returns all snapshots except keptID and its descendants.
@@ -148,7 +170,9 @@ func (t *teamTable) removedFiles(ctx context.Context, old []icebergtable.Snapsho
 }
 
 // purgeDataFiles deletes the named block's data files that no snapshot refers to, and their noncurrent versions.
-func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block.Name, current dataFile) error {
+func purgeDataFiles(
+	ctx context.Context, team *teamTable, name block.Name, current dataFile, abandonedBefore time.Time,
+) error {
 	prefix, err := team.uploadPrefix(name)
 	if err != nil {
 		return err
@@ -176,7 +200,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 			return errDeletionDisabled
 		}
 		_, uploaded := parseLocation(team.name, bucketURL+file.Name, nameMonths(name))
-		if b.now().Sub(uploaded) < cloudbucket.WriteTimeout {
+		if uploaded.After(abandonedBefore) {
 			recentErr = errors.New("an interrupted or ongoing write may still contain it: erase again in ten minutes")
 			continue
 		}

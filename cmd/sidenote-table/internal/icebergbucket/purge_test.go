@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package icebergbucket_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -98,12 +99,68 @@ func TestPurgeKeepsSnapshotsOfGracePeriod(t *testing.T) {
 	running := w.load([]string{"sidenote", "risk"}).Scan()
 	create(t, bucket, 3, "three")
 
-	must(t, bucket.PurgeVersionsAfter(t.Context(), blockName(2), time.Hour))
+	must(t, bucket.PurgeVersionsAfter(t.Context(), []string{blockName(2)}, time.Hour)[blockName(2)])
 	if _, err := running.PlanFiles(t.Context()); err != nil {
 		t.Errorf("a query that began before the last flush has failed: %v", err)
 	}
 	w.wantDataFiles("risk", 3)
 
-	must(t, bucket.PurgeVersionsAfter(t.Context(), blockName(1), time.Nanosecond))
+	must(t, bucket.PurgeVersionsAfter(t.Context(), []string{blockName(1)}, time.Nanosecond)[blockName(1)])
 	w.wantDataFiles("risk", 2)
+}
+
+func TestPurgeExpiresSnapshotsOnceWhileFlushesGoOn(t *testing.T) {
+	w := newWarehouse(t)
+	bucket, other := w.newBucket(), w.newBucket()
+	var names []string
+	for n := range 3 {
+		must(t, bucket.Delete(t.Context(), create(t, bucket, n, secret)))
+		names = append(names, blockName(n))
+	}
+	w.aroundCommit = func(expire func() error) error {
+		err := expire()
+		create(t, other, 9, "kept")
+		return err
+	}
+
+	before := w.commits.Load()
+	for _, err := range bucket.PurgeVersionsAfter(t.Context(), names, 0) {
+		must(t, err)
+	}
+	if got := w.commits.Load() - before; got != 2 {
+		t.Errorf("got %d commits, want the flush and one expiry", got)
+	}
+	w.wantDataFiles("risk", 1)
+	w.wantRequests("risk", "kept")
+}
+
+func TestPurgeNamesEachFileThatRemains(t *testing.T) {
+	for name, isTagged := range map[string]bool{"a tag": true, "a table that takes no commit": false} {
+		t.Run(name, func(t *testing.T) {
+			w := newWarehouse(t)
+			w.s3.EnableVersioning()
+			bucket := w.newBucket()
+			ofOtherTeam := strings.Replace(blockName(3), "risk", "fraud", 1)
+			names := []string{blockName(1), blockName(2), ofOtherTeam}
+			for _, name := range names {
+				must(t, bucket.Create(t.Context(), name, writeBlock(t, "one")))
+			}
+			if isTagged {
+				w.tag()
+			}
+			for _, name := range names {
+				must(t, bucket.Delete(t.Context(), objstoretest.MustFind(t, bucket, name)))
+			}
+			if !isTagged {
+				w.unreachableTable = riskTable
+			}
+
+			errs := bucket.PurgeVersionsAfter(t.Context(), names, 0)
+			wantMessage(t, errs[blockName(1)], blockName(1))
+			wantMessage(t, errs[blockName(2)], blockName(2))
+			must(t, errs[ofOtherTeam])
+			w.wantDataFiles("risk", 2)
+			w.wantDataFiles("fraud", 0)
+		})
+	}
 }

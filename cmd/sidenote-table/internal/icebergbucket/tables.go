@@ -170,6 +170,25 @@ func collect[T any](
 	return slices.Concat(results...), faults, nil
 }
 
+// inParallel calls call for several keys at a time, and returns the result of each.
+func inParallel[K comparable, V any](keys []K, call func(K) V) map[K]V {
+	results := make(map[K]V, len(keys))
+	var mu sync.Mutex
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentRequests)
+	for _, key := range keys {
+		group.Go(func() error {
+			result := call(key)
+			mu.Lock()
+			defer mu.Unlock()
+			results[key] = result
+			return nil
+		})
+	}
+	_ = group.Wait() // No call returns an error.
+	return results
+}
+
 // refreshIfStale reloads all tables if the cache has expired. Callers share one reload, which they cannot cancel.
 func (c *tableCache) refreshIfStale(ctx context.Context) error {
 	c.mu.Lock()
@@ -229,15 +248,8 @@ func (c *tableCache) loadAll(ctx context.Context) error {
 		}
 	}
 
-	var group errgroup.Group
-	group.SetLimit(maxConcurrentRequests)
-	for _, name := range names {
-		group.Go(func() error {
-			c.reload(ctx, name)
-			return nil
-		})
-	}
-	return group.Wait()
+	inParallel(names, func(name string) bool { return c.reload(ctx, name) })
+	return nil
 }
 
 // reload loads a table, and stores a failure as the table's fault.
@@ -282,7 +294,9 @@ func (c *tableCache) loadOnce(ctx context.Context, name string) (*teamTable, err
 	load, previous := c.beginLoad(name)
 	entry := cacheEntry{load: load}
 
-	loaded, err := c.catalog.LoadTable(ctx, c.identifier(name))
+	loaded, err := cloudbucket.Send(ctx, func() (*icebergtable.Table, error) {
+		return c.catalog.LoadTable(ctx, c.identifier(name))
+	})
 	switch {
 	case errors.Is(err, catalog.ErrNoSuchTable), errors.Is(err, catalog.ErrNoSuchNamespace):
 		c.store(name, entry)

@@ -364,8 +364,8 @@ func (*purgeRecorder) ListOutside(context.Context) ([]objstore.Object, error) {
 	return nil, nil
 }
 
-func (r *purgeRecorder) PurgeVersionsAfter(_ context.Context, _ string, grace time.Duration) error {
-	r.graces = append(r.graces, grace)
+func (r *purgeRecorder) PurgeVersionsAfter(_ context.Context, names []string, grace time.Duration) map[string]error {
+	r.graces = append(r.graces, slices.Repeat([]time.Duration{grace}, len(names))...)
 	return nil
 }
 

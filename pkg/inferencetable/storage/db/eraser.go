@@ -74,6 +74,7 @@ type eraseTarget struct {
 // from old versions. Rows that arrive meanwhile may stay. The result counts what was removed, also after an error, and
 // a repetition finds all that is left. It needs the rewrite lock.
 func (e *eraser) erase(ctx context.Context, target eraseTarget) (erasure.Result, error) {
+	ctx = objstore.NewRequestLimit(maxParallelFiles).Attach(ctx) // A bucket that throttles must only slow the search down.
 	job := e.newJob(target)
 	for _, step := range []func(context.Context) error{job.erasePending, job.eraseFiles, job.purge} {
 		if err := step(ctx); err != nil {

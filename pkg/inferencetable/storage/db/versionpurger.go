@@ -134,15 +134,19 @@ func (p *versionPurger) purgeNames(
 	ctx context.Context, names []string, teams teamScope, grace time.Duration,
 ) (remains []string, err error) {
 	unflushed := p.head.ClosedSegments()
-	var finished, unsupported []string
-	for _, text := range sortedUnion(names, p.state.get().UnsupportedPurges) {
+	names = slices.DeleteFunc(sortedUnion(names, p.state.get().UnsupportedPurges), func(text string) bool {
 		name, nameErr := block.ParseName(text) // An invalid name has no segment.
 		isOfOtherTeam := nameErr == nil && !teams.contains(name)
-		if ctx.Err() != nil || isOfOtherTeam || slices.Contains(unflushed, name.Segment()) {
+		return isOfOtherTeam || slices.Contains(unflushed, name.Segment())
+	})
+	errs := p.purgeEach(ctx, names, grace)
+
+	var finished, unsupported []string
+	for _, text := range names {
+		err := errs[text]
+		if isCanceled := ctx.Err() != nil && errors.Is(err, ctx.Err()); isCanceled {
 			continue
 		}
-
-		err := p.purgeName(ctx, text, grace)
 		isUnsupported := errors.Is(err, errors.ErrUnsupported)
 		if err == nil || isUnsupported {
 			finished = append(finished, text)
@@ -165,11 +169,18 @@ func (p *versionPurger) purgeNames(
 	return remains, errors.Join(err, ctx.Err())
 }
 
-func (p *versionPurger) purgeName(ctx context.Context, name string, grace time.Duration) error {
+// purgeEach returns the error of each name.
+func (p *versionPurger) purgeEach(ctx context.Context, names []string, grace time.Duration) map[string]error {
 	if catalog, isCatalog := p.files.bucket.(objstore.Catalog); isCatalog {
-		return catalog.PurgeVersionsAfter(ctx, name, grace)
+		return catalog.PurgeVersionsAfter(ctx, names, grace)
 	}
-	return p.files.bucket.PurgeVersions(ctx, name)
+	errs := make(map[string]error, len(names))
+	for _, name := range names {
+		if errs[name] = ctx.Err(); errs[name] == nil {
+			errs[name] = p.files.bucket.PurgeVersions(ctx, name)
+		}
+	}
+	return errs
 }
 
 // sortedDifference returns a new slice with the strings of a that are not in b, which must be sorted.

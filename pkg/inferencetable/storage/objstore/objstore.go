@@ -108,7 +108,7 @@ func (u Upload) IsLarge() bool {
 type Versioned interface {
 	// FinishPurge expires old snapshots and deletes Sidenote's abandoned uploads. It returns an error for each place where
 	// old data remains or cannot be checked. It reads no rows, and skips the files and the tables of a [Catalog] that
-	// mayMatch rules out by name.
+	// mayMatch rules out by name. Calls of mayMatch can be concurrent.
 	FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error
 }
 
@@ -132,9 +132,10 @@ type Catalog interface {
 	ListOutside(ctx context.Context) ([]Object, error)
 	// Diverted returns how many blocks were stored outside the catalog because their Iceberg table kept failing.
 	Diverted() uint64
-	// PurgeVersionsAfter is like [Bucket.PurgeVersions], but keeps the Iceberg snapshots that were current within the last
-	// grace period, to let other engines' running queries finish. The file must not have changed in that period.
-	PurgeVersionsAfter(ctx context.Context, name string, grace time.Duration) error
+	// PurgeVersionsAfter is like [Bucket.PurgeVersions] for each name, and returns the error of each. It expires a table's
+	// snapshots once, and keeps those that were current within the last grace period, to let other engines' running
+	// queries finish. The files must not have changed in that period.
+	PurgeVersionsAfter(ctx context.Context, names []string, grace time.Duration) map[string]error
 }
 
 // Remote is a [Bucket] for which each call is a request. Its callers read in large chunks, cache the chunks, and
