@@ -7,6 +7,7 @@ package objstore
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -19,6 +20,8 @@ var throttlePauses = []time.Duration{100 * time.Millisecond, time.Second}
 type RequestLimit struct {
 	size  int64
 	slots *semaphore.Weighted
+	// halvings counts how often throttling has halved the limit since Attach.
+	halvings *atomic.Int64
 }
 
 type requestLimitKey struct{}
@@ -30,11 +33,13 @@ func NewRequestLimit(size int64) RequestLimit {
 
 // Attach returns a context in which [Send] uses this limit, instead of any earlier one.
 func (l RequestLimit) Attach(ctx context.Context) context.Context {
+	l.halvings = new(atomic.Int64)
 	return context.WithValue(ctx, requestLimitKey{}, l)
 }
 
-// Send calls request within the [RequestLimit] of ctx, if there is one. It then repeats a throttled request while no
-// other is in flight, so a bucket that allows fewer requests only slows the tasks down. request must not call Send.
+// Send calls request within the [RequestLimit] of ctx, if there is one. A throttled request then halves the limit for
+// that context, and is repeated while no other is in flight. So a bucket that allows fewer requests only slows the
+// tasks down. request must not call Send.
 func Send[T any](ctx context.Context, isThrottled func(error) bool, request func() (T, error)) (response T, err error) {
 	limit, isLimited := ctx.Value(requestLimitKey{}).(RequestLimit)
 	if !isLimited {
@@ -47,7 +52,12 @@ func Send[T any](ctx context.Context, isThrottled func(error) bool, request func
 			response, err = request()
 		}
 	}
-	attempt(1, 0)
+	halvings := limit.halvings.Load()
+	slots := min(1<<halvings, limit.size)
+	attempt(slots, 0)
+	if isThrottled(err) && slots < limit.size {
+		limit.halvings.CompareAndSwap(halvings, halvings+1) // Requests that are throttled together halve it only once.
+	}
 	for _, pause := range throttlePauses {
 		if isThrottled(err) {
 			attempt(limit.size, pause)
