@@ -77,9 +77,10 @@ func TestSavedDemo(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "my-table")
 	output, stop := startDev(t, dev.Options{Demo: true, SaveDir: dir})
 	waitForMatch(t, output, "keeps its files in")
-	for _, name := range []string{"requests", "scores"} {
-		if files, _ := filepath.Glob(filepath.Join(dir, name, "month=*", "*.parquet")); len(files) < 7 {
-			t.Errorf("got the files %q while the demo runs, want %s for each day of a week", files, name)
+	// Requests have a file for each day. The scores of a month that has ended share one.
+	for name, minFiles := range map[string]int{"requests": 7, "scores": 1} {
+		if files, _ := filepath.Glob(filepath.Join(dir, name, "month=*", "*.parquet")); len(files) < minFiles {
+			t.Errorf("got the files %q while the demo runs, want at least %d of %s", files, minFiles, name)
 		}
 	}
 	// The many queries of this test cost less on files than on a week of unflushed rows.
