@@ -35,7 +35,7 @@ import (
 const (
 	// RequestTimeout bounds one request.
 	RequestTimeout = time.Minute
-	// WriteTimeout bounds an upload, and a purge.
+	// WriteTimeout bounds an upload, and a purge that makes no progress.
 	WriteTimeout = 10 * time.Minute
 
 	parquetContentType = "application/vnd.apache.parquet"

@@ -40,7 +40,7 @@ func (b *Bucket) PurgeVersions(ctx context.Context, name string) error {
 
 // PurgeMatching is like PurgeVersions for all names that begin with prefix and satisfy match.
 func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(name string) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	ctx, cancel := objstore.WithIdleTimeout(ctx, WriteTimeout)
 	defer cancel()
 	purge := s3Purge{bucket: b.name}
 	if b.client.Load().As(&purge.client) {
@@ -65,7 +65,7 @@ func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(na
 // FinishPurge implements objstore.Versioned. It reports the old copies of other files instead of deleting them, because
 // one may be the only copy of a file that was deleted or overwritten by mistake.
 func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
-	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	ctx, cancel := objstore.WithIdleTimeout(ctx, WriteTimeout)
 	defer cancel()
 	match := func(name string, _ bool) bool { return mayMatch(name) }
 	if err := b.CheckCopies(ctx, block.MonthPrefix, match); err != nil {

@@ -35,19 +35,22 @@ func rateLimit(perSecond int) func(int) bool {
 }
 
 func TestErasureOnThrottlingBucket(t *testing.T) {
-	const teams, files, maxInFlight = 4, 8, 16
+	const files, maxInFlight = 8, 16
 	tests := []struct {
 		name        string
+		teams       int
 		isThrottled func(inFlight int) bool
 		// wantThrottled concerns only the purge, because the search before it sends more requests at once.
 		wantThrottled bool
 	}{
-		{"16 requests at once", func(inFlight int) bool { return inFlight >= maxInFlight }, false},
-		{"2 requests at once", func(inFlight int) bool { return inFlight >= 2 }, true},
-		{"3 requests a second", rateLimit(3), true},
+		{"16 requests at once", 4, func(inFlight int) bool { return inFlight >= maxInFlight }, false},
+		{"2 requests at once", 4, func(inFlight int) bool { return inFlight >= 2 }, true},
+		{"3 requests a second", 4, rateLimit(3), true},
+		{"tables that wait longer than a timeout", 18, rateLimit(2), true},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
+			teams := tc.teams
 			withSlowNetwork(t, func(t *testing.T, network *slowNetwork) {
 				s := network.startServer(0, 1)
 				for file := range files {

@@ -63,7 +63,7 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 }
 
 func (b *Bucket) finishTablePurge(ctx context.Context, tableName string, mayMatch func(name string) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
+	ctx, cancel := objstore.WithIdleTimeout(ctx, cloudbucket.WriteTimeout)
 	defer cancel()
 	team, err := b.tables.load(ctx, tableName)
 	if err != nil {
@@ -119,7 +119,8 @@ func (b *Bucket) dropMatchingHistory(
 // purgeLeftovers deletes Sidenote's data files below a prefix that no snapshot references, and the noncurrent versions
 // of all such files. The error names what remains.
 func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix string, mayMatch func(string) bool) error {
-	// Listing comes first, so that a file that is committed meanwhile does not look abandoned.
+	// The clock and the listing come first, so that a file that is committed meanwhile does not look abandoned.
+	abandonedBefore := b.now().Add(-cloudbucket.WriteTimeout)
 	files, err := team.storage.List(ctx, prefix)
 	if err != nil {
 		return err
@@ -145,7 +146,7 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 			// Report another engine's file instead of deleting it: however old, it may still be committed.
 			remainsErr = fmt.Errorf("orphan files such as %s may contain it: "+
 				"once no other engine is writing to the table, delete them, and erase again", location)
-		case b.now().Sub(uploaded) < cloudbucket.WriteTimeout:
+		case uploaded.After(abandonedBefore):
 			remainsErr = fmt.Errorf("the write of %s is interrupted or ongoing: erase again in ten minutes", location)
 		default:
 			if err := team.storage.DeleteCurrent(ctx, file.Name); err != nil {

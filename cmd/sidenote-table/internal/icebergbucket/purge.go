@@ -91,7 +91,7 @@ func (b *Bucket) purgeTable(
 func (b *Bucket) loadWithoutHistory(
 	ctx context.Context, tableName string, grace time.Duration,
 ) (team *teamTable, keptID int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
+	ctx, cancel := objstore.WithIdleTimeout(ctx, cloudbucket.WriteTimeout)
 	defer cancel()
 	if team, err = b.tables.loadIfExists(ctx, tableName); team == nil || !team.allowsDeletion() {
 		return team, 0, err

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
 
 const (
@@ -289,7 +290,7 @@ func (c *tableCache) loadIfExists(ctx context.Context, name string) (*teamTable,
 }
 
 func (c *tableCache) loadOnce(ctx context.Context, name string) (*teamTable, error) {
-	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
+	ctx, cancel := objstore.WithIdleTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()
 	load, previous := c.beginLoad(name)
 	entry := cacheEntry{load: load}

@@ -7,6 +7,7 @@ package objstore
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,8 @@ type RequestLimit struct {
 	slots *semaphore.Weighted
 	// halvings counts how often throttling has halved the limit since Attach.
 	halvings *atomic.Int64
+	// succeededAt is when a request last succeeded, in Unix nanoseconds.
+	succeededAt *atomic.Int64
 }
 
 type requestLimitKey struct{}
@@ -34,7 +37,29 @@ func NewRequestLimit(size int64) RequestLimit {
 // Attach returns a context in which [Send] uses this limit, instead of any earlier one.
 func (l RequestLimit) Attach(ctx context.Context) context.Context {
 	l.halvings = new(atomic.Int64)
+	l.succeededAt = new(atomic.Int64)
 	return context.WithValue(ctx, requestLimitKey{}, l)
+}
+
+// WithIdleTimeout is like [context.WithTimeout]. But within a [RequestLimit], the timeout begins again whenever a
+// request of any task succeeds, because a task can spend most of its time waiting for its turn.
+func WithIdleTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	limit, isLimited := ctx.Value(requestLimitKey{}).(RequestLimit)
+	if !isLimited {
+		return context.WithTimeout(ctx, timeout)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		for left := timeout; left > 0; left = timeout - time.Since(time.Unix(0, limit.succeededAt.Load())) {
+			select {
+			case <-time.After(left):
+			case <-ctx.Done():
+				return
+			}
+		}
+		cancel(context.DeadlineExceeded)
+	}()
+	return ctx, func() { cancel(nil) }
 }
 
 // Send calls request within the [RequestLimit] of ctx, if there is one. A throttled request then halves the limit for
@@ -62,6 +87,11 @@ func Send[T any](ctx context.Context, isThrottled func(error) bool, request func
 		if isThrottled(err) {
 			attempt(limit.size, pause)
 		}
+	}
+	if err == nil {
+		limit.succeededAt.Store(time.Now().UnixNano())
+	} else if cause := context.Cause(ctx); errors.Is(cause, context.DeadlineExceeded) {
+		err = cause // After WithIdleTimeout, an SDK would report a cancellation.
 	}
 	return response, err
 }

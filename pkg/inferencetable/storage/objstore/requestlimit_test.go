@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package objstore_test
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -55,6 +56,31 @@ func TestRequestLimitAdaptsToThrottling(t *testing.T) {
 			if got := throttled.Load(); got > 4*tasks || !wasFull.Load() {
 				t.Errorf("%d requests allowed: got %d throttled requests, and used all: %t", allowed, got, wasFull.Load())
 			}
+		}
+	})
+}
+
+func TestIdleTimeoutBeginsAgainAfterEachSuccess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		never := func(error) bool { return false }
+		limited := objstore.NewRequestLimit(2).Attach(t.Context())
+		ctx, cancel := objstore.WithIdleTimeout(limited, time.Minute)
+		defer cancel()
+		go func() {
+			for _, result := range []error{nil, nil, nil, errors.New("refused")} {
+				time.Sleep(50 * time.Second)
+				_, _ = objstore.Send(limited, never, func() (any, error) { return nil, result })
+			}
+		}()
+
+		start := time.Now()
+		_, err := objstore.Send(ctx, never, func() (any, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		got, want := time.Since(start), 150*time.Second+time.Minute
+		if got != want || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v after %v, want an exceeded deadline after %v", err, got, want)
 		}
 	})
 }
