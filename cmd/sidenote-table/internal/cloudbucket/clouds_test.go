@@ -306,3 +306,31 @@ func TestOldCopiesOnGoogleAndAzure(t *testing.T) {
 		})
 	}
 }
+
+func TestThrottledListingOnAzureGoesOnAtItsPage(t *testing.T) {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		listing := azureListing("<Name>" + key + "</Name><Snapshot>s1</Snapshot>")
+		switch {
+		case requests.Add(1) == 2:
+			refuse(w, http.StatusServiceUnavailable, "ServerBusy")
+		case r.URL.Query().Get("marker") == "":
+			fmt.Fprint(w, strings.Replace(listing, "<NextMarker/>", "<NextMarker>second</NextMarker>", 1))
+		default:
+			fmt.Fprint(w, listing)
+		}
+	}))
+	defer server.Close()
+	var options container.ClientOptions
+	options.Retry = policy.RetryOptions{MaxRetries: -1}
+	client, err := container.NewClientWithNoCredential(server.URL+"/b", &options)
+	must(t, err)
+	opened, err := azureblob.OpenBucket(t.Context(), client, nil)
+	must(t, err)
+
+	ctx := objstore.NewRequestLimit(1).Attach(t.Context())
+	err = cloudbucket.New(opened, &url.URL{Host: "b"}).CheckCopies(ctx, "", func(string, bool) bool { return true })
+	if got := fmt.Sprint(err); !strings.HasPrefix(got, "2 snapshots") || strings.Contains(got, "ServerBusy") {
+		t.Errorf("got %s, want only the snapshots of both pages", got)
+	}
+}

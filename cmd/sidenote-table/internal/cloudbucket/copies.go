@@ -119,9 +119,13 @@ func isSoftDeleteOff(err error) bool {
 
 func listAzureCopies(ctx context.Context, client *container.Client, prefix string, visit func(oldCopy)) error {
 	include := container.ListBlobsInclude{Versions: true, Snapshots: true, Deleted: true}
-	pages := client.NewListBlobsFlatPager(&container.ListBlobsFlatOptions{Prefix: &prefix, Include: include})
-	for pages.More() {
-		page, err := Send(ctx, func() (container.ListBlobsFlatResponse, error) { return pages.NextPage(ctx) })
+	options := &container.ListBlobsFlatOptions{Prefix: &prefix, Include: include}
+	// Each request gets a new pager, because a pager of azcore 1.24 only repeats its error once a page has failed.
+	nextPage := func() (container.ListBlobsFlatResponse, error) {
+		return client.NewListBlobsFlatPager(options).NextPage(ctx)
+	}
+	for {
+		page, err := Send(ctx, nextPage)
 		if err != nil {
 			return fmt.Errorf("cannot list %s, %s and %s: %w", noncurrent, snapshot, softDeleted, shorten(err))
 		}
@@ -130,8 +134,10 @@ func listAzureCopies(ctx context.Context, client *container.Client, prefix strin
 				visit(c)
 			}
 		}
+		if options.Marker = page.NextMarker; valueOrZero(options.Marker) == "" {
+			return nil
+		}
 	}
-	return nil
 }
 
 // newAzureCopy returns false for the current version of a blob.
