@@ -54,8 +54,9 @@ type flusher struct {
 	// importErasures applies the erasures of other servers and volumes to the head. It may be nil.
 	importErasures func(context.Context) error
 
-	// attempts holds the segments whose flush this process has begun. The write lock guards the map.
-	attempts map[uuid.UUID]*flushAttempt
+	// attempts maps each segment whose flush this process has begun to the blocks that are already stored. A retry must
+	// skip those blocks, because another engine may have compacted them since. The write lock guards the map.
+	attempts map[uuid.UUID]map[block.Name]bool
 	// hasCaughtUp is set once the head has dropped the events that the journal shows to be flushed or erased.
 	hasCaughtUp atomic.Bool
 
@@ -79,7 +80,7 @@ func (f *flusher) catchUp(ctx context.Context) error {
 	// Forget the failed flushes that cannot be resumed because the head no longer has their segment ID. The ID includes a
 	// checksum of the segment's rows, so it changes when a row is dropped.
 	closed := f.head.ClosedSegments()
-	maps.DeleteFunc(f.attempts, func(id uuid.UUID, _ *flushAttempt) bool { return !slices.Contains(closed, id) })
+	maps.DeleteFunc(f.attempts, func(id uuid.UUID, _ map[block.Name]bool) bool { return !slices.Contains(closed, id) })
 	isResumed := func(segment string) bool {
 		id, err := uuid.Parse(segment)
 		return err == nil && f.attempts[id] != nil
@@ -239,14 +240,6 @@ func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
 	return err
 }
 
-// flushAttempt is what the retry of a segment's flush must remember.
-type flushAttempt struct {
-	// monthlyUntil keeps the plan the same if a month ends before the retry.
-	monthlyUntil time.Time
-	// written holds the blocks that are stored. A retry must skip them, because another engine may have compacted them.
-	written map[block.Name]bool
-}
-
 var errCorruptRow = errors.New("the segment has a corrupt row")
 
 // writeSegment moves the current rows of a segment to blocks, and its receipts to the journal.
@@ -262,11 +255,10 @@ func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 	}
 	f.viewer.hideFromOpenViews(rows.ID)
 
-	attempt := cmp.Or(f.attempts[rows.ID], &flushAttempt{monthlyUntil: f.monthlyUntil(), written: map[block.Name]bool{}})
-	plans, err := block.PlanFlush(ctx, rows, f.options.TeamBy, rows.ID, attempt.monthlyUntil)
+	plans, err := block.PlanFlush(ctx, rows, f.options.TeamBy, rows.ID, f.monthlyUntil(rows))
 	if err == nil {
 		f.periods.add(plans)
-		err = f.writePlans(ctx, rows, plans, attempt)
+		err = f.writePlans(ctx, rows, plans)
 	}
 	// If a corrupt row was quarantined, the segment's ID has changed, and the flush must start over.
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && !slices.Contains(f.head.ClosedSegments(), rows.ID) {
@@ -279,32 +271,35 @@ func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 }
 
 // monthlyUntil returns the argument for [block.PlanFlush]. An import of labels has scores for every day of the past, so
-// the scores of each month that compaction would merge anyway get one block.
-func (f *flusher) monthlyUntil() time.Time {
+// the scores of each month that compaction would merge anyway get one block. It does not read the clock, because a
+// repeated flush must plan the same blocks even if a month has ended meanwhile.
+func (f *flusher) monthlyUntil(rows *head.RowSet) time.Time {
 	switch {
 	case f.files.kind != table.ScoreFile || isShortRetention(f.options.RetentionDays):
 		return time.Time{}
 	case isShortRetention(f.options.BodyRetentionDays):
-		return f.options.Now().UTC().AddDate(0, 0, -f.options.BodyRetentionDays)
+		return rows.FirstRowAt.Time().AddDate(0, 0, -f.options.BodyRetentionDays)
 	default:
-		return f.options.Now()
+		return rows.FirstRowAt.Time()
 	}
 }
 
 // writePlans stores the blocks of a segment, and records the flush in the journal. It encodes maxEncodedBlocks blocks
 // before it uploads them, so that a corrupt row is usually found before any block is stored.
-func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan, attempt *flushAttempt) error {
+func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
 	record, err := encodeFlushRecord(rows, plans)
 	if err != nil {
 		return err
 	}
-	if _, isRetry := f.attempts[rows.ID]; !isRetry {
+	written, isRetry := f.attempts[rows.ID]
+	if !isRetry {
 		if err := f.receipts.begin(ctx, rows.ID, record); err != nil {
 			return err
 		}
-		f.attempts[rows.ID] = attempt
+		written = make(map[block.Name]bool)
+		f.attempts[rows.ID] = written
 	}
-	plans = slices.DeleteFunc(slices.Clone(plans), func(plan block.Plan) bool { return attempt.written[plan.Name] })
+	plans = slices.DeleteFunc(slices.Clone(plans), func(plan block.Plan) bool { return written[plan.Name] })
 	// Keep a team's months together, because a catalog takes a commit for each team in each group of blocks.
 	slices.SortStableFunc(plans, func(a, b block.Plan) int {
 		return cmp.Compare(path.Base(a.Name.Partition()), path.Base(b.Name.Partition()))
@@ -323,7 +318,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 				Name:     plan.Name.String(),
 				Write:    objstore.WriteBytes(content.Bytes()),
 				Content:  content.Bytes(),
-				OnStored: func() { attempt.written[plan.Name] = true },
+				OnStored: func() { written[plan.Name] = true },
 			})
 		}
 		err := f.files.add(ctx, uploads)

@@ -132,7 +132,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 		segmentClosed:  segmentClosed,
 		hasResumedRows: h.Stats().UnflushedRows > 0,
 		importErasures: config.importErasures,
-		attempts:       make(map[uuid.UUID]*flushAttempt),
+		attempts:       make(map[uuid.UUID]map[block.Name]bool),
 	}
 	t.compactor = &compactor{
 		options: options, head: h, files: files, lock: t.lock, flusher: t.flusher, purger: t.purger, periods: periods,

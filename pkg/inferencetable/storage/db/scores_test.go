@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -213,5 +215,40 @@ func TestLookupReadsOnlyTheSendersNamespaces(t *testing.T) {
 	request.Await = true
 	if states, err := m.db.AddScores(t.Context(), request); fmt.Sprint(states) != "[attached]" {
 		t.Errorf("got %v, %v, want an attached score", states, err)
+	}
+}
+
+// If the journal cannot settle an interrupted flush, as on a full volume, the flush is repeated in full.
+func TestRepeatedFlushOfScoresKeepsItsPlanInTheNextMonth(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+	for number := range 2 {
+		x := numberedExchange(number + 1)
+		x.time = noon.AddDate(0, 0, -number)
+		check(t, x.appendTo(t.Context(), db))
+		request := scoreRequest(x.id)
+		request.Await = true
+		_, err := db.AddScores(t.Context(), request)
+		check(t, err)
+	}
+	// The files are stored, but the flush never learns of it.
+	scores := bucket.Scores().(*objstoretest.FaultyBucket)
+	scores.After(objstoretest.Fail(objstoretest.OpCreate, table.ErrUnavailable))
+	flushErr := db.Flush(t.Context())
+	scores.Before(func(objstoretest.Op, string) error { return table.ErrUnavailable })
+	if closeErr := db.Close(); flushErr == nil || closeErr == nil {
+		t.Fatalf("got %v and %v, want two failed flushes", flushErr, closeErr)
+	}
+
+	for path := range readTree(t, dir) {
+		if strings.Contains(path, flushingDir) {
+			check(t, os.WriteFile(filepath.Join(dir, path), []byte("corrupt"), 0o600))
+		}
+	}
+	db = openTable(t, Options{Dir: dir, Now: func() time.Time { return noon.AddDate(0, 1, 0) }})
+	check(t, db.Flush(t.Context()))
+	if got := describeScores(t, db.scores.source); len(got) != 2 {
+		t.Errorf("got %q, want each score once", got)
 	}
 }

@@ -60,7 +60,7 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 			isOpenAndUnflushed := s == h.openSegment() && !s.isFlushed
 			if s.needsFlush() || isOpenAndUnflushed {
 				snapshot.Segments = append(snapshot.Segments, &RowSet{
-					ID: s.flushID(), TimeRange: s.times, HasDiscards: s.hasDiscards,
+					ID: s.flushID(), TimeRange: s.times, FirstRowAt: s.firstRowAt, HasDiscards: s.hasDiscards,
 					head: h, rows: s.rows, segment: s, notes: s.notes,
 				})
 			}
@@ -97,6 +97,8 @@ type RowSet struct {
 	ID uuid.UUID
 	// TimeRange includes the time of every row.
 	TimeRange table.TimeRange
+	// FirstRowAt is when the segment's first row was created. A restart does not change it.
+	FirstRowAt table.Timestamp
 	// HasDiscards is true if rows were dropped from the segment because another head had flushed or erased them.
 	HasDiscards bool
 
