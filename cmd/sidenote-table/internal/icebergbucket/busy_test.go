@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
 
-var busyTeams = flag.Int("busy-teams", 0, "teams in TestErasureOnBusyCatalog, which 0 skips")
+var busyTeams = flag.Int("busy-teams", 2, "teams in TestErasureOnBusyCatalog, 20 in make bench SUITE=erasure")
 
 func teamName(n int) string {
 	return fmt.Sprintf("team%02d", n)
@@ -98,12 +98,9 @@ func TestPurgeGivesUpOnBucketThatRefusesEverything(t *testing.T) {
 	})
 }
 
-// TestErasureOnBusyCatalog is a benchmark, but a simulated clock needs a test. Two servers flush each team's rows every
+// TestErasureOnBusyCatalog is also a benchmark, with a simulated clock. Two servers flush each team's rows every
 // ten seconds, and compact them. After six minutes, one row is erased while the flushes go on.
 func TestErasureOnBusyCatalog(t *testing.T) {
-	if *busyTeams == 0 {
-		t.Skip("run make bench SUITE=erasure")
-	}
 	const servers, flushInterval = 2, 10 * time.Second
 
 	withSlowNetwork(t, func(t *testing.T, network *slowNetwork) {
