@@ -201,7 +201,8 @@ func (c *Comparison) countSessions(
 
 func (c *Comparison) describeSessions() string {
 	return fmt.Sprintf("%s on WebSockets or gRPC streams may have failed, but the messages were not logged. "+
-		"To compare only the other requests, add the filter 'unsplit!=(any)'", strutil.Count(c.sessions, "session"))
+		"To compare only the other requests, add the filter unsplit!=(any), with quotes in a shell",
+		strutil.Count(c.sessions, "session"))
 }
 
 // withServiceFields puts [serviceFields] first, and keeps the compared field last, even if it is one of them.

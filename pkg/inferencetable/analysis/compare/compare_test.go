@@ -501,7 +501,7 @@ func TestGateSaysWhatItCannotSee(t *testing.T) {
 }
 
 func TestGateDoesNotPassOverSessions(t *testing.T) {
-	const pass, worse, remedy = "pass", "worse", "'unsplit!=(any)'"
+	const pass, worse, remedy = "pass", "worse", "filter unsplit!=(any), with quotes in a shell"
 	var all table.Filter
 	upload := func(x *table.Exchange) { x.Method = "POST" }
 	session := func(x *table.Exchange) {
