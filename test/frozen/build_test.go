@@ -27,6 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
@@ -186,6 +187,7 @@ func (d description) addManifestNames(t *testing.T) {
 	if loggerspec.AsksForSidenote("http://broker#sidenote") {
 		d.add("fragment #sidenote")
 	}
+	d.add("label %s", selection.ExcludeLabelKey)
 	d.add("annotation %s", bindings.WithoutProbesAnnotationKey)
 	for directory, group := range map[string]string{"bindings": bindings.GroupName, "serving": serving.GroupName} {
 		for _, name := range findAll(t, "pkg/apis/"+directory+"/register.go", `LabelKey += GroupName \+ "(.+)"`) {
