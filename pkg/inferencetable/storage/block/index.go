@@ -31,7 +31,7 @@ const (
 
 // indexVersion is a hash of the versions of the file format, the search index's layout and the word-splitting rules.
 var indexVersion = crc32.ChecksumIEEE(
-	fmt.Appendf(nil, "sidenote %d index 4 vocabulary %s", FormatVersion, search.VocabularyVersion))
+	fmt.Appendf(nil, "sidenote %d index 3 vocabulary %s", FormatVersion, search.VocabularyVersion))
 
 // locator tells where the search index is. The index consists of compressed lists of words and IDs, grouped by kind,
 // followed by a table of granules (runs of rows) that point to those lists. The locator is the last field of the
