@@ -54,8 +54,8 @@ func (s scenario) expectations() []expectation {
 	return all
 }
 
-// feeds reports whether an expression names a metric of the scenario. The name of a recording rule contains that of its
-// metric.
+// feeds reports whether an expression names a metric of the scenario. The name of a recording rule contains its
+// metric's name.
 func (s scenario) feeds(expression string) bool {
 	return slices.ContainsFunc(s.Inputs, func(in input) bool {
 		metric, _, _ := strings.Cut(in.Series, "{")

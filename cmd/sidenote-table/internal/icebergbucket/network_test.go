@@ -40,7 +40,7 @@ const roundTrip = 30 * time.Millisecond
 
 // slowNetwork connects servers to a catalog and a versioned bucket, on a simulated clock. Each request takes roundTrip,
 // and computing takes no time. That clock stands still while a goroutine waits for a mutex, so requests that are sent
-// under one take no time either: those of the journal, and the reads of data files.
+// under one take no time either: the journal's requests, and the reads of data files.
 type slowNetwork struct {
 	catalog.Catalog
 	warehouse *warehouse

@@ -182,7 +182,7 @@ func (d *dialogue) evalMessages() []lineMessage {
 	messages = append(messages, turns...)
 	pairResults(messages)
 
-	// A result that fits no call needs an ID too, and gets that of the latest call.
+	// A result that fits no call needs an ID too, and gets the latest call's ID.
 	var defaultID string
 	for i := range messages {
 		message := &messages[i]
