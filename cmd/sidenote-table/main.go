@@ -25,7 +25,7 @@ import (
 )
 
 // version is set with -ldflags in release builds.
-var version = "devel"
+var version string
 
 func main() {
 	ctx := signals.NewContext()

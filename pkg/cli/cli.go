@@ -19,12 +19,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 )
 
-// NewCommand returns the root command with all its subcommands. version is what "version" and --version print.
+// NewCommand returns the root command with all its subcommands. release is the version of a release build, and
+// otherwise empty.
 //
 // The commands print untrusted data, such as prompts and model output, so stdout and stderr are wrapped in writers
 // that escape terminal control characters.
-func NewCommand(version string, stdout, stderr io.Writer) *cobra.Command {
-	root := tablecmd.NewRootCommand(version, tablecmd.Backends{Cluster: new(kubeTables)}, stdout, stderr)
+func NewCommand(release string, stdout, stderr io.Writer) *cobra.Command {
+	root := tablecmd.NewRootCommand(release, tablecmd.Backends{Cluster: new(kubeTables)}, stdout, stderr)
 	root.Use = "sidenote"
 	root.Short = "Log the requests and responses of a model server as CloudEvents"
 	root.Long = `Sidenote logs the requests and responses of model servers. To see it with made-up

@@ -35,15 +35,15 @@ import (
 // Backends are the kinds of storage that a binary supports in addition to a directory.
 type Backends = tableclient.Backends
 
-// NewRootCommand returns the root command of sidenote-table, which sidenote extends. version is what "version" and
-// --version print.
+// NewRootCommand returns the root command of sidenote-table, which sidenote extends. release is the version of a
+// release build, and otherwise empty.
 //
 // The commands print untrusted data, so stdout and stderr are wrapped in writers that escape control characters.
-func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer) *cobra.Command {
+func NewRootCommand(release string, backends Backends, stdout, stderr io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:          "sidenote-table",
 		Short:        "Store and query requests in a directory, a bucket or an Iceberg catalog",
-		Version:      version,
+		Version:      version.OrModule(release),
 		SilenceUsage: true,
 	}
 	root.SetOut(terminal.NewWriter(stdout))

@@ -8,9 +8,27 @@ package version
 
 import (
 	"fmt"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 )
+
+// OrModule returns the version that a release build has set. Any other build has an empty one, and gets the version of
+// its module, in which go install records the commit.
+func OrModule(release string) string {
+	if release != "" {
+		return release
+	}
+	info, _ := debug.ReadBuildInfo()
+	return moduleVersion(info)
+}
+
+func moduleVersion(info *debug.BuildInfo) string {
+	if info == nil || info.Main.Version == "" || info.Main.Version == "(devel)" {
+		return "devel"
+	}
+	return info.Main.Version
+}
 
 // NewCommand returns a command that prints the Version of its root.
 func NewCommand() *cobra.Command {
