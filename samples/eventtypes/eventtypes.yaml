@@ -44,8 +44,8 @@ spec:
   reference: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}
   description: >-
     The successful response of a model. Attributes: inferenceservicename, namespace, component,
-    revision, agentinstance, agentsequence, subject, correlationid, statuscode, durationms.
-    Optional: genaiinputtokens, genaioutputtokens, requestid, omitted, sampledrate, team.
+    revision, agentinstance, agentsequence, subject, correlationid, statuscode. Optional:
+    durationms, genaiinputtokens, genaioutputtokens, requestid, omitted, sampledrate, team.
   attributes:
   - {name: type, required: true, value: io.kubeflow.serving.inference.response}
   - {name: specversion, required: true}
@@ -60,7 +60,8 @@ spec:
   - {name: subject, required: true}
   - {name: correlationid, required: true}
   - {name: statuscode, required: true}
-  - {name: durationms, required: true}
+  # The response to a WebSocket's handshake has no duration.
+  - {name: durationms, required: false}
   - {name: genaiinputtokens, required: false}
   - {name: genaioutputtokens, required: false}
   - {name: requestid, required: false}
