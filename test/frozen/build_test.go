@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -18,14 +19,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/parquet-go/parquet-go"
-	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -38,7 +42,7 @@ const root = "../../"
 // of a replay are in neither kind of file that is frozen.
 var alphaParts = regexp.MustCompile(`^type .*\.drift$|^field .*\.logger\.agentPlace `)
 
-// description has each line that is true of this build. The value says whether the line must be frozen.
+// description has each line that is true of this build. The value says whether a list must have the line.
 type description map[string]bool
 
 func (d description) add(format string, arguments ...any) {
@@ -46,11 +50,14 @@ func (d description) add(format string, arguments ...any) {
 	d[line] = !alphaParts.MatchString(line)
 }
 
-func describeBuild(t *testing.T) description {
+// describeFrozen describes the interfaces that never lose a part.
+func describeFrozen(t *testing.T) description {
 	d := make(description)
 	d.addEvents(t)
+	d.addSentEvents(t)
 	d.addColumns(t, table.RequestFile)
 	d.addColumns(t, table.ScoreFile)
+	d.addFileNames()
 	d.addCRDs(t)
 	d.addManifestNames(t)
 	return d
@@ -64,6 +71,18 @@ func (d description) addEvents(t *testing.T) {
 	d.add("type %s%s", cloudevent.KServeTypePrefix, cloudevent.KindResponse)
 	for name := range cloudevent.Attributes() {
 		d.add("attribute %s", name)
+	}
+	for _, reason := range findAll(t, "pkg/agent/event/reasons.go", `\bOmitted\w+ += "(\w+)"`) {
+		d.add("reason %s %s", cloudevent.Omitted, reason)
+	}
+	for group, reasons := range map[string][]string{
+		"lost":             event.LostReasons,
+		"filtered":         findAll(t, "pkg/agent/event/reasons.go", `\bFiltered\w+ += "(\w+)"`),
+		cloudevent.Unsplit: event.UnsplitReasons,
+	} {
+		for _, reason := range reasons {
+			d.add("reason %s %s", group, reason)
+		}
 	}
 	d.addKeys(cloudevent.KindReport, reflect.TypeFor[capture.ReportData]())
 	d.addKeys(cloudevent.KindScore, reflect.TypeFor[table.Score]())
@@ -116,70 +135,20 @@ func (d description) addColumns(t *testing.T, kind table.FileKind) {
 		}
 	}
 	visit(file.Root())
-}
 
-// schema is a node of an OpenAPI v3 schema.
-type schema struct {
-	Type                 string
-	Enum                 []any
-	Required             []string
-	Properties           map[string]*schema
-	Items                *schema
-	AdditionalProperties *schema
-}
-
-func (d description) addCRDs(t *testing.T) {
-	for _, file := range glob(t, "config/300-*.yaml") {
-		var crd struct {
-			Spec struct {
-				Group, Scope string
-				Names        struct{ Kind, Plural string }
-				Versions     []struct {
-					Name   string
-					Schema struct{ OpenAPIV3Schema schema }
-				}
-			}
-		}
-		check(t, yaml.Unmarshal([]byte(readFile(t, file)), &crd))
-		spec := crd.Spec
-		for _, version := range spec.Versions {
-			kind := spec.Names.Kind + "/" + version.Name
-			d.add("resource %s %s.%s %s", kind, spec.Names.Plural, spec.Group, spec.Scope)
-			d.addChildren(kind, "", &version.Schema.OpenAPIV3Schema)
+	for _, column := range kind.Columns() {
+		if column.HasDefault {
+			d.add("default %s %s %d", kind, column.Name, column.Default.Int)
 		}
 	}
-	for _, name := range findAll(t, "pkg/apis/*/v1beta1/*.go", `apis\.ConditionType = "(\w+)"`) {
-		d.add("condition %s", name)
-	}
 }
 
-func (d description) addChildren(kind, path string, node *schema) {
-	for name, child := range node.Properties {
-		presence := "optional"
-		if slices.Contains(node.Required, name) {
-			presence = "required"
-		}
-		d.addField(kind, path+"."+name, presence, child)
+// addFileNames adds the patterns with which other engines find a table's files.
+func (d description) addFileNames() {
+	partition, file := path.Split(block.NewName(block.Tenant{}, table.TimeRange{}, uuid.Nil).String())
+	for _, directory := range []string{objstore.RequestsName, objstore.ScoresName} {
+		d.add("path %s/%s*%s", directory, strings.Replace(partition, "1970-01", "*", 1), path.Ext(file))
 	}
-	if node.Items != nil {
-		d.addField(kind, path+"[]", "element", node.Items)
-	}
-	if node.AdditionalProperties != nil {
-		d.addField(kind, path+"{}", "element", node.AdditionalProperties)
-	}
-}
-
-// addField gives each value of an enum its own line, so that a release can add a value.
-func (d description) addField(kind, path, presence string, node *schema) {
-	fieldType := cmp.Or(node.Type, "integer-or-string")
-	if len(node.Enum) > 0 {
-		fieldType = "enum"
-	}
-	d.add("field %s %s %s %s", kind, path, fieldType, presence)
-	for _, value := range node.Enum {
-		d.add("value %s %s %v", kind, path, value)
-	}
-	d.addChildren(kind, path, node)
 }
 
 // addManifestNames adds what users write into their manifests, apart from the CRDs.
@@ -194,6 +163,7 @@ func (d description) addManifestNames(t *testing.T) {
 			d.add("label %s%s", group, name)
 		}
 	}
+	d.add("configmap %s", config.LoggerConfigName)
 	for _, key := range findAll(t, "pkg/apis/config/logger.go", `\w+Key += "(.+)"`) {
 		d.add("config-logger %s", key)
 	}

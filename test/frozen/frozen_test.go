@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package frozen holds this build to interfaces.txt, the list of what docs/reference/stability.md freezes.
+// Package frozen holds this build to the two lists of what docs/reference/stability.md promises.
 package frozen
 
 import (
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -19,43 +20,117 @@ import (
 )
 
 const (
-	listFile     = "interfaces.txt"
+	frozenList     = "interfaces.txt"
+	documentedList = "documented.txt"
+
 	firstRelease = "0.1.0"
 	unreleased   = "Unreleased"
 )
 
 // releaseChecksums keeps a line from being deleted or changed together with the code. Never change an entry.
-var releaseChecksums = map[string]string{
-	firstRelease: "9c8d13c18bc3340f2246a55737cb6b6a7c2c5d068e49b1b796495a6398ce337b",
+var releaseChecksums = map[string]map[string]string{
+	frozenList:     {firstRelease: "9c8d13c18bc3340f2246a55737cb6b6a7c2c5d068e49b1b796495a6398ce337b"},
+	documentedList: {firstRelease: "6f02a850b74182df807c3f885f34010cd97bc87b87fca0e9acc7138fdd8f867c"},
 }
 
 // newAttributePrefixes are reserved, so no owner's attribute has a name that begins with one of them.
 var newAttributePrefixes = []string{"genai", "mcp", "sidenote"}
 
 func TestFrozenInterfaces(t *testing.T) {
-	releases := readList(t)
-	build := describeBuild(t)
+	releases := readList(t, frozenList)
+	build := describeFrozen(t)
 
 	for _, line := range slices.Sorted(maps.Keys(releases)) {
 		if _, holds := build[line]; !holds {
-			t.Errorf("this line of %s no longer holds, so undo the change:\n%s", listFile, line)
+			t.Errorf("this line of %s no longer holds, so undo the change:\n%s", frozenList, line)
 		}
 		if problem := checkRules(line, releases); problem != "" {
 			t.Errorf("%s: %s", line, problem)
 		}
 	}
+	checkComplete(t, frozenList, releases, build)
+}
 
+func TestDocumentedInterfaces(t *testing.T) {
+	releases := readList(t, documentedList)
+	build := describeDocumented(t)
+	frozen := readList(t, frozenList)
+	_, steps, _ := strings.Cut(readFile(t, root+"CHANGELOG.md"), "### Upgrade steps")
+
+	for _, line := range slices.Sorted(maps.Keys(releases)) {
+		// A comment names the whole line, because a step may well mention a flag that still exists.
+		marker := fmt.Sprintf("<!-- breaks: %s -->", line)
+		if strings.Contains(steps, marker) {
+			continue
+		}
+		if _, holds := build[line]; !holds && !isLoosened(line, build) {
+			t.Errorf("a line of %s no longer holds. Undo the change, or give CHANGELOG.md an upgrade step with:\n%s",
+				documentedList, marker)
+		}
+		if isNewLimit(line, releases, frozen) {
+			t.Errorf("existing objects may exceed a new limit. Remove it, or give CHANGELOG.md an upgrade step with:\n%s",
+				marker)
+		}
+	}
+	checkComplete(t, documentedList, releases, build)
+}
+
+// checkComplete fails if the list lacks a line of the build.
+func checkComplete(t *testing.T, list string, releases map[string]string, build description) {
 	var missing []string
-	for line, isFrozen := range build {
-		if isFrozen && releases[line] == "" {
+	for line, isNeeded := range build {
+		if isNeeded && releases[line] == "" {
 			missing = append(missing, line)
 		}
 	}
 	if len(missing) > 0 {
 		slices.Sort(missing)
-		t.Errorf("the next release freezes these lines, so add them to the end of %s:\n%s",
-			listFile, strings.Join(missing, "\n"))
+		t.Errorf("users can rely on these lines, so add them to the end of %s:\n%s", list, strings.Join(missing, "\n"))
 	}
+}
+
+// cutLimit splits "limit KIND PATH KEYWORD VALUE" before its value.
+func cutLimit(line string) (name, value string, isLimit bool) {
+	words := strings.SplitN(line, " ", 5)
+	if words[0] != "limit" {
+		return "", "", false
+	}
+	return strings.Join(words[:4], " "), words[4], true
+}
+
+// isLoosened reports whether a line is a CRD's limit that the build has removed or widened, which breaks no object.
+func isLoosened(line string, build description) bool {
+	name, before, isLimit := cutLimit(line)
+	if !isLimit {
+		return false
+	}
+	for other := range build {
+		if otherName, now, _ := cutLimit(other); otherName == name {
+			a, errBefore := strconv.ParseFloat(before, 64)
+			b, errNow := strconv.ParseFloat(now, 64)
+			return errBefore == nil && errNow == nil && (b > a) == strings.Contains(name, " max")
+		}
+	}
+	return true
+}
+
+// isNewLimit reports whether a line limits a released field for the first time.
+func isNewLimit(line string, releases, frozen map[string]string) bool {
+	name, _, isLimit := cutLimit(line)
+	if !isLimit || releases[line] != unreleased {
+		return false
+	}
+	words := strings.Fields(line)
+	return hasReleased(frozen, "field "+words[1]+" "+words[2]+" ") && !hasReleased(releases, name+" ")
+}
+
+func hasReleased(releases map[string]string, prefix string) bool {
+	for line, release := range releases {
+		if release != unreleased && strings.HasPrefix(line, prefix) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkRules returns why a line could break a user, or "".
@@ -100,12 +175,12 @@ func isParentOlder(words []string, releases map[string]string) bool {
 	return false
 }
 
-// readList maps each line of the list to the release that has added it, and verifies the checksums of the releases.
-func readList(t *testing.T) map[string]string {
+// readList maps each line of a list to the release that has added it, and verifies the checksums of the releases.
+func readList(t *testing.T, list string) map[string]string {
 	releases := make(map[string]string)
 	sections := make(map[string]string)
 	var release string
-	for line := range strings.Lines(readFile(t, listFile)) {
+	for line := range strings.Lines(readFile(t, list)) {
 		line = strings.TrimSpace(line)
 		if heading, isHeading := strings.CutPrefix(line, "## "); isHeading {
 			release = heading
@@ -120,9 +195,9 @@ func readList(t *testing.T) map[string]string {
 	for release, section := range sections {
 		checksums[release] = fmt.Sprintf("%x", sha256.Sum256([]byte(section)))
 	}
-	if !maps.Equal(checksums, releaseChecksums) {
+	if !maps.Equal(checksums, releaseChecksums[list]) {
 		t.Errorf("%s may only grow, below the heading %q: got the checksums %v, want %v",
-			listFile, unreleased, checksums, releaseChecksums)
+			list, unreleased, checksums, releaseChecksums[list])
 	}
 	return releases
 }
