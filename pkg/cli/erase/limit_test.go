@@ -6,18 +6,22 @@ SPDX-License-Identifier: Apache-2.0
 package erase
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
 
 func TestLimitHoldsForAllServersTogether(t *testing.T) {
@@ -94,6 +98,77 @@ func TestMatchesAreCountedAgainAfterTheQuestion(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestLimitCountsScoresThatMatchByTheirOwnText(t *testing.T) {
+	for _, test := range []struct {
+		args       string
+		wantStatus int
+		want       string
+	}{
+		{"Eva", 2, "Erase the 2 matching requests with any scores and linked requests, and 2 matching scores of other"},
+		{"Eva --yes --max-delete=3", 2, "matches 2 requests and 2 scores of other requests, and the limit is 3"},
+		{"Eva --yes --max-delete=4", 0, "Erased 2 requests"},
+		{"relevant --yes --max-delete=0", 2, "matches 0 requests and 2 scores of other requests"},
+		// A vote goes because of its ID, which does not match by chance.
+		{"user_id=judge --yes --max-delete=0 --allow-anonymous=all", 0, "Erased 5 scores"},
+	} {
+		t.Run(test.args, func(t *testing.T) {
+			source := clitest.NewTable(t)
+			source.AddChat(1, "I am Eva.", "Hello.")
+			source.AddChat(2, "What arrived?", "Nothing.")
+			source.AddEvent(3, "request", "/v1/chat/completions", `{"prompt":"Eva again"}`)
+			addScore(t, source, 1, "judge", "Eva is content", table.ScoreAttached)
+			addScore(t, source, 2, "judge", "Not relevant", table.ScoreAttached)
+			source.MustFlush()
+			addScore(t, source, 2, "judge", "Quite relevant", table.ScoreAttached)
+			addScore(t, source, 3, "judge", "Eva waits", table.ScoreWaiting)
+			addScore(t, source, 9, "judge", "Irrelevant", table.ScoreWaiting)
+
+			// A client of the API has no preview, so the server must count the scores too.
+			_, err := source.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "Eva"}, MaxDelete: new(3)})
+			if !errors.Is(err, table.ErrInvalid) {
+				t.Errorf("got the error %v from the server, want a refusal", err)
+			}
+			clitest.CheckResult(t, cli.Run(t, "erase --from "+source.URL+" "+test.args), test.wantStatus, test.want)
+			if test.wantStatus != 0 {
+				checkBytes(t, []string{source.Dir}, "Quite Irrelevant", "Quite Irrelevant")
+			}
+		})
+	}
+}
+
+func TestEraseFailsIfTheServerLeavesMatches(t *testing.T) {
+	for args, want := range map[string]string{
+		"user_id=1":     "still matches 1 request.",
+		"user_id=voter": "still matches 0 requests and 1 score of other requests.",
+	} {
+		source := clitest.NewTable(t)
+		source.AddChat(1, "What arrived?", "A parcel.")
+		addScore(t, source, 1, "voter", "Good", table.ScoreAttached)
+		from := intercept(t, source, func(r *http.Request) error {
+			// A server that does not know the limit takes it for a condition.
+			r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "max_delete=", "service=", 1)
+			return nil
+		})
+		clitest.CheckResult(t, cli.Run(t, "erase --yes --max-delete=50 --from "+from+" "+args), 1, want)
+	}
+}
+
+func TestNewTrafficDoesNotFailAnErasure(t *testing.T) {
+	s, at := newShop(t, 1), time.Now().Add(-time.Minute)
+	s.gateway.chat("a", at, time.Second, "", "Hello", 1)
+	var isErased atomic.Bool
+	from := intercept(t, s.servers[0], func(r *http.Request) error {
+		if isErased.Swap(r.Method == http.MethodDelete) {
+			s.gateway.chat("b", at.Add(time.Millisecond), time.Second, "", "Hello", 1)
+		}
+		return nil
+	})
+	clitest.CheckResult(t, cli.Run(t, "erase --yes namespace=shop --from "+from), 0, "Erased 1 request")
+	if rows := s.count(table.Filter{}); rows != 1 {
+		t.Errorf("got %d rows, want the new one", rows)
 	}
 }
 

@@ -209,10 +209,10 @@ func TestEraseAttachesNoScoreInBetween(t *testing.T) {
 func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
 	a, b, dirs := newServers(t)
 	a.AddExchange(1, "/chat", "A parcel.")
-	var selects atomic.Int64 // The counts need three. Preview and erasure each read the matches and their copies.
+	var selects atomic.Int64 // The counts need four. Preview and erasure each read the matches and their copies.
 	from := intercept(t, a, func(r *http.Request) error {
 		isSelect := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/exchanges")
-		if (isSelect && selects.Add(1) > 7) || strings.HasSuffix(r.URL.Path, "/scores/erase") {
+		if (isSelect && selects.Add(1) > 8) || strings.HasSuffix(r.URL.Path, "/scores/erase") {
 			return errors.New("needless work")
 		}
 		return nil

@@ -62,9 +62,9 @@ paths:
         - name: max_delete
           in: query
           description: >-
-            Required if the filter has a text. If more exchanges match on this server, nothing is deleted, and the error
-            `invalid` names their number. Scores, linked exchanges and matches that arrive during the erasure do not
-            count.
+            Required if the filter has a text. If there are more matches on this server, nothing is deleted, and the
+            error `invalid` names their number. A score counts if it contains the text and its exchange does not match.
+            Linked exchanges and matches that arrive during the erasure do not count.
           schema: {type: integer, minimum: 0}
         - $ref: '#/components/parameters/Reason'
       responses:

@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package erasure
 
 import (
-	"context"
-	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
@@ -19,8 +17,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
-	"github.com/sidenote-dev/sidenote/pkg/internal/format"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const maxReasonBytes = 1024
@@ -33,8 +29,7 @@ type Request struct {
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
 	Reason string
-	// MaxDelete is optional. If more exchanges match Filter when the erasure begins, it deletes nothing. Their scores and
-	// linked rows do not count.
+	// MaxDelete is optional. If the erasure has more [Matches] when it begins, it deletes nothing.
 	MaxDelete *int
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Result.Remains.
@@ -163,29 +158,6 @@ func (r Request) RequireLimit(option string) error {
 	}
 	return table.Invalidf("refusing to erase by a text without a limit, because a name such as Son is also in every "+
 		"finish_reason: set %s to the most requests that you expect", option)
-}
-
-// CheckLimit refuses a number of matching exchanges that exceeds MaxDelete. The error matches [table.ErrInvalid].
-func (r Request) CheckLimit(matches int) error {
-	if r.MaxDelete == nil || matches <= *r.MaxDelete {
-		return nil
-	}
-	return table.Invalidf("nothing was erased: the filter matches %s, and the limit is %s. Review the matches with "+
-		"sidenote find, and erase again with a narrower filter or a higher limit",
-		strutil.Count(matches, "request"), format.Count(*r.MaxDelete))
-}
-
-// EnforceLimit applies [Request.CheckLimit] to the exchanges that match now. Call it just before the first deletion.
-// With SkipsCascade it accepts any number, because the scores and linked rows of the matches are already gone.
-func (r Request) EnforceLimit(ctx context.Context, querier table.Querier) error {
-	if r.MaxDelete == nil || r.SkipsCascade {
-		return nil
-	}
-	matches, err := table.Count(ctx, querier, r.Filter)
-	if err != nil {
-		return fmt.Errorf("count the matches: %w", err)
-	}
-	return r.CheckLimit(matches.Exchanges)
 }
 
 // validateAllowedAnonymous catches a flag that has taken the next argument for its value. For example,

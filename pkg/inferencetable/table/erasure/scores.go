@@ -67,27 +67,52 @@ func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) err
 // errNoScores means that no server of a table has ever had a score.
 var errNoScores = errors.New("the table has no scores")
 
-// countScores counts the current scores of the matching exchanges, and the scores that the filter names.
-func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, named int, err error) {
-	found := make(map[table.Digest]bool)
+// scoreCounts counts the scores that an erasure deletes, each once however many versions it has.
+type scoreCounts struct {
+	// attached counts the scores of the matching exchanges, and named those that the filter names.
+	attached, named int
+	// ofOthers counts the named scores whose exchanges do not match.
+	ofOthers int
+}
+
+func (t Table) countScores(ctx context.Context, filter table.Filter) (scoreCounts, error) {
+	// A score that still waits has only one of its exchange's IDs.
+	ownerOf := func(x *table.Exchange) table.Digest { return table.NewDigest(x.Namespace, x.Key().String()) }
+	waitingFor := func(id string) table.Digest { return ownerOf(&table.Exchange{CorrelationID: id}) }
+
+	isCounted, byOwner := make(map[table.Digest]bool), make(map[table.Digest]int)
 	for row, err := range table.SkipUnreadable(t.findNamedScores(ctx, filter), nil) {
 		if errors.Is(err, errNoScores) {
-			return 0, 0, nil
+			return scoreCounts{}, nil
 		}
 		if err != nil {
-			return 0, 0, err
+			return scoreCounts{}, err
 		}
-		score, _ := scoring.ParseRow(row)
-		found[table.NewDigest(row.Namespace, score.Name, score.ID, row.Key().String())] = true
+		if id := table.NewDigest(row.Namespace, row.ScoreName, row.ScoreID, row.Key().String()); !isCounted[id] {
+			isCounted[id] = true
+			byOwner[ownerOf(row)]++
+		}
 	}
+
+	counts := scoreCounts{named: len(isCounted)}
 	query := table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true}
 	for x, err := range table.SkipUnreadable(t.Querier.Select(ctx, query), nil) {
 		if err != nil {
-			return 0, 0, err
+			return scoreCounts{}, err
 		}
-		attached += len(x.Scores)
+		counts.attached += len(x.Scores)
+		if len(byOwner) == 0 {
+			continue
+		}
+		delete(byOwner, ownerOf(x))
+		for _, id := range x.ScorableIDs() {
+			delete(byOwner, waitingFor(id))
+		}
 	}
-	return attached, len(found), nil
+	for _, count := range byOwner {
+		counts.ofOthers += count
+	}
+	return counts, nil
 }
 
 // findNamedScores returns the scores that contain the filter's text or else were given by its user, unless their

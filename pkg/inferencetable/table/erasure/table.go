@@ -40,6 +40,8 @@ type Preview struct {
 	// Scores counts the current scores of the matching exchanges, and NamedScores those that have the filter's text,
 	// or else its user as their ID.
 	Scores, NamedScores int
+	// OtherScores counts the scores that have the filter's text although their exchanges do not match.
+	OtherScores int
 	// IsByText is true if the filter has a text.
 	IsByText bool
 	// Kept lists the linked exchanges that the erasure would leave in place.
@@ -50,6 +52,9 @@ type Preview struct {
 	// AnonymousInTraces is the anonymous rows that an erasure by user or session leaves in the traces that it matches,
 	// such as the calls of a memory layer.
 	AnonymousInTraces RelatedRows
+
+	// newestMatch is nil if no exchange matches.
+	newestMatch *table.Timestamp
 }
 
 // Preview reports what an erasure by filter would delete besides its matches, without deleting anything. Its memory
@@ -59,17 +64,20 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 	if err != nil {
 		return Preview{}, err
 	}
-	preview := Preview{IsByText: filter.Text != ""}
-	preview.Scores, preview.NamedScores, err = t.countScores(ctx, filter)
+	scores, err := t.countScores(ctx, filter)
 	if err != nil {
 		return Preview{}, err
+	}
+	preview := Preview{IsByText: filter.Text != "", Scores: scores.attached, NamedScores: scores.named}
+	if preview.IsByText {
+		preview.OtherScores = scores.ofOthers
 	}
 
 	w.isPreview = true
 	if err := w.walk(ctx); err != nil {
 		return Preview{}, err
 	}
-	preview.Linked, preview.Kept = len(w.previewed), w.listKept()
+	preview.Linked, preview.Kept, preview.newestMatch = len(w.previewed), w.listKept(), w.newestMatch
 	if preview.OtherTurns, err = w.findOtherTurns(ctx); err != nil {
 		return Preview{}, err
 	}

@@ -41,6 +41,8 @@ type walker struct {
 	origins []*table.Exchange
 	// isLarge is set if the matches fill more than one batch.
 	isLarge bool
+	// newestMatch is the time of the first match that was read, as queries return the newest first.
+	newestMatch *table.Timestamp
 	// isOpen marks the rows whose links are being followed, to break cycles.
 	isOpen map[hop.Ref]bool
 
@@ -87,6 +89,7 @@ func (w *walker) isConfined() bool {
 
 func (w *walker) walk(ctx context.Context) error {
 	err := w.readBatches(ctx, w.request.Filter, &w.unreadable, func(matches []*table.Exchange) error {
+		w.newestMatch = cmp.Or(w.newestMatch, new(matches[0].Time))
 		w.noteRelatedIDs(matches)
 		w.isLarge = w.isLarge || isFull(matches)
 		return w.follow(ctx, matches, 0)
