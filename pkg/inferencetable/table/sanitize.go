@@ -55,6 +55,17 @@ func (x *Exchange) SanitizeShortColumns() (isTruncated bool) {
 	return isTruncated
 }
 
+// WithoutBlank applies the rule of [Exchange.SanitizeShortColumns] for blanks to one value, because an earlier release
+// has stored them. It returns false for NULL.
+func (c *Column) WithoutBlank(value Value) (_ Value, isSet bool) {
+	hasShortStrings := c.Type == TypeMap || c.IsShort()
+	if value.Text == "" || !hasShortStrings {
+		return value, true
+	}
+	value.Text = strutil.NonBlank(value.Text)
+	return value, value.Text != "" || c.Type == TypeMap
+}
+
 func isMetadataValid(metadata map[string]string) bool {
 	size := 0
 	for name, value := range metadata {

@@ -58,9 +58,14 @@ func join(separator template, parts []fragment) fragment {
 	return joined
 }
 
+// column returns the value of a column. The files of an earlier release have NULL in place of a default.
 func column(c *table.Column) fragment {
 	quoted := `"` + c.Name + `"`
-	return fragment{text: quoted, columns: []string{quoted}}
+	text := quoted
+	if c.HasDefault {
+		text = "coalesce(" + quoted + ", " + c.Format(c.Default) + ")"
+	}
+	return fragment{text: text, columns: []string{quoted}}
 }
 
 // union returns a UNION ALL of the tables, with only the columns that the SQL fragments in readers use.

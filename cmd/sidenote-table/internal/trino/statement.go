@@ -107,7 +107,7 @@ func stepStart(steps []table.Timestamp) fragment {
 func aggregates(query table.AggregateQuery) []fragment {
 	weight := build("1")
 	if query.IsWeighted {
-		weight = build("greatest(coalesce(?, 1), 1)", named("sampled_rate"))
+		weight = build("greatest(?, 1)", named("sampled_rate"))
 	}
 	list := []fragment{build("count(*)"), sum(weight)}
 	if query.Step != "" {

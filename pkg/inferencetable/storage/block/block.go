@@ -59,6 +59,8 @@ type Block struct {
 	numRows   int
 	layout    layout
 	rowGroups []rowGroup
+	// mayHaveBlanks is true for a file of an earlier release: see [table.Column.WithoutBlank].
+	mayHaveBlanks bool
 	// partBounds are the sorted offsets between the parts of the file: see findPartBounds.
 	partBounds []int64
 
@@ -122,6 +124,7 @@ func (b *Block) readFooter(src *source) error {
 	if b.layout, err = newLayout(file.Root()); err != nil {
 		return err
 	}
+	b.mayHaveBlanks = mayHaveBlanks(file.Root())
 	for i := range file.RowGroups() {
 		if err := b.addRowGroup(i); err != nil {
 			return err

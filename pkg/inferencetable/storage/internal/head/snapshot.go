@@ -141,7 +141,9 @@ func (r *RowSet) Scan(
 	var isStored bool
 	visitValue := func(value table.Value) {
 		isStored = true
-		visit(row, value)
+		if value, isSet := column.WithoutBlank(value); isSet {
+			visit(row, value)
+		}
 	}
 	visitStored := func(at location) error {
 		if at.columns&bit == 0 {
