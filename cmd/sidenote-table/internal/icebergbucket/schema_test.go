@@ -78,6 +78,16 @@ func TestTableHasTheFieldIDsOfTheFiles(t *testing.T) {
 			newColumns: map[string]int{"a": nextID() + 1},
 			want:       "one two",
 		},
+		{
+			name: "column with its former name",
+			prepare: func(w *warehouse) {
+				currentTable(w)
+				w.alter(func(tx *icebergtable.Transaction) error {
+					return tx.UpdateSchema(true, false).RenameColumn([]string{"agent_instance"}, "agent").Commit()
+				})
+			},
+			want: "one two",
+		},
 		{name: "table with only the time", prepare: func(w *warehouse) { w.createManagedTable(timeField) }, want: "two"},
 	}
 	for _, tc := range tests {
