@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // driftGCPercent is the command's GOGC. A low value cuts peak memory, and is cheap as the heap holds few pointers.
@@ -113,6 +114,9 @@ type driftRun struct {
 }
 
 func (o *driftOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
+	if err := metadata.CheckNotReserved(o.teamBy); err != nil {
+		return fmt.Errorf("invalid --team-by: %w: name the attribute that holds the team, such as team", err)
+	}
 	r := &driftRun{options: o, args: args, stdout: command.OutOrStdout()}
 	o.filter.ShowsTimes = true
 	var err error

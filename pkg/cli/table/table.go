@@ -39,6 +39,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 const (
@@ -280,6 +281,9 @@ func memoryLimit() int64 {
 
 func (o *tableOptions) validate() error {
 	storage := o.server.DB
+	if err := metadata.CheckNotReserved(storage.TeamBy); err != nil {
+		return fmt.Errorf("invalid --team-by: %w: send the team in another attribute, such as team", err)
+	}
 	switch {
 	case storage.Dir == "":
 		return errors.New("invalid --dir: must not be empty")

@@ -30,6 +30,8 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		"--body-retention=9d --retention=9d":   "must be shorter than --retention",
 		"--retention=0d":                       "invalid --retention",
 		"--retention=9999999999d":              "invalid --retention",
+		"--team-by=genaiteam":                  `invalid --team-by: attribute name "genaiteam" is reserved`,
+		"--team-by=namespace":                  `invalid --team-by: attribute name "namespace" is reserved`,
 		"--tables=0":                           "invalid --tables",
 		"--tables=2 --shard=2":                 "invalid --shard",
 		"--dir=":                               "invalid --dir",

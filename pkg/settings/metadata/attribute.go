@@ -72,6 +72,11 @@ func ValidateName(name string) error {
 		return fmt.Errorf("invalid attribute name %q: must be 1 to %d characters a-z or 0-9, starting with a letter",
 			name, MaxNameLength)
 	}
+	return CheckNotReserved(name)
+}
+
+// CheckNotReserved returns an error if a configuration must not choose name for an attribute.
+func CheckNotReserved(name string) error {
 	if prefix := reservedPrefix(name); prefix != "" {
 		return fmt.Errorf("attribute name %q is reserved, as are all names that begin with %q", name, prefix)
 	}

@@ -274,6 +274,10 @@ func TestEncodedAttributes(t *testing.T) {
 			[]string{"omittedattributes", "userid"},
 			metadata{"team": "risk", "omittedattributes": "userid"},
 		},
+		"names of an earlier release": {
+			[]string{"mcpserver", "billing", "genaicachewritetokens", "3", "knativearrivaltime", "1"},
+			metadata{"team": "risk", "mcpserver": "billing"},
+		},
 		"malformed pair": {[]string{"a", "1", encoded, "a=%zz&&=&team=" + tokyo}, metadata{"team": "東京", "a": "1"}},
 		"outer spaces":   {[]string{"team", "", encoded, "team=%20a%20"}, metadata{"team": " a "}},
 		"only spaces":    {[]string{"team", "", encoded, "team=%20"}, metadata{"team": ""}},
