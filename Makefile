@@ -90,6 +90,13 @@ faults: ## Inject faults into the sidecar's clients, model, sink and disk, and i
 	@# The scenarios mostly wait, so six run at a time.
 	$(call go-test,test/faults) -tags=faults -count=1 -parallel=6 -timeout=20m
 
+# The tests compile the earlier commits with the flags above, so their dependencies come from the build cache.
+.PHONY: upgrade
+upgrade: export GOGC := 400
+upgrade: ## Store data with the commits of test/upgrade/commits.txt, and open it with this checkout. Needs Git.
+	$(call go-test,.) -tags=upgrade -count=1 -timeout=20m -run='^TestUpgrade' ./test/upgrade ./pkg/reconciler
+	$(call go-test,cmd/sidenote-table) -tags=upgrade -count=1 -timeout=30m -run='^TestUpgrade' ./internal/icebergbucket
+
 .PHONY: chart
 chart: ## Check that the Helm charts render the objects of config.
 	$(call go-test,test/integration/chart) -count=1

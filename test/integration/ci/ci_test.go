@@ -256,7 +256,7 @@ func TestShortRun(t *testing.T) {
 	slices.Sort(got.summary)
 	expectEqual(t, "status", got.status, 0)
 	expectEqual(t, "steps", strings.ReplaceAll(strings.Join(got.summary, " "), " passed", ""),
-		"alerts client cluster cluster-up quickstart race-agent test tools verify")
+		"alerts client cluster cluster-up quickstart race-agent test tools upgrade verify")
 }
 
 func TestContributingNamesEveryStage(t *testing.T) {
