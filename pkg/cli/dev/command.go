@@ -112,7 +112,7 @@ func NewCommand() *cobra.Command {
 	outputFormat.AddTo(cmd,
 		"each event is printed as one line, and all other output goes to stderr")
 	flags.BoolVar(&options.Once, "once", false,
-		"send one prediction to the sample model, print the events that each Trigger receives, and exit")
+		"send one prediction to the sample model, print its events, by Trigger if there are any, and exit")
 	completion.Register(cmd)
 	return cmd
 }

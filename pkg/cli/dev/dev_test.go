@@ -120,6 +120,17 @@ func openSavedTable(t *testing.T, dir string) *db.Reader {
 	return savedTable
 }
 
+func TestOnceWithoutFilesPrintsTheEvents(t *testing.T) {
+	var output agenttest.SyncBuffer
+	if err := dev.Run(t.Context(), dev.Options{Once: true, Stdout: &output, Stderr: &output}); err != nil {
+		t.Fatal(err)
+	}
+	_, events, _ := strings.Cut(output.String(), "The Broker received 2 events:")
+	if !strings.Contains(events, "inference.request") || !strings.Contains(events, `"predictions"`) {
+		t.Errorf("got %q, want the request and the response as events", &output)
+	}
+}
+
 // TestOnceWithQuickstartSample covers "make quickstart".
 func TestOnceWithQuickstartSample(t *testing.T) {
 	var stdout, stderr agenttest.SyncBuffer

@@ -28,6 +28,9 @@ import (
 // eventLineWidth is the column at which formatEvent wraps the attributes.
 const eventLineWidth = 100
 
+// noTrigger is the name under which a deliveryLog has all events of the Brokers.
+const noTrigger = ""
+
 // sendSamplePredictions implements --once. It sends one prediction to each sample model, through its agent.
 func (p *pipeline) sendSamplePredictions(ctx context.Context) error {
 	hasSampleModel := false
@@ -91,22 +94,29 @@ func (l *deliveryLog) record(triggerName string, event *cloudevents.Event) {
 }
 
 // print writes the events that each Trigger received. For a Trigger that received none, it writes the filters.
+// Without Triggers, it writes all events.
 func (l *deliveryLog) print(w io.Writer, triggers []manifest.Trigger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if events := l.eventsByTrigger[noTrigger]; len(triggers) == 0 && len(events) > 0 {
+		printEvents(w, "The Broker", events)
+	}
 	for _, trigger := range triggers {
 		events := l.eventsByTrigger[trigger.Name]
 		if len(events) == 0 {
 			fmt.Fprintf(w, "\nTrigger %s received no events. Its filters: %s\n", trigger.Name, trigger.FiltersJSON)
 			continue
 		}
+		printEvents(w, "Trigger "+trigger.Name, events)
+	}
+}
 
-		// Delivery is unordered, but readers expect the request before the response.
-		slices.SortStableFunc(events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
-		fmt.Fprintf(w, "\nTrigger %s received %s:\n", trigger.Name, strutil.Count(len(events), "event"))
-		for _, event := range events {
-			fmt.Fprintln(w, formatEvent(event))
-		}
+func printEvents(w io.Writer, receiver string, events []*cloudevents.Event) {
+	// Delivery is unordered, but readers expect the request before the response.
+	slices.SortStableFunc(events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
+	fmt.Fprintf(w, "\n%s received %s:\n", receiver, strutil.Count(len(events), "event"))
+	for _, event := range events {
+		fmt.Fprintln(w, formatEvent(event))
 	}
 }
 

@@ -90,7 +90,6 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 		return err
 	}
 	switch {
-	case p.options.Once:
 	case eventKind(event) == cloudevent.KindDrift:
 		p.printDrift(event)
 	case eventKind(event) == cloudevent.KindScore:
