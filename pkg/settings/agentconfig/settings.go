@@ -82,6 +82,11 @@ type Settings struct {
 	// PayloadOptOutHeader names a request header. A request that carries it, with any value, is logged as with
 	// PayloadNone.
 	PayloadOptOutHeader string `yaml:"payloadOptOutHeader,omitempty" url:"yes"`
+	// MoreOptOutHeaders are the opt-out headers of further bindings. Only the control plane sets the field. Use
+	// OptOutHeaders to read both.
+	MoreOptOutHeaders []string `yaml:"moreOptOutHeaders,omitempty" url:"no"`
+	// Redact lists what is replaced in bodies, and in the attributes that come from them.
+	Redact Redact `yaml:"redact,omitempty" url:"yes"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to DefaultMaxPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
 	// Sampling logs only a fraction of the exchanges.
@@ -192,6 +197,14 @@ const (
 	BackoffLinear      BackoffPolicy = "linear"
 	BackoffExponential BackoffPolicy = "exponential"
 )
+
+// OptOutHeaders returns the names of all request headers with which a caller can opt out of the logging of bodies.
+func (s Settings) OptOutHeaders() []string {
+	if s.PayloadOptOutHeader == "" {
+		return s.MoreOptOutHeaders
+	}
+	return slices.Concat([]string{s.PayloadOptOutHeader}, s.MoreOptOutHeaders)
+}
 
 // Marshal encodes the settings as YAML.
 func (s Settings) Marshal() []byte {

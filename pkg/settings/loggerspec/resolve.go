@@ -93,6 +93,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 			Mode:    spec.Mode,
 			Paths:   spec.Paths,
 			Payload: spec.Payload,
+			Redact:  spec.Redact.Rules(),
 			Streams: spec.Streams,
 			Profile: spec.Profile,
 		},

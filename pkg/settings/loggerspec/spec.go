@@ -79,6 +79,12 @@ type EventSpec struct {
 	// were None. Default: callers cannot opt out.
 	// +optional
 	PayloadOptOutHeader string `json:"payloadOptOutHeader,omitempty"`
+	// Redact lists what the sidecar replaces in bodies, and in the attributes that
+	// come from them, before they leave the pod. A body that cannot be checked is
+	// omitted. The rules add to those in the ConfigMap config-logger and in other
+	// bindings. Default: only known credentials are masked.
+	// +optional
+	Redact *Redact `json:"redact,omitempty"`
 	// MaxPayloadBytes is the maximum size of a body in an event, in bytes. A larger body is sent without its embedded
 	// media, an LLM's log probabilities and a chat's older messages, or not at all, and the attribute "omitted" says
 	// which. Must be between 1 and 16777216, and at most one eighth of the sidecar's memory limit.
@@ -98,6 +104,35 @@ type EventSpec struct {
 	// Failures bypass sampling. Default: every exchange is logged.
 	// +optional
 	Sampling *Sampling `json:"sampling,omitempty"`
+}
+
+// Redact lists the rules by which the sidecar replaces sensitive values.
+//
+// +k8s:deepcopy-gen=true
+type Redact struct {
+	// Fields lists the names of fields, columns and tensors whose values become ***,
+	// such as salary. In text, the value after NAME: or NAME= is replaced.
+	// +optional
+	// +listType=atomic
+	Fields []string `json:"fields,omitempty"`
+	// Values lists the kinds of personal data and secrets to replace in text, such as
+	// email.
+	// +optional
+	// +listType=atomic
+	Values []string `json:"values,omitempty"`
+	// Patterns lists regular expressions in RE2 syntax, each as NAME=REGEXP. A match
+	// becomes <NAME>.
+	// +optional
+	// +listType=atomic
+	Patterns []string `json:"patterns,omitempty"`
+}
+
+// Rules returns the rules as the agent takes them. r may be nil.
+func (r *Redact) Rules() agentconfig.Redact {
+	if r == nil {
+		return agentconfig.Redact{}
+	}
+	return agentconfig.Redact(*r)
 }
 
 // Sampling logs a sample of the exchanges. The attribute "sampledrate" of
