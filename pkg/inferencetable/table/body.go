@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"encoding/json"
 	"regexp"
 	"unicode/utf8"
 	"unsafe"
@@ -107,17 +106,11 @@ func splitBody(data []byte, jsonBytes *int64) (text string, binary []byte) {
 	if len(data) == 0 {
 		return "", nil
 	}
-	hasTensors := jsonBytes != nil && HasBinaryTensors(payload.Body{Data: data, JSONBytes: *jsonBytes})
+	hasTensors := jsonBytes != nil && payload.Body{Data: data, JSONBytes: *jsonBytes}.HasBinaryTensors()
 	if hasTensors || !utf8.Valid(data) {
 		return "", data
 	}
 	return unsafe.String(&data[0], len(data)), nil
-}
-
-// HasBinaryTensors reports whether a body consists of JSON followed by binary data. It verifies that the first
-// body.JSONBytes bytes are valid JSON, because the sender supplies that length.
-func HasBinaryTensors(body payload.Body) bool {
-	return body.JSONBytes > 0 && body.JSONBytes < int64(len(body.Data)) && json.Valid(body.Data[:body.JSONBytes])
 }
 
 // NamedError returns ErrorType, or "" if it is the placeholder for errors without a type.

@@ -151,7 +151,7 @@ func addSearchText(x *table.Exchange, body payload.Body, embedded, readable stri
 	if embedded != "" && embedded != readable {
 		lines = append(lines, embedded)
 	}
-	if table.HasBinaryTensors(body) {
+	if body.HasBinaryTensors() {
 		// Make the JSON before the binary tensors searchable too. It can contain parameters and further tensors.
 		header := string(body.Data[:body.JSONBytes])
 		lines = append(append(lines, header), search.Reveal(header)...)

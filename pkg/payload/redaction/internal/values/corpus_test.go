@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact/internal/values"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction/internal/values"
 )
 
 // logs returns lines in the formats of common programs, with many numbers and no personal value.

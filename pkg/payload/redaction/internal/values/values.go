@@ -85,16 +85,10 @@ type pattern struct {
 	placeholder string
 }
 
-// NewFinder returns a Finder for some of Kinds, and for patterns of the form NAME=REGEXP, in RE2 syntax. Its errors
-// are for users, and name the flag.
+// NewFinder returns a Finder for some of Kinds, and for patterns of the form NAME=REGEXP, in RE2 syntax. An error
+// begins with the invalid pattern.
 func NewFinder(kinds, patterns []string) (*Finder, error) {
 	f := &Finder{}
-	for _, kind := range kinds {
-		if placeholders[kind] == "" {
-			return nil, fmt.Errorf("--redact-values: unknown kind %q: use %s, or add your own with --redact-pattern",
-				kind, strings.Join(Kinds(), ", "))
-		}
-	}
 	for index, r := range rules {
 		for b := range f.rulesByByte {
 			if slices.Contains(kinds, r.kind) && isOneOf(byte(b), r.first) {
@@ -102,18 +96,18 @@ func NewFinder(kinds, patterns []string) (*Finder, error) {
 			}
 		}
 	}
-	for _, flag := range patterns {
-		p, err := parsePattern(flag)
+	for _, rule := range patterns {
+		p, err := parsePattern(rule)
 		if err != nil {
-			return nil, fmt.Errorf("--redact-pattern %q: %w", flag, err)
+			return nil, fmt.Errorf("%q: %w", rule, err)
 		}
 		f.patterns = append(f.patterns, p)
 	}
 	return f, nil
 }
 
-func parsePattern(flag string) (pattern, error) {
-	name, expr, ok := strings.Cut(flag, "=")
+func parsePattern(rule string) (pattern, error) {
+	name, expr, ok := strings.Cut(rule, "=")
 	if !ok || !patternName.MatchString(name) {
 		return pattern{}, errors.New("write NAME=REGEXP with a NAME of letters, digits and underscores, " +
 			"such as EMPLOYEE_ID=E[0-9]{6}")

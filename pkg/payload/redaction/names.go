@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package redact
+package redaction
 
 import (
 	"fmt"
@@ -28,18 +28,18 @@ type sensitiveName struct {
 // camelCaseBoundary matches where a word begins within a name, as in cardNumber and DBPassword.
 var camelCaseBoundary = regexp.MustCompile(`(\p{Ll})(\p{Lu})|(\p{Lu})(\p{Lu}\p{Ll}{2})`)
 
-func parseSensitiveNames(names []string) (sensitiveNames, error) {
+func parseSensitiveNames(names []string, labels Labels) (sensitiveNames, error) {
 	const minDistinctiveBytes = 6
 
 	var parsed sensitiveNames
 	for _, name := range names {
 		if strings.Contains(name, "=") {
-			return nil, fmt.Errorf("invalid --redact name %q: for NAME=REGEXP, use --redact-pattern", name)
+			return nil, fmt.Errorf("invalid %s name %q: for NAME=REGEXP, use %s", labels.Fields, name, labels.Patterns)
 		}
 		words := strings.FieldsFunc(camelCaseBoundary.ReplaceAllString(name, "$1$3 $2$4"), isSeparator)
 		if len(words) == 0 {
-			return nil, fmt.Errorf("invalid --redact name %q: must contain a letter or digit, as in password,card_number",
-				name)
+			return nil, fmt.Errorf("invalid %s name %q: must contain a letter or digit, as in card_number",
+				labels.Fields, name)
 		}
 		isDistinctive := len(strings.Join(words, "")) >= minDistinctiveBytes
 		initial, _ := utf8.DecodeRuneInString(strings.ToLower(words[0]))

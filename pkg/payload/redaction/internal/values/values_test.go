@@ -12,7 +12,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact/internal/values"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction/internal/values"
 )
 
 // The secrets are put together here, so that scanners do not report this file.
@@ -178,26 +178,6 @@ func TestPatternsAndOverlaps(t *testing.T) {
 	} {
 		if got := redact(newFinder(t, values.Kinds(), test.pattern), test.text); got != test.want {
 			t.Errorf("with %s, %q became %q, want %q", test.pattern, test.text, got, test.want)
-		}
-	}
-}
-
-func TestErrorsNameTheFlagAndTheRemedy(t *testing.T) {
-	for _, test := range []struct {
-		kinds, patterns []string
-		want            string
-	}{
-		{kinds: []string{"email", "name"}, want: `^--redact-values: .*"name".* use email, phone, .*, secret`},
-		{patterns: []string{`E\d+`}, want: `^--redact-pattern .* write NAME=REGEXP`},
-		{patterns: []string{`=E\d+`}, want: `^--redact-pattern .* write NAME=REGEXP`},
-		{patterns: []string{`staff-id=E\d+`}, want: `^--redact-pattern .* letters, digits and underscores`},
-		{patterns: []string{`ID=(?<=E)\d+`}, want: `^--redact-pattern .* use RE2 syntax`},
-		{patterns: []string{`ID=\d*`}, want: `^--redact-pattern .* empty string: require a character`},
-		{patterns: []string{`ID=`}, want: `^--redact-pattern .* empty string`},
-	} {
-		_, err := values.NewFinder(test.kinds, test.patterns)
-		if err == nil || !regexp.MustCompile(test.want).MatchString(err.Error()) {
-			t.Errorf("NewFinder(%q, %q) = %v, want %s", test.kinds, test.patterns, err, test.want)
 		}
 	}
 }

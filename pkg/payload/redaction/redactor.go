@@ -1,0 +1,231 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package redaction removes credentials and sensitive values from bodies, and from what is taken from them. The sidecar
+// and the table share its main type, [Redactor]. It decides what is sensitive, and package rewrite finds that in a body.
+package redaction
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction/internal/values"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
+)
+
+// Rules select what to redact in addition to credentials. With the zero value, only credentials are masked.
+type Rules struct {
+	// Fields are the names of the fields, columns and tensors whose values are replaced.
+	Fields []string
+	// Values are the kinds of values that are found in text. See [Kinds].
+	Values []string
+	// Patterns are regular expressions whose matches are replaced, each as NAME=REGEXP.
+	Patterns []string
+}
+
+// Labels are what errors call the three lists of [Rules], such as the names of flags.
+type Labels struct {
+	Fields, Values, Patterns string
+}
+
+// Kinds returns the kinds of values that Rules.Values may have.
+func Kinds() []string {
+	return values.Kinds()
+}
+
+// Redactor removes credentials, and what its Rules name. It keeps no state, does no I/O, and is safe for concurrent use.
+type Redactor struct {
+	hasRules bool
+	matcher  matcher
+}
+
+// secretNames are the field names that the kind "secret" also redacts, because many secrets have no recognizable
+// format. "token" is not listed, as it would match an LLM's token limits and counts.
+var secretNames = append(secretname.Suffixes(),
+	"password", "passwd", "passphrase", "secret", "private_key", "api_token", "auth_token", "refresh_token", "session_token")
+
+// New returns a Redactor. If a rule is invalid, the error names its list by labels.
+func New(rules Rules, labels Labels) (*Redactor, error) {
+	hasRules := len(rules.Fields)+len(rules.Values)+len(rules.Patterns) > 0
+	if slices.Contains(rules.Values, "secret") {
+		rules.Fields = slices.Concat(rules.Fields, secretNames)
+	}
+	names, err := parseSensitiveNames(rules.Fields, labels)
+	if err != nil {
+		return nil, err
+	}
+	for _, kind := range rules.Values {
+		if !slices.Contains(Kinds(), kind) {
+			return nil, fmt.Errorf("%s: unknown kind %q: use %s, or add your own with %s",
+				labels.Values, kind, strings.Join(Kinds(), ", "), labels.Patterns)
+		}
+	}
+	finder, err := values.NewFinder(rules.Values, rules.Patterns)
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", labels.Patterns, err)
+	}
+	return &Redactor{hasRules: hasRules, matcher: matcher{names: names, finder: finder}}, nil
+}
+
+// HasRules reports whether anything is redacted besides credentials.
+func (r *Redactor) HasRules() bool {
+	return r.hasRules
+}
+
+// Body returns the body of a request or a response at a path, without credentials and without what the rules select.
+// The result may alias the source. The error is [rewrite.ErrUnsafe] if the body must be omitted, also because the rules
+// make it grow beyond maxBytes. source.Decoder is needed only if there are rules.
+func (r *Redactor) Body(path string, source rewrite.Source, maxBytes int) (payload.Body, error) {
+	if len(source.Body.Data) == 0 {
+		return source.Body, nil
+	}
+	if payload.ExchangesCredentials(path) {
+		return payload.Body{}, rewrite.ErrUnsafe
+	}
+	source.Body = maskCredentials(source.Body)
+	if !r.hasRules {
+		return source.Body, nil
+	}
+	redacted, err := rewrite.Rewriter{Rules: r.matcher}.Rewrite(source)
+	if hasGrownTooLarge := len(redacted.Data) > max(len(source.Body.Data), maxBytes); hasGrownTooLarge {
+		return payload.Body{}, rewrite.ErrUnsafe
+	}
+	return redacted, err
+}
+
+// Text redacts a text that is no body, such as the explanation of a score.
+func (r *Redactor) Text(text string) string {
+	text = string(maskCredentials(payload.Body{Data: []byte(text)}).Data)
+	if !r.hasRules {
+		return text
+	}
+	return r.matcher.redact(text)
+}
+
+// Values redacts only what matches a value pattern, such as an email address, and ignores the rules for sensitive field
+// names. Use it for identifiers and URL paths: in /v1/models/email:predict, "predict" is not the value of "email".
+func (r *Redactor) Values(text string) string {
+	if !r.hasRules {
+		return text
+	}
+	return matcher{finder: r.matcher.finder}.redact(text)
+}
+
+// listIndexes matches the indexes in a path. In a body, an element has the name of its list.
+var listIndexes = regexp.MustCompile(`(\.\d+)+(\.|$)`)
+
+// Field returns what redaction leaves of value in a body's field at path, such as metadata.phone.
+func (r *Redactor) Field(path, value string) string {
+	if !r.hasRules {
+		return value
+	}
+	path = listIndexes.ReplaceAllString(path, "$2")
+	// Redact the field as JSON, because its name can decide what its value is, as for a phone number without a "+".
+	encoded, _ := json.Marshal(map[string]string{path: value}) // Strings always marshal.
+	var redacted map[string]string
+	if json.Unmarshal([]byte(r.matcher.redact(string(encoded))), &redacted) != nil {
+		return payload.Mask
+	}
+	return cmp.Or(redacted[path], payload.Mask)
+}
+
+// IsSensitiveField reports whether a path of fields, such as metadata.user_id, includes a sensitive name.
+func (r *Redactor) IsSensitiveField(path string) bool {
+	return r.matcher.HasName(listIndexes.ReplaceAllString(path, "$2"))
+}
+
+// IsSensitiveHeader reports whether a header has a sensitive name, or has something to redact in its value.
+func (r *Redactor) IsSensitiveHeader(name, value string) bool {
+	return r.hasRules && (r.matcher.HasName(name) || r.matcher.redact(value) != value)
+}
+
+// IsSensitiveQuery reports whether a URL's query has something to redact.
+func (r *Redactor) IsSensitiveQuery(query string) bool {
+	// Check the query with "+" both as a space and literally, because a client may not escape a phone number's "+".
+	withSpaces := strings.ReplaceAll(query, "+", " ")
+	return r.hasRules && (r.matcher.redact(query) != query || r.matcher.redact(withSpaces) != withSpaces)
+}
+
+// positionalField matches the paths whose value may be named elsewhere, as by a tensor's name or a list of columns.
+var positionalField = regexp.MustCompile(`(^|\.)\d+(\.(data|values?))?$`)
+
+// IsMaskedByPosition reports whether the field at a path such as inputs.0.data.0 is masked in the redacted request, or
+// cannot be checked there. request returns nil if the request is unknown or omitted.
+func (r *Redactor) IsMaskedByPosition(path string, request func() []byte) bool {
+	if len(r.matcher.names) == 0 || !positionalField.MatchString(path) {
+		return false
+	}
+	value := payload.ReadPartialFields(request(), []string{path})[path]
+	return value == "" || value == payload.Mask
+}
+
+// MayRepeatValue reports whether the body of a failure must be omitted, because it may echo a value that was redacted by
+// name in the request. Redacted values are not kept, so the echo cannot be searched for.
+func (r *Redactor) MayRepeatValue(isRequestRedacted, isRequestUnseen bool) bool {
+	return (r.hasRules && isRequestRedacted) || (len(r.matcher.names) > 0 && isRequestUnseen)
+}
+
+// maskCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
+func maskCredentials(body payload.Body) payload.Body {
+	if spans := payload.FormCredentials(body.Data); len(spans) > 0 {
+		body.Data = payload.Replace(body.Data, spans, payload.Mask)
+	}
+	// Search only the JSON before binary tensors. Replacing bytes within them would break their length prefixes.
+	text, hasTensors := body.Data, body.HasBinaryTensors()
+	if hasTensors {
+		text = text[:body.JSONBytes]
+	}
+	spans := payload.Credentials(text)
+	if len(spans) == 0 {
+		return body
+	}
+	redacted := payload.Replace(body.Data, spans, `"`+payload.Mask+`"`)
+	if hasTensors {
+		body.JSONBytes += int64(len(redacted) - len(body.Data))
+	}
+	body.Data = redacted
+	return body
+}
+
+// matcher implements rewrite.Rules.
+type matcher struct {
+	names  sensitiveNames
+	finder *values.Finder
+}
+
+func (m matcher) redact(text string) string {
+	redacted, err := rewrite.Rewriter{Rules: m}.RewriteText(text)
+	if err != nil {
+		return payload.Mask
+	}
+	return redacted
+}
+
+func (m matcher) HasName(text string) bool {
+	return len(m.names) > 0 && m.names.occurIn(text)
+}
+
+// Find yields the ranges to redact. Matches by name come first, so "email: a@b.test" is masked like a field "email".
+func (m matcher) Find(text string) iter.Seq2[payload.Span, string] {
+	return func(yield func(payload.Span, string) bool) {
+		for span := range m.names.findValues(text) {
+			if !yield(span, payload.Mask) {
+				return
+			}
+		}
+		for _, match := range m.finder.Find(text) {
+			if !yield(payload.Span{Start: match.Start, End: match.End}, match.Placeholder) {
+				return
+			}
+		}
+	}
+}
