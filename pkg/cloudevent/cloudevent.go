@@ -109,10 +109,17 @@ const (
 	Omitted            = "omitted"            // Why the event lacks its body, or a part of it.
 	Partial            = "partial"            // "true" if the data is a truncated body.
 	BodyBytes          = "bodybytes"          // With Omitted or Partial: the size of the original body.
+	Redacted           = "sidenoteredacted"   // What redaction has changed, separated by commas: RedactedData, and attributes.
 	EmptyBody          = "emptybody"          // "true" if there was no body, unlike in a subscriber's echo.
 	Merged             = "merged"             // Why a stream was merged although its frames were requested.
 	InferenceHeaderLen = "inferenceheaderlen" // The bytes of JSON that precede binary tensors.
 )
+
+// RedactedData stands for the event's data in the attribute Redacted.
+const RedactedData = "data"
+
+// FeatureNames is the attribute with which an owner names the features of a model, separated by commas.
+const FeatureNames = "featurenames"
 
 // The extensions of LLM and MCP calls. They follow OpenTelemetry's gen_ai conventions.
 const (

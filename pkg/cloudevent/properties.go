@@ -93,6 +93,7 @@ var attributes = map[string]Properties{
 	Omitted:            {Kinds: both, IsEssential: true},
 	Partial:            {Kinds: failures, IsEssential: true},
 	BodyBytes:          {Kinds: both, IsEssential: true},
+	Redacted:           {Kinds: both, IsEssential: true},
 	EmptyBody:          {Kinds: both, IsEssential: true},
 	Merged:             {Kinds: responses, IsEssential: true},
 	InferenceHeaderLen: {Kinds: both, IsEssential: true},

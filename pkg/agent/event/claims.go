@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 
@@ -39,14 +38,14 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	attributes, omitted := splitAttributes(e)
 	// The attribute bodyattributes maps each attribute that was read from the body to its JSON field, in the format of
 	// a URL query. It may already list the configured fields, so add the user and session to that list.
-	configured, _ := extensions(e)[cloudevent.BodyAttributes].(string)
-	fields, _ := url.ParseQuery(configured) // This package has encoded it.
+	fields := bodyFields(e)
 	attributes = slices.DeleteFunc(attributes, func(a Attribute) bool { return a.Name == cloudevent.BodyAttributes })
 	byName := map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session}
 	for name, claim := range byName {
 		_, isSet := extensions(e)[name]
 		switch {
 		case claim.Value == "", isSet, b.isDenied(claim.Value):
+		case slices.Contains(redactedNames(e), name): // The body has a placeholder.
 		case isConfigured(&b.settings, name):
 			// Never fill a configured attribute from the client's body, because subscribers may trust it.
 		case metadata.ValidateValue(claim.Value) != nil:

@@ -75,6 +75,8 @@ type Exchange struct {
 	kserveMetadata string
 	// mcpAttributes describe an MCP call. Builder.Request sets them, and Builder.Response repeats them.
 	mcpAttributes []Attribute
+	// redactedRequest is set by Builder.Request, and read by Builder.Response.
+	redactedRequest redactedRequest
 	// maxExtensions is an upper bound for the number of extensions of each event.
 	maxExtensions int
 }

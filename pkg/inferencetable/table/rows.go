@@ -5,10 +5,13 @@ SPDX-License-Identifier: Apache-2.0
 
 package table
 
-import "github.com/sidenote-dev/sidenote/pkg/payload/rows"
+import (
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+)
 
 // FeatureNamesAttribute is the metadata attribute that names the features of a model, separated by commas.
-const FeatureNamesAttribute = "featurenames"
+const FeatureNamesAttribute = cloudevent.FeatureNames
 
 // Rows returns the features and outputs of the exchange, which are valid until the reader's next use. Features that the
 // request does not name get the reader's FeatureNames, or else the names in the attribute featurenames.

@@ -83,7 +83,7 @@ func (r *Redactor) HasRules() bool {
 
 // Body returns the body of a request or a response at a path, without credentials and without what the rules select.
 // The result may alias the source. The error is [rewrite.ErrUnsafe] if the body must be omitted, also because the rules
-// make it grow beyond maxBytes. source.Decoder is needed only if there are rules.
+// make it grow beyond maxBytes, or [rewrite.ErrMemory]. source.Decoder is needed only if there are rules.
 func (r *Redactor) Body(path string, source rewrite.Source, maxBytes int) (payload.Body, error) {
 	if len(source.Body.Data) == 0 {
 		return source.Body, nil

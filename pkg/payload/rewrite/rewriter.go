@@ -30,6 +30,9 @@ const (
 // ErrUnsafe means that a body may contain a sensitive value, but cannot be parsed well enough to replace it.
 var ErrUnsafe = errors.New("the body cannot be rewritten safely")
 
+// ErrMemory means that Source.Reserve has refused the memory for rewriting a body.
+var ErrMemory = errors.New("no memory to rewrite the body")
+
 // Rules decide what is replaced.
 type Rules interface {
 	// HasName reports whether a sensitive name occurs in a text. It is asked about the names of fields and columns.
@@ -51,6 +54,8 @@ type Source struct {
 	IsRequest bool
 	// FeatureNames is a comma-separated list that names the columns of a request by their position.
 	FeatureNames string
+	// Reserve, if set, is asked for the memory that rewriting needs besides the body. bytes is a total, not an increment.
+	Reserve func(bytes int) bool
 }
 
 // Rewrite returns a body without these, and otherwise with the same bytes:
@@ -62,7 +67,8 @@ type Source struct {
 //   - Other forms of a response's text, if that lost a value: see [payload.OutputRepeats].
 //   - Token IDs, token strings and log probabilities, which spell a text in a form that no rule can read.
 //
-// Images, audio and other files within a body stay. The only error is [ErrUnsafe]. The result may alias the source.
+// Images, audio and other files within a body stay. The errors are [ErrUnsafe] and [ErrMemory]. The result may alias
+// the source.
 func (r Rewriter) Rewrite(source Source) (payload.Body, error) {
 	p := r.newPass(source)
 	body := source.Body
@@ -124,12 +130,13 @@ type pass struct {
 	// sparesNames disables redaction by field name, for example within a tool's description.
 	sparesNames bool
 
-	remainingBytes int
-	err            error
+	// spentBytes is the memory of the edits, of which Source.Reserve has granted reservedBytes.
+	spentBytes, reservedBytes int
+	err                       error
 }
 
 func (r Rewriter) newPass(source Source) *pass {
-	p := &pass{rules: r.Rules, source: source, remainingBytes: memoryFactor*len(source.Body.Data) + memoryBaseBytes}
+	p := &pass{rules: r.Rules, source: source}
 	if source.IsRequest && !p.isConversation() {
 		p.features = p.findColumns(strings.Split(source.FeatureNames, ","))
 	}
@@ -147,8 +154,15 @@ func (p *pass) fail() {
 
 // spend takes memory from the budget, and reports whether the pass may go on.
 func (p *pass) spend(bytes int) bool {
-	if p.remainingBytes -= bytes; p.remainingBytes < 0 {
+	bodyBytes := len(p.source.Body.Data)
+	switch p.spentBytes += bytes; {
+	case p.spentBytes > memoryFactor*bodyBytes+memoryBaseBytes:
 		p.fail()
+	case p.spentBytes > p.reservedBytes && p.source.Reserve != nil && p.err == nil:
+		p.reservedBytes = 2 * p.spentBytes
+		if !p.source.Reserve(bodyBytes + p.reservedBytes) { // The result is a copy of the body.
+			p.err = ErrMemory
+		}
 	}
 	return p.err == nil
 }

@@ -5,7 +5,11 @@ SPDX-License-Identifier: Apache-2.0
 
 package agentconfig
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
+)
 
 // Redact lists what the agent replaces in bodies before they leave the pod. The zero value lists nothing.
 type Redact struct {
@@ -20,6 +24,12 @@ type Redact struct {
 // IsZero reports whether there is no rule.
 func (r Redact) IsZero() bool {
 	return len(r.Fields)+len(r.Values)+len(r.Patterns) == 0
+}
+
+// Compile returns the Redactor for the rules, or an error that names the invalid one.
+func (r Redact) Compile() (*redaction.Redactor, error) {
+	labels := redaction.Labels{Fields: "redact.fields", Values: "redact.values", Patterns: "redact.patterns"}
+	return redaction.New(redaction.Rules(r), labels)
 }
 
 // Union returns the rules of r, followed by those that only other has.

@@ -253,6 +253,9 @@ func (s Settings) Validate() error {
 		errs = append(errs, fmt.Errorf("sampling.by: %w", err))
 	}
 	errs = append(errs, s.Paths.Validate())
+	if _, err := s.Redact.Compile(); err != nil {
+		errs = append(errs, err)
+	}
 	if _, err := metadata.ParseDeniedValues(s.DeniedValues); err != nil {
 		errs = append(errs, err)
 	}

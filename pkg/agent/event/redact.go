@@ -1,0 +1,249 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"bytes"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
+
+// bodyTexts maps the attributes that repeat a text of a body to the name of its field. A field that the protocol needs
+// has no name here, because only the rules for values apply to it.
+var bodyTexts = map[string]string{
+	cloudevent.GenAIRequestModel:  "model",
+	cloudevent.GenAIResponseModel: "model",
+	cloudevent.GenAIResponseID:    "",
+	cloudevent.GenAIFinishReasons: "",
+	cloudevent.GenAIErrorType:     "",
+	cloudevent.GenAITool:          "",
+	cloudevent.MCPMethod:          "",
+}
+
+// identifiers are the attributes that say who made a request. They are dropped instead of being redacted, because a
+// placeholder would make all users one.
+var identifiers = []string{cloudevent.UserID, cloudevent.SessionID, cloudevent.ThreadID, cloudevent.ParentThreadID}
+
+// redactedRequest is what the redaction of a response needs to know about its request. The zero value stands for a
+// request that was not seen.
+type redactedRequest struct {
+	// isSeen is true if the whole body was checked, and isRedacted if the body or the URL has changed.
+	isSeen, isRedacted bool
+	// clearFields are the paths of the attributes' fields that were not masked by their position.
+	clearFields []string
+}
+
+// Redact applies the builder's redaction to an event that other settings have built, and that may come from the spool.
+// It returns e itself if that complies, and otherwise a copy. A body that cannot be made to comply is omitted. ok is
+// false if the event must be dropped instead, as in the kserve profile.
+func (b *Builder) Redact(e *Event) (redacted *Event, ok bool) {
+	if IsReport(e) {
+		return e, true
+	}
+	redacted, _ = b.redact(e, new(redactedRequest), nil)
+	return redacted, redacted != nil
+}
+
+// redactNew is the last step of building an event from body, whose results are as for [Builder.Request].
+func (b *Builder) redactNew(e *Event, omittedReason string, x *Exchange, body *Body) (*Event, string) {
+	reserve := func(size int) bool {
+		if data := e.Data(); len(body.Data) == 0 || &data[0] != &body.Data[0] {
+			size += cap(data) // It was decompressed or merged.
+		}
+		return body.reserve(int64(size))
+	}
+	redacted, reason := b.redact(e, &x.redactedRequest, reserve)
+	switch {
+	case redacted == nil:
+		return nil, kserveDropReason(reason)
+	case reason == "":
+		return redacted, omittedReason
+	}
+	return redacted, reason
+}
+
+// redact returns e without credentials and without what the rules select. If it omits the body, it returns the reason,
+// with a nil event in the kserve profile. A request event fills request, and another event reads it. reserve may be nil.
+func (b *Builder) redact(e *Event, request *redactedRequest, reserve func(int) bool) (_ *Event, omittedReason string) {
+	kind := cloudevent.Kind(e.Type())
+	source := b.redactionSource(e, kind)
+	source.Reserve = reserve
+
+	var body payload.Body
+	err := rewrite.ErrUnsafe
+	isFailure := kind == cloudevent.KindFailure || extension(e, cloudevent.GenAIErrorType) != ""
+	mayEcho := isFailure && len(e.Data()) > 0 && b.redactor.MayRepeatValue(request.isRedacted, !request.isSeen)
+	if !mayEcho {
+		body, err = b.redactor.Body(e.Subject(), source, int(b.settings.MaxPayloadBytes))
+	}
+	isChanged := err != nil || !bytes.Equal(body.Data, e.Data())
+	if !isChanged && !b.redactor.HasRules() {
+		return e, ""
+	}
+
+	original := e
+	if err != nil {
+		omittedReason = OmittedRedaction
+		if errors.Is(err, rewrite.ErrMemory) {
+			omittedReason = OmittedMemory
+		}
+		withoutData, ok := OmitData(e, omittedReason)
+		if !ok {
+			return nil, omittedReason
+		}
+		e = b.KeepClaims(e, withoutData)
+	}
+
+	if source.IsRequest {
+		*request = b.observeRequest(e, body.Data)
+	}
+	attributes, omitted := splitAttributes(e)
+	attributes, changed := b.redactAttributes(e, attributes, request)
+	if isChanged {
+		changed = append(changed, cloudevent.RedactedData)
+	}
+	if source.IsRequest {
+		request.isRedacted = len(changed) > 0
+		if isChanged && err == nil && b.redactor.HasRules() {
+			changed = append(changed, lostClaims(e, source, body)...)
+		}
+	}
+	if len(changed) == 0 {
+		return original, ""
+	}
+
+	changed = append(changed, redactedNames(e)...)
+	slices.Sort(changed)
+	attributes = setAttribute(attributes, cloudevent.Redacted, strings.Join(slices.Compact(changed), ","))
+	if body.JSONBytes > 0 {
+		attributes = setAttribute(attributes, cloudevent.InferenceHeaderLen, strconv.FormatInt(body.JSONBytes, 10))
+	}
+	return New(b.limitAttributes(attributes, omitted, e.DataContentType()), e.DataContentType(), body.Data), omittedReason
+}
+
+// redactionSource describes the body of an event from the event alone, as the table does.
+func (b *Builder) redactionSource(e *Event, kind string) rewrite.Source {
+	source := rewrite.Source{
+		Body:      payload.Body{ContentType: e.DataContentType(), Data: e.Data()},
+		IsRequest: kind == cloudevent.KindRequest,
+	}
+	if length := extension(e, cloudevent.InferenceHeaderLen); length != "" {
+		source.Body.JSONBytes, _ = strconv.ParseInt(length, 10, 64) // This package has formatted it.
+	}
+	if !b.redactor.HasRules() {
+		return source
+	}
+
+	source.FeatureNames = extension(e, cloudevent.FeatureNames)
+	request := payload.Request{Method: extension(e, cloudevent.HTTPMethod), Path: e.Subject()}
+	if method := extension(e, cloudevent.MCPMethod); method != "" {
+		request.Header = http.Header{"Mcp-Method": {method}}
+	}
+	if source.IsRequest {
+		request.Body = source.Body
+		source.Decoder = payload.Detect(request)
+	} else {
+		source.Decoder = payload.Detect(request).ForResponse(source.Body)
+	}
+	return source
+}
+
+// observeRequest checks a request event against data, its redacted body.
+func (b *Builder) observeRequest(e *Event, data []byte) redactedRequest {
+	request := redactedRequest{isSeen: extension(e, cloudevent.Omitted) == ""}
+	for _, paths := range bodyFields(e) {
+		if !b.redactor.IsMaskedByPosition(paths[0], func() []byte { return data }) {
+			request.clearFields = append(request.clearFields, paths[0])
+		}
+	}
+	return request
+}
+
+// redactAttributes redacts those of the attributes of e that come from a body or from the URL, in place. It also returns
+// the names of those that it has changed or dropped.
+func (b *Builder) redactAttributes(
+	e *Event, attributes []Attribute, request *redactedRequest,
+) (kept []Attribute, changed []string) {
+	fields := bodyFields(e)
+	kept = attributes[:0]
+	for _, attribute := range attributes {
+		value := b.redactAttribute(attribute, fields.Get(attribute.Name), request)
+		if value != attribute.Value {
+			changed = append(changed, attribute.Name)
+			if slices.Contains(identifiers, attribute.Name) || metadata.ValidateValue(value) != nil {
+				continue
+			}
+		}
+		kept = appendAttribute(kept, attribute.Name, value)
+	}
+	if slices.Contains(changed, cloudevent.URLQuery) {
+		kept = setAttribute(kept, cloudevent.URLQueryPartial, "true")
+	}
+	return kept, changed
+}
+
+// redactAttribute returns what redaction leaves of an attribute. path is its field in the request, or empty.
+func (b *Builder) redactAttribute(attribute Attribute, path string, request *redactedRequest) string {
+	name, value := attribute.Name, attribute.Value
+	fieldName, isBodyText := bodyTexts[name]
+	unknownRequest := func() []byte { return nil }
+	switch {
+	case name == cloudevent.URLQuery && b.redactor.IsSensitiveQuery(value):
+		return ""
+	case fieldName != "":
+		return b.redactor.Field(fieldName, value)
+	case isBodyText, name == cloudevent.Subject, name == cloudevent.SessionID && path == payload.A2ASessionField:
+		return b.redactor.Values(value)
+	case path == "":
+		return value
+	case !slices.Contains(request.clearFields, path) && b.redactor.IsMaskedByPosition(path, unknownRequest):
+		return payload.Mask
+	}
+	return b.redactor.Field(path, value)
+}
+
+// lostClaims names the attributes that a subscriber would have read in the request of e, had it not been redacted.
+func lostClaims(e *Event, request rewrite.Source, redacted payload.Body) (names []string) {
+	before, after := request.Decoder.RequestClaims(request.Body), request.Decoder.RequestClaims(redacted)
+	if before.User != after.User && extension(e, cloudevent.UserID) == "" {
+		names = append(names, cloudevent.UserID)
+	}
+	if before.Session != after.Session && extension(e, cloudevent.SessionID) == "" {
+		names = append(names, cloudevent.SessionID)
+	}
+	return names
+}
+
+// redactedNames returns what an earlier redaction has changed in e.
+func redactedNames(e *Event) []string {
+	return strings.FieldsFunc(extension(e, cloudevent.Redacted), func(r rune) bool { return r == ',' })
+}
+
+// bodyFields maps each attribute of e that was read from the request's body to its field.
+func bodyFields(e *Event) url.Values {
+	fields, _ := url.ParseQuery(extension(e, cloudevent.BodyAttributes)) // This package has encoded it.
+	return fields
+}
+
+func extension(e *Event, name string) string {
+	value, _ := extensions(e)[name].(string)
+	return value
+}
+
+// setAttribute appends an attribute in place of any other with its name.
+func setAttribute(attributes []Attribute, name, value string) []Attribute {
+	attributes = slices.DeleteFunc(attributes, func(a Attribute) bool { return a.Name == name })
+	return appendAttribute(attributes, name, value)
+}
