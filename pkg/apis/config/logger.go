@@ -31,6 +31,7 @@ const (
 	deniedValuesKey        = "denied-values"
 	allowedAudiencesKey    = "allowed-audiences"
 	payloadKey             = "payload"
+	redactKey              = "redact"
 	crossNamespaceSinksKey = "cross-namespace-sinks"
 	allowedURIHostsKey     = "allowed-uri-hosts"
 )
@@ -48,6 +49,8 @@ type Logger struct {
 	AllowedAudiences []string
 	// Payload controls whether events may include bodies. PayloadNone overrides the setting of every logger.
 	Payload agentconfig.Payload
+	// Redact adds to the rules of every logger.
+	Redact agentconfig.Redact
 	// CrossNamespaceSinks is the policy for sinks in other namespaces.
 	CrossNamespaceSinks CrossNamespaceSinks
 	// AllowedURIHosts are lowercase wildcard patterns for the host of a sink URI. If empty, all hosts are allowed.
@@ -61,6 +64,7 @@ var loggerParsers = map[string]func(l *Logger, value string) error{
 	deniedValuesKey:        (*Logger).parseDeniedValues,
 	allowedAudiencesKey:    (*Logger).parseAllowedAudiences,
 	payloadKey:             (*Logger).parsePayload,
+	redactKey:              (*Logger).parseRedact,
 	crossNamespaceSinksKey: (*Logger).parseCrossNamespaceSinks,
 	allowedURIHostsKey:     (*Logger).parseAllowedURIHosts,
 }
@@ -161,6 +165,11 @@ func (l *Logger) parseAllowedAudiences(value string) error {
 
 func (l *Logger) parsePayload(value string) error {
 	return parseEnum(&l.Payload, value, agentconfig.PayloadAll, agentconfig.PayloadNone)
+}
+
+func (l *Logger) parseRedact(value string) (err error) {
+	l.Redact, err = agentconfig.ParseRedact([]byte(value))
+	return err
 }
 
 func (l *Logger) parseCrossNamespaceSinks(value string) error {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -29,7 +28,12 @@ type Binding struct {
 		} `json:"subject"`
 		NamespaceSelector *metav1.LabelSelector `json:"namespaceSelector"`
 		Selector          *metav1.LabelSelector `json:"selector"`
-		Logger            loggerspec.Spec       `json:"logger"`
+		Logger            struct {
+			loggerspec.Spec
+			// These fields matter only for the binding's rank.
+			Spool     *struct{} `json:"spool"`
+			Resources *struct{} `json:"resources"`
+		} `json:"logger"`
 	} `json:"spec"`
 	Status struct {
 		ObjectStatus
@@ -42,28 +46,29 @@ type Binding struct {
 
 // SubjectStatus is what the controller reports about one Knative Service of a binding.
 type SubjectStatus struct {
-	Namespace string    `json:"namespace"`
-	Name      string    `json:"name"`
-	State     string    `json:"state"`
-	Message   string    `json:"message"`
-	Problems  []Problem `json:"problems"`
+	Namespace    string    `json:"namespace"`
+	Name         string    `json:"name"`
+	State        string    `json:"state"`
+	Message      string    `json:"message"`
+	Restrictions []string  `json:"restrictions"`
+	Problems     []Problem `json:"problems"`
 }
 
 // String returns the kind and the name, as in the annotation that the binding leaves on a template.
 func (b *Binding) String() string {
-	return b.rank().String()
+	return selection.Rank{Namespace: b.Namespace, Name: b.Name}.String()
 }
 
-func (b *Binding) rank() selection.Rank {
-	return selection.Rank{Namespace: b.Namespace, Name: b.Name, SubjectName: b.Spec.Subject.Name}
+func (b *Binding) describe() selection.Binding {
+	logger := &b.Spec.Logger
+	hasOtherFields := logger.Sink != nil || logger.URL != nil || logger.Delivery != nil || logger.Spool != nil ||
+		logger.Resources != nil
+	rank := selection.Rank{Namespace: b.Namespace, Name: b.Name, SubjectName: b.Spec.Subject.Name}
+	return selection.NewBinding(rank, logger.EventSpec, hasOtherFields)
 }
 
-func (b *Binding) bansPayload() bool {
-	return b.Spec.Logger.Payload == agentconfig.PayloadNone
-}
-
-// selects reports whether the binding selects a Knative Service, regardless of the namespace's opt-in.
-func (b *Binding) selects(s *Snapshot, service *KnativeService) bool {
+// selects reports whether the binding selects an object, regardless of the namespace's opt-in.
+func (b *Binding) selects(s *Snapshot, service metav1.Object) bool {
 	if b.DeletionTimestamp != nil {
 		return false
 	}
@@ -77,30 +82,36 @@ func (b *Binding) selects(s *Snapshot, service *KnativeService) bool {
 	return applies && selector.Selects(service)
 }
 
+// selecting returns the readable bindings that select an object, and their descriptions in the same order.
+func (s *Snapshot) selecting(object metav1.Object) (selected []*Binding, descriptions []selection.Binding) {
+	for _, items := range [][]Binding{s.Bindings.Items, s.ClusterBindings.Items} {
+		for i := range items {
+			if items[i].selects(s, object) {
+				selected = append(selected, &items[i])
+				descriptions = append(descriptions, items[i].describe())
+			}
+		}
+	}
+	return selected, descriptions
+}
+
 // findKnativeServices adds a model for each Knative Service that a binding could select, even if KServe owns it.
 func findKnativeServices(s *Snapshot, models []*Model) []*Model {
-	candidates := slices.Concat(s.ClusterBindings.Items, s.Bindings.Items)
-	slices.SortFunc(candidates, func(a, b Binding) int { return a.rank().Compare(b.rank()) })
-	if s.hasOptedOut() {
-		// The namespace has not opted in, so no binding applies. Prefer to report a LoggerBinding over a
-		// ClusterLoggerBinding, because it shows that someone expects events from this particular namespace.
-		candidates = slices.Concat(s.Bindings.Items, s.ClusterBindings.Items)
-	}
-
 	for i := range s.KnativeServices.Items {
 		service := &s.KnativeServices.Items[i]
 		if selection.IsOwnedBySidenote(service) {
 			continue
 		}
-		m := boundModel{
-			managedModel: newManagedModel(s, describeService(service), service),
-			binding:      findFunc(candidates, func(b *Binding) bool { return b.selects(s, service) }),
-		}
-		ban := findFunc(candidates, func(b *Binding) bool {
-			return b.bansPayload() && b.selects(s, service) && b.rank().CanBan(m.binding.rank())
-		})
-		if ban != nil {
-			m.banningBinding = ban.String()
+		m := boundModel{managedModel: newManagedModel(s, describeService(service), service)}
+		switch selected, descriptions := s.selecting(service); {
+		case len(selected) == 0:
+		case s.hasOptedOut():
+			// The namespace has not opted in, so no binding applies. Prefer to report a LoggerBinding over a
+			// ClusterLoggerBinding, because it shows that someone expects events from this particular namespace.
+			m.binding = selected[0]
+		default:
+			decision := selection.Decide(descriptions)
+			m.binding, m.restrictions, m.overruled = selected[decision.Winner], decision.Restrictions, decision.Overruled
 		}
 		m.resolve(s)
 		models = append(models, m.Model)
@@ -145,6 +156,8 @@ type boundModel struct {
 	// binding is the matching binding with the highest precedence, or nil if no readable binding selects the service.
 	// If the namespace has not opted in, it is the first match instead, with LoggerBindings first.
 	binding *Binding
+	// overruled are the restrictions of LoggerBindings that binding does not follow.
+	overruled selection.Restrictions
 }
 
 func (m *boundModel) resolve(s *Snapshot) {
@@ -160,11 +173,7 @@ func (m *boundModel) resolve(s *Snapshot) {
 	default:
 		m.Logger = m.binding.String()
 		m.readBindingStatus(s)
-		logger := m.binding.Spec.Logger
-		if m.banningBinding != "" {
-			logger.Payload = agentconfig.PayloadNone
-		}
-		m.setSettings(s, &logger, m.binding.Status.Sink)
+		m.setSettings(s, &m.binding.Spec.Logger.Spec, m.binding.Status.Sink)
 		checkLogger = rule{step: StepLogger, run: m.checkBinding}
 	}
 
@@ -262,6 +271,7 @@ func (m *boundModel) readBindingStatus(s *Snapshot) {
 	}
 
 	m.problems = slices.Concat(status.Problems, subject.Problems)
+	m.reportedRestrictions = subject.Restrictions
 	m.isReported = true
 	if subject.State != "Bound" {
 		m.agentDelay = subject.Message
@@ -292,15 +302,12 @@ func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
 	if problem := findProblem(m.binding.Status.Problems, "SubjectsBound"); problem != nil {
 		return []Result{problem.result(Failure)}
 	}
-	if m.banningBinding != "" && m.banningBinding != m.Logger {
-		return []Result{okf("%s, with payload: None from %s", m.binding, m.banningBinding)}
-	}
-	overruled := findFunc(s.Bindings.Items, func(b *Binding) bool { return b.bansPayload() && b.selects(s, m.service) })
-	if overruled != nil && m.banningBinding == "" && !s.bansPayload() {
-		return []Result{warningf("%s, which ignores payload: None in %s", m.binding, overruled).
+	overruled := m.overruled.NotMetBy(s.configRestrictions())
+	if len(overruled) > 0 {
+		return []Result{warningf("%s, which ignores %s", m.binding, strings.Join(overruled.Strings(), ", and ")).
 			withRemedy("Ask the owner of %s to exclude the model.", m.binding)}
 	}
-	return []Result{okf("%s", m.binding)}
+	return []Result{okf("%s%s", m.binding, m.describeAddedRestrictions())}
 }
 
 // checkIdleBindings reports the LoggerBindings that select nothing.

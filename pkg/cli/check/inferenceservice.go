@@ -37,9 +37,10 @@ type InferenceService struct {
 
 // LoggerStatus is what the controller reports about the logger of a component.
 type LoggerStatus struct {
-	Sink       *Address  `json:"sink"`
-	Attributes []string  `json:"attributes"`
-	Problems   []Problem `json:"problems"`
+	Sink         *Address  `json:"sink"`
+	Attributes   []string  `json:"attributes"`
+	Restrictions []string  `json:"restrictions"`
+	Problems     []Problem `json:"problems"`
 }
 
 // findInferenceServices adds a model for each predictor, and for each other component that has a logger.
@@ -86,6 +87,11 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 	model.controller = inferenceServiceController
 	m.problems = status.Problems
 	m.isReported = true
+	m.reportedRestrictions = status.Restrictions
+	if !s.hasOptedOut() {
+		_, bindings := s.selecting(isvc)
+		m.restrictions = selection.RestrictOwnLogger(bindings)
+	}
 	m.readyCondition = findFunc(isvc.Status.Conditions, func(c *Condition) bool {
 		return strings.EqualFold(c.Type, component+"Ready")
 	})
@@ -103,7 +109,7 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 		if results := m.checkObserved(s, &isvc.ObjectMeta, &isvc.Status.ObjectStatus); results != nil {
 			return results
 		}
-		return []Result{okf("spec.%s.logger of the InferenceService", component)}
+		return []Result{okf("spec.%s.logger of the InferenceService%s", component, m.describeAddedRestrictions())}
 	}
 	model.rules = []rule{
 		{step: StepLogger, run: checkLogger},

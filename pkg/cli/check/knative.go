@@ -184,6 +184,10 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		return
 	}
 
+	logger = new(*logger)
+	m.restrictions = slices.Concat(
+		selection.NewRestrictions(m.Logger, logger.EventSpec), m.restrictions.NotFrom(m.Logger), s.configRestrictions())
+	logger.EventSpec = m.restrictions.Apply(logger.EventSpec)
 	m.eventSpec = logger.EventSpec
 	if ref := s.findSinkRef(logger); ref != nil {
 		m.SinkRef = new(*ref)
@@ -488,33 +492,6 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 	return result
 }
 
-// bansPayload reports whether the ConfigMap config-logger is known to have payload: None.
-func (s *Snapshot) bansPayload() bool {
-	return slices.ContainsFunc(s.LoggerConfigs.Items, func(c corev1.ConfigMap) bool {
-		return c.Data["payload"] == string(agentconfig.PayloadNone)
-	})
-}
-
-// findIgnoredBan names a setting that a sidecar violates by sending bodies, such as "payload: None in LoggerBinding
-// payloads". It returns an empty string if there is none.
-func (m *Model) findIgnoredBan(s *Snapshot, settings admin.SettingsStatus) string {
-	mode := cmp.Or(m.eventSpec.Mode, agentconfig.ModeAll)
-	switch {
-	case m.controller == "" || settings.Off || settings.Payload == agentconfig.PayloadNone:
-		return ""
-	case m.eventSpec.Payload == agentconfig.PayloadNone:
-		return "payload: None in " + cmp.Or(m.banningBinding, m.Logger)
-	case s.bansPayload():
-		return "payload: None in ConfigMap config-logger"
-	case mode != agentconfig.ModeAll && mode != settings.Mode:
-		return fmt.Sprintf("mode: %s in %s", mode, m.Logger)
-	case m.eventSpec.PayloadOptOutHeader != "" && !settings.AllowsOptOut:
-		return "payloadOptOutHeader in " + m.Logger
-	default:
-		return ""
-	}
-}
-
 // cannotPoll reports whether a sidecar's failed polls need attention, as opposed to a brief controller restart.
 func (m *Model) cannotPoll(settings admin.SettingsStatus) bool {
 	mayPass := m.controller != "" && !isCutOff(settings.Polls)
@@ -566,8 +543,11 @@ func describeEvents(settings agentconfig.Settings) string {
 	if len(settings.Paths) > 0 {
 		description += "; paths " + strings.Join(settings.Paths, " ")
 	}
-	if settings.PayloadOptOutHeader != "" {
-		description += "; the header " + settings.PayloadOptOutHeader + " omits bodies"
+	if headers := settings.OptOutHeaders(); len(headers) > 0 {
+		description += "; the header " + strings.Join(headers, " or ") + " omits bodies"
+	}
+	if rules := settings.Redact; !rules.IsZero() && settings.Payload != agentconfig.PayloadNone {
+		description += "; redacts " + describeRules(rules)
 	}
 	return description
 }

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -49,8 +50,11 @@ type Model struct {
 	eventSpec loggerspec.EventSpec
 	// deploysAgent is true if a Revision or a pod that gets traffic contains an agent, even if no logger asks for one.
 	deploysAgent bool
-	// banningBinding names a binding with payload: None that selects the model, or is empty. It may differ from Logger.
-	banningBinding string
+	// restrictions hold for the model: those of its logger, of the readable bindings and of config-logger. eventSpec
+	// includes them.
+	restrictions selection.Restrictions
+	// reportedRestrictions describes those that other bindings add according to the controller, which can read them all.
+	reportedRestrictions []string
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
 	rules []rule
 	// formatRemedy tells the user how to switch to Sidenote's event format. If it is empty, a default text is used.

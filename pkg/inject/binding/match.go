@@ -35,8 +35,6 @@ type Match struct {
 	// Binding and BindingUID identify the binding.
 	Binding    selection.Rank
 	BindingUID types.UID
-	// BannedBy names another binding whose "payload: None" removes the bodies that this one asks for, or is empty.
-	BannedBy string
 	// NeedsTokens is true if the binding has a separate sink in each namespace and those sinks require OIDC tokens.
 	NeedsTokens bool
 }

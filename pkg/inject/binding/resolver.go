@@ -31,7 +31,6 @@ import (
 	bindingslisters "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // Resolver finds the binding that applies to a Knative Service. It reads from listers only.
@@ -90,7 +89,6 @@ func (r Resolver) ForNamespace(name string) (NamespaceResolver, error) {
 	if len(candidates) == 0 {
 		return NamespaceResolver{}, nil
 	}
-	slices.SortFunc(candidates, func(a, b candidate) int { return a.rank.Compare(b.rank) })
 
 	limits, err := r.NamespaceLimits(name)
 	if err != nil {
@@ -112,21 +110,19 @@ func (r Resolver) NamespaceLimits(namespace string) (sidecar.NamespaceLimits, er
 	return sidecar.NamespaceLimits{Ranges: limitRanges, Quotas: quotas}, nil
 }
 
-// ApplyPayloadPolicy sets logger.Payload to None if a ClusterLoggerBinding with "payload: None" selects the given
-// object. It is for Sidenote's InferenceServices, which have their own logger but must still obey that restriction.
-func (r Resolver) ApplyPayloadPolicy(object metav1.Object, logger *v1beta1.LoggerSpec) error {
+// ClusterRestrictions returns the restrictions of the ClusterLoggerBindings that select the given object. It is for
+// Sidenote's InferenceServices, which have their own logger but must still obey those.
+func (r Resolver) ClusterRestrictions(object metav1.Object) (selection.Restrictions, error) {
 	namespace, err := r.Namespaces.Get(object.GetNamespace())
 	if err != nil {
-		return fmt.Errorf("get namespace %s: %w", object.GetNamespace(), err)
+		return nil, fmt.Errorf("get namespace %s: %w", object.GetNamespace(), err)
 	}
 	candidates, err := r.listClusterCandidates(namespace)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if findBan(candidates, selection.Rank{Namespace: object.GetNamespace()}, object) != nil {
-		logger.Payload = agentconfig.PayloadNone
-	}
-	return nil
+	_, bindings := selecting(candidates, object)
+	return selection.RestrictOwnLogger(bindings), nil
 }
 
 // listClusterCandidates returns the ClusterLoggerBindings that apply in a namespace.
@@ -161,7 +157,6 @@ func (r Resolver) listNamespacedCandidates(namespace string) ([]candidate, error
 
 // NamespaceResolver resolves the Knative Services of one namespace. The zero value matches nothing.
 type NamespaceResolver struct {
-	// candidates is sorted by rank.
 	candidates []candidate
 	limits     sidecar.NamespaceLimits
 }
@@ -169,11 +164,12 @@ type NamespaceResolver struct {
 // Resolve returns the binding with the highest precedence that selects a Knative Service. It returns nil if there is
 // none, or if the Service belongs to one of Sidenote's InferenceServices.
 func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
-	i := slices.IndexFunc(r.candidates, func(c candidate) bool { return c.selector.Selects(service) })
-	if i < 0 || selection.IsOwnedBySidenote(service) {
+	candidates, bindings := selecting(r.candidates, service)
+	if len(candidates) == 0 || selection.IsOwnedBySidenote(service) {
 		return nil
 	}
-	winner := r.candidates[i]
+	decision := selection.Decide(bindings)
+	winner := candidates[decision.Winner]
 
 	loggedService := newLoggedService(service)
 	loggedService.Limits = r.limits
@@ -184,11 +180,7 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	}
 	// The binding might have bypassed the defaulting webhook.
 	loggedService.Logger.SetDefaults(context.Background())
-	var bannedBy string
-	if ban := findBan(r.candidates, winner.rank, service); ban != nil && ban.rank != winner.rank {
-		loggedService.Logger.Payload = agentconfig.PayloadNone
-		bannedBy = ban.rank.String()
-	}
+	loggedService.Restrict(decision.Restrictions)
 
 	// A stale status might hold the addresses of sinks that the spec no longer names.
 	if winner.status.ObservedGeneration == winner.meta.Generation {
@@ -200,9 +192,8 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 
 	return &Match{
 		LoggedService: loggedService,
-		Binding:       winner.rank,
+		Binding:       bindings[decision.Winner].Rank,
 		BindingUID:    winner.meta.UID,
-		BannedBy:      bannedBy,
 		NeedsTokens:   winner.status.NeedsTokens,
 	}
 }

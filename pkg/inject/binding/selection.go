@@ -11,8 +11,8 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // LoggerBindingSelects reports whether a LoggerBinding selects a Knative Service, regardless of precedence and of
@@ -37,8 +37,8 @@ type candidate struct {
 	spec   *bindingsv1beta1.CommonSpec
 	status *bindingsv1beta1.LoggerBindingStatus
 
-	selector selection.Selector
-	rank     selection.Rank
+	selector    selection.Selector
+	subjectName string
 }
 
 // newNamespacedCandidate converts a LoggerBinding. applies is false if the binding is being deleted or its subject is
@@ -48,11 +48,11 @@ func newNamespacedCandidate(binding *bindingsv1beta1.LoggerBinding) (c candidate
 		return candidate{}, false
 	}
 	return candidate{
-		meta:     &binding.ObjectMeta,
-		spec:     &binding.Spec.CommonSpec,
-		status:   &binding.Status,
-		selector: selection.ForSubject(binding.Spec.Subject.Name, binding.Spec.Subject.Selector),
-		rank:     selection.Rank{Namespace: binding.Namespace, Name: binding.Name, SubjectName: binding.Spec.Subject.Name},
+		meta:        &binding.ObjectMeta,
+		spec:        &binding.Spec.CommonSpec,
+		status:      &binding.Status,
+		selector:    selection.ForSubject(binding.Spec.Subject.Name, binding.Spec.Subject.Selector),
+		subjectName: binding.Spec.Subject.Name,
 	}, true
 }
 
@@ -74,18 +74,29 @@ func newClusterCandidate(
 		spec:     &binding.Spec.CommonSpec,
 		status:   &binding.Status,
 		selector: selector,
-		rank:     selection.Rank{Name: binding.Name},
 	}, true
 }
 
-// findBan returns the first binding whose "payload: None" holds for object, given the rank of the binding that applies
-// to object. It returns nil if there is none.
-func findBan(candidates []candidate, winner selection.Rank, object metav1.Object) *candidate {
-	for i, c := range candidates {
-		bansPayload := c.spec.Logger != nil && c.spec.Logger.Payload == agentconfig.PayloadNone
-		if bansPayload && c.rank.CanBan(winner) && c.selector.Selects(object) {
-			return &candidates[i]
+// Describe returns a binding as package selection takes it. Its name is in meta, and subjectName is empty if it selects
+// by label.
+func Describe(meta *metav1.ObjectMeta, subjectName string, spec *bindingsv1beta1.CommonSpec) selection.Binding {
+	var logger v1beta1.LoggerSpec
+	if spec.Logger != nil {
+		logger = *spec.Logger
+	}
+	hasOtherFields := logger.Sink != nil || logger.URL != nil || logger.Delivery != nil || logger.Spool != nil ||
+		logger.Resources != nil
+	rank := selection.Rank{Namespace: meta.Namespace, Name: meta.Name, SubjectName: subjectName}
+	return selection.NewBinding(rank, logger.EventSpec, hasOtherFields)
+}
+
+// selecting returns the candidates that select object, and their descriptions in the same order.
+func selecting(candidates []candidate, object metav1.Object) (selected []candidate, bindings []selection.Binding) {
+	for _, c := range candidates {
+		if c.selector.Selects(object) {
+			selected = append(selected, c)
+			bindings = append(bindings, Describe(c.meta, c.subjectName, c.spec))
 		}
 	}
-	return nil
+	return selected, bindings
 }

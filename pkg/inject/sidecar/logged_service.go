@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -38,6 +39,8 @@ type LoggedService struct {
 	Component        v1beta1.ComponentType
 	// Logger is the logger spec, with defaults applied.
 	Logger *v1beta1.LoggerSpec
+	// Restrictions are those of the bindings that hold for the Service. Logger includes them: see Restrict.
+	Restrictions selection.Restrictions
 	// MetadataSource supplies the annotations and labels that the logger refers to.
 	MetadataSource metadata.Object
 	// Sink is the resolved sink. While it is nil, the agents buffer their events, unless SinkRefused is set.
@@ -166,8 +169,20 @@ func toAgentDestination(address *duckv1.Addressable) *agentconfig.Destination {
 	return &agentconfig.Destination{URL: address.URL.String(), Audience: tokenAudience(address)}
 }
 
-// OmitsBodies reports whether the logger or the cluster's configuration has "payload: None". Unlike Settings, it also
-// answers for an invalid logger.
-func (s LoggedService) OmitsBodies(cfg *config.Config) bool {
-	return s.Logger.Payload == agentconfig.PayloadNone || cfg.Logger.Payload == agentconfig.PayloadNone
+// Restrict adds the restrictions of bindings to the logger, which must not be shared.
+func (s *LoggedService) Restrict(restrictions selection.Restrictions) {
+	s.Restrictions = restrictions
+	s.Logger.EventSpec = restrictions.Apply(s.Logger.EventSpec)
+}
+
+// IsRestricted reports whether the logger or the cluster's configuration keeps any data in the pod. Unlike Settings, it
+// also answers for an invalid logger.
+func (s LoggedService) IsRestricted(cfg *config.Config) bool {
+	return len(selection.NewRestrictions("", s.Logger.EventSpec))+len(ConfigRestrictions(cfg)) > 0
+}
+
+// ConfigRestrictions returns the restrictions in the ConfigMap config-logger.
+func ConfigRestrictions(cfg *config.Config) selection.Restrictions {
+	events := loggerspec.EventSpec{Payload: cfg.Logger.Payload, Redact: new(loggerspec.Redact(cfg.Logger.Redact))}
+	return selection.NewRestrictions("ConfigMap "+config.LoggerConfigName, events)
 }

@@ -23,7 +23,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -51,7 +50,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // refusalRetryInterval is how soon a refused write is tried again. The controller cannot watch a cluster's policies.
@@ -142,19 +140,13 @@ func (b bindingView) isClusterScoped() bool {
 	return b.meta.Namespace == ""
 }
 
-func (b bindingView) rank() selection.Rank {
-	return selection.Rank{Namespace: b.meta.Namespace, Name: b.meta.Name}
+// describe omits the name of the subject, which matters only for the order of bindings.
+func (b bindingView) describe() selection.Binding {
+	return binding.Describe(&b.meta, "", b.spec)
 }
 
 func (b bindingView) logger() *v1beta1.LoggerSpec {
 	return cmp.Or(b.spec.Logger, new(v1beta1.LoggerSpec))
-}
-
-// onlyBans reports whether the logger sets nothing but "payload: None". Its owner then expects no events.
-func (b bindingView) onlyBans() bool {
-	var ban v1beta1.LoggerSpec
-	ban.Payload = agentconfig.PayloadNone
-	return equality.Semantic.DeepEqual(b.logger(), &ban)
 }
 
 // reconcile updates the status of a binding and advances its rollout. services are the Knative Services that the
@@ -194,7 +186,7 @@ func (r *Reconciler) reconcile(
 	r.unlogged.Store(b.meta.UID, plan.unlogged)
 	r.failures.Store(b.meta.UID, plan.failures)
 	b.status.MarkLogger(problems)
-	b.status.MarkBans(sets.List(plan.bans))
+	b.status.MarkRestrictions(sets.List(plan.restrictions), plan.isBanned)
 	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionErr)
 	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.status.Status,
 		v1beta1.SinkResolved, bindingsv1beta1.SubjectsBound)

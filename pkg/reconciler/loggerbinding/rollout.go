@@ -18,6 +18,7 @@ import (
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
@@ -60,8 +61,10 @@ type rolloutPlan struct {
 	unlogged map[string]int64
 	// failures holds the failed writes by the name of their subject.
 	failures map[string]failedWrite
-	// bans holds binding.Match.BannedBy of the subjects that the binding governs.
-	bans sets.Set[string]
+	// restrictions explains what other bindings add for the subjects that the binding governs. isBanned is true if that
+	// includes "payload: None".
+	restrictions sets.Set[string]
+	isBanned     bool
 }
 
 // pendingSubject is a subject that is waiting for a rollout.
@@ -75,11 +78,11 @@ type pendingSubject struct {
 // and of Sidenote.
 func planRollout(ctx context.Context, b bindingView, subjects []*subject, now time.Time) *rolloutPlan {
 	plan := &rolloutPlan{
-		rolloutNow: b.spec.Rollout == bindingsv1beta1.RolloutNow,
-		subjects:   subjects,
-		unlogged:   make(map[string]int64),
-		failures:   make(map[string]failedWrite),
-		bans:       sets.New[string](),
+		rolloutNow:   b.spec.Rollout == bindingsv1beta1.RolloutNow,
+		subjects:     subjects,
+		unlogged:     make(map[string]int64),
+		failures:     make(map[string]failedWrite),
+		restrictions: sets.New[string](),
 	}
 	for _, s := range subjects {
 		plan.results = append(plan.results, plan.addSubject(ctx, b, s, now))
@@ -113,7 +116,7 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 				p.unlogged[reason]++
 			}
 		}
-		if s.match == nil && !b.onlyBans() {
+		if s.match == nil && !b.describe().OnlyRestricts {
 			p.unlogged["inference_service"]++
 		}
 
@@ -128,17 +131,32 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 			s.problems.Add(bindingsv1beta1.SubjectsBound, problem.Reason, problem.Err)
 		}
 
-		if s.isGovernedBy(b) && s.match.BannedBy != "" {
-			p.bans.Insert(s.match.BannedBy)
-			if status.Message != "" {
-				status.Message += "; "
-			}
-			status.Message += "bodies are omitted because of payload: None in " + s.match.BannedBy
+		if s.isGovernedBy(b) {
+			p.addRestrictions(status, s.match.Restrictions.NotFrom(s.match.Binding.String()))
 		}
 
 		problems.Merge(status.FullName()+": ", s.problems)
 		s.problems.Merge("", s.sinkProblems)
 		status.Problems = s.problems.Statuses()
+	}
+}
+
+// addRestrictions records the restrictions that other bindings add for a subject.
+func (p *rolloutPlan) addRestrictions(status *bindingsv1beta1.SubjectStatus, restrictions selection.Restrictions) {
+	status.Restrictions = restrictions.Strings()
+	for _, restriction := range restrictions {
+		effect := "values are replaced"
+		if restriction.OmitsBodies {
+			effect, p.isBanned = "bodies are omitted", true
+		} else if restriction.OptOutHeader != "" {
+			effect = "callers can opt out"
+		}
+		explanation := effect + " because of " + restriction.String()
+		p.restrictions.Insert(explanation)
+		if status.Message != "" {
+			status.Message += "; "
+		}
+		status.Message += explanation
 	}
 }
 

@@ -8,6 +8,7 @@ package loggerbinding
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // maxNewServiceAge is how long a Knative Service without a ready Revision counts as new. Helm and Argo CD create a
@@ -254,6 +254,7 @@ func explainRefusal(refusal error) error {
 
 // explainNotGoverned says why binding b does not log a subject that it selects and does not govern.
 func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluation {
+	own := b.describe()
 	var reason string
 	var err fixable.Error
 	switch {
@@ -263,24 +264,27 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 			metav1.GetControllerOfNoCopy(s.service).Name).
 			WithRemedy("give that InferenceService a logger, and exclude the service in spec.selector")
 
-	case b.rank().CanBan(s.match.Binding):
+	case own.CanRestrict(s.match.Binding):
 		reason = "OtherBindingApplies"
-		err = fixable.Errorf("the %s %q takes precedence, but payload: None in either binding applies",
-			s.match.Binding.Kind(), s.match.Binding.Name).
-			WithRemedy("change what one of the two bindings selects")
-
-	case b.logger().Payload == agentconfig.PayloadNone && !s.match.OmitsBodies(config.FromContext(ctx)):
-		return notBound("BanOverruled", fixable.Errorf("the ClusterLoggerBinding %q takes precedence, "+
-			"and logs the bodies despite payload: None in this binding", s.match.Binding.Name).
-			WithRemedy("ask its owner to exclude the service"))
+		message := fmt.Sprintf("the %s %q takes precedence", s.match.Binding.Kind(), s.match.Binding.Name)
+		if len(own.Restrictions) > 0 {
+			message += ", and obeys " + own.Restrictions.Fields() + " in this binding"
+		}
+		err = fixable.Error{Message: message, Remedy: "change what one of the two bindings selects"}
 
 	default:
+		held := slices.Concat(s.match.Restrictions, sidecar.ConfigRestrictions(config.FromContext(ctx)))
+		if overruled := own.Restrictions.NotMetBy(held); len(overruled) > 0 {
+			return notBound("BanOverruled", fixable.Errorf("the ClusterLoggerBinding %q takes precedence, "+
+				"and logs the bodies despite %s in this binding", s.match.Binding.Name, overruled.Fields()).
+				WithRemedy("ask its owner to exclude the service"))
+		}
 		reason = "ClusterBindingApplies"
 		err = fixable.Errorf("the ClusterLoggerBinding %q takes precedence", s.match.Binding.Name).
 			WithRemedy("add a Trigger to its Broker to receive its events")
 	}
 
-	if b.onlyBans() {
+	if own.OnlyRestricts {
 		return notBound(bindingsv1beta1.ReasonOnlyBans, fixable.Error{Message: err.Message})
 	}
 	return notBound(reason, err)

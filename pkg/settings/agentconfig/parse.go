@@ -67,6 +67,19 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 	}
 }
 
+// ParseRedact decodes and validates the value of the field redact, given as YAML. An unknown field is an error.
+func ParseRedact(rulesYAML []byte) (Redact, error) {
+	const indent = "\n  "
+	settings, err := ParseSettings([]byte("redact:" + indent + strings.ReplaceAll(string(rulesYAML), "\n", indent)))
+	if err == nil && len(settings.UnknownFields) > 0 {
+		err = errors.New(strings.Join(settings.UnknownFields, "; "))
+	}
+	if err != nil {
+		return Redact{}, fmt.Errorf("must be rules such as {fields: [salary], values: [email]}: %w", err)
+	}
+	return settings.Redact, nil
+}
+
 // decode stores node in target, which is the field of s at path.
 func (s *Settings) decode(node *yaml.Node, target reflect.Value, path []string) error {
 	if node.ShortTag() == "!!null" {

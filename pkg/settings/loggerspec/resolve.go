@@ -25,6 +25,8 @@ type Policy struct {
 	DeniedValues metadata.DeniedValues
 	// Payload, if it is PayloadNone, omits the bodies from all events, regardless of the logger.
 	Payload agentconfig.Payload
+	// Redact adds to the rules of every logger.
+	Redact agentconfig.Redact
 	// DefaultMaxPayloadBytes applies to loggers that do not set maxPayloadBytes.
 	DefaultMaxPayloadBytes int64
 	// PayloadBytesLimit is the largest maxPayloadBytes that the agent's memory limit allows. Zero means no limit.
@@ -93,14 +95,14 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 			Mode:    spec.Mode,
 			Paths:   spec.Paths,
 			Payload: spec.Payload,
-			Redact:  spec.Redact.Rules(),
+			Redact:  spec.Redact.Rules().Union(policy.Redact),
 			Streams: spec.Streams,
 			Profile: spec.Profile,
 		},
 	}
 
 	r.resolvePayload()
-	r.resolveOptOutHeader()
+	r.resolveOptOutHeaders()
 	r.validatePaths()
 	r.validateSinks()
 	r.resolveDelivery()
@@ -148,16 +150,14 @@ func (r *resolver) resolvePayload() {
 	}
 }
 
-func (r *resolver) resolveOptOutHeader() {
-	header := r.spec.PayloadOptOutHeader
-	if header == "" {
-		return
+func (r *resolver) resolveOptOutHeaders() {
+	r.settings.PayloadOptOutHeader = r.spec.PayloadOptOutHeader
+	r.settings.MoreOptOutHeaders = r.spec.MoreOptOutHeaders
+	for _, header := range r.settings.OptOutHeaders() {
+		if err := metadata.ValidateHeader(header); err != nil {
+			r.rejectError(Invalid, err, "payloadOptOutHeader")
+		}
 	}
-	if err := metadata.ValidateHeader(header); err != nil {
-		r.rejectError(Invalid, err, "payloadOptOutHeader")
-		return
-	}
-	r.settings.PayloadOptOutHeader = header
 }
 
 // percentPattern is the same pattern as in the CRD schema of Sampling.Percent.

@@ -79,6 +79,8 @@ type EventSpec struct {
 	// were None. Default: callers cannot opt out.
 	// +optional
 	PayloadOptOutHeader string `json:"payloadOptOutHeader,omitempty"`
+	// MoreOptOutHeaders are the opt-out headers of other bindings. Users cannot set the field.
+	MoreOptOutHeaders []string `json:"-"`
 	// Redact lists what the sidecar replaces in bodies, and in the attributes that
 	// come from them, before they leave the pod. A body that cannot be checked is
 	// omitted. The rules add to those in the ConfigMap config-logger and in other

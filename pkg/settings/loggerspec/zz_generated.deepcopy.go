@@ -28,6 +28,11 @@ func (in *EventSpec) DeepCopyInto(out *EventSpec) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
+	if in.MoreOptOutHeaders != nil {
+		in, out := &in.MoreOptOutHeaders, &out.MoreOptOutHeaders
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.Redact != nil {
 		in, out := &in.Redact, &out.Redact
 		*out = new(Redact)

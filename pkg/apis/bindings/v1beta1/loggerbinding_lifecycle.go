@@ -27,7 +27,7 @@ const (
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 
-// ReasonOnlyBans is the reason of a subject that a binding does not log, if that binding only bans bodies. Such a
+// ReasonOnlyBans is the reason of a subject that a binding does not log, if that binding only restricts. Such a
 // subject is counted as NotBound, but needs no action and does not affect Ready.
 const ReasonOnlyBans = "OnlyBans"
 
@@ -49,13 +49,17 @@ func (s *LoggerBindingStatus) MarkLogger(problems v1beta1.Problems) {
 	problems.Mark(conditionSet.Manage(s), v1beta1.LoggerConditions()...)
 }
 
-// MarkBans names the other bindings whose "payload: None" removes bodies from this binding's events, since
-// status.subjects may be truncated. A ban is no fault, so it only annotates a LoggerValid that MarkLogger set to true.
-func (s *LoggerBindingStatus) MarkBans(bans []string) {
-	if len(bans) > 0 && s.GetCondition(v1beta1.LoggerValid).IsTrue() {
-		conditionSet.Manage(s).MarkTrueWithReason(v1beta1.LoggerValid, "PayloadBanned",
-			"bodies are omitted because of payload: None in %s", v1beta1.JoinTruncated(bans))
+// MarkRestrictions explains the restrictions that other bindings add to this one, since status.subjects may be
+// truncated. A restriction is no fault, so it only annotates a LoggerValid that MarkLogger set to true.
+func (s *LoggerBindingStatus) MarkRestrictions(explanations []string, omitsBodies bool) {
+	if len(explanations) == 0 || !s.GetCondition(v1beta1.LoggerValid).IsTrue() {
+		return
 	}
+	reason := "Restricted"
+	if omitsBodies {
+		reason = "PayloadBanned"
+	}
+	conditionSet.Manage(s).MarkTrueWithReason(v1beta1.LoggerValid, reason, "%s", v1beta1.JoinTruncated(explanations))
 }
 
 // SetSink records the address of the sink, which may be nil.

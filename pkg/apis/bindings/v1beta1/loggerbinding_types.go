@@ -67,8 +67,9 @@ type LoggerBindingSpec struct {
 	// Subject selects Knative Services in the binding's namespace, by name or by label selector. The namespace must
 	// have the label bindings.sidenote.dev/include=true. If several bindings select the same Knative Service, only one
 	// applies: a ClusterLoggerBinding comes first, then a subject by name before a selector, and then the binding whose
-	// name sorts first. But payload: None in any of them holds, except in a LoggerBinding against a
-	// ClusterLoggerBinding. Required.
+	// name sorts first. A binding whose logger has payload: None or redact, and no field but restrictions, comes last.
+	// The restrictions (payload: None, payloadOptOutHeader and redact) of all of them hold, except those of a
+	// LoggerBinding against a ClusterLoggerBinding. Required.
 	Subject tracker.Reference `json:"subject"`
 
 	CommonSpec `json:",inline"`
@@ -103,7 +104,8 @@ const (
 )
 
 // ClusterLoggerBinding enables payload logging for Knative Services across namespaces. It is the cluster-scoped
-// counterpart of LoggerBinding, and takes precedence over any LoggerBinding that selects the same Knative Service.
+// counterpart of LoggerBinding. Unless it only restricts, it takes precedence over any LoggerBinding that selects the
+// same Knative Service.
 //
 // +genclient
 // +genclient:nonNamespaced
@@ -231,10 +233,14 @@ type SubjectStatus struct {
 	// State is one of Bound, RollingOut, Waiting and NotBound.
 	State SubjectState `json:"state"`
 	// Message explains why the state is not Bound and how to fix it. For a bound Knative Service in a cluster that uses
-	// Sidenote's queue-proxy, it describes where the sidecar runs. It also names another binding whose payload: None
-	// removes the bodies.
+	// Sidenote's queue-proxy, it describes where the sidecar runs. It also names the restrictions of other bindings.
 	// +optional
 	Message string `json:"message,omitempty"`
+	// Restrictions lists the restrictions that other bindings add for this Knative Service, such as "redact in
+	// ClusterLoggerBinding privacy".
+	// +optional
+	// +listType=atomic
+	Restrictions []string `json:"restrictions,omitempty"`
 	// Problems lists what is wrong with the logging of this Knative Service, in addition to status.problems.
 	// +optional
 	// +listType=atomic

@@ -77,6 +77,11 @@ type LoggerStatus struct {
 	// +optional
 	// +listType=atomic
 	RequestAttributes []string `json:"requestAttributes,omitempty"`
+	// Restrictions lists the restrictions that ClusterLoggerBindings add to the logger, such as "redact in
+	// ClusterLoggerBinding privacy".
+	// +optional
+	// +listType=atomic
+	Restrictions []string `json:"restrictions,omitempty"`
 	// AgentImage is the image of the sidecar container in the current template.
 	// +optional
 	AgentImage string `json:"agentImage,omitempty"`

@@ -52,6 +52,7 @@ func (s *LoggerSpec) Resolve(
 		DeniedAnnotations:      clusterConfig.Logger.DeniedAnnotations,
 		DeniedValues:           clusterConfig.Logger.DeniedValues,
 		Payload:                clusterConfig.Logger.Payload,
+		Redact:                 clusterConfig.Logger.Redact,
 		DefaultMaxPayloadBytes: clusterConfig.Agent.MaxPayloadBytes,
 	}
 	// Ignore invalid resources here, because ValidateAt reports them.

@@ -244,6 +244,11 @@ func (in *LoggerStatus) DeepCopyInto(out *LoggerStatus) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
+	if in.Restrictions != nil {
+		in, out := &in.Restrictions, &out.Restrictions
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.Problems != nil {
 		in, out := &in.Problems, &out.Problems
 		*out = make([]ProblemStatus, len(*in))

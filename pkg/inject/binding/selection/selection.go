@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package selection decides which Knative Services a binding selects. It uses none of Knative's API types, so that the
-// CLI can share these rules with the control plane.
+// Package selection decides which Knative Services a binding selects, and how several bindings combine. It uses none of
+// Knative's API types, so that the CLI can share these rules with the control plane.
 package selection
 
 import (
@@ -75,52 +75,6 @@ func IsOwnedBySidenote(service metav1.Object) bool {
 // IsOptedIn reports whether a namespace has the label that enables bindings in it.
 func IsOptedIn(namespace metav1.Object) bool {
 	return namespace.GetLabels()[bindings.IncludeLabelKey] == "true"
-}
-
-// Rank holds all that decides the precedence of a binding. A backup holds each field, whereas a restore resets the ages
-// of the bindings.
-type Rank struct {
-	// Namespace is empty for a ClusterLoggerBinding.
-	Namespace, Name string
-	// SubjectName is empty if the binding selects by label.
-	SubjectName string
-}
-
-// Compare orders two bindings that select the same Knative Service. It returns a negative number if r takes precedence.
-// ClusterLoggerBindings come first, so that a tenant cannot redirect audit logging. A subject by name comes before a
-// selector, and then the binding's name decides.
-func (r Rank) Compare(other Rank) int {
-	return cmp.Or(cmp.Compare(r.class(), other.class()), cmp.Compare(r.Name, other.Name))
-}
-
-// CanBan reports whether "payload: None" in this binding holds for a Knative Service to which winner applies. A ban
-// holds against bindings of the same or a lower scope, and never upwards, so that a tenant cannot empty an audit.
-func (r Rank) CanBan(winner Rank) bool {
-	return r.Namespace == "" || winner.Namespace != ""
-}
-
-// Kind returns LoggerBinding or ClusterLoggerBinding.
-func (r Rank) Kind() string {
-	if r.Namespace == "" {
-		return "ClusterLoggerBinding"
-	}
-	return "LoggerBinding"
-}
-
-// String returns the kind and the name of the binding, as in "LoggerBinding payloads".
-func (r Rank) String() string {
-	return r.Kind() + " " + r.Name
-}
-
-func (r Rank) class() int {
-	switch {
-	case r.Namespace == "":
-		return 0
-	case r.SubjectName != "":
-		return 1
-	default:
-		return 2
-	}
 }
 
 // toSelector converts a label selector. A nil or invalid selector matches nothing.

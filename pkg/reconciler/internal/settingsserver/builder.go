@@ -38,15 +38,15 @@ func NewBuilder(ctx context.Context, sinkTracker tracker.Interface) *Builder {
 // for a command line.
 //
 // If the logger is invalid, Build returns nil so that running agents keep their current settings. The exception is a
-// logger with payload None, for which Build returns settings that disable the agents.
+// logger with a restriction, for which Build returns settings that disable the agents.
 func (b *Builder) Build(
 	ctx context.Context, loggedService sidecar.LoggedService, clusterConfig *config.Config, problems v1beta1.Problems,
 ) (*agentconfig.Settings, error) {
 	settings, loggerProblems := loggedService.Settings(clusterConfig)
 	problems.AddLoggerProblems(loggerProblems)
 	if settings == nil {
-		if loggedService.OmitsBodies(clusterConfig) {
-			// Turn logging off, because the agents' current settings might still send bodies.
+		if loggedService.IsRestricted(clusterConfig) {
+			// Turn logging off, because the agents' current settings might still send what is now forbidden.
 			return &agentconfig.Settings{Off: true, Payload: agentconfig.PayloadNone}, nil
 		}
 		return nil, nil

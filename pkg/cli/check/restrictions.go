@@ -1,0 +1,84 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+)
+
+// configRestrictions returns the restrictions that the ConfigMap config-logger is known to have.
+func (s *Snapshot) configRestrictions() (restrictions selection.Restrictions) {
+	for _, configMap := range s.LoggerConfigs.Items {
+		rules, _ := agentconfig.ParseRedact([]byte(configMap.Data["redact"])) // The webhook rejects invalid rules.
+		events := loggerspec.EventSpec{
+			Payload: agentconfig.Payload(configMap.Data["payload"]),
+			Redact:  new(loggerspec.Redact(rules)),
+		}
+		restrictions = append(restrictions, selection.NewRestrictions("ConfigMap config-logger", events)...)
+	}
+	return restrictions
+}
+
+// addedRestrictions describes the restrictions that hold for the model and are not in its logger.
+func (m *Model) addedRestrictions() []string {
+	added := m.restrictions.NotFrom(m.Logger).Strings()
+	for _, reported := range m.reportedRestrictions {
+		if !slices.Contains(added, reported) {
+			added = append(added, reported)
+		}
+	}
+	return added
+}
+
+// describeAddedRestrictions returns a suffix such as ", with redact from ClusterLoggerBinding privacy", or "".
+func (m *Model) describeAddedRestrictions() string {
+	var phrases []string
+	for _, restriction := range m.addedRestrictions() {
+		phrases = append(phrases, strings.Replace(restriction, " in ", " from ", 1))
+	}
+	if len(phrases) == 0 {
+		return ""
+	}
+	return ", with " + strings.Join(phrases, ", and ")
+}
+
+// findIgnoredBan names a setting that a sidecar violates by sending bodies, such as "payload: None in LoggerBinding
+// payloads". It returns an empty string if there is none.
+func (m *Model) findIgnoredBan(_ *Snapshot, settings admin.SettingsStatus) string {
+	if m.controller == "" || settings.Off || cmp.Or(settings.Payload, agentconfig.PayloadAll) != agentconfig.PayloadAll {
+		return ""
+	}
+	if ban := findFunc(m.restrictions, func(r *selection.Restriction) bool { return r.OmitsBodies }); ban != nil {
+		return ban.String()
+	}
+	if mode := cmp.Or(m.eventSpec.Mode, agentconfig.ModeAll); mode != agentconfig.ModeAll && mode != settings.Mode {
+		return fmt.Sprintf("mode: %s in %s", mode, m.Logger)
+	}
+	for _, restriction := range m.restrictions {
+		if restriction.OptOutHeader != "" && !settings.AllowsOptOut {
+			return restriction.String()
+		}
+	}
+	return ""
+}
+
+// describeRules returns a phrase such as "salary, email, BADGE". It omits the expressions, which can be long.
+func describeRules(rules agentconfig.Redact) string {
+	names := slices.Concat(rules.Fields, rules.Values)
+	for _, pattern := range rules.Patterns {
+		name, _, _ := strings.Cut(pattern, "=")
+		names = append(names, name)
+	}
+	return strings.Join(names, ", ")
+}
