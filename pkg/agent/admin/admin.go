@@ -123,6 +123,10 @@ type SettingsStatus struct {
 	Polling bool `json:"polling"`
 	// PollsFile is true if the agent polls a file, and not a controller.
 	PollsFile bool `json:"pollsFile,omitempty"`
+	// Waiting is true while the events of a new pod wait for the controller's first answer. HeldEvents counts them.
+	// Status.Events does not include them yet.
+	Waiting    bool `json:"waiting,omitempty"`
+	HeldEvents int  `json:"heldEvents,omitempty"`
 	// Polls holds the last successful and the last failed poll.
 	Polls egress.History `json:"polls,omitzero"`
 	// Invalid is true while the agent ignores the latest dynamic settings because they are invalid.

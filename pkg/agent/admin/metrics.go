@@ -79,7 +79,9 @@ var Metrics = []Metric{
 		Type:  TypeCounter,
 		Help:  "Total number of events whose body, or only a part, such as its media, was omitted, by reason.",
 		Label: "reason",
-		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Omitted, event.OmittedMemory) },
+		Read: func(s Status) map[string]float64 {
+			return labeledSamples(s.Omitted, event.OmittedMemory, event.OmittedSettings)
+		},
 	},
 	{
 		Name:  "sidenote_connections_unsplit_total",
@@ -98,7 +100,9 @@ var Metrics = []Metric{
 		Name: "sidenote_events_pending",
 		Type: TypeGauge,
 		Help: "Current number of events that are queued or being delivered, including those in the spool.",
-		Read: func(s Status) map[string]float64 { return singleSample(s.Events.Pending) },
+		Read: func(s Status) map[string]float64 {
+			return singleSample(s.Events.Pending + uint64(s.Settings.HeldEvents))
+		},
 	},
 	{
 		Name: "sidenote_oldest_pending_event_age_seconds",

@@ -55,7 +55,10 @@ type Exchange struct {
 	Hops int
 	// Chain lists a token for each agent whose events led to this exchange, to detect loops. It is empty if Hops is 0.
 	Chain string
+	// RetainedBytes is the memory that the caller keeps for the exchange until its events are built.
+	RetainedBytes int64
 
+	origin          Origin
 	decoder         payload.Decoder
 	isPathTruncated bool
 	// rawQuery is the request's query. It is not kept if it is longer than metadata.MaxValueBytes.
@@ -120,6 +123,8 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		isPathTruncated: len(path) > metadata.MaxValueBytes,
 		isQueryTooLong:  len(request.URL.RawQuery) > metadata.MaxValueBytes,
 	}
+	exchange.origin = b.origin
+	exchange.origin.Headers = listHeaders(request.Header)
 	exchange.decoder = payload.Detect(payload.Request{
 		Method: exchange.Method,
 		Path:   cmp.Or(exchange.Path, "/"), // An empty path would mean that it is unknown.
@@ -156,6 +161,16 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		}
 	}
 	return exchange
+}
+
+// Adopt is NewExchange for a request that was recorded under other settings. It keeps what the recording has found.
+func (b *Builder) Adopt(recorded *Exchange, request *http.Request) *Exchange {
+	x := b.NewExchange(request, recorded.ID, recorded.ReceivedAt)
+	x.decoder = recorded.decoder
+	x.Sampled, x.SampledRate = recorded.Sampled, recorded.SampledRate
+	x.IsShed, x.ShedExchanges, x.ShedEvents = recorded.IsShed, recorded.ShedExchanges, recorded.ShedEvents
+	x.HasNoRequest, x.Hops, x.Chain = recorded.HasNoRequest, recorded.Hops, recorded.Chain
+	return x
 }
 
 // SamplingKey returns the request's value for the attribute of sampling.by, or an empty string if there is none. Of a
@@ -309,7 +324,7 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions
 	}
-	return Overhead(extensions) + x.stringBytes() + x.maxValueBytes
+	return Overhead(extensions) + x.stringBytes() + x.maxValueBytes + x.RetainedBytes
 }
 
 // BuiltEventOverhead is like EventOverhead, but counts the actual extensions of e instead of an upper bound.
@@ -320,7 +335,7 @@ func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 
 func (x *Exchange) stringBytes() int64 {
 	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
-	stringBytes += len(x.kserveMetadata)
+	stringBytes += len(x.kserveMetadata) + len(x.origin.Headers)
 	return int64(stringBytes)
 }
 

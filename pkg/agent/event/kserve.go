@@ -32,13 +32,26 @@ func hasKServeProfile(e *Event) bool {
 }
 
 // kserveDropReason returns how to count an event that the kserve profile drops because its body is omitted. Subscribers
-// of KServe's logger expect every event to have its body. The event counts as lost if memory ran out. Otherwise the
-// settings or the request caused the omission, and the event counts as filtered.
+// of KServe's logger expect every event to have its body. The event counts as lost if memory or the controller's
+// answer was lacking. Otherwise the settings or the request caused the omission, and the event counts as filtered.
 func kserveDropReason(omittedReason string) string {
-	if omittedReason == OmittedMemory {
+	switch omittedReason {
+	case OmittedMemory:
 		return LostMemory
+	case OmittedSettings:
+		return LostSettings
+	default:
+		return FilteredProfile
 	}
-	return FilteredProfile
+}
+
+// isDroppedByKServe reports whether the kserve profile drops an event because it would lack its body.
+func (b *Builder) isDroppedByKServe(c *content) bool {
+	if !b.usesKServeProfile() {
+		return false
+	}
+	c.omitByPolicy(b.payloadBan())
+	return c.omittedReason != ""
 }
 
 // keepGRPCFrames undoes the unwrapping of a gRPC message for the kserve profile, whose subscribers expect the length

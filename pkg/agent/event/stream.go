@@ -142,7 +142,7 @@ func reserveForStream(stream *payload.Stream, body *Body, heldBytes int64) bool 
 // applyStreamFormat decides how the event carries a successful streamed response. It uses the merged JSON response if
 // there is one, unless the streams setting asks for the raw frames and they fit within the size and memory limits.
 func (b *Builder) applyStreamFormat(response *Response, c *content) {
-	isRequested := b.mergesStreams()
+	isRequested := b.mergesStreams() && !b.usesKServeProfile()
 	reason := c.omittedReason
 	if reason == OmittedMedia && response.Stream != nil {
 		// The captured frames have lost their base64 media, but response.Stream decoded them intact. Treat the frames as

@@ -126,8 +126,7 @@ func maxConnsPerSink() int {
 	return int(min(limit.Cur, math.MaxInt32) / 16)
 }
 
-// waitForSettingsTransport delays requests until the first poll for dynamic settings has finished, for at most a
-// second. The dynamic settings may have turned off payloads since the annotation was written.
+// waitForSettingsTransport delays requests until a settings file has been read, for at most a second.
 type waitForSettingsTransport struct {
 	next           http.RoundTripper
 	settingsSynced <-chan struct{}

@@ -98,6 +98,9 @@ type Settings struct {
 	// Delivery configures retries and the dead letter sink.
 	Delivery Delivery `yaml:"delivery,omitempty" url:"yes"`
 
+	// IsUnconfirmed is true for the arguments of an agent whose controller has not answered yet.
+	IsUnconfirmed bool `yaml:"-"`
+
 	// UnknownFields holds a message with a suggested fix for each unknown field, up to maxUnknownFields.
 	UnknownFields []string `yaml:"-"`
 }
@@ -167,6 +170,9 @@ type Payload string
 const (
 	PayloadAll  Payload = "All"
 	PayloadNone Payload = "None"
+	// PayloadUnconfirmed replaces the PayloadAll of an agent's arguments until its controller has answered. Only
+	// SettingsStore sets it.
+	PayloadUnconfirmed Payload = "Unconfirmed"
 )
 
 // Streams selects how the body of a streaming response is logged.

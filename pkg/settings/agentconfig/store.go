@@ -18,7 +18,8 @@ import (
 )
 
 // SettingsStore tracks the effective settings of an agent: first those from its arguments, then the most recent
-// valid dynamic settings. It does no I/O and is not safe for concurrent use.
+// valid dynamic settings. With a controller, the arguments allow no bodies, because a ban may be newer. The store does
+// no I/O and is not safe for concurrent use.
 type SettingsStore struct {
 	// config comes from the container's arguments.
 	config Config
@@ -51,6 +52,10 @@ func NewSettingsStore(config Config, service string) (*SettingsStore, error) {
 		return store, fmt.Errorf("logging is disabled because --settings-url does not belong to Knative Service %q: "+
 			"remove the sidecar from the template", service)
 	}
+	store.current.IsUnconfirmed = config.HasController()
+	if store.current.IsUnconfirmed && store.current.Payload == PayloadAll {
+		store.current.Payload = PayloadUnconfirmed
+	}
 	return store, nil
 }
 
@@ -77,7 +82,11 @@ func (s *SettingsStore) URL() string { return s.config.SettingsURL }
 func (s *SettingsStore) Current() Settings { return s.current }
 
 // OmitPayloads turns off payloads until the next valid dynamic settings.
-func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
+func (s *SettingsStore) OmitPayloads() {
+	if s.current.Payload != PayloadUnconfirmed {
+		s.current.Payload = PayloadNone
+	}
+}
 
 // Update applies polled dynamic settings, and reports whether they took effect. Empty or invalid settings keep the
 // current ones, and "{}" sets no field. Repeating the previous input is a no-op, so each error is returned once.

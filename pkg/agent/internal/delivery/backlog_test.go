@@ -64,7 +64,7 @@ func TestBacklogIsVisible(t *testing.T) {
 
 				const seconds = 90
 				for i := range test.burst + seconds {
-					sender.Enqueue(event.New(nil, "", nil), limiter.Reserve(event.MinOverhead))
+					sender.Enqueue(event.New(nil, "", nil), event.Origin{}, limiter.Reserve(event.MinOverhead))
 					if i >= test.burst {
 						time.Sleep(time.Second)
 					}

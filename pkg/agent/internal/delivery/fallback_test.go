@@ -71,7 +71,7 @@ func TestStructuredFallback(t *testing.T) {
 			}
 			sender := startSender(t, config)
 
-			sender.Enqueue(event.New(test.attributes, "application/json", []byte(body)), sender.limiter.Reserve(1<<10))
+			sender.Enqueue(event.New(test.attributes, "application/json", []byte(body)), event.Origin{}, sender.limiter.Reserve(1<<10))
 			if !test.isOutage {
 				sender.enqueue("other")
 				sender.waitFor("the other event", func(stats delivery.Stats) bool { return stats.Sent == 1 })

@@ -167,7 +167,7 @@ func newEvent(id string, data []byte) *event.Event {
 
 // enqueue enqueues an event with a reservation of 1 KiB. Its data is "body of " followed by the ID.
 func (s *testSender) enqueue(id string) {
-	s.Enqueue(newEvent(id, []byte("body of "+id)), s.limiter.Reserve(1<<10))
+	s.Enqueue(newEvent(id, []byte("body of "+id)), event.Origin{}, s.limiter.Reserve(1<<10))
 }
 
 // enqueueMany enqueues events with the IDs event0, event1 and so on.

@@ -80,7 +80,7 @@ func TestRequestURLAndBody(t *testing.T) {
 
 	for i := range 16 {
 		body := strings.Repeat("x", i*500)
-		sender.Enqueue(newEvent("a", []byte(body)), nil)
+		sender.Enqueue(newEvent("a", []byte(body)), event.Origin{}, nil)
 		sender.drainAndCheckMemory()
 
 		events := sink.acceptedEvents()
@@ -437,7 +437,7 @@ func TestResponseBeforeEndOfRequest(t *testing.T) {
 	config := newConfig("http://" + listener.Addr().String())
 	config.Delivery.Retry = new(0)
 	sender := startSender(t, config)
-	sender.Enqueue(newEvent("a", make([]byte, bodyBytes)), nil)
+	sender.Enqueue(newEvent("a", make([]byte, bodyBytes)), event.Origin{}, nil)
 
 	if stats := sender.drainAndCheckMemory(); stats.OmittedForSize != 1 || stats.Sent != 1 {
 		t.Errorf("got %+v, want 1 event sent without its data", stats)

@@ -41,7 +41,7 @@ func TestSpoolDoesNotDelayDeadLetters(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Second) }) // The attempts in flight must end.
 
 		for range 60 * eventsPerSecond {
-			sender.Enqueue(event.New(nil, "", nil), limiter.Reserve(event.MinOverhead))
+			sender.Enqueue(event.New(nil, "", nil), event.Origin{}, limiter.Reserve(event.MinOverhead))
 			time.Sleep(time.Second / eventsPerSecond)
 		}
 		if stats := sender.Stats(); stats.DeadLettered < 38*eventsPerSecond || stats.DeadLettered > 41*eventsPerSecond {

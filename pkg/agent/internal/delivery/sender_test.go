@@ -179,7 +179,7 @@ func TestDeadLetterAttributes(t *testing.T) {
 	sender := startSender(t, config)
 
 	original := newEvent("a", []byte("body of a"))
-	sender.Enqueue(original, sender.limiter.Reserve(1<<10))
+	sender.Enqueue(original, event.Origin{}, sender.limiter.Reserve(1<<10))
 	sender.drainAndCheckMemory()
 
 	deadLetter := deadLetterSink.singleEvent(t)
@@ -217,7 +217,7 @@ func TestDeadLetterFitsInHeaders(t *testing.T) {
 
 	original := newEvent("a", []byte("body of a"))
 	original.SetExtension("large", strings.Repeat("x", 5500))
-	sender.Enqueue(original, sender.limiter.Reserve(1<<10))
+	sender.Enqueue(original, event.Origin{}, sender.limiter.Reserve(1<<10))
 	sender.drainAndCheckMemory()
 
 	header := deadLetterSink.singleEvent(t).header
@@ -270,7 +270,7 @@ func TestPanicLosesOnlyOneEvent(t *testing.T) {
 			sink := newFakeSink(t, httptest.NewServer)
 			sender := startSender(t, newConfig(sink.URL))
 
-			sender.Enqueue(invalidEvent, nil)
+			sender.Enqueue(invalidEvent, event.Origin{}, nil)
 			sender.enqueue("a")
 
 			if stats := sender.drainAndCheckMemory(); stats.Lost[event.LostPanic] != 1 || stats.Sent != 1 {
@@ -410,7 +410,7 @@ func TestBuffersAreNotReusedAfterShutdown(t *testing.T) {
 	for range eventCount {
 		body := memory.GetBuffer(bodyBytes)[:bodyBytes]
 		eventBuffers[&body[0]] = true
-		sender.Enqueue(newEvent("a", body), nil)
+		sender.Enqueue(newEvent("a", body), event.Origin{}, nil)
 	}
 
 	requestsArrived.Wait()

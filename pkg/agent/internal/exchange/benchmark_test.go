@@ -25,7 +25,7 @@ import (
 // discardingSender releases the memory of events.
 type discardingSender struct{ fakeSender }
 
-func (*discardingSender) Enqueue(_ *event.Event, reservation *memory.Reservation) {
+func (*discardingSender) Enqueue(_ *event.Event, _ event.Origin, reservation *memory.Reservation) {
 	reservation.Release()
 }
 

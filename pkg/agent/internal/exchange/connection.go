@@ -121,7 +121,7 @@ func (c *connection) setResponse(response *http.Response) {
 // onData records bytes that are about to be forwarded.
 func (c *connection) onData(direction multiplex.Direction, data []byte) {
 	if len(data) > 0 {
-		c.queue.push(chunk{direction: direction, data: data, passedAt: c.recorder.now(), config: c.recorder.config.Load()})
+		c.queue.push(chunk{direction: direction, data: data, passedAt: c.recorder.now(), config: c.recorder.currentConfig()})
 	}
 }
 
@@ -145,7 +145,7 @@ func (c *connection) stop() {
 }
 
 func (c *connection) run(newSplitter newSplitterFunc) {
-	c.current = chunk{passedAt: c.openedAt, config: c.recorder.config.Load()}
+	c.current = chunk{passedAt: c.openedAt, config: c.recorder.currentConfig()}
 	reservation := c.recorder.limiter.Reserve(0)
 	defer reservation.Release()
 	c.retained = c.recorder.retainedLimiter.Reserve(0)
@@ -196,7 +196,7 @@ func (c *connection) split(splitter *multiplex.Splitter) error {
 		if direction, isClosed := splitter.FirstClose(); isClosed {
 			c.end.isByClient = direction == multiplex.FromClient
 		}
-		c.current = chunk{passedAt: end.endedAt, config: c.recorder.config.Load()}
+		c.current = chunk{passedAt: end.endedAt, config: c.recorder.currentConfig()}
 		err := splitter.Close(end.ending)
 		if end.ending == multiplex.Broken && !c.hasExchanges {
 			c.recordFailedCall()

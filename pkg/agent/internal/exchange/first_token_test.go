@@ -29,7 +29,7 @@ type attributeSender struct {
 	attributes map[string]any
 }
 
-func (s *attributeSender) Enqueue(e *event.Event, reservation *memory.Reservation) {
+func (s *attributeSender) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Reservation) {
 	reservation.Release()
 	s.attributes = e.Extensions()
 }

@@ -33,7 +33,7 @@ func newLoopAgent(now func() time.Time) *loopAgent {
 	return a
 }
 
-func (a *loopAgent) Enqueue(e *event.Event, reservation *memory.Reservation) {
+func (a *loopAgent) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Reservation) {
 	reservation.Release()
 	header := make(http.Header)
 	for name, value := range event.Attributes(e) {

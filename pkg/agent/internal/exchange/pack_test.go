@@ -27,7 +27,7 @@ type lastEvent struct {
 	event *event.Event
 }
 
-func (l *lastEvent) Enqueue(e *event.Event, reservation *memory.Reservation) {
+func (l *lastEvent) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Reservation) {
 	reservation.Release()
 	l.event = e
 }

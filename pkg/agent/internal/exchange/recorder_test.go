@@ -47,7 +47,7 @@ type fakeSender struct {
 	lastData weak.Pointer[byte]
 }
 
-func (s *fakeSender) Enqueue(e *event.Event, reservation *memory.Reservation) {
+func (s *fakeSender) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Reservation) {
 	if s.panicOnce {
 		s.panicOnce = false
 		panic("injected panic")

@@ -30,7 +30,7 @@ type answerCounter struct {
 	count  int
 }
 
-func (c *answerCounter) Enqueue(e *event.Event, reservation *memory.Reservation) {
+func (c *answerCounter) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Reservation) {
 	reservation.Release()
 	if strings.Contains(string(e.Data()), c.answer) {
 		c.count++

@@ -48,7 +48,7 @@ func (t recordingTransport) RoundTrip(request *http.Request) (*http.Response, er
 
 // record forwards an ordinary HTTP request, and records it and its response as one exchange.
 func (t recordingTransport) record(request *http.Request, receivedAt time.Time) (*http.Response, error) {
-	x := t.recorder.startExchange(request, t.recorder.config.Load(), receivedAt)
+	x := t.recorder.startExchange(request, t.recorder.currentConfig(), receivedAt)
 	if x == nil {
 		return t.next.RoundTrip(request)
 	}

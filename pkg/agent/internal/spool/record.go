@@ -23,6 +23,7 @@ type Record struct {
 	// RefusedAt is when the sink refused the event, or zero. Only Write reads it: see Segment.RefusedAt.
 	RefusedAt time.Time
 	Event     *event.Event
+	Origin    event.Origin
 }
 
 // Bytes returns the memory, in bytes, to reserve for a record that was read from disk. Such a record shares no
@@ -32,6 +33,10 @@ func (r Record) Bytes() int64 {
 	size += int64(len(r.Event.Data()))
 	for name, value := range event.Attributes(r.Event) {
 		size += int64(len(name) + len(value))
+	}
+	size += int64(len(r.Origin.Headers))
+	for _, name := range r.Origin.Attributes {
+		size += int64(len(name))
 	}
 	return size
 }
@@ -47,6 +52,7 @@ type storedRecord struct {
 	Attributes      []event.Attribute
 	DataContentType string
 	Data            []byte
+	Origin          event.Origin
 }
 
 func (r Record) toStored() storedRecord {
@@ -55,6 +61,7 @@ func (r Record) toStored() storedRecord {
 		CreatedAt:       r.CreatedAt,
 		DataContentType: r.Event.DataContentType(),
 		Data:            r.Event.Data(),
+		Origin:          r.Origin,
 	}
 	for name, value := range event.Attributes(r.Event) {
 		stored.Attributes = append(stored.Attributes, event.Attribute{Name: name, Value: value})
@@ -63,5 +70,6 @@ func (r Record) toStored() storedRecord {
 }
 
 func (s storedRecord) toRecord() Record {
-	return Record{Sequence: s.Sequence, CreatedAt: s.CreatedAt, Event: event.New(s.Attributes, s.DataContentType, s.Data)}
+	e := event.New(s.Attributes, s.DataContentType, s.Data)
+	return Record{Sequence: s.Sequence, CreatedAt: s.CreatedAt, Event: e, Origin: s.Origin}
 }

@@ -1,0 +1,207 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"encoding/json"
+	"hash/fnv"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
+
+// Origin is what later restrictions need to know about an event, beyond the event itself. It never leaves the pod. The
+// spool stores its fields by name. It is zero for a report, and for an event in a spool without origins.
+type Origin struct {
+	// Restrictions is a digest of the restrictions that the event complies with, and Redaction one of their rules for
+	// redaction.
+	Restrictions, Redaction uint64
+	// Attributes are the names of the attributes that the settings defined. Events share the slice.
+	Attributes []string
+	// IsUnconfirmed is true if the settings were arguments that no controller had confirmed.
+	IsUnconfirmed bool
+	// Headers lists the names of the request's headers, each between two colons.
+	Headers string
+}
+
+// newOrigin returns the Origin of the events of settings, without Headers.
+func newOrigin(s *agentconfig.Settings) Origin {
+	names := slices.Sorted(maps.Keys(s.Metadata))
+	for _, attribute := range s.RequestAttributes() {
+		names = append(names, attribute.Name)
+	}
+	return Origin{
+		Restrictions: digest(s.Payload, s.OptOutHeaders(), s.Redact, s.Paths, s.Mode, s.DeniedValues, s.DeniedHeaders,
+			s.KServeHeaders, names, s.IsUnconfirmed),
+		Redaction:     digest(s.Redact),
+		Attributes:    names,
+		IsUnconfirmed: s.IsUnconfirmed,
+	}
+}
+
+// digest returns a hash of plain values that is the same in every process.
+func digest(values ...any) uint64 {
+	hash := fnv.New64a()
+	_ = json.NewEncoder(hash).Encode(values) // Plain values always encode.
+	return hash.Sum64()
+}
+
+func listHeaders(header http.Header) string {
+	list := append(make([]byte, 0, 512), ':')
+	for name := range header {
+		list = append(append(list, name...), ':')
+	}
+	return string(list)
+}
+
+func (o Origin) hasHeader(name string) bool {
+	return strings.Contains(o.Headers, ":"+http.CanonicalHeaderKey(name)+":")
+}
+
+// Origin returns the origin of the exchange's events.
+func (x *Exchange) Origin() Origin {
+	return x.origin
+}
+
+// Permits reports whether an event is known to comply with b's settings. Any other must pass Restrict.
+func (b *Builder) Permits(e *Event, origin Origin) bool {
+	return origin.Restrictions == b.origin.Restrictions || IsReport(e)
+}
+
+// Restricted is the result of [Builder.Restrict].
+type Restricted struct {
+	// Event is nil if the event had to lose its body, which the kserve profile does not allow. It may share the data of
+	// the original.
+	Event  *Event
+	Origin Origin
+	// Omitted is the Omitted* reason if the body was removed, and empty otherwise.
+	Omitted string
+}
+
+// Restrict returns a copy of an event that was built by other settings, without what b's settings forbid. e must have
+// its sequence number, which the copy keeps: an event that is no longer wanted at all only loses its body, because a
+// gap would look like a loss.
+func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
+	result := Restricted{Origin: b.origin}
+	result.Origin.Headers = origin.Headers
+
+	ban := b.findBan(e, origin)
+	if ban != "" && len(e.Data()) > 0 {
+		result.Omitted = ban
+		var ok bool
+		if e, ok = OmitData(e, ban); !ok {
+			return result
+		}
+	}
+	result.Event = b.restrictAttributes(e, origin, ban != "")
+	return result
+}
+
+// findBan returns the Omitted* reason if b's settings forbid the body of e, and otherwise an empty string.
+func (b *Builder) findBan(e *Event, origin Origin) string {
+	excludedMode := agentconfig.ModeRequest
+	if cloudevent.Kind(e.Type()) == cloudevent.KindRequest {
+		excludedMode = agentconfig.ModeResponse
+	}
+	path, err := url.PathUnescape(e.Subject())
+	isSelected, _ := b.settings.Paths.Match(path)
+	isPathUnknown := (err != nil || path == "") && len(b.settings.Paths) > 0
+
+	switch {
+	case b.settings.Mode == excludedMode, !isSelected, isPathUnknown:
+		return OmittedPolicy
+	case slices.ContainsFunc(b.settings.OptOutHeaders(), origin.hasHeader):
+		return OmittedPolicy
+	default:
+		return b.payloadBan()
+	}
+}
+
+// payloadBan returns the Omitted* reason if the payload setting forbids bodies, and otherwise an empty string.
+func (b *Builder) payloadBan() string {
+	switch b.settings.Payload {
+	case agentconfig.PayloadAll:
+		return ""
+	case agentconfig.PayloadUnconfirmed:
+		return OmittedSettings
+	default:
+		return OmittedPolicy
+	}
+}
+
+// restrictAttributes returns a copy of e without the attributes that b's settings no longer list, or deny. If isBanned,
+// it also removes those that go with a body. The fixed values of unconfirmed arguments give way to b's.
+func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {
+	listed, _ := extensions(e)[cloudevent.BodyAttributes].(string)
+	fromBody, _ := url.ParseQuery(listed) // This package has encoded it.
+
+	// A process that drains an earlier one's spool may have other arguments. That alone unlists nothing.
+	isFromController := b.settings.TemplateID != "" && !b.settings.IsUnconfirmed
+	mayUnlist := isFromController || extensions(e)[cloudevent.AgentInstance] == b.pod.Instance
+
+	isForbidden := func(a Attribute) bool {
+		properties, isDefined := cloudevent.Lookup(a.Name)
+		_, isFixed := b.settings.Metadata[a.Name]
+		switch {
+		case isDefined && !properties.IsMetadata:
+			return false
+		case b.isDenied(a.Value), isBanned && fromBody.Has(a.Name), origin.IsUnconfirmed && isFixed:
+			return true
+		case isConfigured(&b.settings, a.Name):
+			return false
+		case slices.Contains(origin.Attributes, a.Name):
+			return mayUnlist
+		default:
+			return isDefined && (isBanned || b.hasDeniedSessionHeader(origin, a.Name))
+		}
+	}
+
+	attributes, omitted := splitAttributes(e)
+	var kept []Attribute
+	for _, attribute := range attributes {
+		switch {
+		case isForbidden(attribute):
+			fromBody.Del(attribute.Name)
+		case attribute.Name == cloudevent.KServeMetadata && hasKServeProfile(e) && mayUnlist:
+			kept = appendAttribute(kept, attribute.Name, b.restrictKServeMetadata(attribute.Value))
+		case attribute.Name != cloudevent.BodyAttributes:
+			kept = append(kept, attribute)
+		}
+	}
+	if hasKServeProfile(e) && slices.ContainsFunc(attributes, isForbidden) {
+		// This attribute repeats the fixed values.
+		kept = slices.DeleteFunc(kept, func(a Attribute) bool { return a.Name == cloudevent.KServeAnnotations })
+	}
+	if origin.IsUnconfirmed {
+		kept = append(kept, b.metadataAttributes...)
+	}
+	if len(fromBody) > 0 {
+		kept = appendAttribute(kept, cloudevent.BodyAttributes, fromBody.Encode())
+	}
+	return New(b.limitAttributes(kept, omitted, e.DataContentType()), e.DataContentType(), e.Data())
+}
+
+// hasDeniedSessionHeader reports whether an attribute may come from a session header that b's settings deny.
+func (b *Builder) hasDeniedSessionHeader(origin Origin, attribute string) bool {
+	return slices.ContainsFunc(metadata.SessionHeaders(), func(header metadata.SessionHeader) bool {
+		_, isDenied := metadata.Denylist(b.settings.DeniedHeaders).Match(header.Name)
+		return isDenied && header.Attribute == attribute && origin.hasHeader(header.Name)
+	})
+}
+
+// restrictKServeMetadata removes the headers that b's settings do not log from the metadata extension.
+func (b *Builder) restrictKServeMetadata(encoded string) string {
+	var header http.Header
+	_ = json.Unmarshal([]byte(encoded), &header) // This package has encoded it.
+	restricted, _ := b.formatKServeMetadata(&http.Request{Header: header, Host: header.Get("Host")})
+	return restricted
+}

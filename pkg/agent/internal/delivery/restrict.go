@@ -1,0 +1,98 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+)
+
+// Restrict makes every attempt that starts from now on comply with the settings of builder, whenever its event was
+// built. That includes spooled events, retries and dead letters.
+func (s *Sender) Restrict(builder *event.Builder) {
+	s.restrictions.Store(builder)
+}
+
+// Pause keeps all events waiting until Resume is called.
+func (s *Sender) Pause() {
+	s.withLock(func(time.Time) { s.scheduler.isPaused = true })
+}
+
+// Resume ends a Pause.
+func (s *Sender) Resume() {
+	s.withLock(func(now time.Time) {
+		s.scheduler.isPaused = false
+		s.dispatchLocked(now)
+	})
+}
+
+// restrict applies the current restrictions to an event in flight, and reports whether it is still to be sent.
+func (s *Sender) restrict(e *entry) (isSendable bool) {
+	// The restrictions may change again while a large body is redacted.
+	for !s.permits(e) {
+		if !s.restrictOnce(e) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *Sender) permits(e *entry) bool {
+	builder := s.restrictions.Load()
+	return builder == nil || builder.Permits(e.event, e.origin)
+}
+
+func (s *Sender) restrictOnce(e *entry) (isSendable bool) {
+	s.restrictMu.Lock()
+	defer s.restrictMu.Unlock()
+	restricted := s.restrictions.Load().Restrict(e.event, e.origin)
+	s.withLock(func(time.Time) { isSendable = s.scheduler.applyRestriction(e, restricted) })
+	return isSendable
+}
+
+// applyRestriction replaces an event in flight by its restricted form. If there is none, it ends the attempt and
+// returns false.
+func (s *scheduler) applyRestriction(e *entry, restricted event.Restricted) (isSendable bool) {
+	if _, ok := s.inFlight[e]; !ok {
+		return false // The scheduler was closed, and the spooler may be reading the event.
+	}
+	if restricted.Event == nil {
+		delete(s.inFlight, e)
+		s.queueFor(e).breaker.recordWithdrawal(e)
+		if restricted.Omitted == event.OmittedSettings {
+			s.markLost(e, event.LostSettings)
+		} else {
+			s.markLost(e, event.LostPolicy)
+		}
+		return false
+	}
+
+	s.replaceEvent(e, restricted.Event)
+	e.origin = restricted.Origin
+	e.lastSinkResult.body = nil // The sink's error may quote the event, and a dead letter would repeat it.
+	if e.size.withoutData != nil && len(e.event.Data()) > 0 {
+		e.size.withoutData, _ = s.omitData(e.event)
+	} else {
+		e.size.withoutData = nil
+	}
+	if restricted.Omitted != "" {
+		s.stats.OmittedLater[restricted.Omitted]++
+	}
+	return true
+}
+
+// replaceEvent gives an entry another form of its event, and frees the memory of the data that this form lacks.
+func (s *scheduler) replaceEvent(e *entry, replacement *event.Event) {
+	freedBytes := int64(cap(e.event.Data()) - cap(replacement.Data()))
+	if reservedBytes := e.reservation.Bytes(); reservedBytes > event.MinOverhead {
+		e.reservation.Resize(max(reservedBytes-freedBytes, event.MinOverhead))
+		if !e.isOnlyInMemory() {
+			s.restoredBytes -= reservedBytes - e.reservation.Bytes()
+		}
+	}
+	e.event = replacement
+}
