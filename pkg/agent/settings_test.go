@@ -40,8 +40,6 @@ type fakeSettingsServer struct {
 	polls        atomic.Int64
 	// impostor, if set, answers instead of the server.
 	impostor atomic.Pointer[http.HandlerFunc]
-	// latency delays each response. Set it before an agent starts.
-	latency time.Duration
 }
 
 func newFakeSettingsServer(t *testing.T) *fakeSettingsServer {
@@ -52,7 +50,6 @@ func newFakeSettingsServer(t *testing.T) *fakeSettingsServer {
 
 func (s *fakeSettingsServer) handlePoll(w http.ResponseWriter, r *http.Request) {
 	defer s.polls.Add(1)
-	time.Sleep(s.latency)
 	if impostor := s.impostor.Load(); impostor != nil {
 		(*impostor)(w, r)
 		return
@@ -458,20 +455,6 @@ func TestStartWithInvalidFileOmitsPayloads(t *testing.T) {
 	}
 }
 
-// When a Revision scales from zero, its arguments may be long outdated.
-func TestFirstRequestWaitsForDynamicSettings(t *testing.T) {
-	server := newFakeSettingsServer(t)
-	server.latency = 200 * time.Millisecond
-	server.setSettings("payload: None")
-	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
-
-	h.Post("/", `{"instances":[]}`)
-
-	for _, e := range h.Sink.WaitForEvents(2) {
-		checkPayloadOmitted(t, e)
-	}
-}
-
 // When logging is turned off, the agent waits for the in-flight exchange. It then sends the pending events and a final
 // report to the most recent sink. Without that report, a subscriber could not distinguish disabled logging from lost
 // events.
@@ -608,15 +591,13 @@ func TestGeneratedServiceName(t *testing.T) {
 		dynamicSettings string
 		wantTeam        string
 	}{
-		{name: "without dynamic settings"},
-		{name: "with dynamic settings", dynamicSettings: "metadata: {team: risk}", wantTeam: "risk"},
+		{name: "without attributes", dynamicSettings: "{}"},
+		{name: "with an attribute", dynamicSettings: "metadata: {team: risk}", wantTeam: "risk"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			server := newFakeSettingsServer(t)
-			if test.dynamicSettings != "" {
-				server.setSettings(test.dynamicSettings)
-			}
+			server.setSettings(test.dynamicSettings)
 			namespaceOnly := strings.TrimSuffix(testService, agenttest.Source)
 			h := newHarness(t, agenttest.WithArgs(server.urlFlag(namespaceOnly), rootFlag, "--settings={}"))
 

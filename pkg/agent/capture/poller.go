@@ -128,7 +128,7 @@ func (p *settingsPoller) startFetch(ctx context.Context) chan fetchResult {
 func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url, nil)
 	if err != nil {
-		return fetchResult{err: fmt.Errorf("create request: %w", err)}
+		return fetchResult{err: errors.New("--settings-url is not a valid URL")} // err would quote the key.
 	}
 	poll := agentconfig.Poll{Service: strings.TrimPrefix(request.URL.Path, "/"), Nonce: rand.Text(), ETag: p.etag}
 	request.Header.Set("If-None-Match", poll.ETag)
@@ -142,6 +142,10 @@ func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 
 	if response.StatusCode == http.StatusNotModified && poll.ETag != "" {
 		return fetchResult{modified: false}
+	}
+	if response.StatusCode == http.StatusUnauthorized {
+		return fetchResult{err: fmt.Errorf("%w: the controller does not accept this sidecar's key: "+
+			"if the Secret settings-root was replaced, restore it or create a new Revision", statusError(response.StatusCode))}
 	}
 	if response.StatusCode != http.StatusOK {
 		return fetchResult{err: statusError(response.StatusCode)}

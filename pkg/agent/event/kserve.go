@@ -46,11 +46,14 @@ func kserveDropReason(omittedReason string) string {
 }
 
 // isDroppedByKServe reports whether the kserve profile drops an event because it would lack its body.
-func (b *Builder) isDroppedByKServe(c *content) bool {
+func (b *Builder) isDroppedByKServe(x *Exchange, c *content) bool {
 	if !b.usesKServeProfile() {
 		return false
 	}
-	c.omitByPolicy(b.payloadBan())
+	// Under a ban, an LLM call still has its events, for the token counts.
+	if ban := b.payloadBan(); ban == OmittedSettings || !x.decoder.HasMetadata() {
+		c.omitByPolicy(ban)
+	}
 	return c.omittedReason != ""
 }
 

@@ -97,12 +97,23 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	ban := b.findBan(e, origin)
 	if ban != "" && len(e.Data()) > 0 {
 		result.Omitted = ban
-		var ok bool
-		if e, ok = OmitData(e, ban); !ok {
+		withoutData, ok := OmitData(e, ban)
+		if !ok {
 			return result
 		}
+		e = b.KeepClaims(e, withoutData) // Only the ID of a response stays.
 	}
-	result.Event = b.restrictAttributes(e, origin, ban != "")
+	e = b.restrictAttributes(e, origin, ban != "")
+
+	// Redacting twice could change a placeholder, or omit the body of a failure for no reason.
+	if origin.Redaction != b.origin.Redaction {
+		hadData := len(e.Data()) > 0
+		var ok bool
+		if e, ok = b.Redact(e); !ok || (hadData && len(e.Data()) == 0) {
+			result.Omitted = OmittedRedaction
+		}
+	}
+	result.Event = e
 	return result
 }
 
@@ -141,12 +152,10 @@ func (b *Builder) payloadBan() string {
 // restrictAttributes returns a copy of e without the attributes that b's settings no longer list, or deny. If isBanned,
 // it also removes those that go with a body. The fixed values of unconfirmed arguments give way to b's.
 func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Event {
-	listed, _ := extensions(e)[cloudevent.BodyAttributes].(string)
-	fromBody, _ := url.ParseQuery(listed) // This package has encoded it.
-
+	fromBody := bodyFields(e)
 	// A process that drains an earlier one's spool may have other arguments. That alone unlists nothing.
 	isFromController := b.settings.TemplateID != "" && !b.settings.IsUnconfirmed
-	mayUnlist := isFromController || extensions(e)[cloudevent.AgentInstance] == b.pod.Instance
+	mayUnlist := isFromController || extension(e, cloudevent.AgentInstance) == b.pod.Instance
 
 	isForbidden := func(a Attribute) bool {
 		properties, isDefined := cloudevent.Lookup(a.Name)
@@ -167,17 +176,21 @@ func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Ev
 
 	attributes, omitted := splitAttributes(e)
 	var kept []Attribute
+	var forbidden []string
 	for _, attribute := range attributes {
 		switch {
 		case isForbidden(attribute):
-			fromBody.Del(attribute.Name)
+			forbidden = append(forbidden, attribute.Name)
 		case attribute.Name == cloudevent.KServeMetadata && hasKServeProfile(e) && mayUnlist:
 			kept = appendAttribute(kept, attribute.Name, b.restrictKServeMetadata(attribute.Value))
 		case attribute.Name != cloudevent.BodyAttributes:
 			kept = append(kept, attribute)
 		}
 	}
-	if hasKServeProfile(e) && slices.ContainsFunc(attributes, isForbidden) {
+	for _, name := range forbidden {
+		fromBody.Del(name)
+	}
+	if hasKServeProfile(e) && len(forbidden) > 0 {
 		// This attribute repeats the fixed values.
 		kept = slices.DeleteFunc(kept, func(a Attribute) bool { return a.Name == cloudevent.KServeAnnotations })
 	}

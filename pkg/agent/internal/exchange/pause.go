@@ -52,7 +52,7 @@ func (r *Recorder) Pause(arguments agentconfig.Settings) {
 	settings.Off, settings.Mode, settings.Payload = false, agentconfig.ModeAll, agentconfig.PayloadAll
 	settings.Paths = agentconfig.PathFilter{"*"}
 	config := newConfigSnapshot(settings, event.NewBuilder(settings, event.Pod{}))
-	config.isEarly, config.withoutBodies.isEarly = true, true
+	config.isEarly = true
 	r.pause.Store(&pause{
 		config:     config,
 		expectsBan: arguments.Payload != agentconfig.PayloadAll,
@@ -92,7 +92,7 @@ func (r *Recorder) currentConfig() *configSnapshot {
 		return r.config.Load()
 	case p.expectsBan && r.sender.Backlog() > maxSpeculativeBacklog:
 		// Bodies that are probably forbidden must not crowd out events.
-		return p.config.withoutBodies
+		return p.config.withoutBodies()
 	default:
 		return p.config
 	}
@@ -152,7 +152,7 @@ func (x *earlyExchange) configure(config *configSnapshot, job *eventJob) {
 	x.request = nil
 	x.config = config.forRequest(request)
 	if x.recorded.Payload != agentconfig.PayloadAll {
-		x.config = config.withoutBodies
+		x.config = config.withoutBodies()
 	}
 	x.info = x.config.builder.Adopt(job.info, request)
 
