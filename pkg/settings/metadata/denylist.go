@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package metadata
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
@@ -14,6 +15,7 @@ import (
 
 // Denylist holds wildcard patterns for the annotation keys, label keys, header names and fields whose values must not
 // be added to an event. "*" matches any sequence of characters, including slashes. Matching is case-insensitive.
+// The pattern *token* spares the names that are about the tokens of an LLM, such as max_tokens.
 type Denylist []string
 
 // DefaultDenylist returns the default patterns, which match kubectl's annotations and keys that suggest credentials.
@@ -21,7 +23,7 @@ func DefaultDenylist() Denylist {
 	denylist := Denylist{
 		"kubectl.kubernetes.io/*",
 		"*password*", "*passwd*", "*passphrase*", "*pwd*",
-		"*secret*", "*token*", "*credential*", "*private*",
+		"*secret*", tokenPattern, "*credential*", "*private*",
 		"*accesskey*", "*access-key*", "*access_key*", "*access.key*",
 		"*authorization*", "*bearer*", "*cookie*", "*jwt*",
 	}
@@ -39,9 +41,30 @@ func DefaultDenylist() Denylist {
 // Match reports whether key is denied, and returns the first pattern that matches it.
 func (d Denylist) Match(key string) (pattern string, denied bool) {
 	for _, pattern := range d {
-		if wildcard.Match(strings.ToLower(pattern), strings.ToLower(key)) {
+		matches := wildcard.Match(strings.ToLower(pattern), strings.ToLower(key))
+		if matches && (pattern != tokenPattern || mayNameSecretToken(key)) {
 			return pattern, true
 		}
 	}
 	return "", false
+}
+
+const tokenPattern = "*token*"
+
+var (
+	// wordBoundary matches what separates the words of a name, as in max_tokens and maxTokens.
+	wordBoundary = regexp.MustCompile(`[^a-zA-Z0-9]+|([a-z])([A-Z])`)
+	// llmTokens matches the words that count or make the tokens of an LLM, in lower case and separated by spaces.
+	llmTokens = regexp.MustCompile(`\b(de)?tokeni[sz](e|ers?|ation)\b` +
+		`|\b(max|min|num)( ?(new|batched|context|completion|output))? ?tokens\b` +
+		`|\b(input|output|prompt|completion|total|cached|reasoning|thinking|budget|special) ?tokens\b` +
+		`|\btokens? ?(count|limit|budget|per (second|minute))\b` +
+		`|\b(bos|eos|pad|stop) ?tokens?\b`)
+)
+
+// mayNameSecretToken reports whether a key has the word "token" in another sense than that of an LLM.
+func mayNameSecretToken(key string) bool {
+	words := strings.ToLower(wordBoundary.ReplaceAllString(key, "$1 $2"))
+	otherWords := llmTokens.ReplaceAllString(words, "|")
+	return strings.Contains(strings.ReplaceAll(otherWords, " ", ""), "token")
 }

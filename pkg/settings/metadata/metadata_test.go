@@ -156,6 +156,29 @@ func TestSetAddArgument(t *testing.T) {
 	}
 }
 
+func TestTokensOfAnLLMAreNoSecrets(t *testing.T) {
+	for wantDenied, keys := range map[bool][]string{
+		false: {
+			"max_tokens", "maxTokens", "MAXTOKENS", "example.com/max-tokens", "X-Max-Tokens", "max_completion_tokens",
+			"generationConfig.maxOutputTokens", "parameters.max_new_tokens", "thinking.budget_tokens", "tokenizer",
+			"example.com/tokenizer-name", "token-limit", "eos_token",
+		},
+		true: {
+			"token", "tokens", "hf-token", "accessToken", "api-tokens", "admin-tokens", "minimax-tokens", "tokenizer-token",
+			"max_tokens.token", "token.example.com/max-tokens", "tokenizer-secret", "tokenizer_api_key", "toKen", "token-country",
+		},
+	} {
+		for _, key := range keys {
+			if _, isDenied := DefaultDenylist().Match(key); isDenied != wantDenied {
+				t.Errorf("%s: got denied %t, want %t", key, isDenied, wantDenied)
+			}
+		}
+	}
+	if _, isDenied := (Denylist{"*token*", "*tokenizer*"}).Match("tokenizer"); !isDenied {
+		t.Error("an administrator cannot deny tokenizer")
+	}
+}
+
 func TestDenylistMatch(t *testing.T) {
 	denylist := Denylist{"kubectl.kubernetes.io/*", "*secret*", "exact", "a*b*c"}
 
