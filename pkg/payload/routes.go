@@ -39,6 +39,14 @@ type Route struct {
 
 var routes = slices.Concat(concatLists(protocols, func(t *traits) []Route { return t.routes }), serverRoutes)
 
+// sglangCommands are the management routes that SGLang serves for both GET and POST.
+var sglangCommands = []string{
+	"/flush_cache", "/freeze_gc", "/slow_down", "/configure_logging", "/set_trace_level",
+	"/open_session", "/close_session", "/get_weights_by_name", "/weights_checker",
+	"/release_memory_occupation", "/resume_memory_occupation",
+	"/start_expert_distribution_record", "/stop_expert_distribution_record", "/dump_expert_distribution_record",
+}
+
 // serverRoutes belong to servers that have no protocol of their own.
 var serverRoutes = []Route{
 	{"vLLM", RouteManagement, http.MethodPost, []string{
@@ -49,6 +57,27 @@ var serverRoutes = []Route{
 		"/load", "/is_sleeping", "/is_paused", "/kv_event_sources", "/server_info", "/tokenizer_info",
 	}},
 	{"vLLM", RouteDiscovery, http.MethodPost, []string{"/is_scaling_elastic_ep"}},
+	{"SGLang", RouteDiscovery, http.MethodGet, []string{
+		"/get_server_info", "/get_server_args", "/get_model_info", "/get_load", "/ready", "/list_external_corpora",
+		"/hicache/storage-backend", "/get_hicache_l3_cache_layout", "/checkpoint/status",
+		"/remote_instance_transfer_engine_info", "/get_remote_instance_transfer_engine_info",
+	}},
+	{"SGLang", RouteManagement, http.MethodGet, append([]string{"/start_profile", "/stop_profile"}, sglangCommands...)},
+	{"SGLang", RouteManagement, http.MethodPost, append([]string{
+		"/abort_request", "/pause_generation", "/continue_generation", "/set_internal_state", "/pd_role_switch",
+		"/load_lora_adapter", "/load_lora_adapter_from_tensors", "/unload_lora_adapter",
+		"/update_weights_from_disk", "/update_weights_from_tensor", "/update_weights_from_distributed",
+		"/update_weights_from_ipc", "/update_weight_version", "/begin_weight_update", "/end_weight_update",
+		"/plugin_weight_update", "/init_weights_update_group", "/destroy_weights_update_group",
+		"/init_weights_send_group_for_remote_instance", "/send_weights_to_remote_instance",
+		"/add_external_corpus", "/remove_external_corpus", "/hicache/storage-backend/clear",
+		"/checkpoint/prepare", "/checkpoint/restore", "/dumper/*",
+	}, sglangCommands...)},
+	{"SGLang", RouteManagement, http.MethodPut, []string{
+		"/set_internal_state", "/hicache/storage-backend", "/unified-cache/external-linker",
+	}},
+	{"SGLang", RouteManagement, http.MethodDelete, []string{"/hicache/storage-backend", "/unified-cache/external-linker"}},
+	{"SGLang", RouteTokenizer, http.MethodPost, []string{"/parse_function_call", "/separate_reasoning"}},
 	{"Transformers", RouteManagement, http.MethodPost, []string{"/load_model"}},
 	{"Xinference", RouteManagement, http.MethodPost, []string{"/token", "/v1/auth/**", "/v1/admin/**"}},
 	{"Xinference", RouteManagement, http.MethodGet, []string{"/v1/auth/**", "/v1/admin/**", "/api/oidc/**"}},
@@ -134,6 +163,9 @@ var credentialRoute = regexp.MustCompile(`/vaults/[^/]+/credentials(/|$)|/realti
 
 // ExchangesCredentials reports whether the bodies at a path consist of secrets.
 func ExchangesCredentials(requestPath string) bool {
+	if !strings.Contains(requestPath, "/credentials") && !strings.Contains(requestPath, "/client_secrets") {
+		return false // This spares nearly every event the regular expression.
+	}
 	// A server may resolve /vaults/ID/credentials/../../../predict to another route.
 	return credentialRoute.MatchString(path.Clean(requestPath)) && !isInferencePath(requestPath)
 }
