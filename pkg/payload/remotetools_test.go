@@ -71,6 +71,8 @@ func TestEscapedNamesOfSecrets(t *testing.T) {
 		`{"a":{"\u0041PI_KEY":"SECRET"}}`,
 		`{"a":{"api_ke\u0079":"SECRET"}}`,
 		`{"a":{"` + strings.Repeat("long", 50) + `\u00e9_api\u005fkey":"SECRET"}}`,
+		`{"a":{"x\u002dapi\u002dkey":"SECRET"}}`,
+		`{"time":"1:2:3","a":{"Password"` + " \n\t:\r\n " + `"SECRET"}}`,
 		`{"a":{"path":"C:\\","api_key":"SECRET"}}`,
 		`{"a":{"text":"\u003c \"api_key\":\"quoted\""}}`,
 	} {
@@ -104,13 +106,29 @@ func TestOtherObjectsAreNoMCPServer(t *testing.T) {
 
 func TestSecretNamesInAnySpelling(t *testing.T) {
 	const kept = `"accessKey":"a","eos_token":"b","prompt_cache_key":"c","api_key":1,"api_key_id":"d",` +
+		`"invalid_token":"f","password_hint":"g","max_tokens":"7","tokenizer":"h",` +
 		`"tools":[{"parameters":{"default":{"apiKey":"e"}}}]`
 	for _, name := range []string{
 		"apiKey", "x-api-key", "OPENAI_API_KEY", "accessToken", "db.connection.string", "SecretAccessKey",
-		"aws_session_token", "vertexCredentials",
+		"aws_session_token", "vertexCredentials", "password", "ssl_keyfile_password", "refreshToken", "client_secret",
+		"CLIENT-SECRET", "private_key", "id_token", "idToken",
 	} {
 		prefix := `{` + kept + `,"a":[{"` + name + `":`
 		if got, want := redactCredentials(prefix+`"made-up"}]}`), prefix+`"***"}]}`; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestCredentialsInURLEncodedForms(t *testing.T) {
+	for _, body := range []string{
+		"grant_type=password&username=ada&password=SECRET&client_secret=SECRET\n",
+		"user%5BPass%77ord%5D=SECRET&password=&q=password",
+		"q=what+is+a+password",
+		"My password=weak is too short",
+	} {
+		got := payload.Replace([]byte(body), payload.FormCredentials([]byte(body)), "***")
+		if want := strings.ReplaceAll(body, "SECRET", "***"); string(got) != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

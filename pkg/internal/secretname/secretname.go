@@ -3,8 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package secretname lists the names whose values are certainly secrets. The table always masks them in bodies. The
-// deny list for attributes and --redact-values=secret extend the list by names that merely suggest a secret.
+// Package secretname lists the names whose values are certainly secrets. The sidecar and the table always mask them
+// in bodies. The deny list for attributes and the redaction of the kind "secret" extend the list by names that
+// merely suggest a secret.
 package secretname
 
 import "slices"
@@ -12,30 +13,56 @@ import "slices"
 // suffixes must not include "key", "access_key" or "token", because prompt_cache_key, HTML's accessKey and eos_token are
 // no secrets.
 var suffixes = []string{
-	"api_key", "secret_key", "secret_access_key",
-	"access_token", "authorization_token", "aws_session_token",
-	"connection_string", "credential_values", "vertex_credentials",
+	"api_key", "secret_key", "secret_access_key", "private_key", "api_secret", "client_secret",
+	"password", "passwd", "passphrase", "password_confirmation",
+	"access_token", "refresh_token", "session_token", "api_token", "auth_token", "authorization_token", "bearer_token",
+	"hf_token", "connection_string", "credential_values", "vertex_credentials",
 }
+
+// idToken counts only as a whole name, because it is also the end of invalid_token.
+const idToken = "id_token"
 
 // Suffixes returns the endings of the names, in lower case and with underscores between their words.
 func Suffixes() []string {
 	return slices.Clone(suffixes)
 }
 
-// Matches reports whether a name ends in one of [Suffixes], regardless of case and separators, as X-Api-Key does.
+// Matches reports whether a name is id_token or ends in one of [Suffixes], regardless of case and separators, as
+// X-Api-Key does.
 func Matches(name string) bool {
-	return slices.ContainsFunc(suffixes, func(suffix string) bool { return endsIn(name, suffix) })
+	for name != "" && isSeparator(name[len(name)-1]) {
+		name = name[:len(name)-1]
+	}
+	if name == "" {
+		return false
+	}
+	for _, suffix := range byLastLetter[name[len(name)-1]|lowerCaseBit] {
+		if endsIn(name, suffix) {
+			return true
+		}
+	}
+	return len(name) <= len(idToken) && endsIn(name, idToken)
 }
+
+const lowerCaseBit = 'a' - 'A'
+
+// byLastLetter spares most names any comparison.
+var byLastLetter = func() (index [256][]string) {
+	for _, suffix := range suffixes {
+		last := suffix[len(suffix)-1]
+		index[last] = append(index[last], suffix)
+	}
+	return index
+}()
 
 // endsIn compares from the end and allocates nothing, because it runs for every string of a body.
 func endsIn(name, suffix string) bool {
-	const lowerCaseBit = 'a' - 'A'
 	for name != "" && suffix != "" {
 		got, want := name[len(name)-1], suffix[len(suffix)-1]
 		switch {
 		case want == '_':
 			suffix = suffix[:len(suffix)-1]
-		case got == '_', got == '-', got == '.', got == ' ':
+		case isSeparator(got):
 			name = name[:len(name)-1]
 		case got|lowerCaseBit == want:
 			name, suffix = name[:len(name)-1], suffix[:len(suffix)-1]
@@ -44,4 +71,8 @@ func endsIn(name, suffix string) bool {
 		}
 	}
 	return suffix == ""
+}
+
+func isSeparator(c byte) bool {
+	return c == '_' || c == '-' || c == '.' || c == ' '
 }

@@ -50,8 +50,7 @@ type Redactor struct {
 
 // secretNames are the field names that the kind "secret" also redacts, because many secrets have no recognizable
 // format. "token" is not listed, as it would match an LLM's token limits and counts.
-var secretNames = append(secretname.Suffixes(),
-	"password", "passwd", "passphrase", "secret", "private_key", "api_token", "auth_token", "refresh_token", "session_token")
+var secretNames = append(secretname.Suffixes(), "secret")
 
 // New returns a Redactor. If a rule is invalid, the error names its list by labels.
 func New(rules Rules, labels Labels) (*Redactor, error) {

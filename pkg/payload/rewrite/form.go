@@ -13,42 +13,25 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// isURLEncoded recognises a form by its shape, because curl gives any body the content type of a form.
-func isURLEncoded(text string) bool {
-	name, _, hasValue := strings.Cut(text, "=")
-	return hasValue && !strings.ContainsAny(name, `/,"<`) && !strings.ContainsAny(strings.TrimSpace(text), " \t\r\n")
-}
-
 // findInURLEncoded returns the edits for a form of the type application/x-www-form-urlencoded.
 func (p *pass) findInURLEncoded(text string, nesting int) []edit {
 	e := editor{pass: p, text: text}
-	start := 0
-	for field := range strings.SplitSeq(strings.TrimRight(text, "\r\n"), "&") {
-		end := start + len(field)
-		name, value, _ := strings.Cut(field, "=")
-		e.rewriteEscaped(start, name, nesting)
-		if p.isSensitive("", unescapeForm(name)) {
-			e.replace(end-len(value), end, payload.Mask)
+	for field := range payload.URLEncodedFields(text) {
+		e.rewriteEscaped(field.Name, nesting)
+		if p.isSensitive("", payload.UnescapeForm(text[field.Name.Start:field.Name.End])) {
+			e.replace(field.Value.Start, field.Value.End, payload.Mask)
 		} else {
-			e.rewriteEscaped(end-len(value), value, nesting)
+			e.rewriteEscaped(field.Value, nesting)
 		}
-		start = end + len("&")
 	}
 	return e.edits
 }
 
-func (e *editor) rewriteEscaped(start int, escaped string, nesting int) {
-	text := unescapeForm(escaped)
+func (e *editor) rewriteEscaped(span payload.Span, nesting int) {
+	text := payload.UnescapeForm(e.text[span.Start:span.End]) // findInText decodes any valid escapes that are left.
 	if edits := e.findInText(text, nesting); len(edits) > 0 {
-		e.replace(start, start+len(escaped), url.QueryEscape(applyToText(text, edits)))
+		e.replace(span.Start, span.End, url.QueryEscape(applyToText(text, edits)))
 	}
-}
-
-func unescapeForm(escaped string) string {
-	if text, err := url.QueryUnescape(escaped); err == nil {
-		return text
-	}
-	return strings.ReplaceAll(escaped, "+", " ") // findInText decodes the escapes that are valid.
 }
 
 // isMultipart tells a form from a text that begins with a dash, such as a PEM key.

@@ -210,7 +210,7 @@ func (p *pass) findInBody(text string) []edit {
 
 // findInFile returns the edits for a whole body or file that is not JSON.
 func (p *pass) findInFile(text string, isCSV bool, nesting int) []edit {
-	if !isCSV && isURLEncoded(text) {
+	if !isCSV && payload.IsURLEncoded(text) {
 		return p.findInURLEncoded(text, nesting)
 	}
 	if edits, isTable := p.findInCSV(text, isCSV, nesting); isTable {
