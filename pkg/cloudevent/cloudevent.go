@@ -108,7 +108,7 @@ const (
 const (
 	Omitted            = "omitted"            // Why the event lacks its body, or a part of it.
 	Partial            = "partial"            // "true" if the data is a truncated body.
-	BodyBytes          = "bodybytes"          // With Omitted or Partial: the size of the original body.
+	BodyBytes          = "bodybytes"          // With Omitted, Partial or redacted data: the size of the original body.
 	Redacted           = "sidenoteredacted"   // What redaction has changed, separated by commas: RedactedData, and attributes.
 	EmptyBody          = "emptybody"          // "true" if there was no body, unlike in a subscriber's echo.
 	Merged             = "merged"             // Why a stream was merged although its frames were requested.

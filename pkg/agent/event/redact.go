@@ -7,6 +7,7 @@ package event
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"net/http"
 	"net/url"
@@ -113,6 +114,8 @@ func (b *Builder) redact(e *Event, request *redactedRequest, reserve func(int) b
 	attributes, changed := b.redactAttributes(e, attributes, request)
 	if isChanged {
 		changed = append(changed, cloudevent.RedactedData)
+		size := cmp.Or(extension(e, cloudevent.BodyBytes), strconv.Itoa(len(e.Data())))
+		attributes = setAttribute(attributes, cloudevent.BodyBytes, size)
 	}
 	if source.IsRequest {
 		request.isRedacted = len(changed) > 0

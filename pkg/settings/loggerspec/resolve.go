@@ -104,6 +104,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 	r.resolvePayload()
 	r.resolveOptOutHeaders()
 	r.validatePaths()
+	r.validateRedact()
 	r.validateSinks()
 	r.resolveDelivery()
 	r.resolveMetadata()
@@ -188,6 +189,12 @@ func (r *resolver) resolveSampling() {
 func (r *resolver) validatePaths() {
 	if err := r.settings.Paths.Validate(); err != nil {
 		r.rejectError(Invalid, err, "paths")
+	}
+}
+
+func (r *resolver) validateRedact() {
+	if _, err := r.settings.Redact.Compile(); err != nil {
+		r.rejectError(Invalid, err, "redact")
 	}
 }
 

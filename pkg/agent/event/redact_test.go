@@ -1,0 +1,225 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+const (
+	chatPath    = "/v1/chat/completions"
+	predictPath = "/v1/models/m:predict"
+	someRules   = "redact: {fields: [salary], values: [email], patterns: ['TICKET=T-[0-9]+']}\n"
+)
+
+func builderFor(t testing.TB, settingsYAML string) *event.Builder {
+	t.Helper()
+	settings, err := agentconfig.ParseSettings([]byte(settingsYAML))
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings.Payload = cmp.Or(settings.Payload, agentconfig.PayloadAll)
+	settings.MaxPayloadBytes = cmp.Or(settings.MaxPayloadBytes, 1<<20)
+	return event.NewBuilder(settings, event.Pod{})
+}
+
+func wholeBody(data string) event.Body {
+	return event.Body{ContentType: "application/json", Data: []byte(data), Size: int64(len(data)), Complete: true}
+}
+
+func startExchange(builder *event.Builder, target string) *event.Exchange {
+	request := httptest.NewRequest(http.MethodPost, target, nil)
+	request.Header.Set("X-User", "bob@example.com")
+	exchange := builder.NewExchange(request, "id", time.Now())
+	exchange.Sampled = true
+	return exchange
+}
+
+// checkEvent compares the attributes in want, in which "data" stands for the data, and "" for an absent attribute.
+func checkEvent(t *testing.T, e *event.Event, want map[string]string) {
+	t.Helper()
+	got := maps.Collect(event.Attributes(e))
+	got["data"] = string(e.Data())
+	for name, value := range want {
+		if got[name] != value {
+			t.Errorf("got %s %q, want %q", name, got[name], value)
+		}
+	}
+}
+
+func TestRedactedRequest(t *testing.T) {
+	const mark = "sidenoteredacted"
+	const chat = `{"model":"m","user":"ada@example.com","messages":[{"role":"user","content":"Hi"}]}`
+	const tensorHeader = `{"parameters":{"api_key":"k"},"inputs":[]}`
+	for name, test := range map[string]struct {
+		settings, target, body string
+		change                 func(*event.Body)
+		want                   map[string]string
+	}{
+		"nothing to redact": {settings: someRules, body: `{ "a":1.10 }`, want: map[string]string{"data": `{ "a":1.10 }`, mark: ""}},
+		"credential":        {body: `{"password": "p"}`, want: map[string]string{"data": `{"password": "***"}`, mark: "data", "bodybytes": "17"}},
+		"credential for KServe": {
+			settings: "profile: kserve", body: `{"api_key":"k"}`, want: map[string]string{"data": `{"api_key":"***"}`, mark: "data"},
+		},
+		"credential before tensors": {
+			body: tensorHeader + "\x00\x01", change: func(b *event.Body) { b.InferenceHeaderLength = strconv.Itoa(len(tensorHeader)) },
+			want: map[string]string{"inferenceheaderlen": strconv.Itoa(len(tensorHeader) + 2), mark: "data"},
+		},
+		"route of credentials": {
+			target: "/v1/realtime/client_secrets", body: `{"a":1}`, want: map[string]string{"data": "", "omitted": "redaction"},
+		},
+		"rules": {
+			settings: someRules, body: `{"salary":7,"note":"T-1 of ada@example.com"}`,
+			want: map[string]string{"data": `{"salary":"***","note":"<TICKET> of <EMAIL_ADDRESS>"}`, mark: "data"},
+		},
+		"malformed": {
+			settings: someRules, body: `{"salary" 7}`, want: map[string]string{"data": "", "omitted": "redaction", "bodybytes": "12"},
+		},
+		"grown too large": {
+			settings: someRules + "maxPayloadBytes: 20", body: `["T-1","T-2","T-3"]`, want: map[string]string{"omitted": "redaction"},
+		},
+		"path and query": {
+			settings: someRules + "payload: None", target: "/ask/ada@example.com?model=T-1", body: "{}",
+			want: map[string]string{"subject": "/ask/<EMAIL_ADDRESS>", "urlquery": "", "urlquerypartial": "true", mark: "subject,urlquery"},
+		},
+		"model without a body": {
+			settings: someRules + "payload: None", target: chatPath, body: `{"model":"ft:T-1","messages":[]}`,
+			want: map[string]string{"genairequestmodel": "ft:<TICKET>", "omitted": "policy"},
+		},
+		"fields": {
+			settings: someRules + "fields: {pay: salary, who: to, plan: plan}", body: `{"salary":7,"to":"ada@example.com","plan":"p"}`,
+			want: map[string]string{"pay": "***", "who": "<EMAIL_ADDRESS>", "plan": "p", mark: "data,pay,who"},
+		},
+		"user in the body": {settings: someRules, target: chatPath, body: chat, want: map[string]string{"userid": "", mark: "data,userid"}},
+		"user from a field": {
+			settings: someRules + "fields: {userid: user}", target: chatPath, body: chat,
+			want: map[string]string{"userid": "", mark: "data,userid"},
+		},
+		"user of an omitted body": {
+			settings: someRules, target: chatPath, body: chat, change: func(b *event.Body) { b.Omitted = event.OmittedSize },
+			want: map[string]string{"userid": "", "omitted": "size", mark: "userid"},
+		},
+		"user from a header": {
+			settings: someRules + "headers: {userid: X-User}", target: chatPath, body: chat,
+			want: map[string]string{"userid": "bob@example.com", mark: "data"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			builder, body := builderFor(t, test.settings), wholeBody(test.body)
+			if test.change != nil {
+				test.change(&body)
+			}
+			e, _ := builder.Request(startExchange(builder, cmp.Or(test.target, predictPath)), &body)
+			checkEvent(t, e, test.want)
+			if string(body.Data) != test.body {
+				t.Errorf("the captured body has become %s", body.Data)
+			}
+			if again, _ := builder.Redact(e); again != e {
+				t.Errorf("a second redaction gave %v", again)
+			}
+
+			// An event that waited must end up the same.
+			earlier := builderFor(t, strings.TrimPrefix(test.settings, someRules))
+			waiting, _ := earlier.Request(startExchange(earlier, cmp.Or(test.target, predictPath)), &body)
+			e, _ = builder.Redact(waiting)
+			checkEvent(t, e, test.want)
+		})
+	}
+}
+
+func TestResponseFollowsItsRedactedRequest(t *testing.T) {
+	const table = `{"columns":["salary","country"],"data":[[4711,"de"]]}`
+	const positions = "fields: {pay: data.0.0, country: data.0.1}"
+	for name, test := range map[string]struct {
+		settings, request string
+		status            int
+		want              map[string]string
+	}{
+		"attributes by position": {someRules + positions, table, 200, map[string]string{"pay": "***", "country": "de"}},
+		"echo in an error":       {someRules, table, 422, map[string]string{"data": "", "omitted": "redaction"}},
+		"error without a value":  {someRules, "{}", 422, map[string]string{"data": `"bad 4711"`}},
+		"request not seen":       {someRules + "mode: response", "", 422, map[string]string{"omitted": "redaction"}},
+		"only credentials":       {"", `{"password":"p"}`, 422, map[string]string{"data": `"bad 4711"`}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			builder := builderFor(t, test.settings)
+			exchange := startExchange(builder, "/invocations")
+			if test.request != "" {
+				builder.Request(exchange, new(wholeBody(test.request)))
+			}
+			e, _ := builder.Response(exchange, &event.Response{Status: test.status, Body: wholeBody(`"bad 4711"`)})
+			checkEvent(t, e, test.want)
+		})
+	}
+}
+
+func TestRedactionFailsClosed(t *testing.T) {
+	builder := builderFor(t, someRules+"profile: kserve")
+	if e, reason := builder.Request(startExchange(builder, predictPath), new(wholeBody(`{"salary" 7}`))); e != nil || reason != event.FilteredProfile {
+		t.Errorf("got %v and the reason %q for a malformed body in the kserve profile", e, reason)
+	}
+
+	builder = builderFor(t, someRules)
+	for data, want := range map[string]string{`{"salary":7}`: event.OmittedMemory, `{"age":7}`: ""} {
+		body := wholeBody(data)
+		body.TryReserve = func(int64) bool { return false }
+		e, reason := builder.Request(startExchange(builder, predictPath), &body)
+		if reason != want || (want != "" && len(e.Data()) > 0) {
+			t.Errorf("%s without memory: got %v and the reason %q, want %q", data, e, reason, want)
+		}
+	}
+}
+
+func TestPlaceholderDoesNotBecomeTheUserOfAnOversizedEvent(t *testing.T) {
+	builder := builderFor(t, someRules)
+	e, _ := builder.Request(startExchange(builder, chatPath), new(wholeBody(`{"user":"ada@example.com","messages":[]}`)))
+	withoutData, _ := event.OmitData(e, event.OmittedSize)
+	checkEvent(t, builder.KeepClaims(e, withoutData), map[string]string{"userid": "", "sidenoteredacted": "data,userid"})
+}
+
+// BenchmarkRedact measures what masking and logger.redact add to the event of a request.
+func BenchmarkRedact(b *testing.B) {
+	const turn = "Please check the \"total\" of order 1042 again.\nNote: it was paid on Monday, by card, and has not arrived. "
+	chat := func(size int, extra string) string {
+		message := fmt.Sprintf(`{"role":"user","content":%q}`, strings.Repeat(turn, 9))
+		return `{"model":"m",` + extra + `"messages":[` + strings.Repeat(message+",", size/len(message)-1) + message + `]}`
+	}
+	for _, body := range []struct{ name, path, data string }{
+		{"chat/1KB", chatPath, chat(1100, "")},
+		{"chat/600KB", chatPath, chat(600_000, "")},
+		{"chat-with-key/600KB", chatPath, chat(600_000, `"api_key":"made-up",`)},
+		{"numbers/600KB", predictPath, `{"instances":[[` + strings.Repeat("0.123456,", 66_000) + `1]]}`},
+		{"records/600KB", predictPath, `{"instances":[` + strings.Repeat(`{"age":41,"country":"de","salary":47110},`, 14_600) + `{}]}`},
+	} {
+		for _, rules := range []struct{ name, settings string }{
+			{"default", ""},
+			{"fields", "redact: {fields: [salary]}"},
+			{"values", "redact: {values: [email, phone, card]}"},
+			{"pattern", "redact: {patterns: ['TICKET=T-[0-9]{6}']}"},
+		} {
+			b.Run(body.name+"/"+rules.name, func(b *testing.B) {
+				builder, captured := builderFor(b, rules.settings), wholeBody(body.data)
+				exchange := startExchange(builder, body.path)
+				b.SetBytes(int64(len(body.data)))
+				b.ReportAllocs()
+				for b.Loop() {
+					builder.Request(exchange, &captured)
+				}
+			})
+		}
+	}
+}
