@@ -97,3 +97,41 @@ func TestThreadDoesNotHideAMaskedSession(t *testing.T) {
 		clitest.CheckResult(t, cli.Run(t, "erase --yes session_id=s1 --from "+source.URL), wantStatus)
 	}
 }
+
+func TestEraseCountsRowsWhoseIDTheSidecarRedacted(t *testing.T) {
+	for filter, want := range map[string]string{
+		"user_id=ada@example.com":               "2 requests whose user_id the sidecar has redacted",
+		"userid=ada@example.com":                "take userid from a header",
+		"session_id=s1":                         "1 request whose session_id the sidecar has redacted",
+		"user_id=ada@example.com service=other": "",
+		"user_id=ada@example.com --until 1h":    "",
+	} {
+		source := clitest.NewServerWith(t, func(*embedded.Options) {})
+		model := sidecar{t: t, server: source, service: "llm", agent: "llm", isLost: func() bool { return false }}
+		for id, row := range map[string]struct{ user, redacted, header string }{
+			"whole":       {user: "<EMAIL_ADDRESS>", redacted: "data,userid"},
+			"part":        {user: "crm/<EMAIL_ADDRESS>", redacted: "data,sessionid,userid"},
+			"from header": {user: "<EMAIL_ADDRESS>", redacted: "data", header: "bob"},
+			"intact":      {user: "<admin>", redacted: "data"},
+		} {
+			request := fmt.Sprintf(`{"model":"m","user":%q,"messages":[{"role":"user","content":"Hi"}]}`, row.user)
+			model.send("request", id, time.Now(), request, map[string]string{"sidenoteredacted": row.redacted, "userid": row.header})
+			model.send("response", id, time.Now(), "{}", nil)
+		}
+		for where, count := range map[string]int{
+			"redacted=true": 4, "request_redacted=true": 4, "user_id=*": 2, "user_id=<admin>": 1, "redacted.userid=true": 2,
+		} {
+			clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL+" --where "+where), 0, fmt.Sprintf("%d of %[1]d request", count))
+		}
+
+		// The first run reads the head, and the second one the files.
+		for range 2 {
+			result := cli.Run(t, "erase --yes --allow-anonymous all --from "+source.URL+" "+filter)
+			if want == "" {
+				clitest.CheckResult(t, result, 0)
+			} else {
+				clitest.CheckResult(t, result, 1, want)
+			}
+		}
+	}
+}

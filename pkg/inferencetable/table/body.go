@@ -133,6 +133,18 @@ func HasPlaceholder(text string) bool {
 	return placeholder.MatchString(text)
 }
 
+// RedactedIDKey returns the key in Metadata that marks a row whose ID the sidecar has redacted. attribute is userid or
+// sessionid. The dot keeps the key distinct from all attributes.
+func RedactedIDKey(attribute string) string {
+	return "redacted." + attribute
+}
+
+// HasRedactedID reports whether the sidecar has redacted the ID for the attribute userid or sessionid, so that a body
+// can have only a placeholder for it.
+func (x *Exchange) HasRedactedID(attribute string) bool {
+	return x.Redacted && x.Metadata[RedactedIDKey(attribute)] != ""
+}
+
 // SplitAtPlaceholders returns the parts of a redacted text that are still as they arrived. There is one more than there
 // are placeholders, so some may be empty.
 func SplitAtPlaceholders(text string) []string {

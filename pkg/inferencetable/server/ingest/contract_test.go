@@ -30,13 +30,13 @@ var ignoredAttributes = map[string]string{
 }
 
 // columnsFromBodies are the columns of an exchange that no attribute fills. Other tests cover them.
-var columnsFromBodies = []string{"reasoning", "request_binary", "response_binary", "redacted", "request_redacted"}
+var columnsFromBodies = []string{"reasoning", "request_binary", "response_binary"}
 
 // probeValues has a valid value for each form of attribute.
 var probeValues = []string{
 	"true", "7", "team=%C3%BC", "sessionid=user", "text/json", "2026-12-21T11:00:00Z",
 	`{"X-Tenant":["a"]}`, `{"owner":"a"}`, "00-aa4148e9cc651050305149022643e945-1123566d87cbc270-01",
-	cloudevent.TypeFailure,
+	cloudevent.TypeFailure, cloudevent.RedactedData,
 }
 
 // The name of an attribute in the contract is reserved, so it is missing from the metadata unless ingest stores it.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -149,7 +150,7 @@ func (r *Redactor) redactBody(x *table.Exchange, body payload.Body, isRequest bo
 // address. It leaves user_id empty if the request field that holds the ID has a sensitive name.
 func (r *Redactor) keepUser(x, original *table.Exchange) {
 	user := original.Decoder().RequestClaims(original.RequestBody()).User
-	if x.UserID == "" && !r.IsSensitiveField(user.Field) {
+	if x.UserID == "" && !r.IsSensitiveField(user.Field) && !x.HasRedactedID(cloudevent.UserID) {
 		x.UserID = user.Value
 	}
 }

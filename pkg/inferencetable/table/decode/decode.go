@@ -57,6 +57,9 @@ func Response(x *table.Exchange) payload.Payload {
 	x.Reasoning = response.Reasoning()
 	x.CalledTools = cmp.Or(joinCalledTools(response.Messages, x.Metadata[cloudevent.GenAITool]), x.CalledTools)
 	x.ResponseID = cmp.Or(response.ResponseID, x.ResponseID)
+	if x.Redacted && table.HasPlaceholder(response.Session) {
+		response.Session = ""
+	}
 	fillIdentity(x, response.Identity)
 	addSearchText(x, body, response.SearchText, x.Output)
 	if response.IsStream {
@@ -126,10 +129,10 @@ func Reconcile(x *table.Exchange) {
 // fillIdentity copies the user, session and trace IDs found in a body to the columns that are still empty. The IDs are
 // unverified, so they never go into Metadata, which decides the team.
 func fillIdentity(x *table.Exchange, claimed payload.Identity) {
-	if x.UserID == "" && claimed.User != table.RedactedValue {
+	if x.UserID == "" && claimed.User != table.RedactedValue && !x.HasRedactedID(cloudevent.UserID) {
 		x.UserID = claimed.User
 	}
-	if x.SessionID == "" && claimed.Session != table.RedactedValue {
+	if x.SessionID == "" && claimed.Session != table.RedactedValue && !x.HasRedactedID(cloudevent.SessionID) {
 		x.SessionID = claimed.Session
 	}
 	if x.TraceID == "" {

@@ -37,6 +37,9 @@ func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
 	if err := w.reportOtherSpelling(ctx, identity); err != nil {
 		return nil, fmt.Errorf("count the requests by %s: %w", identity.Name, err)
 	}
+	if err := w.reportRedactedIDs(ctx, identity); err != nil {
+		return nil, err
+	}
 	filter := w.team.Without(identity.Name, table.AnyValue)
 	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
 	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
