@@ -35,7 +35,11 @@ func mayHaveCredential(text string) bool {
 		}
 		if end <= 0 || text[end] != '"' || text[end-1] == '\\' {
 			// The colon is within a string. Skip the others before the next quote, of which a log has many.
-			colon += max(strings.IndexByte(text[colon:], '"'), 0)
+			distance = strings.IndexByte(text[colon:], '"')
+			if distance < 0 {
+				return false
+			}
+			colon += distance
 			continue
 		}
 		if !mayEndInCredentialName(text[:end]) {
