@@ -52,9 +52,9 @@ spec:
     schema:
       openAPIV3Schema:
         description: ClusterLoggerBinding enables payload logging for Knative Services
-          across namespaces. It is the cluster-scoped counterpart of LoggerBinding,
-          and takes precedence over any LoggerBinding that selects the same Knative
-          Service.
+          across namespaces. It is the cluster-scoped counterpart of LoggerBinding.
+          Unless it only restricts, it takes precedence over any LoggerBinding that
+          selects the same Knative Service.
         properties:
           apiVersion:
             description: 'APIVersion defines the versioned schema of this representation
@@ -280,6 +280,36 @@ spec:
                     - sidenote
                     - kserve
                     type: string
+                  redact:
+                    description: 'Redact lists what the sidecar replaces in bodies,
+                      and in the attributes that come from them, before they leave
+                      the pod. A body that cannot be checked is omitted. The rules
+                      add to those in the ConfigMap config-logger and in other bindings.
+                      Default: only known credentials are masked.'
+                    properties:
+                      fields:
+                        description: 'Fields lists the names of fields, columns and
+                          tensors whose values become ***, such as salary. In text,
+                          the value after NAME: or NAME= is replaced.'
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      patterns:
+                        description: Patterns lists regular expressions in RE2 syntax,
+                          each as NAME=REGEXP. A match becomes <NAME>.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      values:
+                        description: Values lists the kinds of personal data and secrets
+                          to replace in text, such as email.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
                   resources:
                     description: Resources sets the sidecar container's requests and
                       limits for cpu, memory and ephemeral-storage. Each quantity
@@ -690,11 +720,10 @@ spec:
                     a binding selects.
                   properties:
                     message:
-                      description: 'Message explains why the state is not Bound and
+                      description: Message explains why the state is not Bound and
                         how to fix it. For a bound Knative Service in a cluster that
-                        uses Sidenote''s queue-proxy, it describes where the sidecar
-                        runs. It also names another binding whose payload: None removes
-                        the bodies.'
+                        uses Sidenote's queue-proxy, it describes where the sidecar
+                        runs. It also names the restrictions of other bindings.
                       type: string
                     name:
                       description: Name is the name of the Knative Service.
@@ -732,6 +761,14 @@ spec:
                         - reason
                         - type
                         type: object
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    restrictions:
+                      description: Restrictions lists the restrictions that other
+                        bindings add for this Knative Service, such as "redact in
+                        ClusterLoggerBinding privacy".
+                      items:
+                        type: string
                       type: array
                       x-kubernetes-list-type: atomic
                     state:

@@ -1104,6 +1104,36 @@ spec:
                         - sidenote
                         - kserve
                         type: string
+                      redact:
+                        description: 'Redact lists what the sidecar replaces in bodies,
+                          and in the attributes that come from them, before they leave
+                          the pod. A body that cannot be checked is omitted. The rules
+                          add to those in the ConfigMap config-logger and in other
+                          bindings. Default: only known credentials are masked.'
+                        properties:
+                          fields:
+                            description: 'Fields lists the names of fields, columns
+                              and tensors whose values become ***, such as salary.
+                              In text, the value after NAME: or NAME= is replaced.'
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          patterns:
+                            description: Patterns lists regular expressions in RE2
+                              syntax, each as NAME=REGEXP. A match becomes <NAME>.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          values:
+                            description: Values lists the kinds of personal data and
+                              secrets to replace in text, such as email.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                        type: object
                       resources:
                         description: Resources sets the sidecar container's requests
                           and limits for cpu, memory and ephemeral-storage. Each quantity
@@ -3705,6 +3735,36 @@ spec:
                         - sidenote
                         - kserve
                         type: string
+                      redact:
+                        description: 'Redact lists what the sidecar replaces in bodies,
+                          and in the attributes that come from them, before they leave
+                          the pod. A body that cannot be checked is omitted. The rules
+                          add to those in the ConfigMap config-logger and in other
+                          bindings. Default: only known credentials are masked.'
+                        properties:
+                          fields:
+                            description: 'Fields lists the names of fields, columns
+                              and tensors whose values become ***, such as salary.
+                              In text, the value after NAME: or NAME= is replaced.'
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          patterns:
+                            description: Patterns lists regular expressions in RE2
+                              syntax, each as NAME=REGEXP. A match becomes <NAME>.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          values:
+                            description: Values lists the kinds of personal data and
+                              secrets to replace in text, such as email.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                        type: object
                       resources:
                         description: Resources sets the sidecar container's requests
                           and limits for cpu, memory and ephemeral-storage. Each quantity
@@ -5974,6 +6034,36 @@ spec:
                         - sidenote
                         - kserve
                         type: string
+                      redact:
+                        description: 'Redact lists what the sidecar replaces in bodies,
+                          and in the attributes that come from them, before they leave
+                          the pod. A body that cannot be checked is omitted. The rules
+                          add to those in the ConfigMap config-logger and in other
+                          bindings. Default: only known credentials are masked.'
+                        properties:
+                          fields:
+                            description: 'Fields lists the names of fields, columns
+                              and tensors whose values become ***, such as salary.
+                              In text, the value after NAME: or NAME= is replaced.'
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          patterns:
+                            description: Patterns lists regular expressions in RE2
+                              syntax, each as NAME=REGEXP. A match becomes <NAME>.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          values:
+                            description: Values lists the kinds of personal data and
+                              secrets to replace in text, such as email.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                        type: object
                       resources:
                         description: Resources sets the sidecar container's requests
                           and limits for cpu, memory and ephemeral-storage. Each quantity
@@ -6583,6 +6673,14 @@ spec:
                             type: string
                           type: array
                           x-kubernetes-list-type: atomic
+                        restrictions:
+                          description: Restrictions lists the restrictions that ClusterLoggerBindings
+                            add to the logger, such as "redact in ClusterLoggerBinding
+                            privacy".
+                          items:
+                            type: string
+                          type: array
+                          x-kubernetes-list-type: atomic
                         sink:
                           description: Sink is the resolved address of the sink, or
                             its last known address if it cannot currently be resolved.
@@ -6800,6 +6898,13 @@ spec:
                     description: RequestAttributes lists the names of the metadata
                       attributes that are read from a header or a field, if a request
                       has it. Fields are not read if payload is None.
+                    items:
+                      type: string
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  restrictions:
+                    description: Restrictions lists the restrictions that ClusterLoggerBindings
+                      add to the logger, such as "redact in ClusterLoggerBinding privacy".
                     items:
                       type: string
                     type: array

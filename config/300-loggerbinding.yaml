@@ -309,6 +309,36 @@ spec:
                     - sidenote
                     - kserve
                     type: string
+                  redact:
+                    description: 'Redact lists what the sidecar replaces in bodies,
+                      and in the attributes that come from them, before they leave
+                      the pod. A body that cannot be checked is omitted. The rules
+                      add to those in the ConfigMap config-logger and in other bindings.
+                      Default: only known credentials are masked.'
+                    properties:
+                      fields:
+                        description: 'Fields lists the names of fields, columns and
+                          tensors whose values become ***, such as salary. In text,
+                          the value after NAME: or NAME= is replaced.'
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      patterns:
+                        description: Patterns lists regular expressions in RE2 syntax,
+                          each as NAME=REGEXP. A match becomes <NAME>.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      values:
+                        description: Values lists the kinds of personal data and secrets
+                          to replace in text, such as email.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
                   resources:
                     description: Resources sets the sidecar container's requests and
                       limits for cpu, memory and ephemeral-storage. Each quantity
@@ -458,8 +488,11 @@ spec:
                   bindings.sidenote.dev/include=true. If several bindings select the
                   same Knative Service, only one applies: a ClusterLoggerBinding comes
                   first, then a subject by name before a selector, and then the binding
-                  whose name sorts first. But payload: None in any of them holds,
-                  except in a LoggerBinding against a ClusterLoggerBinding. Required.'
+                  whose name sorts first. A binding whose logger has payload: None
+                  or redact, and no field but restrictions, comes last. The restrictions
+                  (payload: None, payloadOptOutHeader and redact) of all of them hold,
+                  except those of a LoggerBinding against a ClusterLoggerBinding.
+                  Required.'
                 properties:
                   apiVersion:
                     description: APIVersion must be serving.knative.dev/v1. Required.
@@ -704,11 +737,10 @@ spec:
                     a binding selects.
                   properties:
                     message:
-                      description: 'Message explains why the state is not Bound and
+                      description: Message explains why the state is not Bound and
                         how to fix it. For a bound Knative Service in a cluster that
-                        uses Sidenote''s queue-proxy, it describes where the sidecar
-                        runs. It also names another binding whose payload: None removes
-                        the bodies.'
+                        uses Sidenote's queue-proxy, it describes where the sidecar
+                        runs. It also names the restrictions of other bindings.
                       type: string
                     name:
                       description: Name is the name of the Knative Service.
@@ -746,6 +778,14 @@ spec:
                         - reason
                         - type
                         type: object
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    restrictions:
+                      description: Restrictions lists the restrictions that other
+                        bindings add for this Knative Service, such as "redact in
+                        ClusterLoggerBinding privacy".
+                      items:
+                        type: string
                       type: array
                       x-kubernetes-list-type: atomic
                     state:

@@ -40,6 +40,11 @@ data:
     # with all of their attributes.
     payload: All
 
+    # redact lists what every sidecar replaces in bodies before they leave the pod:
+    # the names of fields, kinds of values, and patterns as NAME=REGEXP. The rules
+    # add to those of each logger. An example is {fields: [salary], values: [email]}.
+    redact: ""
+
     # denied-annotations is a whitespace-separated list of patterns for annotation
     # keys, label keys and header names that must not be logged. "*" matches any
     # sequence of characters, and matching is case-insensitive. Setting this option
@@ -120,7 +125,8 @@ data:
     # *.example.com, for the host of a sink given as uri or url. "*" matches any
     # sequence of characters. The list also applies to cluster-local hosts: add
     # *.svc, and the same with your cluster's domain, to allow them. If it is
-    # empty, all hosts are allowed.
+    # empty, all hosts are allowed. It also applies to the host behind a Service of
+    # type ExternalName.
     #
     # The webhook rejects sinks with any other host, and existing ones stop
     # receiving events. The default sink is exempt.

@@ -27,6 +27,7 @@ replicas: {}
 # Defaults and policy for all loggers. See the _example block of the config-logger ConfigMap.
 logger: {}
 #  payload: None
+#  redact: "{fields: [salary], values: [email]}"
 
 # Defaults for all sidecars, such as resources. See the _example block of the config-agent ConfigMap.
 agent: {}
