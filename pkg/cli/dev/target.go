@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -73,6 +74,7 @@ func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error
 	request := inbound.Clone(inbound.Context())
 	request.Trailer = inbound.Trailer // Its values arrive after the body.
 	t.addBasePath(request.URL)
+	removeUICookies(request.Header)
 
 	// Gradio builds the URL for its clients from this header. A hosted API could route by it, so it gets none.
 	isLocalTarget := isLocalHost(t.baseURL.Host) || net.ParseIP(t.baseURL.Hostname()).IsUnspecified()
@@ -103,6 +105,21 @@ func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error
 	}
 	t.rewriteLocation(response.Header, inbound.Host)
 	return response, nil
+}
+
+// uiCookie matches a cookie of the web UI: its token, which is named after its port, or the browser's time zone.
+var uiCookie = regexp.MustCompile(`^\s*sidenote-([0-9]+|time-zone)=`)
+
+// removeUICookies removes the web UI's cookies, which a browser sends to every port of this machine. The model's own
+// cookies stay as they are.
+func removeUICookies(header http.Header) {
+	lines := header.Values("Cookie")
+	header.Del("Cookie")
+	for _, line := range lines {
+		if cookies := slices.DeleteFunc(strings.Split(line, ";"), uiCookie.MatchString); len(cookies) > 0 {
+			header.Add("Cookie", strings.TrimSpace(strings.Join(cookies, ";")))
+		}
+	}
 }
 
 func (t *target) addBasePath(requestURL *url.URL) {
