@@ -21,6 +21,7 @@ import (
 // Builder resolves the sinks of a logger and builds its dynamic settings.
 type Builder struct {
 	URIResolver  *resolver.URIResolver
+	ExternalName ExternalNameFunc
 	TrustBundles *TrustBundles
 }
 
@@ -29,6 +30,7 @@ type Builder struct {
 func NewBuilder(ctx context.Context, sinkTracker tracker.Interface) *Builder {
 	return &Builder{
 		URIResolver:  resolver.NewURIResolverFromTracker(ctx, sinkTracker),
+		ExternalName: NewExternalNameFunc(ctx),
 		TrustBundles: new(TrustBundles),
 	}
 }

@@ -42,6 +42,7 @@ func (b *Builder) ResolveSinks(
 ) {
 	r := sinkResolver{
 		uriResolver:  b.URIResolver,
+		externalName: b.ExternalName,
 		parent:       parent,
 		namespace:    loggedService.Namespace,
 		isSinkLoop:   isSinkLoop,
@@ -109,6 +110,7 @@ func (t sinkTarget) description() string {
 // sinkResolver resolves the sinks of one logged Service. See Builder.ResolveSinks for its fields.
 type sinkResolver struct {
 	uriResolver  *resolver.URIResolver
+	externalName ExternalNameFunc
 	parent       any
 	namespace    string
 	isSinkLoop   func(*apis.URL) bool
@@ -135,6 +137,14 @@ func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) (addres
 	}
 
 	address, err := r.uriResolver.AddressableFromDestinationV1(ctx, sink.destination, r.parent)
+	var violation *config.SinkViolation
+	if err == nil {
+		violation, err = r.checkAliases(ctx, sink)
+	}
+	if violation != nil {
+		r.addViolation(sink, violation)
+		return nil, true
+	}
 	if err != nil || address == nil {
 		r.addProblem(sink, v1beta1.ReasonNotResolved,
 			fixable.Errorf("could not be resolved (%w)", err).WithRemedy("create it or specify a different sink"))
@@ -185,8 +195,7 @@ func (r *sinkResolver) staysWithinRef(ctx context.Context, sink sinkTarget, url 
 func (r *sinkResolver) checkDestination(sink sinkTarget) bool {
 	violation := r.loggerConfig.CheckSink(sink.destination, r.namespace)
 	if violation != nil && !sink.isClusterDefault {
-		r.addProblem(sink, v1beta1.ReasonSinkNotAllowed,
-			fixable.Errorf("is not allowed and receives no events: %s", violation.Message).WithRemedy("%s", violation.Remedy))
+		r.addViolation(sink, violation)
 		return false
 	}
 
@@ -215,6 +224,11 @@ func (r *sinkResolver) permittedAudience(sink sinkTarget, audience *string) *str
 				WithRemedy("correct the audience or add it to allowed-audiences in ConfigMap %s", config.LoggerConfigName))
 	}
 	return nil
+}
+
+func (r *sinkResolver) addViolation(sink sinkTarget, violation *config.SinkViolation) {
+	r.addProblem(sink, v1beta1.ReasonSinkNotAllowed,
+		fixable.Errorf("is not allowed and receives no events: %s", violation.Message).WithRemedy("%s", violation.Remedy))
 }
 
 // addProblem records a problem whose message starts with the description of the sink.
