@@ -19,14 +19,14 @@ spec:
   # its address to the metrics port.
   - relabelings:
     # Also keep the "agent" container that KServe injects, if it runs Sidenote's image and its
-    # logger's URL has #sidenote. A pod does not show KServe's defaultUrl, so an empty URL counts too.
+    # logger's URL has #sidenote or sidenote+. A pod does not show KServe's defaultUrl, so an empty URL counts too.
     - action: keep
       sourceLabels:
       - __meta_kubernetes_pod_container_name
       - __meta_kubernetes_pod_container_image
       - __meta_kubernetes_pod_annotation_internal_serving_kserve_io_logger
       - __meta_kubernetes_pod_annotation_internal_serving_kserve_io_logger_sink_url
-      regex: sidenote-agent;.*|agent;.*sidenote.*;true;(.*#sidenote.*)?
+      regex: sidenote-agent;.*|agent;.*sidenote.*;true;(.*#sidenote.*|sidenote\+.*)?
     - sourceLabels: [__address__]
       regex: (.+):\d+
       targetLabel: __address__

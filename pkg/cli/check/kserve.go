@@ -395,8 +395,11 @@ func (m *kserveModel) checkImages(s *Snapshot) []Result {
 					m.editConfig()),
 		}
 	case !isConfigured, original > 0 && m.kserve.err != nil:
-		return []Result{failuref("KServe injects its own agent, which ignores #sidenote and sends every body").
-			withRemedy("%s", setImage)}
+		effect := "ignores #sidenote and sends every body"
+		if loggerspec.HasSidenoteScheme(m.logURL) {
+			effect = "sends nothing to a URL that begins with sidenote+"
+		}
+		return []Result{failuref("KServe injects its own agent, which %s", effect).withRemedy("%s", setImage)}
 	case original > 0:
 		return []Result{
 			failuref("KServe's own agent still runs in %s, from before %s changed",
@@ -484,7 +487,7 @@ func (m *kserveModel) checkRunning(s *Snapshot) []Result {
 
 // checkSettings reports the settings that the agent follows, and the parts of the logger that it ignores.
 func (m *kserveModel) checkSettings(s *Snapshot, _ *Model) []Result {
-	results := []Result{m.checkFollowed(s)}
+	results := append([]Result{m.checkFollowed(s)}, m.checkScheme()...)
 	for _, key := range listedAnnotations(m.running) {
 		if _, exists := m.running.Annotations[key]; !exists {
 			missing := warningf("metadataAnnotations lists %s, which is not an annotation of the model", key).

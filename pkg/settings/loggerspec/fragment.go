@@ -30,10 +30,40 @@ func LogURL(arguments []string) string {
 	return splitFlags(arguments)["log-url"]
 }
 
-// AsksForSidenote reports whether the URL of KServe's logger has the fragment #sidenote, or any with a map.
+// schemePrefix matches the start of a URL such as sidenote+http://sink. KServe admits any string as a URL. Its agent
+// starts with any that parses, takes an unknown scheme for HTTP, and then fails to send each event, because net/http
+// refuses the scheme. So that agent serves the model, and nothing leaves the pod.
+var schemePrefix = regexp.MustCompile(`(?i)^sidenote\+`)
+
+// HasSidenoteScheme reports whether the URL of KServe's logger begins with "sidenote+".
+func HasSidenoteScheme(logURL string) bool {
+	return schemePrefix.MatchString(logURL)
+}
+
+// AsksForSidenote reports whether the URL of KServe's logger begins with "sidenote+", or has the fragment #sidenote or
+// any with a map.
 func AsksForSidenote(logURL string) bool {
-	_, fragment, _ := strings.Cut(logURL, "#")
-	return isForSidenote(fragment)
+	_, fragment := splitLogURL(logURL)
+	return HasSidenoteScheme(logURL) || isForSidenote(fragment)
+}
+
+// IsExposedByKServeAgent reports whether the URL of KServe's logger restricts bodies, although KServe's own agent would
+// send them all to it.
+func IsExposedByKServeAgent(logURL string) bool {
+	sinkURL, fragment := splitLogURL(logURL)
+	asked, _ := agentconfig.ParseSettings(fragmentSettings(fragment)) // applyFragment reports the errors.
+	omitsBodies := cmp.Or(asked.Payload, agentconfig.PayloadAll) != agentconfig.PayloadAll
+	isRestricted := omitsBodies || asked.PayloadOptOutHeader != "" || !asked.Redact.IsZero()
+	return isRestricted && sinkURL != "" && !HasSidenoteScheme(logURL)
+}
+
+// splitLogURL returns the sink and the fragment in the URL of KServe's logger. "sidenote+" implies #sidenote.
+func splitLogURL(logURL string) (sinkURL, fragment string) {
+	sinkURL, fragment, _ = strings.Cut(schemePrefix.ReplaceAllString(logURL, ""), "#")
+	if fragment == "" && HasSidenoteScheme(logURL) {
+		fragment = "sidenote"
+	}
+	return sinkURL, fragment
 }
 
 // isForSidenote includes a misspelled name, as in "#sidenot={payload: None}", which then is an invalid setting.

@@ -192,7 +192,7 @@ func (p *kserveParser) parseProxyConfig() agentconfig.Config {
 func (p *kserveParser) parseSettings() agentconfig.Settings {
 	// KServe has no fields for Sidenote's settings, so users put them in the URL fragment, which no sink receives.
 	logURL := strings.ReplaceAll(p.flags["log-url"], "{namespace}", p.flags["namespace"])
-	sinkURL, fragment, _ := strings.Cut(logURL, "#")
+	sinkURL, fragment := splitLogURL(logURL)
 	annotations := parseKServeAnnotations(p.flags["metadata-annotations"])
 
 	var spec Spec
