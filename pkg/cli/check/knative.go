@@ -429,6 +429,13 @@ func (m *managedModel) checkIgnoredFields() (results []Result) {
 		if r.container == queueProxyContainer {
 			remedy = "Set Knative's queue-sidecar-image to the current release of Sidenote's queue-proxy."
 		}
+		if m.Agents[index].Status.Settings.Payload == agentconfig.PayloadRestricted {
+			if !m.reportsCannotRedact(r.RevisionName) {
+				results = append(results, warningf("the sidecars of Revision %s are too old for redact or a second "+
+					"payloadOptOutHeader, and send no bodies", r.RevisionName).withRemedy("%s", remedy))
+			}
+			continue
+		}
 		results = append(results, warningf("the sidecar of %s is older than the controller, and ignores the %s",
 			r.RevisionName, strings.Join(m.Agents[index].Status.Settings.UnknownFields, ", and the ")).withRemedy("%s", remedy))
 	}
@@ -564,7 +571,7 @@ func describeSettings(mode agentconfig.Mode, payload agentconfig.Payload, attrib
 	if mode == agentconfig.ModeRequest || mode == agentconfig.ModeResponse {
 		description = "only " + string(mode) + "s"
 	}
-	if payload == agentconfig.PayloadNone {
+	if cmp.Or(payload, agentconfig.PayloadAll) != agentconfig.PayloadAll {
 		description += " without bodies"
 	}
 	switch len(attributes) {

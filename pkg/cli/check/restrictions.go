@@ -73,6 +73,25 @@ func (m *Model) findIgnoredBan(_ *Snapshot, settings admin.SettingsStatus) strin
 	return ""
 }
 
+// reportsCannotRedact reports whether the controller's status already says that a Revision's sidecars are too old.
+func (m *Model) reportsCannotRedact(revision string) bool {
+	return slices.ContainsFunc(m.problems, func(p Problem) bool {
+		return p.Reason == "CannotRedact" && strings.Contains(p.Message, "Revision "+revision+" ")
+	})
+}
+
+// checkScheme advises a URL with which KServe's own agent sends nothing, if the logger's URL restricts bodies.
+func (m *kserveModel) checkScheme() []Result {
+	if !loggerspec.IsExposedByKServeAgent(m.logURL) {
+		return nil
+	}
+	return []Result{
+		warningf("an upgrade of KServe can restore its own agent, which would ignore the restrictions after #sidenote").
+			withRemedy("With the next deployment, begin %s with sidenote+, as in sidenote+http://. KServe's agent "+
+				"then sends nothing.", m.urlSource()),
+	}
+}
+
 // describeRules returns a phrase such as "salary, email, BADGE". It omits the expressions, which can be long.
 func describeRules(rules agentconfig.Redact) string {
 	names := slices.Concat(rules.Fields, rules.Values)

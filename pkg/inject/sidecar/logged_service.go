@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -67,6 +68,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 	return &Agent{
 		ContainerOptions: ContainerOptions{
 			Image:                 cfg.Agent.Image,
+			CanRedact:             true,
 			SettingsRoot:          root.PublicKey,
 			Audience:              tokenAudience(s.Sink),
 			DeadLetterAudience:    tokenAudience(s.DeadLetterSink),
@@ -75,6 +77,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 			Spool:                 s.Logger.Spool,
 		},
 		QueueProxyAvailable: isQueueProxyAvailable(ctx, cfg.Agent),
+		QueueProxyCurrent:   knativeconfig.QueueProxyImage(ctx) == cfg.Agent.QueueProxyImage,
 		Limits:              s.Limits,
 		ClusterDefaults:     cfg.Agent,
 		Settings:            *settings,

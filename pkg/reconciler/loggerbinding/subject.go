@@ -101,6 +101,7 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 
 	for _, revision := range s.olderRevisions {
 		revision.ReportMetadata(&s.desiredAgent.Settings, s.problems)
+		revision.ReportCannotRedact(s.desiredAgent, s.problems)
 	}
 
 	result := s.evaluateTemplate(ctx, isNew)
@@ -142,7 +143,7 @@ func (s *subject) evaluateTemplate(ctx context.Context, isNew bool) evaluation {
 		return notBound("NoAgent", fixable.Errorf("the template's sidecar belongs to another service and logs nothing").
 			WithRemedy("create a new Revision"))
 	}
-	sidecar.ReportProblems(template, s.desiredAgent, s.problems)
+	sidecar.ReportProblems(s.service, s.desiredAgent, s.problems)
 
 	// Take the user's template from the injection record, because the informer cache drops the spec of a template that
 	// has the sidecar.

@@ -53,6 +53,10 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 	if err := settings.decode(&document, reflect.ValueOf(&settings).Elem(), nil); err != nil {
 		return settings, err
 	}
+	// A controller that is newer still may have put an unknown kind of rule into redact.
+	if settings.Payload == PayloadRestricted && settings.NeedsRedactingAgent() && !settings.hasUnknownRule() {
+		settings.Payload = PayloadAll
+	}
 
 	// Reject input after the first YAML document, or "{service: chat}, payload: None" would silently lose a field.
 	for {
@@ -65,6 +69,12 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 			return settings, errors.New("must be one map with all fields, such as {service: chat, payload: None}")
 		}
 	}
+}
+
+func (s Settings) hasUnknownRule() bool {
+	return slices.ContainsFunc(s.UnknownFields, func(message string) bool {
+		return strings.HasPrefix(message, `unknown field "redact.`)
+	})
 }
 
 // ParseRedact decodes and validates the value of the field redact, given as YAML. An unknown field is an error.

@@ -173,6 +173,9 @@ const (
 	// PayloadUnconfirmed replaces the PayloadAll of an agent's arguments until its controller has answered. Only
 	// SettingsStore sets it.
 	PayloadUnconfirmed Payload = "Unconfirmed"
+	// PayloadRestricted stands for PayloadAll in encoded settings that have NeedsRedactingAgent. An older agent ignores
+	// the fields that it does not know, but takes this value for PayloadNone, so nothing forbidden leaves its pod.
+	PayloadRestricted Payload = "Restricted"
 )
 
 // Streams selects how the body of a streaming response is logged.
@@ -212,8 +215,17 @@ func (s Settings) OptOutHeaders() []string {
 	return slices.Concat([]string{s.PayloadOptOutHeader}, s.MoreOptOutHeaders)
 }
 
+// NeedsRedactingAgent reports whether bodies are sent under a restriction that agents without redaction do not know.
+func (s Settings) NeedsRedactingAgent() bool {
+	hasBodies := s.Payload == "" || s.Payload == PayloadAll || s.Payload == PayloadRestricted
+	return hasBodies && (!s.Redact.IsZero() || len(s.MoreOptOutHeaders) > 0)
+}
+
 // Marshal encodes the settings as YAML.
 func (s Settings) Marshal() []byte {
+	if s.NeedsRedactingAgent() {
+		s.Payload = PayloadRestricted
+	}
 	settingsYAML, _ := yaml.Marshal(s) // Cannot fail: all fields have plain data types.
 	return settingsYAML
 }
