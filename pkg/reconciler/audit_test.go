@@ -26,6 +26,7 @@ import (
 // Patches for a binding.
 const (
 	withBan     = "spec: {logger: {payload: None}}"
+	withSink    = "spec: {logger: {url: http://audit.example}}"
 	withOnlyBan = "spec: {logger: {payload: None, metadataAnnotations: null}}"
 )
 
@@ -100,7 +101,7 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 // Whatever the cluster bans, a team is not told that its bodies are logged. A team that wants only the ban has it.
 func TestTeamBanUnderClusterBan(t *testing.T) {
 	for name, ban := range map[string]func(*fakeCluster){
-		"in the audit":       func(c *fakeCluster) { c.patchBinding("audit", withBan) },
+		"in the audit":       func(c *fakeCluster) { c.patchBinding("audit", withBan, withSink) },
 		"in another binding": func(c *fakeCluster) { c.put(NewClusterBinding("quiet", withBan)) },
 		"in config-logger":   func(c *fakeCluster) { c.config.Logger.Payload = agentconfig.PayloadNone },
 	} {

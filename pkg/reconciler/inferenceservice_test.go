@@ -167,6 +167,10 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		isvcPatch:  Logger("payloadOptOutHeader: X-No-Log"),
 		wantChange: "PayloadOptOutHeader: X-No-Log",
 	}, {
+		name:       "redact",
+		isvcPatch:  Logger("redact: {values: [email]}"),
+		wantChange: "{Payload: All, Redact: {Values: [email]}}",
+	}, {
 		name:       "profile",
 		isvcPatch:  Logger("profile: kserve"),
 		wantChange: "Profile: kserve",
@@ -229,7 +233,7 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		patches += test.isvcPatch
 	}
 	for field := range reflect.TypeFor[loggerspec.EventSpec]().Fields() {
-		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); !strings.Contains(patches, "{"+name+": ") {
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "-" && !strings.Contains(patches, "{"+name+": ") {
 			t.Errorf("no test case changes the field %s", name)
 		}
 	}

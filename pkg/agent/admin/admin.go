@@ -112,6 +112,8 @@ type SettingsStatus struct {
 	Profile agentconfig.Profile `json:"profile"`
 	// AllowsOptOut is true if the settings name a payloadOptOutHeader.
 	AllowsOptOut bool `json:"allowsOptOut,omitempty"`
+	// Redacts is true if the settings have any rule in redact.
+	Redacts bool `json:"redacts,omitempty"`
 	// Metadata names the attributes that have fixed values, and RequestAttributes those from headers and fields.
 	Metadata          []string `json:"metadata,omitempty"`
 	RequestAttributes []string `json:"requestAttributes,omitempty"`

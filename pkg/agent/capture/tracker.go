@@ -40,6 +40,7 @@ func (t *settingsTracker) recordApplied(now time.Time, settings agentconfig.Sett
 	t.status.Payload = settings.Payload
 	t.status.Profile = cmp.Or(settings.Profile, agentconfig.ProfileSidenote)
 	t.status.AllowsOptOut = settings.PayloadOptOutHeader != ""
+	t.status.Redacts = !settings.Redact.IsZero()
 	t.status.UnknownFields = settings.UnknownFields
 	// An attribute without a value is not sent.
 	isEmpty := func(name string) bool { return settings.Metadata[name] == "" }

@@ -17,6 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
+const configSource = "ConfigMap config-logger"
+
 // configRestrictions returns the restrictions that the ConfigMap config-logger is known to have.
 func (s *Snapshot) configRestrictions() (restrictions selection.Restrictions) {
 	for _, configMap := range s.LoggerConfigs.Items {
@@ -25,14 +27,14 @@ func (s *Snapshot) configRestrictions() (restrictions selection.Restrictions) {
 			Payload: agentconfig.Payload(configMap.Data["payload"]),
 			Redact:  new(loggerspec.Redact(rules)),
 		}
-		restrictions = append(restrictions, selection.NewRestrictions("ConfigMap config-logger", events)...)
+		restrictions = append(restrictions, selection.NewRestrictions(configSource, events)...)
 	}
 	return restrictions
 }
 
-// addedRestrictions describes the restrictions that hold for the model and are not in its logger.
+// addedRestrictions describes the restrictions that bindings add to the model's logger.
 func (m *Model) addedRestrictions() []string {
-	added := m.restrictions.NotFrom(m.Logger).Strings()
+	added := m.restrictions.NotFrom(m.Logger).NotFrom(configSource).Strings()
 	for _, reported := range m.reportedRestrictions {
 		if !slices.Contains(added, reported) {
 			added = append(added, reported)
@@ -66,7 +68,7 @@ func (m *Model) findIgnoredBan(_ *Snapshot, settings admin.SettingsStatus) strin
 		return fmt.Sprintf("mode: %s in %s", mode, m.Logger)
 	}
 	for _, restriction := range m.restrictions {
-		if restriction.OptOutHeader != "" && !settings.AllowsOptOut {
+		if (restriction.OptOutHeader != "" && !settings.AllowsOptOut) || (!restriction.Redact.IsZero() && !settings.Redacts) {
 			return restriction.String()
 		}
 	}

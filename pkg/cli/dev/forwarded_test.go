@@ -8,6 +8,7 @@ package dev
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 )
 
@@ -39,6 +40,28 @@ func TestOnlyLocalTargetGetsForwardedHost(t *testing.T) {
 		}
 		if got := response.Header.Get("X-Forwarded-Host"); got != test.want {
 			t.Errorf("%s: got %q, want %q", test.target, got, test.want)
+		}
+	}
+}
+
+func TestModelGetsNoCookieOfTheWebUI(t *testing.T) {
+	parsed, err := parseTarget("localhost:7860")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for sent, want := range map[string][]string{
+		"sidenote-8083=token":                              nil,
+		"sidenote-8083=token; a=1; sidenote-time-zone=UTC": {"a=1"},
+		`a="x y";sidenote-app=2; my-sidenote-1=3`:          {`a="x y";sidenote-app=2; my-sidenote-1=3`},
+	} {
+		request := httptest.NewRequest(http.MethodGet, "http://localhost:8081/", nil)
+		request.Header.Set("Cookie", sent)
+		response, err := parsed.transport(headerEcho{}).RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := response.Header["Cookie"]; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", sent, got, want)
 		}
 	}
 }

@@ -269,7 +269,7 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 		reason = "OtherBindingApplies"
 		message := fmt.Sprintf("the %s %q takes precedence", s.match.Binding.Kind(), s.match.Binding.Name)
 		if len(own.Restrictions) > 0 {
-			message += ", and obeys " + own.Restrictions.Fields() + " in this binding"
+			message += ", but " + own.Restrictions.Fields() + " in either binding applies"
 		}
 		err = fixable.Error{Message: message, Remedy: "change what one of the two bindings selects"}
 

@@ -103,3 +103,32 @@ func TestFragmentSettings(t *testing.T) {
 		})
 	}
 }
+
+func TestSidenoteScheme(t *testing.T) {
+	for _, test := range []struct {
+		logURL, sink string
+		profile      agentconfig.Profile
+		isExposed    bool
+	}{
+		{"sidenote+http://sink", "http://sink", "sidenote", false},
+		{"Sidenote+https://sink/a#sidenote={payload: None}", "https://sink/a", "sidenote", false},
+		{"sidenote+http://sink#sidenote={profile: kserve, redact: {values: [email]}}", "http://sink", "kserve", false},
+		{"http://sink#sidenote={payload: None}", "http://sink", "sidenote", true},
+		{"http://sink#sidenote={redact: {values: [email]}}", "http://sink", "sidenote", true},
+		{"http://sink#sidenote={payloadOptOutHeader: X-No-Log}", "http://sink", "sidenote", true},
+		{"http://sink/sidenote+#sidenote={payload: All}", "http://sink/sidenote+", "sidenote", false},
+	} {
+		arguments := kserveArgs("--log-url", test.logURL)
+		config, problems := loggerspec.ParseArguments(arguments)
+		got := config.Settings
+		if len(problems) > 0 || loggerspec.IsForKServeAgent(arguments) || got.Sink.URL != test.sink || got.Profile != test.profile {
+			t.Errorf("%s: got the sink %q, the profile %q and %v", test.logURL, got.Sink.URL, got.Profile, problems)
+		}
+		if got.Redact.IsZero() == strings.Contains(test.logURL, "redact") {
+			t.Errorf("%s: got the rules %v", test.logURL, got.Redact)
+		}
+		if isExposed := loggerspec.IsExposedByKServeAgent(test.logURL); isExposed != test.isExposed {
+			t.Errorf("%s: got exposed %t, want %t", test.logURL, isExposed, test.isExposed)
+		}
+	}
+}

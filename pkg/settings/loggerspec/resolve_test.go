@@ -85,6 +85,14 @@ func TestResolve(t *testing.T) {
 			logger:     `payloadOptOutHeader: "X-Log: no"`,
 			wantErrors: []string{"logger.payloadOptOutHeader"},
 		},
+		"redact": {
+			logger:       `redact: {fields: [salary], values: [email], patterns: ["BADGE=B[0-9]+"]}`,
+			wantSettings: `{payload: Restricted, redact: {fields: [salary], values: [email], patterns: ["BADGE=B[0-9]+"]}}`,
+		},
+		"redact with an unknown kind": {
+			logger:     `redact: {values: [mail]}`,
+			wantErrors: []string{"logger.redact"},
+		},
 		"sampling": {
 			logger:       `sampling: {percent: "0.5"}`,
 			wantSettings: `sampling: {percent: 0.5}`,
@@ -449,7 +457,7 @@ metadata:
 	allLoggersYAML := strings.Join(allLoggers, "\n")
 	for field := range reflect.TypeFor[loggerspec.EventSpec]().Fields() {
 		jsonName, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if !strings.Contains(allLoggersYAML, jsonName+": ") {
+		if jsonName != "-" && !strings.Contains(allLoggersYAML, jsonName+": ") {
 			t.Errorf("no test case covers the field %s", jsonName)
 		}
 	}
