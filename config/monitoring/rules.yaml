@@ -123,7 +123,8 @@ spec:
         summary: Sidenote's {{ $labels.component }} is down.
         description: >-
           No replica can be scraped. Models keep serving and sending events. Changes to loggers and models are
-          delayed while a controller is down, and rejected while the webhook is down.
+          delayed while a controller is down, and rejected while the webhook is down. Without their controller, new
+          pods send no bodies.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotecontrolplanedown
     - alert: SidenoteReconcileErrors
       # A failed reconciliation is retried with a backoff of up to 17 minutes.
@@ -157,8 +158,9 @@ spec:
       annotations:
         summary: The sidecars of {{ $value }} services no longer accept changes to their settings.
         description: >-
-          The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Sidecars keep their last settings.
-          Restore the Secret, or create a new Revision of each service whose condition AgentCurrent is false.
+          The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Sidecars keep their last settings,
+          and new pods send no bodies. Restore the Secret, or create a new Revision of each service whose condition
+          AgentCurrent is false.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsfrozen
     - alert: SidenoteSettingsUnreachable
       # Two polls may fail while a controller restarts. The range bridges the gaps of a model that scales to zero.
@@ -170,6 +172,25 @@ spec:
         summary: A sidecar of {{ $labels.namespace }}/{{ $labels.service }} cannot get its settings.
         description: It keeps its last settings, and may send bodies that have been turned off since.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsunreachable
+    - alert: SidenoteSettingsMissing
+      # A new counter counts in full, as above. With profile: kserve, the events are lost instead.
+      expr: |
+        sum by (namespace, service) (
+            (
+              last_over_time(sidenote_events_without_body_total{reason="settings"}[10m])
+                unless
+              present_over_time(sidenote_events_without_body_total{reason="settings"}[1h] offset 10m)
+            )
+          or
+            increase(sidenote_events_without_body_total{reason="settings"}[10m])
+        ) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: A new pod of {{ $labels.namespace }}/{{ $labels.service }} has no settings, and logs no bodies.
+        description: >-
+          About {{ $value | printf "%.0f" }} events of the last 10 minutes were sent without their body, because the
+          controller has not answered. The model is not affected. "sidenote check" names the cause.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsmissing
     - alert: SidenoteSettingsWithheld
       # The range has two samples even if a scrape is missed. With it, the alert needs 10 minutes of withholding.
       expr: sum by (namespace, component) (increase(sidenote_settings_withheld_total[5m])) > 0
@@ -179,7 +200,7 @@ spec:
         summary: Sidenote's {{ $labels.component }} is withholding settings from sidecars.
         description: >-
           The API server does not confirm what a replica has cached. Running sidecars keep their last settings,
-          and new pods use the settings from when their Revision was created.
+          and new pods send no bodies.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingswithheld
   - name: sidenote-table
     rules:

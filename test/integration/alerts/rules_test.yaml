@@ -495,6 +495,27 @@ tests:
     eval_time: 45m
     exp_samples: []
 
+- name: a new pod omits bodies for lack of settings
+  interval: 1m
+  input_series:
+  - series: sidenote_events_without_body_total{service="scraped-once", reason="settings"}
+    values: _x30 4
+  - series: sidenote_events_without_body_total{service="blocked", reason="settings"}
+    values: 0x29 2+2x60
+  - series: sidenote_events_without_body_total{service="healthy", reason="settings"}
+    values: 0x90
+  - series: sidenote_events_without_body_total{service="private", reason="policy"}
+    values: 0+100x90
+  promql_expr_test:
+  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+    eval_time: 35m
+    exp_samples:
+    - {labels: '{alertname="SidenoteSettingsMissing", service="scraped-once"}', value: 1}
+    - {labels: '{alertname="SidenoteSettingsMissing", service="blocked"}', value: 1}
+  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+    eval_time: 45m
+    exp_samples: [{labels: '{alertname="SidenoteSettingsMissing", service="blocked"}', value: 1}]
+
 - name: a backlog alerts unless the sink is down
   interval: 1m
   input_series:
