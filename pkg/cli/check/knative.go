@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -370,7 +371,8 @@ func (m *managedModel) checkPods(s *Snapshot) []Result {
 
 // checkSettings reports the settings that the agent follows, and why they may differ from the logger.
 func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
-	results := slices.Concat([]Result{m.checkFollowed(s)}, m.checkIgnoredFields(), m.checkArgumentBans(s))
+	results := slices.Concat([]Result{m.checkFollowed(s)}, m.checkIgnoredFields(), m.checkArgumentBans(s),
+		m.checkKeys(s))
 	for _, problem := range m.problems {
 		result := problem.result(Warning)
 		switch {
@@ -389,8 +391,8 @@ func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	return results
 }
 
-// checkArgumentBans warns of each Revision whose arguments allow bodies that are now forbidden. A new pod logs by its
-// arguments until a controller answers.
+// checkArgumentBans warns of each Revision whose arguments allow bodies that are now forbidden, if its sidecar is
+// from before keys. Such a sidecar logs by its arguments until a controller answers.
 func (m *managedModel) checkArgumentBans(s *Snapshot) (results []Result) {
 	// A running sidecar also shows the ban of a binding that the user cannot read.
 	isBanReported := slices.ContainsFunc(m.reportedSettings(), func(reported admin.SettingsStatus) bool {
@@ -399,7 +401,7 @@ func (m *managedModel) checkArgumentBans(s *Snapshot) (results []Result) {
 	for _, r := range m.routes {
 		config, _ := agentconfig.Parse(r.args)
 		initial := config.SettingsFor(nil)
-		if initial.Off || initial.Payload == agentconfig.PayloadNone {
+		if initial.Off || initial.Payload == agentconfig.PayloadNone || !m.lacksKey(r.args) {
 			continue
 		}
 		ban := m.findIgnoredBan(s, admin.SettingsStatus{Mode: initial.Mode, AllowsOptOut: initial.PayloadOptOutHeader != ""})
@@ -502,12 +504,12 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 // cannotPoll reports whether a sidecar's failed polls need attention, as opposed to a brief controller restart.
 func (m *Model) cannotPoll(settings admin.SettingsStatus) bool {
 	mayPass := m.controller != "" && !isCutOff(settings.Polls)
-	return settings.Polls.IsFailing() && (!mayPass || settings.Off)
+	return settings.Polls.IsFailing() && (!mayPass || settings.Off || lacksBodies(settings))
 }
 
 // isCutOff reports whether an agent's polls fail in a way that a restart of the controller does not explain.
 func isCutOff(polls egress.History) bool {
-	isUntrusted := polls.IsFailing() && polls.LastError.Reason == egress.ReasonUntrusted
+	isUntrusted := polls.IsFailing() && isRootMismatch(polls.LastError)
 	return isUntrusted || polls.ConsecutiveErrors > maxMissedPolls
 }
 
@@ -520,13 +522,22 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 	result := warningf("the sidecar cannot get its settings (%s), and keeps its last ones", reason)
 	if settings.Off {
 		result = failuref("the sidecar cannot get its settings (%s), and logs nothing", reason)
+	} else if settings.Waiting {
+		result = warningf("the sidecar cannot get its settings (%s), and holds its events for up to a minute", reason)
+	} else if lacksBodies(settings) && settings.Profile == agentconfig.ProfileKServe {
+		result = failuref("the sidecar has never got its settings (%s), and loses every event until it does", reason)
+	} else if lacksBodies(settings) {
+		result = failuref("the sidecar has never got its settings (%s), and sends no bodies until it does", reason)
 	} else if ban := m.findIgnoredBan(s, settings); ban != "" {
 		result = failuref("the sidecar cannot get its settings (%s), and still sends bodies despite %s", reason, ban)
 	}
 	if m.controller == "" {
 		return result.withRemedy("Check the sidecar's --settings-url. Its log has the error:\n%s", readLog)
 	}
-	if failure.Reason == egress.ReasonUntrusted {
+	if failure.Status == http.StatusNotFound && lacksBodies(settings) {
+		return result.withRemedy("The controller serves no settings for an invalid logger. Correct the logger in %s.", m.Logger)
+	}
+	if isRootMismatch(failure) {
 		return result.withRemedy("Restore the Secret settings-root in %s, or create a new Revision.",
 			s.systemNamespace())
 	}

@@ -38,7 +38,7 @@ spec:
       - name: user-container
       - name: sidenote-agent
         args:
-        - --settings-url=http://controller.sidenote-system.svc.cluster.local/demo/fraud
+        - --settings-url=http://sidecar:0123@controller.sidenote-system.svc.cluster.local/demo/fraud
         - --metadata=team=risk
         - |
           --settings=service: fraud
@@ -68,7 +68,7 @@ spec:
   - name: user-container
   - name: sidenote-agent
     args:
-    - --settings-url=http://controller.sidenote-system.svc.cluster.local/demo/fraud
+    - --settings-url=http://sidecar:0123@controller.sidenote-system.svc.cluster.local/demo/fraud
     - --metadata=team=risk
     - |
       --settings=service: fraud

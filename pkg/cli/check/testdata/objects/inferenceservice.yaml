@@ -39,7 +39,7 @@ spec:
       - name: user-container
       - name: sidenote-agent
         args:
-        - --settings-url=http://inferenceservice-controller.sidenote-system.svc.cluster.local/demo/iris-predictor-default
+        - --settings-url=http://sidecar:0123@inferenceservice-controller.sidenote-system.svc.cluster.local/demo/iris-predictor-default
         - --metadata=team=risk
         - |
           --settings=service: iris-predictor-default
@@ -69,7 +69,7 @@ spec:
   - name: user-container
   - name: sidenote-agent
     args:
-    - --settings-url=http://inferenceservice-controller.sidenote-system.svc.cluster.local/demo/iris-predictor-default
+    - --settings-url=http://sidecar:0123@inferenceservice-controller.sidenote-system.svc.cluster.local/demo/iris-predictor-default
     - --metadata=team=risk
     - |
       --settings=service: iris-predictor-default
