@@ -11,7 +11,10 @@ import (
 	"context"
 	"time"
 
+	"knative.dev/pkg/configmap"
+	"knative.dev/pkg/controller"
 	"knative.dev/pkg/injection/sharedmain"
+	"knative.dev/pkg/logging"
 	knativewebhook "knative.dev/pkg/webhook"
 	"knative.dev/pkg/webhook/certificates"
 
@@ -45,7 +48,12 @@ func main() {
 	ctx = sharedmain.WithHealthProbesDisabled(ctx)
 
 	sharedmain.WebhookMainWithContext(ctx, "webhook",
-		certificates.NewController,
+		func(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
+			// sharedmain has no hook for its logger. It passes this one to the server after the constructors have run.
+			logger := logging.FromContext(ctx)
+			*logger = *webhook.WithoutPatches(logger)
+			return certificates.NewController(ctx, watcher)
+		},
 		webhook.NewValidationController,
 		webhook.NewConfigValidationController,
 		webhook.NewInjectionController,

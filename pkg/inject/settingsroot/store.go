@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package settingsroot manages the root key under which the controllers sign dynamic settings. Every agent gets the
-// public half in its arguments.
+// public half in its arguments, and a key for its polls that is derived from the private half.
 //
 // The manifests contain the key's Secret without data, so applying them again keeps the key, and no component needs
 // permission to create Secrets. The first component that finds the Secret empty generates the key.
@@ -13,7 +13,10 @@ package settingsroot
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -56,6 +59,28 @@ type Root struct {
 	PrivateKey ed25519.PrivateKey
 	// Err says why the key is unavailable, and gives the remedy.
 	Err error
+
+	// lostKey is the last PrivateKey while that is nil. It signs nothing.
+	lostKey ed25519.PrivateKey
+}
+
+// PollKey returns the secret with which the agents of a namespace ask for their settings. Like PublicKey, it keeps its
+// last value while the root key is lost. It is empty if there has been none.
+func (r Root) PollKey(namespace string) string {
+	key := r.lastKey()
+	if key == nil {
+		return ""
+	}
+	mac := hmac.New(sha256.New, key.Seed())
+	mac.Write([]byte("sidenote poll v1\n" + namespace))
+	return hex.EncodeToString(mac.Sum(nil)[:16])
+}
+
+func (r Root) lastKey() ed25519.PrivateKey {
+	if r.PrivateKey != nil {
+		return r.PrivateKey
+	}
+	return r.lostKey
 }
 
 type contextKey struct{}
@@ -115,7 +140,7 @@ func (s *Store) refresh(ctx context.Context) (changed bool) {
 		return false
 	}
 
-	root := &Root{PublicKey: previous.PublicKey, Err: errMissing}
+	root := &Root{PublicKey: previous.PublicKey, Err: errMissing, lostKey: previous.lastKey()}
 	if err == nil && len(secret.Data[seedKey]) == ed25519.SeedSize {
 		key := ed25519.NewKeyFromSeed(secret.Data[seedKey])
 		root = &Root{PublicKey: agentconfig.FormatRoot(key), PrivateKey: key}

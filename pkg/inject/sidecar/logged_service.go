@@ -65,6 +65,10 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 	features := servingconfig.FromContextOrDefaults(ctx).Features
 	settingsHost := network.GetServiceHostname(s.SettingsService, system.Namespace())
 	root := settingsroot.FromContext(ctx)
+	if key := root.PollKey(s.Namespace); key != "" {
+		// As a password, the key is also sent by older agents, and Go's HTTP client keeps it out of their errors.
+		settingsHost = "sidecar:" + key + "@" + settingsHost
+	}
 	return &Agent{
 		ContainerOptions: ContainerOptions{
 			Image:                 cfg.Agent.Image,

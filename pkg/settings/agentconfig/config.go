@@ -75,7 +75,8 @@ type Config struct {
 	Settings Settings
 	// SettingsURL is the URL that the agent polls for the dynamic settings of its Knative Service. It ends in
 	// "<namespace>/<name>", or in "<namespace>/" if Kubernetes has not generated the name yet. It can also be a file
-	// URL, such as file:///etc/sidenote/settings. If it is empty, Settings never change.
+	// URL, such as file:///etc/sidenote/settings. If it is empty, Settings never change. The password of an http URL is
+	// the key with which the agent proves its namespace to the controller, so the URL must not be logged.
 	SettingsURL string
 	// SettingsRoot is an Ed25519 public key in base64. Settings from an http or https SettingsURL apply only if they
 	// are signed under this key, so none apply if it is empty.

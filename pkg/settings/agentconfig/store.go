@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -73,6 +74,13 @@ func (c Config) BelongsToAnotherService(service string) bool {
 		settingsURL += name // See NewSettingsStore.
 	}
 	return name == "" || !strings.HasSuffix(settingsURL, "/"+service)
+}
+
+// PollsWithoutKey reports whether an agent with these arguments asks a controller for the settings of service, and has no
+// key to show.
+func (c Config) PollsWithoutKey(service string) bool {
+	settingsURL, err := url.Parse(c.SettingsURL)
+	return err == nil && settingsURL.User == nil && c.HasController() && !c.BelongsToAnotherService(service)
 }
 
 // URL returns the URL to poll for dynamic settings, or "" if polling is disabled.

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -387,6 +388,13 @@ func (tn *tenant) pollSettings(service *servingv1.Service) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	containers := service.Spec.Template.Spec.Containers
+	config, _ := agentconfig.Parse(containers[len(containers)-1].Args)
+	settingsURL, err := url.Parse(config.SettingsURL)
+	if err != nil {
+		return "", err
+	}
+	req.URL.User = settingsURL.User
 	req.Header.Set(agentconfig.NonceHeader, poll.Nonce)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
@@ -403,7 +411,5 @@ func (tn *tenant) pollSettings(service *servingv1.Service) (string, error) {
 		ETag:      resp.Header.Get("ETag"),
 		Signature: resp.Header.Get(agentconfig.SignatureHeader),
 	}
-	containers := service.Spec.Template.Spec.Containers
-	config, _ := agentconfig.Parse(containers[len(containers)-1].Args)
 	return string(body), signed.Verify(config.SettingsRoot, poll)
 }

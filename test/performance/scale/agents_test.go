@@ -26,7 +26,9 @@ const (
 type fakeAgent struct {
 	// serviceKey is the "namespace/name" of the agent's Knative Service.
 	serviceKey string
-	etag       string
+	// key is that of the namespace.
+	key  string
+	etag string
 	// settings is the body of the last 200 response.
 	settings string
 }
@@ -37,6 +39,7 @@ func (a *fakeAgent) poll(client *http.Client) {
 		panic(err)
 	}
 	req.Header.Set("If-None-Match", a.etag)
+	req.SetBasicAuth("sidecar", a.key)
 
 	resp, err := client.Do(req)
 	if err != nil {

@@ -87,8 +87,9 @@ func TestManyServices(t *testing.T) {
 		cluster.createNamespace(namespace)
 		cluster.createBinding(namespace)
 		cluster.createServices(namespace, servicesPerNamespace)
+		root := settingsroot.FromContext(cluster.rootStore.ToContext(t.Context()))
 		for j := range servicesPerNamespace {
-			agents = append(agents, &fakeAgent{serviceKey: namespace + "/" + serviceName(j)})
+			agents = append(agents, &fakeAgent{serviceKey: namespace + "/" + serviceName(j), key: root.PollKey(namespace)})
 		}
 	}
 

@@ -31,7 +31,7 @@ const (
 	// AgentCurrent: running sidecars can apply the current settings, and have the same image as a newly injected sidecar
 	// would.
 	AgentCurrent apis.ConditionType = "AgentCurrent"
-	// SinkShareable: the URLs of the sink and the dead letter sink have no query string. Any pod can read these URLs,
+	// SinkShareable: the URLs of the sink and the dead letter sink have no query string. The model's pods show these URLs,
 	// so they must not hold a secret. This is only a warning: events are still sent.
 	SinkShareable apis.ConditionType = "SinkShareable"
 )
@@ -129,7 +129,8 @@ func (p Problems) AddLoggerProblems(problems []loggerspec.Problem) {
 		case loggerspec.AttributeMissing:
 			p.Add(MetadataReady, string(problem.Reason), fmt.Errorf("an attribute is omitted from events: %w", problem))
 		case loggerspec.Invalid:
-			p.Add(LoggerValid, string(loggerspec.Ignored), fmt.Errorf("sidecars keep their last settings: %w", problem))
+			p.Add(LoggerValid, string(loggerspec.Ignored), fmt.Errorf(
+				"sidecars keep their last settings, and new pods send no bodies: %w", problem))
 		case loggerspec.Ignored:
 			p.Add(LoggerValid, string(problem.Reason), problem)
 		}

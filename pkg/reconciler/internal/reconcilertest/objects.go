@@ -71,7 +71,7 @@ func QueryWarning(sink string) apis.Condition {
 		Status:   corev1.ConditionFalse,
 		Severity: apis.ConditionSeverityWarning,
 		Reason:   "QueryString",
-		Message: fixable.Errorf("%s has a query string in its URL, which any pod can read from the controller", sink).
+		Message: fixable.Errorf("%s has a query string in its URL, which anyone can read in the model's pods", sink).
 			WithRemedy("if it holds a secret, revoke that and authenticate with OIDC instead").Error(),
 	}
 }

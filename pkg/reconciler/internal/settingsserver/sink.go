@@ -125,7 +125,7 @@ func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) (address *d
 	// Warn about a query string, which may hold a secret. A URL with a password has already been rejected.
 	if address != nil && address.URL != nil && address.URL.RawQuery != "" {
 		r.problems.Add(v1beta1.SinkShareable, "QueryString",
-			fixable.Errorf("%s has a query string in its URL, which any pod can read from the controller", sink.description()).
+			fixable.Errorf("%s has a query string in its URL, which anyone can read in the model's pods", sink.description()).
 				WithRemedy("if it holds a secret, revoke that and authenticate with OIDC instead"))
 	}
 	return address, isRefused
