@@ -809,7 +809,7 @@ components:
           type: object
           description: >-
             Under `storage`, the rows that became corrupt before their flush. If their service is unknown, they have a
-            summary with an empty one. Under `size`, `memory`, `encoding`, `incomplete` and `other`, the events that
+            summary with an empty one. Under `size`, `memory`, `encoding`, `incomplete`, `settings` and `other`, the events that
             have lost their body for that reason. Absent if there are none.
           additionalProperties: {type: integer}
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}

@@ -24,6 +24,7 @@ const (
 	LossMemory     LossReason = "memory"
 	LossEncoding   LossReason = "encoding"
 	LossIncomplete LossReason = "incomplete"
+	LossSettings   LossReason = "settings"
 	// LossOther stands for any unknown value of an event's "omitted" attribute, which a sender can set freely.
 	LossOther LossReason = "other"
 	// LossStorage means that a row or a pending event became corrupt in the head, after it was acknowledged.
@@ -39,7 +40,7 @@ func BodyLoss(omitted string) LossReason {
 	switch reason := LossReason(omitted); reason {
 	case "", "policy", table.OmittedRedaction, table.OmittedExpired, "upgrade":
 		return ""
-	case LossSize, LossMemory, LossEncoding, LossIncomplete:
+	case LossSize, LossMemory, LossEncoding, LossIncomplete, LossSettings:
 		return reason
 	default:
 		return LossOther
@@ -58,6 +59,9 @@ func (r LossReason) Explain() string {
 		return "The sidecar could not decode the body. Let the client and the model use gzip, deflate, br or zstd."
 	case LossIncomplete:
 		return "The client aborted the request, or the model responded before it had read all of it."
+	case LossSettings:
+		return "A new pod had no answer from the controller, so it could not know whether bodies were allowed. " +
+			"To find the cause, run: sidenote check"
 	case LossStorage:
 		return "Data became corrupt on the table server's volume before it was flushed. Check the volume."
 	default:
