@@ -185,7 +185,8 @@ func TestDynamicSettings(t *testing.T) {
 			return events[0].Attribute("version") == wantVersion && hasBody == wantBody
 		})
 	}
-	waitForSettings("the arguments apply without dynamic settings", "1", true)
+	server.setSettings("{}")
+	waitForSettings("the attributes of the arguments apply", "1", true)
 
 	server.setSettings("metadata: {version: '1-beta'}\npayload: None")
 	waitForSettings("the dynamic settings apply", "1-beta", false)

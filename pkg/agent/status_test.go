@@ -115,12 +115,13 @@ func TestStatusFollowsDynamicSettings(t *testing.T) {
 	if got.Source != admin.SourceArguments || !got.Polling || got.Polls.LastError.Status != http.StatusNotFound {
 		t.Errorf("got %+v, want the arguments and a poll with status 404", got)
 	}
+	server.setSettings("{}")
 	h.Post(predictPath, "{}")
 	waitForStatus(t, h, "the first sink fails", isSinkFailing)
 
 	server.setSettings("mode: request\nmetadata: {team: a, owner: ''}\nsink: {url: '" + agenttest.NewSink(t).URL + "'}")
 	status := waitForStatus(t, h, "the dynamic settings apply", func(s admin.Status) bool {
-		return s.Settings.Source == admin.SourceDynamic
+		return s.Settings.Source == admin.SourceDynamic && s.Settings.Mode != "all"
 	})
 	if got := status.Settings; got.Mode != "request" || !slices.Equal(got.Metadata, []string{"team"}) {
 		t.Errorf("got %+v, want mode request and the attribute team", got)
@@ -143,6 +144,7 @@ func TestStatusFollowsDynamicSettings(t *testing.T) {
 
 func TestStatusTellsExchangesFromReports(t *testing.T) {
 	server := newFakeSettingsServer(t)
+	server.setSettings("{}")
 	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
 	h.Sink.SetResponder(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
@@ -160,6 +162,7 @@ func TestStatusTellsExchangesFromReports(t *testing.T) {
 
 func TestStatusCountsReports(t *testing.T) {
 	server := newFakeSettingsServer(t)
+	server.setSettings("{}")
 	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
 	h.Post(predictPath, "{}")
 	h.WaitIdle()
