@@ -507,14 +507,17 @@ tests:
   - series: sidenote_events_without_body_total{service="private", reason="policy"}
     values: 0+100x90
   promql_expr_test:
-  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+  - expr: count by (service) (ALERTS{alertname="SidenoteSettingsMissing", alertstate="firing"})
+    eval_time: 25m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteSettingsMissing", alertstate="firing"})
     eval_time: 35m
     exp_samples:
-    - {labels: '{alertname="SidenoteSettingsMissing", service="scraped-once"}', value: 1}
-    - {labels: '{alertname="SidenoteSettingsMissing", service="blocked"}', value: 1}
-  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+    - {labels: '{service="scraped-once"}', value: 1}
+    - {labels: '{service="blocked"}', value: 1}
+  - expr: count by (service) (ALERTS{alertname="SidenoteSettingsMissing", alertstate="firing"})
     eval_time: 45m
-    exp_samples: [{labels: '{alertname="SidenoteSettingsMissing", service="blocked"}', value: 1}]
+    exp_samples: [{labels: '{service="blocked"}', value: 1}]
 
 - name: a backlog alerts unless the sink is down
   interval: 1m
