@@ -22,6 +22,7 @@ The sidecar:
            FLAGS=-workloads=chats-table,chats-table-busy,coding-table,embeddings-table
   outage   Lost events and memory during a sink outage, against KServe's agent.
   delay    An event's delay, against an API call for each event and KServe's agent (KSERVE_AGENT=PATH).
+  redact   The time to build the event of a request, with the default masking and with each kind of logger.redact.
   vllm     The latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
 
 The inference table:
@@ -73,6 +74,9 @@ delay)
   [[ -n ${KUBEBUILDER_ASSETS:-} ]] || ./hack/cluster.sh build
   go -C test/performance/compare test -tags=e2e -count=1 -timeout=30m \
     -kserve-agent="${KSERVE_AGENT:+$(realpath "$KSERVE_AGENT")}"
+  ;;
+redact)
+  go test -run='^$' -bench=Redact -cpu=1 ./pkg/agent/event
   ;;
 vllm)
   go test -tags=neighbours -v -run='^$' -bench=VLLM -benchtime="${ROUNDS:-60}x" -timeout=0 \
