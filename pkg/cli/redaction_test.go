@@ -31,12 +31,14 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"sigs.k8s.io/yaml"
 
+	agentevent "github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 var redactionSeed = flag.Uint64("redaction-seed", 1, "seed of the values that TestRedactedValuesAreInNoFile plants")
@@ -248,6 +250,25 @@ func (tr *traffic) store(t *testing.T, redaction redact.Options) string {
 	return options.DB.Dir
 }
 
+// redactInSidecar returns the data of the sidecar's events after the same rules, as logger.redact.
+func (tr *traffic) redactInSidecar(t *testing.T) (contents []string) {
+	builder := agentevent.NewBuilder(agentconfig.Settings{
+		Redact:          agentconfig.Redact{Fields: allRedaction.Names, Values: allRedaction.Values, Patterns: allRedaction.Patterns},
+		MaxPayloadBytes: 1 << 20,
+	}, agentevent.Pod{})
+	for _, event := range tr.events {
+		if event.Subject() == "" { // KServe's logger has sent it.
+			continue
+		}
+		redacted, ok := builder.Redact(event)
+		if !ok || (len(event.Data()) > 0 && len(redacted.Data()) == 0 && strings.HasSuffix(event.Type(), "request")) {
+			t.Fatalf("%s: the sidecar has lost the request %s", event.Source(), event.Data())
+		}
+		contents = append(contents, string(redacted.Data()))
+	}
+	return contents
+}
+
 // readEverything returns the bytes of each file in a directory, and each cell of those that are Parquet.
 func readEverything(t *testing.T, dir string) []string {
 	var contents []string
@@ -401,10 +422,10 @@ func TestRedactedValuesAreInNoFile(t *testing.T) {
 	redacted, control := tr.store(t, allRedaction), tr.store(t, redact.Options{})
 
 	t.Logf("%d values in %d requests", len(tr.whole), len(tr.events)/2)
-	for value, isWhole := range planted.search(readEverything(t, redacted)...) {
+	for value, isWhole := range planted.search(append(readEverything(t, redacted), tr.redactInSidecar(t)...)...) {
 		// The guide says that the beginning of a value has no form to find it by.
 		if mayBeCut := value.isAborted && !value.isNamed; isWhole || !mayBeCut {
-			t.Errorf("%s: the table has %q (in full: %t)", value.sample, value.text, isWhole)
+			t.Errorf("%s: the table or an event has %q (in full: %t)", value.sample, value.text, isWhole)
 		}
 	}
 	isInControl := planted.search(readEverything(t, control)...)
