@@ -30,12 +30,12 @@ func TestOnlyEventsAreRedacted(t *testing.T) {
 	} {
 		t.Run(settings, func(t *testing.T) {
 			h := newHarness(t, agenttest.WithModel(echo), agenttest.WithSettings(settings))
-			if got := h.Post(predictPath, body); got.Body != body {
-				t.Errorf("the client got %s", got.Body)
+			if _, got := h.Post(predictPath, body); got != body {
+				t.Errorf("the client got %s", got)
 			}
 			for _, e := range waitForNextExchange(h.Sink, 0) {
-				if string(e.Data) != want || e.Attribute("sidenoteredacted") != "data" {
-					t.Errorf("got the event %s with the data %s, want %s", describeEvent(e), e.Data, want)
+				if string(e.Data()) != want || e.Attribute("sidenoteredacted") != "data" {
+					t.Errorf("got the event %s with the data %s, want %s", describeEvent(e), e.Data(), want)
 				}
 			}
 		})

@@ -44,14 +44,14 @@ import (
 var redactionSeed = flag.Uint64("redaction-seed", 1, "seed of the values that TestRedactedValuesAreInNoFile plants")
 
 var allRedaction = redact.Options{
-	Names:    []string{"password", "pin"},
+	Names:    []string{"passcode", "pin"},
 	Values:   []string{"email", "phone", "card", "iban", "ssn", "ip", "secret"},
 	Patterns: []string{`TICKET=T-\d{10}`},
 }
 
 // toolTemplates define a tool. Their argument is the name that an API gives its schema.
 const toolTemplates = `{{define "tool"}}{ {{template "toolFields" .}} }{{end}}{{define "toolFields"}}` +
-	`"name":"log_in","{{.}}":{"type":"object","properties":{"password":{"type":"string"}}}{{end}}`
+	`"name":"log_in","{{.}}":{"type":"object","properties":{"passcode":{"type":"string"}}}{{end}}`
 
 // redactionSample is a conversation, or several exchanges that are alike.
 type redactionSample struct {
@@ -348,7 +348,7 @@ func exportSample(t *testing.T, dir string, sample redactionSample) []any {
 		messages, _ := chat["messages"].([]any)
 		isWhole := len(messages) == sample.Messages
 		isReasoningTurn := len(messages) > 0 && strings.Contains(fmt.Sprint(messages[len(messages)-1]), "reasoning_content")
-		if (!isWhole && !isReasoningTurn) || !strings.Contains(fmt.Sprint(chat["tools"]), `"password"`) {
+		if (!isWhole && !isReasoningTurn) || !strings.Contains(fmt.Sprint(chat["tools"]), `"passcode"`) {
 			t.Errorf("got %v, want %d messages and the tool", chat, sample.Messages)
 		}
 		delete(chat, "conversation_id") // It is a digest of the stored text.

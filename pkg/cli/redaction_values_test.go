@@ -118,7 +118,7 @@ func (p *planter) phrase() string {
 	case 8:
 		return found("T-##########")
 	default:
-		return p.pick("password: ", "PIN=", "my Password:\n") + p.encode(p.plant(p.fill("**************"), true))
+		return p.pick("passcode: ", "PIN=", "my Passcode:\n") + p.encode(p.plant(p.fill("**************"), true))
 	}
 }
 
@@ -184,7 +184,7 @@ func (p *planter) functions() template.FuncMap {
 		"word":     p.remembered("word", newWord),
 		"number":   p.remembered("number", newNumber),
 		"object": p.remembered("object", func() string {
-			return fmt.Sprintf(`{"city":"Bonn","password":%s,"card":{"pin":%s},"note":%s}`,
+			return fmt.Sprintf(`{"city":"Bonn","passcode":%s,"card":{"pin":%s},"note":%s}`,
 				p.quote(newWord()), newNumber(), p.quote(newText()))
 		}),
 		"quote":  p.quote,

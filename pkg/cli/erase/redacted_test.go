@@ -119,7 +119,7 @@ func TestEraseCountsRowsWhoseIDTheSidecarRedacted(t *testing.T) {
 			model.send("response", id, time.Now(), "{}", nil)
 		}
 		for where, count := range map[string]int{
-			"redacted=true": 4, "request_redacted=true": 4, "user_id=*": 2, "user_id=<admin>": 1, "redacted.userid=true": 2,
+			"redacted=true": 4, "request_redacted=true": 4, "user_id=(any)": 2, "user_id=<admin>": 1, "redacted.userid=true": 2,
 		} {
 			clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL+" --where "+where), 0, fmt.Sprintf("%d of %[1]d request", count))
 		}

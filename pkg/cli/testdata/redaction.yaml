@@ -59,7 +59,7 @@
   path: /v1/chat/completions
   status: 400
   turns:
-    - request: '{"model":"m","messages":[{"role":"user","content":"My password: {{word 1}}"}]}'
+    - request: '{"model":"m","messages":[{"role":"user","content":"My passcode: {{word 1}}"}]}'
       response: '{"error":{"type":"BadRequestError","message":"Cannot read {{word 1}}"}}'
       echoes: true
     - request: '{"model":"m","messages":[{"role":"user","content":"Hi"}]}'
@@ -263,7 +263,7 @@
   turns:
     - request: |
         {"instances":[{"age":41,"pin":{{number 1}},"note":{{text 1}}},{"age":52,"pin":{{number 2}},"note":{{text 2}}}]}
-      response: '{"predictions":[{"score":0.5,"password":"{{word 1}}"},{"score":0.25,"password":"{{word 2}}"}]}'
+      response: '{"predictions":[{"score":0.5,"passcode":"{{word 1}}"},{"score":0.25,"passcode":"{{word 2}}"}]}'
 
 - name: kserve-v1/columns
   path: /v1/models/m:predict
@@ -400,7 +400,7 @@
   path: /invocations
   rows: 2
   turns:
-    - request: '{"dataframe_records":[{"age":41,"password":"{{word 1}}"},{"age":52,"password":"{{word 2}}"}]}'
+    - request: '{"dataframe_records":[{"age":41,"passcode":"{{word 1}}"},{"age":52,"passcode":"{{word 2}}"}]}'
       response: *predictions
 
 - name: csv/header
@@ -429,7 +429,7 @@
   path: /predict
   rows: 1
   turns:
-    - request: '{"age":41,"password":"{{word 1}}","pin":{{number 1}},"note":{{text 1}}}'
+    - request: '{"age":41,"passcode":"{{word 1}}","pin":{{number 1}},"note":{{text 1}}}'
       response: '{"score":0.5}'
 
 - name: generic/fastapi-error
@@ -445,7 +445,7 @@
   path: /predict
   type: application/x-www-form-urlencoded
   turns:
-    - request: 'age=41&password={{word 1}}&note={{urlquery (prose 1)}}'
+    - request: 'age=41&passcode={{word 1}}&note={{urlquery (prose 1)}}'
       response: '{{prose 2}}'
 
 - name: generic/text
