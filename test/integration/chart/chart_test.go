@@ -219,7 +219,7 @@ func TestValues(t *testing.T) {
 	objects := parseManifests(t, renderControlPlane(t, "sidenote-system", `
 image: {registry: your.registry/copies}
 imagePullSecrets: [{name: my-secret}]
-logger: {payload: None}
+logger: {payload: None, redact: "{values: [email]}"}
 agent: {memory-limit: 256Mi}
 resources:
   controller: {limits: {memory: 1Gi}}
@@ -278,5 +278,6 @@ inferenceService: true
 		assertField(t, agentConfig, "data.image", "your.registry/copies/agent:"+imageVersion)
 		assertField(t, agentConfig, "data.memory-limit", "256Mi")
 		assertField(t, objects["ConfigMap sidenote-system/config-logger"], "data.payload", "None")
+		assertField(t, objects["ConfigMap sidenote-system/config-logger"], "data.redact", "{values: [email]}")
 	})
 }
