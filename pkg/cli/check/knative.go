@@ -404,7 +404,9 @@ func (m *managedModel) checkArgumentBans(s *Snapshot) (results []Result) {
 		if initial.Off || initial.Payload == agentconfig.PayloadNone || !m.lacksKey(r.args) {
 			continue
 		}
-		ban := m.findIgnoredBan(s, admin.SettingsStatus{Mode: initial.Mode, AllowsOptOut: initial.PayloadOptOutHeader != ""})
+		ban := m.findIgnoredBan(admin.SettingsStatus{
+			Mode: initial.Mode, AllowsOptOut: initial.PayloadOptOutHeader != "", Redacts: !initial.Redact.IsZero(),
+		})
 		if ban == "" && !isBanReported {
 			continue
 		}
@@ -467,7 +469,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 	// First look for any sidecar that sends forbidden bodies, so that another pod's warning cannot hide that failure.
 	for _, agent := range m.Agents {
 		isFailing := agent.Status != nil && agent.Status.Settings.Polls.IsFailing()
-		if isFailing && m.findIgnoredBan(s, agent.Status.Settings) != "" {
+		if isFailing && m.findIgnoredBan(agent.Status.Settings) != "" {
 			return m.explainFailedPoll(s, agent.Status.Settings, agent.logCommand())
 		}
 	}
@@ -528,7 +530,7 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 		result = failuref("the sidecar has never got its settings (%s), and loses every event until it does", reason)
 	} else if lacksBodies(settings) {
 		result = failuref("the sidecar has never got its settings (%s), and sends no bodies until it does", reason)
-	} else if ban := m.findIgnoredBan(s, settings); ban != "" {
+	} else if ban := m.findIgnoredBan(settings); ban != "" {
 		result = failuref("the sidecar cannot get its settings (%s), and still sends bodies despite %s", reason, ban)
 	}
 	if m.controller == "" {

@@ -57,7 +57,7 @@ func (m *Model) describeAddedRestrictions() string {
 
 // findIgnoredBan names a setting that a sidecar violates by sending bodies, such as "payload: None in LoggerBinding
 // payloads". It returns an empty string if there is none.
-func (m *Model) findIgnoredBan(_ *Snapshot, settings admin.SettingsStatus) string {
+func (m *Model) findIgnoredBan(settings admin.SettingsStatus) string {
 	if m.controller == "" || settings.Off || cmp.Or(settings.Payload, agentconfig.PayloadAll) != agentconfig.PayloadAll {
 		return ""
 	}

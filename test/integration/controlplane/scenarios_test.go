@@ -347,7 +347,7 @@ spec:
 	tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, clusterBindingName+`" takes precedence, and logs the bodies`)
 
 	tn.kubectlAsAdmin("", "patch", "clusterloggerbinding", clusterBindingName, "--type=merge",
-		"--patch", "spec: {logger: {payload: None}}")
+		"--patch", "spec: {logger: {payload: None, mode: all}}") // With mode, it keeps its rank.
 	tn.waitForBindingReady()
 }
 
