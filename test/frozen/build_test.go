@@ -156,6 +156,9 @@ func (d description) addManifestNames(t *testing.T) {
 	if loggerspec.AsksForSidenote("http://broker#sidenote") {
 		d.add("fragment #sidenote")
 	}
+	if loggerspec.AsksForSidenote("sidenote+http://broker") {
+		d.add("scheme sidenote+")
+	}
 	d.add("label %s", selection.ExcludeLabelKey)
 	d.add("annotation %s", bindings.WithoutProbesAnnotationKey)
 	for directory, group := range map[string]string{"bindings": bindings.GroupName, "serving": serving.GroupName} {
