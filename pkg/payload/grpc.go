@@ -9,6 +9,8 @@ import (
 	"encoding/binary"
 	"net/url"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -49,9 +51,38 @@ func CutGRPCError(data []byte) (frames []byte, message string) {
 	return data[:len(data)-len(lastFrame)], strings.Clone(strutil.ValidUTF8(message))
 }
 
+// GRPCWebStatus returns the status in the message of gRPC-Web's last frame, or "" if there is no valid one.
+func GRPCWebStatus(trailer []byte) string {
+	status, err := strconv.ParseUint(trailerField(trailer, "grpc-status"), 10, 32)
+	if err != nil {
+		return ""
+	}
+	return strconv.FormatUint(status, 10)
+}
+
+// connectCodes are Connect's names for the gRPC statuses from 1 on (https://connectrpc.com/docs/protocol).
+var connectCodes = []string{
+	"canceled", "unknown", "invalid_argument", "deadline_exceeded", "not_found", "already_exists", "permission_denied",
+	"resource_exhausted", "failed_precondition", "aborted", "out_of_range", "unimplemented", "internal", "unavailable",
+	"data_loss", "unauthenticated",
+}
+
+// ConnectStatus returns the gRPC status for the message that ends a Connect stream.
+func ConnectStatus(message []byte) string {
+	failure := jsonview.Parse(message).Get("error")
+	if !failure.IsObject() {
+		return "0"
+	}
+	code := failure.Get("code").Str
+	if !slices.Contains(connectCodes, code) {
+		code = "unknown"
+	}
+	return strconv.Itoa(1 + slices.Index(connectCodes, code))
+}
+
 func trailerField(trailer []byte, name string) string {
 	for line := range strings.Lines(jsonview.View(trailer)) {
-		if value, found := strings.CutPrefix(line, name+":"); found {
+		if key, value, _ := strings.Cut(line, ":"); strings.EqualFold(key, name) {
 			return strings.TrimSpace(value)
 		}
 	}

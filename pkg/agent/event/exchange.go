@@ -93,10 +93,12 @@ type Response struct {
 	Status int
 	// IsHandshake is true if the response stands for an unsplit connection, whose end is not observed.
 	IsHandshake bool
-	// GRPCStatus is the grpc-status header or trailer, or empty if there was none.
+	// GRPCStatus is the status of a call in gRPC, gRPC-Web or a Connect stream, or empty if there was none.
 	GRPCStatus string
 	// grpcMessage is the grpc-message that came with GRPCStatus.
 	grpcMessage string
+	// endFrame is nil unless the body must end with the call's status.
+	endFrame *endFrameWatcher
 	// FirstByteAt is when the first byte of the body arrived, or zero if none did.
 	FirstByteAt time.Time
 	// FirstTokenAt is when the first generated output arrived, or zero if that is unknown.
@@ -372,7 +374,7 @@ func (r *Response) cancellation(decoded *payload.Metadata) string {
 
 // hasErrorStatus reports whether the HTTP or gRPC status is an error or is missing.
 func (r *Response) hasErrorStatus() bool {
-	if isGRPC(r.ContentType) && r.GRPCStatus != grpcStatusOK {
+	if (isGRPC(r.ContentType) || r.endFrame != nil) && r.GRPCStatus != grpcStatusOK {
 		return true
 	}
 	is2xx := r.Status >= 200 && r.Status <= 299

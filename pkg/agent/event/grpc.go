@@ -13,7 +13,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 )
 
-const grpcStatusOK = "0"
+const (
+	grpcStatusOK      = "0"
+	grpcStatusUnknown = "2"
+)
 
 // ReadGRPCStatus records the status of a gRPC call, if a header or a trailer has it.
 func (r *Response) ReadGRPCStatus(header http.Header) {
