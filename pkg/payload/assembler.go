@@ -134,7 +134,7 @@ func (a *assembler) join(f fragment, limit int) *fragment {
 // beginCall ends the tool call that is being assembled at a position, so that the next data there starts a new call. It
 // does nothing if key shows that the next data continues the same call.
 func (a *assembler) beginCall(at position, key itemKey) {
-	if i, isOpen := a.open[at]; isOpen && !key.continues(a.fragments[i].id) {
+	if i, isOpen := a.open[at]; isOpen && !key.continues(a.fragments[i].id, a.fragments[i].name) {
 		delete(a.open, at)
 	}
 }

@@ -103,6 +103,12 @@ func IsCutOff(finishReason string) bool {
 	return finishReason != "" && finishReason != stopWord && !slices.Contains(naturalEnds, strings.ToLower(finishReason))
 }
 
+// IsModelLoad reports whether a finish reason says that a request only loaded or unloaded the model, as a request to
+// Ollama without a prompt does.
+func IsModelLoad(finishReason string) bool {
+	return finishReason == "load" || finishReason == "unload"
+}
+
 // IsTokenLimit reports whether a finish reason says that an answer reached its token limit.
 func IsTokenLimit(finishReason string) bool {
 	return slices.Contains([]string{"length", "limit", "max_tokens", "max_output_tokens"}, strings.ToLower(finishReason))

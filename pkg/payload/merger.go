@@ -75,6 +75,14 @@ func (n *node) text() string {
 	return jsonview.View(n.data)
 }
 
+// stringValue returns a view of a string, or "" for any other value.
+func (n *node) stringValue() string {
+	if !n.is(nodeString) {
+		return ""
+	}
+	return n.text()
+}
+
 func (n *node) isNull() bool {
 	if n == nil {
 		return true
@@ -380,8 +388,8 @@ func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDel
 		}
 		switch {
 		case item != nil:
-			m.mergeObject(item, element, isDelta, depth)
-		case key.index != noIndex || key.isChoice || key.isText:
+			m.mergePiece(item, element, key, isDelta, depth)
+		case key.index != noIndex || key.isChoice || key.isText || key.isCall:
 			m.mergeObject(m.appendItem(array, nodeObject, "", key.index), element, isDelta, depth)
 		case isDelta:
 			m.appendRaw(array, element.Raw)
@@ -394,6 +402,19 @@ func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDel
 		default:
 			m.extendArray(array, value)
 			return
+		}
+	}
+}
+
+// mergePiece merges an element into the item that it continues. A tool call keeps the ID that it began with.
+func (m *merger) mergePiece(item *node, element gjson.Result, key itemKey, isDelta bool, depth int) {
+	keepsID := key.hasOnlyArguments && item.field("id").stringValue() != ""
+	for name, value := range jsonview.Fields(element) {
+		if !m.checkLimits() {
+			return
+		}
+		if name != "id" || !keepsID {
+			m.mergeField(item, name, value, isDelta, depth)
 		}
 	}
 }
@@ -501,68 +522,6 @@ func (m *merger) appendRaw(array *node, raw string) {
 	previousBytes := len(last.data)
 	last.data = jsonview.AppendCompact(append(last.data, ','), raw)
 	m.contentBytes += int64(len(last.data) - previousBytes)
-}
-
-// itemKey holds the fields that decide whether an array element extends an item from an earlier frame.
-type itemKey struct {
-	index      int64
-	id         string
-	hasEmptyID bool
-	// isChoice marks an element of a list of choices, and isText an element with streamed text. Such elements can extend
-	// an item from an earlier frame even if they have no "index" field.
-	isChoice, isText bool
-}
-
-func parseItemKey(element gjson.Result, isDelta bool) itemKey {
-	key := itemKey{index: noIndex}
-	for name, value := range jsonview.Fields(element) {
-		switch name {
-		case "index":
-			key.index = parseIndex(value)
-		case "id":
-			key.id = value.Str
-			key.hasEmptyID = value.Raw == `""`
-		case "text", "thinking":
-			if isDelta && value.Type != gjson.Null {
-				key.isText = true
-			}
-		}
-	}
-	return key
-}
-
-func parseIndex(value gjson.Result) int64 {
-	if value.Type != gjson.Number {
-		return noIndex
-	}
-	return max(value.Int(), noIndex)
-}
-
-// find returns the item in array that a streamed element with key k can extend, or nil if the element is a new item.
-func (k itemKey) find(array *node) *node {
-	for _, item := range slices.Backward(array.items) {
-		isFirstChoice := k.isChoice && max(k.index, 0) == max(item.index, 0)
-		if (k.index != noIndex || k.isChoice) && k.index != item.index && !isFirstChoice {
-			continue
-		}
-		if item.kind == nodeObject && k.continues(item.field("id").text()) {
-			return item
-		}
-		return nil
-	}
-	return nil
-}
-
-// continues reports whether a streamed element with key k extends the latest item at its index, whose ID is previousID.
-// The index alone cannot decide, because some servers give every tool call the index 0, or none. So a different ID
-// begins a new call, and a call without an index extends the previous call only if it has "id": "".
-func (k itemKey) continues(previousID string) bool {
-	isOtherID := k.id != "" && previousID != "" && k.id != previousID
-	return !isOtherID && (k.identifiesItem() || k.isText)
-}
-
-func (k itemKey) identifiesItem() bool {
-	return k.index != noIndex || k.isChoice || k.hasEmptyID
 }
 
 func (m *merger) setCount(object *node, name string, count int64) {

@@ -111,10 +111,11 @@ func (gemini) observe(frame gjson.Result, s *summary) {
 			})
 		case "candidates":
 			for _, candidate := range jsonview.Elements(value) {
-				s.observeChoice(candidate.Get("index").Int(), candidate.Get("finishReason").Str)
+				reason := geminiFinishReasons.name(candidate.Get("finishReason"), s.isVertexAI)
+				s.observeChoice(candidate.Get("index").Int(), reason)
 			}
 		case "promptFeedback":
-			if reason := value.Get("blockReason").Str; reason != "" {
+			if reason := geminiBlockReasons.name(value.Get("blockReason"), s.isVertexAI); reason != "" {
 				s.observeChoice(0, reason)
 			}
 		case "error":
@@ -214,7 +215,8 @@ func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) it
 		for _, candidate := range jsonview.Elements(response.Get("candidates")) {
 			collectGeminiParts(c, 0, candidate.Get("content"), llm.RoleAssistant)
 			c.flushMessage(llm.RoleAssistant, p)
-			if !yield(cmp.Or(candidate.Get("finishReason").Str, ErrorTypeIncomplete)) {
+			const isVertexAI = false // Both APIs have the same number for the only natural end.
+			if !yield(cmp.Or(geminiFinishReasons.name(candidate.Get("finishReason"), isVertexAI), ErrorTypeIncomplete)) {
 				return
 			}
 		}

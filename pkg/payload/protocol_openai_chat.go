@@ -252,7 +252,7 @@ func collectToolCall(c *collector, at cursor, call gjson.Result) {
 	}
 	key := itemKey{index: noIndex} // A whole call continues no other.
 	if at.isPiece {
-		key = parseItemKey(call, false)
+		key = parseItemKey(call, true)
 	}
 	at = at.inCall()
 	at.part = int(max(key.index, 0))

@@ -74,6 +74,7 @@ type Stream struct {
 // NewStream returns a Stream for the response. It is cheap for any protocol, and for a body that is not a stream.
 func (d Decoder) NewStream(options StreamOptions) *Stream {
 	s := &Stream{decoder: d, contentType: options.ContentType}
+	s.summary.isVertexAI = isVertexAIPath(d.path)
 	s.setProtocol(d.protocol)
 	s.merger.maxBytes = min(options.MaxMergedBytes, math.MaxInt32/8)
 	s.splitter.Consume = s.consumeFrame

@@ -35,6 +35,8 @@ type summary struct {
 	badStatus string
 	// hasLLMFrame is set once a non-LLM protocol's response contained a frame in the format of an LLM API.
 	hasLLMFrame bool
+	// isVertexAI selects the numbering of Gemini's enums.
+	isVertexAI bool
 	// finishReasons is indexed by choice. The entry of an unfinished choice is empty.
 	finishReasons []string
 
@@ -73,6 +75,8 @@ type tokenCounts struct {
 	reasoning, thinking                      int64
 	// toolUse counts the results of server-side tools, which Google's Interactions API omits from the input.
 	toolUse int64
+	// inputAudio counts the audio in the prompt, which Mistral omits from the input.
+	inputAudio int64
 }
 
 func (c *tokenCounts) lookup(name string) *int64 {
@@ -105,15 +109,40 @@ func (c *tokenCounts) lookup(name string) *int64 {
 	return nil
 }
 
-// read reads a usage object and its details. Counts are running totals, so they replace earlier ones.
+// read reads a usage object and its details. Counts are running totals, so they replace earlier ones. An object's own
+// counts beat those in its details, which may cover only a part, unless they are 0.
 func (c *tokenCounts) read(usage gjson.Result, depth int) {
+	var own tokenCounts
 	for name, value := range jsonview.Fields(usage) {
 		if count := c.lookup(name); count != nil && value.Type == gjson.Number {
 			*count = tokenCount(value)
-		} else if depth > 1 {
+			*own.lookup(name) = *count
+		} else if depth > 1 && value.IsObject() {
 			c.read(value, depth-1)
+			if strings.HasPrefix(name, "prompt_token") || strings.HasPrefix(name, "input_token") {
+				c.inputAudio = tokenCount(value.Get("audio_tokens"))
+			}
 		}
 	}
+	if depth > 1 {
+		c.override(&own)
+	}
+}
+
+// override replaces each count that other has, under whichever of its names.
+func (c *tokenCounts) override(other *tokenCounts) {
+	if other.prompt+other.input > 0 {
+		c.prompt, c.input = other.prompt, other.input
+	}
+	if other.completion+other.output > 0 {
+		c.completion, c.output = other.completion, other.output
+	}
+	if other.reasoning+other.thinking > 0 {
+		c.reasoning, c.thinking = other.reasoning, other.thinking
+	}
+	c.total, c.toolUse = cmp.Or(other.total, c.total), cmp.Or(other.toolUse, c.toolUse)
+	c.cached, c.cacheWrite = cmp.Or(other.cached, c.cached), cmp.Or(other.cacheWrite, c.cacheWrite)
+	c.cacheRead, c.cacheCreation = cmp.Or(other.cacheRead, c.cacheRead), cmp.Or(other.cacheCreation, c.cacheCreation)
 }
 
 // readIterations sums Anthropic's usage.iterations into c, because its totals omit steps such as compaction.
@@ -129,9 +158,9 @@ func (c *tokenCounts) readIterations(iterations gjson.Result) {
 	}
 }
 
-// normalize converts the counts to a Usage whose input includes cached tokens and whose output includes reasoning. Some
-// servers leave these out. That shows when the total exceeds input plus output, when the cached tokens exceed the
-// input, or when the reasoning tokens exceed the output.
+// normalize converts the counts to a Usage whose input includes cached tokens and audio, and whose output includes
+// reasoning. Some servers leave these out. That shows when the total exceeds input plus output, when the cached tokens
+// or the audio exceed the input, or when the reasoning tokens exceed the output.
 func (c *tokenCounts) normalize() Usage {
 	usage := Usage{
 		InputTokens:      max(c.prompt, c.input) + c.toolUse,
@@ -142,6 +171,11 @@ func (c *tokenCounts) normalize() Usage {
 	}
 	separateInput := c.cacheRead + c.cacheCreation
 	missing := c.total - usage.InputTokens - usage.OutputTokens
+	lacksAudio := c.inputAudio > usage.InputTokens || (c.inputAudio == missing && missing != usage.ReasoningTokens)
+	if lacksAudio {
+		usage.InputTokens += c.inputAudio
+		missing -= c.inputAudio
+	}
 	isAnthropic := c.total == 0 && c.prompt == 0
 	switch {
 	case isAnthropic:

@@ -44,8 +44,11 @@ func TestInferenceStatus(t *testing.T) {
 		"rejected":        {"", failed, "", []string{code, "429"}, "", false},
 		"aborted":         {"", failed, chunk, []string{code, "200", reason, "abort", tokens, "1"}, "", false},
 		"render":          {chatPath + "/render", failed, "", []string{code, "403"}, "auxiliary", false},
-		"count":           {"/v1/messages/count_tokens", response, `{"input_tokens":3}`, nil, "auxiliary", false},
-		"model's name":    {"/predictions/tokenize", response, answer, nil, "", false},
+		"Ollama's load": {
+			"/api/generate", response, `{"done":true}`, []string{"genaifinishreasons", "load"}, "auxiliary", false,
+		},
+		"count":        {"/v1/messages/count_tokens", response, `{"input_tokens":3}`, nil, "auxiliary", false},
+		"model's name": {"/predictions/tokenize", response, answer, nil, "", false},
 	} {
 		path := cmp.Or(test.path, chatPath)
 		x := newFixture(t, PipelineOptions{}).row(

@@ -26,7 +26,7 @@ const (
 func InferenceStatus(x *table.Exchange) string {
 	hasOutputTokens := x.OutputTokens != nil && *x.OutputTokens > 0
 	// Clients choose the path, so an auxiliary path must not exclude generated tokens from usage reports.
-	isAuxiliary := payload.IsAuxiliary(x.Path) && !hasOutputTokens
+	isAuxiliary := (payload.IsAuxiliary(x.Path) || payload.IsModelLoad(x.FinishReason)) && !hasOutputTokens
 	if x.IsRedirect() || isAuxiliary {
 		return table.InferenceAuxiliary
 	}
