@@ -52,8 +52,8 @@ func TestTriggersAvoidFilters(t *testing.T) {
 	}
 }
 
-// Without the annotation, one subscriber of an in-memory Broker that fails stops all others.
-func TestBrokersDoNotWaitForSubscribers(t *testing.T) {
+// With the annotation, an in-memory Broker loses events without a count. Only the guide to Brokers offers it.
+func TestBrokersWaitForSubscribers(t *testing.T) {
 	// Pages create their Brokers in shell blocks.
 	files := readExampleManifests(t)
 	maps.Copy(files, readMarkdownFiles(t))
@@ -63,8 +63,9 @@ func TestBrokersDoNotWaitForSubscribers(t *testing.T) {
 	for path, content := range files {
 		for _, manifest := range brokerManifest.FindAllString(content, -1) {
 			brokers++
-			if want := messagingv1.AsyncHandlerAnnotation + `: "true"`; !strings.Contains(manifest, want) {
-				t.Errorf("%s: a Broker lacks the annotation %s", path, want)
+			isGuide := strings.HasSuffix(path, "guides/brokers.md")
+			if strings.Contains(manifest, messagingv1.AsyncHandlerAnnotation) != isGuide {
+				t.Errorf("%s: got a Broker with the annotation %s: %t", path, messagingv1.AsyncHandlerAnnotation, !isGuide)
 			}
 		}
 	}

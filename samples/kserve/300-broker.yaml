@@ -8,6 +8,3 @@ kind: Broker
 metadata:
   name: default
   namespace: sidenote-kserve
-  annotations:
-    # Otherwise one subscriber that fails stops all others: see docs/guides/brokers.md.
-    messaging.knative.dev/async-handler: "true"

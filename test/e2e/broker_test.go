@@ -23,7 +23,7 @@ import (
 func TestBrokenSubscriber(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createAsyncBroker()
 	ns.subscribe("healthy", "")
 	model := ns.deployStoredModel()
 	model.predictUntilReceived("healthy")
@@ -44,7 +44,7 @@ func TestBrokenSubscriber(t *testing.T) {
 func TestTableDeadLetterSink(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createAsyncBroker()
 	ns.createSubscriber("dead-letters")
 	model := ns.deployStoredModel()
 
@@ -66,7 +66,7 @@ func TestTableDeadLetterSink(t *testing.T) {
 func TestCheckWaitingBroker(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	ns.createWaitingBroker()
+	ns.createBroker()
 	model := ns.deployStoredModel()
 	ns.createSubscriberFromImage(recorderName, "recorder")
 	ns.subscribeURL("broken", fmt.Sprintf("http://%s.%s.svc/forbidden", recorderName, ns.name))
@@ -74,7 +74,7 @@ func TestCheckWaitingBroker(t *testing.T) {
 	want := cause{step: "subscriber", message: []string{"Trigger broken", "answered 403"}}
 	ns.waitForReport(func(r *checkReport) error {
 		model.predict()
-		return errors.Join(want.verify(r), r.expectResult("broker", "warning", "async-handler=true"))
+		return errors.Join(want.verify(r), r.expectResult("broker", "warning", "durable Broker"))
 	})
 }
 
@@ -146,7 +146,7 @@ metadata: {name: durable, annotations: {messaging.knative.dev/async-handler: "tr
 func TestCheckOneBlockedSidecar(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createAsyncBroker()
 	ns.applyManifest("table.yaml")
 	ns.kubectl("delete", "networkpolicy/sidenote-table")
 	ns.kubectl("patch", "service/sidenote-table", "--type=json", "--patch",

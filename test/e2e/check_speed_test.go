@@ -34,7 +34,7 @@ func TestCheckSpeed(t *testing.T) {
 
 	ns := newTestNamespace(t)
 	ns.overrideServingConfig("config-autoscaler", "allow-zero-initial-scale", "true")
-	ns.createBroker()
+	ns.createAsyncBroker()
 	ns.subscribe("risk", "exact: {team: risk}")
 	ns.applyLoggerBinding("")
 	ns.waitForReady("loggerbinding/payloads")

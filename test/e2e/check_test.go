@@ -234,7 +234,7 @@ func TestCheckBroker(t *testing.T) {
 	newInstallation(t).testFaults(fault{
 		name: "deleted Broker",
 		inject: func(in *installation) {
-			in.t.Cleanup(in.createBroker)
+			in.t.Cleanup(in.createAsyncBroker)
 			in.kubectl("delete", "broker/default")
 			in.model.waitForAgent("an error", isFailing)
 		},

@@ -192,7 +192,7 @@ const minScaleOne = "autoscaling.knative.dev/min-scale: '1'"
 func newInstallation(t *testing.T) *installation {
 	t.Helper()
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createAsyncBroker()
 	ns.subscribe("risk", "exact: {team: risk}")
 	ns.apply(`
 apiVersion: bindings.sidenote.dev/v1beta1

@@ -19,7 +19,7 @@ import (
 func TestJudge(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createAsyncBroker()
 	brokerURL := ns.kubectl("get", "broker/default", "--output=jsonpath={.status.address.url}")
 	ns.installTableWithRoute("--exchange-events", "--team-by=team",
 		"--sink="+strings.Replace(strings.TrimSpace(brokerURL), ns.name, "{namespace}", 1))

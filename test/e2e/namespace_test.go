@@ -283,10 +283,13 @@ func (ns *testNamespace) createBroker() {
 	ns.waitForReady("broker/default")
 }
 
-// createWaitingBroker creates the Broker "default" with Knative's defaults, so it answers only after its subscribers.
-func (ns *testNamespace) createWaitingBroker() {
+// createAsyncBroker creates the Broker "default" so that it answers before it delivers, as a durable Broker does.
+func (ns *testNamespace) createAsyncBroker() {
 	ns.t.Helper()
-	ns.apply("{apiVersion: eventing.knative.dev/v1, kind: Broker, metadata: {name: default}}")
+	ns.apply(`
+apiVersion: eventing.knative.dev/v1
+kind: Broker
+metadata: {name: default, annotations: {messaging.knative.dev/async-handler: "true"}}`)
 	ns.waitForReady("broker/default")
 }
 

@@ -120,7 +120,7 @@ func deployBehindBroker(t *testing.T) *testModel {
 	t.Helper()
 	ns := newTestNamespace(t)
 	ns.denyByDefault()
-	ns.createBroker()
+	ns.createAsyncBroker()
 	ns.applyManifest("table.yaml")
 	ns.applyLoggerBinding("")
 	ns.waitForReady(payloadsBinding)

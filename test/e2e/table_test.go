@@ -36,7 +36,7 @@ const tableDeployment = "deployment/sidenote-table"
 func TestInferenceTable(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createAsyncBroker()
 	model := ns.deployInferenceService(inferenceServiceOptions{
 		name:        "my-model",
 		annotations: "team: risk",
@@ -93,9 +93,9 @@ func TestInferenceTable(t *testing.T) {
 func TestPodEndsWhileTableIsDown(t *testing.T) {
 	t.Parallel()
 	for name, createBroker := range map[string]func(*testNamespace){
-		"the Broker retries": (*testNamespace).createBroker,
+		"the Broker retries": (*testNamespace).createAsyncBroker,
 		// This Broker keeps no event whose sender has left.
-		"the agent retries": (*testNamespace).createWaitingBroker,
+		"the agent retries": (*testNamespace).createBroker,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

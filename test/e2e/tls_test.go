@@ -107,7 +107,7 @@ spec:
 // TestStrictTLSTable verifies --issuer and --sender with the tokens that Knative Eventing sends for a Trigger.
 func TestStrictTLSTable(t *testing.T) {
 	ns := newTestNamespace(t)
-	ns.createBroker()
+	ns.createAsyncBroker()
 	model := ns.deployInferenceService(inferenceServiceOptions{name: "my-model", predictor: "logger: {}"})
 
 	var discovery struct{ Issuer string }

@@ -132,9 +132,8 @@ func checkBroker(s *Snapshot, m *Model) []Result {
 	if triggers := len(s.triggersFor(sink)); triggers > 1 && broker.waitsForSubscribers() {
 		return []Result{warningf("%s is in memory, only for evaluation, and has %d Triggers: "+
 			"one subscriber that fails stops all", name, triggers).
-			withRemedy("Let it answer without waiting for them. The restart drops the events that Brokers with this "+
-				"annotation are still retrying.\nkubectl -n %s annotate --overwrite broker %s %s=true\n%s",
-				sink.namespace, sink.name, asyncAnnotationKey, broker.restartDispatcherCommand()).editing(&broker.ObjectMeta)}
+			withRemedy("Move to a durable Broker, such as Kafka's, which retries for each subscriber separately: " +
+				"see brokers.md#move-to-another-broker.")}
 	}
 	if broker.isInMemory() {
 		return []Result{okf("%s is ready; it is in memory, so use it only for evaluation", name)}
