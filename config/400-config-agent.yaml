@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "0dda2bff"
+    knative.dev/example-checksum: "5ec975fe"
 data:
   # The container image of the sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
@@ -57,5 +57,8 @@ data:
     memory-limit: 512Mi
 
     # max-payload-bytes is the maximum size of a body in an event, unless the logger
-    # sets maxPayloadBytes. By default, Kafka brokers reject events over 1 MiB.
-    max-payload-bytes: "716800"
+    # sets maxPayloadBytes. Without either, a body of up to 8 MiB is offered whole,
+    # and is shortened to 700 KiB if the sink refuses it. This example never offers
+    # more than that.
+    #
+    # max-payload-bytes: "716800"

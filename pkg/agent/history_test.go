@@ -38,7 +38,7 @@ func chatWith(messages, lastContent string) string {
 func TestLongChatLosesItsOlderMessages(t *testing.T) {
 	const firstKept = 58 // With one more message, the request exceeds the default limit.
 	long, shortened := chatWith(readings(0), "Go on."), chatWith(readings(firstKept), "Go on.")
-	if size := len(chatWith(readings(firstKept-1), "Go on.")); size <= agentconfig.DefaultMaxPayloadBytes {
+	if size := len(chatWith(readings(firstKept-1), "Go on.")); size <= agentconfig.FallbackPayloadBytes {
 		t.Fatalf("got %d bytes with one more message, want too many", size)
 	}
 	picture := `{"role":"user","content":"@"},`

@@ -141,6 +141,15 @@ func (s *Stream) DiscardMerged() {
 	s.splitter.LowerLimit(baseFrameBytes)
 }
 
+// LowerMergedLimit lowers MaxMergedBytes. It also applies to what has been merged so far.
+func (s *Stream) LowerMergedLimit(maxBytes int64) {
+	if s.IsMerging() && maxBytes < s.merger.maxBytes {
+		s.merger.maxBytes = maxBytes
+		s.merger.template = frameTemplate{} // Its target may be among the log probabilities.
+		s.merger.checkLimits()
+	}
+}
+
 // Merged closes the Stream and returns the JSON response that the API gives without streaming. The error is
 // ErrNotMergeable, ErrTooLarge or ErrDiscarded. Only the streams of FamilyLLM have a merged form.
 func (s *Stream) Merged() ([]byte, error) {

@@ -34,8 +34,13 @@ func hasKServeProfile(e *Event) bool {
 // kserveDropReason returns how to count an event that the kserve profile drops because its body is omitted. Subscribers
 // of KServe's logger expect every event to have its body. The event counts as lost if memory or the controller's
 // answer was lacking. Otherwise the settings or the request caused the omission, and the event counts as filtered.
-func kserveDropReason(omittedReason string) string {
+func (b *Builder) kserveDropReason(omittedReason string) string {
 	switch omittedReason {
+	case OmittedSize:
+		if b.settings.OffersLargeBodies {
+			return LostSize // Nobody has asked for this limit.
+		}
+		return FilteredProfile
 	case OmittedMemory:
 		return LostMemory
 	case OmittedSettings:

@@ -68,7 +68,7 @@ func (b *Builder) redactNew(e *Event, omittedReason string, x *Exchange, body *B
 	redacted, reason := b.redact(e, &x.redactedRequest, reserve)
 	switch {
 	case redacted == nil:
-		return nil, kserveDropReason(reason)
+		return nil, b.kserveDropReason(reason)
 	case reason == "":
 		return redacted, omittedReason
 	}
@@ -87,7 +87,7 @@ func (b *Builder) redact(e *Event, request *redactedRequest, reserve func(int) b
 	isFailure := kind == cloudevent.KindFailure || extension(e, cloudevent.GenAIErrorType) != ""
 	mayEcho := isFailure && len(e.Data()) > 0 && b.redactor.MayRepeatValue(request.isRedacted, !request.isSeen)
 	if !mayEcho {
-		body, err = b.redactor.Body(e.Subject(), source, int(b.settings.MaxPayloadBytes))
+		body, err = b.redactor.Body(e.Subject(), source, int(b.settings.LargestBody()))
 	}
 	isChanged := err != nil || !bytes.Equal(body.Data, e.Data())
 	if !isChanged && !b.redactor.HasRules() {

@@ -23,7 +23,7 @@ const streamChunkBytes = 16 << 10
 func (b *Builder) NewStream(exchange *Exchange, contentType string) *payload.Stream {
 	options := payload.StreamOptions{ContentType: contentType}
 	if b.canMerge(exchange) {
-		options.MaxMergedBytes = b.settings.MaxPayloadBytes
+		options.MaxMergedBytes = b.settings.LargestBody()
 	}
 	return exchange.decoder.NewStream(options)
 }

@@ -13,8 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"knative.dev/pkg/configmap"
 	"knative.dev/pkg/configmap/parser"
-
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // AgentConfigName is the name of the ConfigMap that Agent is parsed from.
@@ -30,7 +28,7 @@ type Agent struct {
 	QueueProxyImage string `json:"queueProxyImage,omitempty"`
 	// Resources are the requests and limits of the agent container.
 	Resources corev1.ResourceRequirements `json:"resources"`
-	// MaxPayloadBytes is the default maximum size of a body in an event.
+	// MaxPayloadBytes is the default maximum size of a body in an event, or 0 if the ConfigMap sets none.
 	MaxPayloadBytes int64 `json:"maxPayloadBytes"`
 	// HasDefaultMemoryLimit is true if neither the ConfigMap nor a logger has set the memory limit in Resources.
 	HasDefaultMemoryLimit bool `json:"hasDefaultMemoryLimit,omitempty"`
@@ -50,6 +48,10 @@ func NewAgentFromConfigMap(configMap *corev1.ConfigMap) (*Agent, error) {
 		parser.As("max-payload-bytes", &agent.MaxPayloadBytes),
 	); err != nil {
 		return nil, err
+	}
+
+	if _, isSet := configMap.Data["max-payload-bytes"]; isSet && agent.MaxPayloadBytes < 1 {
+		return nil, fmt.Errorf("invalid max-payload-bytes %d: must be at least 1", agent.MaxPayloadBytes)
 	}
 
 	overrideQuantity(agent.Resources.Requests, corev1.ResourceCPU, cpuRequest)
@@ -78,7 +80,6 @@ func defaultAgent() *Agent {
 				corev1.ResourceMemory: resource.MustParse("512Mi"),
 			},
 		},
-		MaxPayloadBytes:       agentconfig.DefaultMaxPayloadBytes,
 		HasDefaultMemoryLimit: true,
 	}
 }
@@ -86,9 +87,6 @@ func defaultAgent() *Agent {
 func (a *Agent) validate() error {
 	if a.Image == "" {
 		return errors.New("image is required: set it to the sidecar's container image")
-	}
-	if a.MaxPayloadBytes < 1 {
-		return fmt.Errorf("invalid max-payload-bytes %d: must be at least 1", a.MaxPayloadBytes)
 	}
 
 	for name, request := range a.Resources.Requests {

@@ -11,6 +11,7 @@ package media
 import (
 	"bytes"
 	"encoding/json"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -26,6 +27,16 @@ const (
 
 	notePrefix = "[bytes omitted by Sidenote: "
 )
+
+// jsonOrEvents matches the beginning of JSON or of server-sent events.
+var jsonOrEvents = regexp.MustCompile(`^\x{FEFF}?\s*([{[]|(data|event|id|retry)?:)`)
+
+// MayContain reports whether a body that begins with head has a format from which a Cutter can remove media. Content
+// types are unreliable: curl -d declares a form.
+func MayContain(head []byte) bool {
+	const maxHeadBytes = 4 << 10
+	return jsonOrEvents.Match(head[:min(len(head), maxHeadBytes)])
+}
 
 // Cutter copies a body as it arrives, and replaces each run of 4096 or more base64 characters within a string by
 // "[bytes omitted by Sidenote: N]", where N is the decoded size. All other bytes are unchanged. Valid JSON stays valid,

@@ -24,8 +24,10 @@ const (
 	DefaultPort = 9081
 	// DefaultAdminPort is the default of Config.AdminPort.
 	DefaultAdminPort = 9082
-	// DefaultMaxPayloadBytes is the default of Settings.MaxPayloadBytes.
-	DefaultMaxPayloadBytes = 700 << 10
+	// MaxOfferedBytes is the size up to which a body is offered whole if nobody has set Settings.MaxPayloadBytes.
+	// FallbackPayloadBytes is the size to which it is shortened if that fails. It fits into Kafka's 1 MiB.
+	MaxOfferedBytes      = 8 << 20
+	FallbackPayloadBytes = 700 << 10
 
 	// TokenFile is the name of the file in Config.TokenDir that contains the token for the sink.
 	TokenFile = "sink"
@@ -201,7 +203,9 @@ func (c Config) SettingsFor(dynamic *Settings) Settings {
 	settings.ProbePath = c.ProbePath
 	settings.Service = cmp.Or(settings.Service, defaultEventSource)
 	settings.Payload = cmp.Or(settings.Payload, PayloadAll)
-	settings.MaxPayloadBytes = cmp.Or(settings.MaxPayloadBytes, DefaultMaxPayloadBytes)
+	if settings.MaxPayloadBytes == 0 {
+		settings.MaxPayloadBytes, settings.OffersLargeBodies = FallbackPayloadBytes, true
+	}
 	if settings.Sink.URL == "" {
 		settings.Off = true
 	}

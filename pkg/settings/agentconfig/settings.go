@@ -87,8 +87,11 @@ type Settings struct {
 	MoreOptOutHeaders []string `yaml:"moreOptOutHeaders,omitempty" url:"no"`
 	// Redact lists what is replaced in bodies, and in the attributes that come from them.
 	Redact Redact `yaml:"redact,omitempty" url:"yes"`
-	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to DefaultMaxPayloadBytes.
+	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to FallbackPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
+	// OffersLargeBodies is set along with that default. A large body, which exceeds MaxPayloadBytes but not
+	// MaxOfferedBytes, then stays whole unless the sink refuses it or memory is short.
+	OffersLargeBodies bool `yaml:"-"`
 	// Sampling logs only a fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty" url:"yes"`
 	// Streams selects how a streaming response is logged. Defaults to StreamMerged.
@@ -465,4 +468,12 @@ func (f PathFilter) Match(path string) (selected, explicit bool) {
 		explicit = true
 	}
 	return explicit || !hasIncludes, explicit
+}
+
+// LargestBody returns the size of the largest body that an event may have.
+func (s *Settings) LargestBody() int64 {
+	if s.OffersLargeBodies && s.Payload == PayloadAll {
+		return MaxOfferedBytes
+	}
+	return s.MaxPayloadBytes
 }

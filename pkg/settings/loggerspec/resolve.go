@@ -27,7 +27,8 @@ type Policy struct {
 	Payload agentconfig.Payload
 	// Redact adds to the rules of every logger.
 	Redact agentconfig.Redact
-	// DefaultMaxPayloadBytes applies to loggers that do not set maxPayloadBytes.
+	// DefaultMaxPayloadBytes applies to loggers that do not set maxPayloadBytes. Zero leaves it to each sidecar,
+	// whose version knows what it can do.
 	DefaultMaxPayloadBytes int64
 	// PayloadBytesLimit is the largest maxPayloadBytes that the agent's memory limit allows. Zero means no limit.
 	PayloadBytesLimit int64
@@ -36,10 +37,9 @@ type Policy struct {
 // DefaultPolicy returns the policy of a cluster with the default configuration.
 func DefaultPolicy() Policy {
 	return Policy{
-		DeniedAnnotations:      metadata.DefaultDenylist(),
-		DeniedValues:           metadata.DefaultDeniedValues(),
-		Payload:                agentconfig.PayloadAll,
-		DefaultMaxPayloadBytes: agentconfig.DefaultMaxPayloadBytes,
+		DeniedAnnotations: metadata.DefaultDenylist(),
+		DeniedValues:      metadata.DefaultDeniedValues(),
+		Payload:           agentconfig.PayloadAll,
 	}
 }
 

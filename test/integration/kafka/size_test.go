@@ -64,7 +64,7 @@ func readLargePayloadRecipe(t *testing.T) largePayloadRecipe {
 func TestLargestPayload(t *testing.T) {
 	launch := conformance.NewLocal(t, routeThroughKafka).Launch
 	recipes := map[string]largePayloadRecipe{
-		"defaults":     {maxPayloadBytes: agentconfig.DefaultMaxPayloadBytes, memoryLimitMiB: 128},
+		"defaults":     {maxPayloadBytes: agentconfig.FallbackPayloadBytes, memoryLimitMiB: 128},
 		"sizing guide": readLargePayloadRecipe(t),
 	}
 	// The value of an attribute decides the content mode in which the agent sends.

@@ -324,7 +324,10 @@ func (c *connection) SkipMessage() {
 
 // MaxPayloadBytes implements multiplex.Observer.
 func (c *connection) MaxPayloadBytes() int64 {
-	return c.current.config.MaxPayloadBytes
+	if limiter := c.recorder.limiter; float64(limiter.Committed()) > maxLargeBacklog*float64(limiter.Limit()) {
+		return c.current.config.MaxPayloadBytes
+	}
+	return c.recorder.largestBody(c.current.config)
 }
 
 // Retain implements multiplex.Observer. It reserves size more bytes until the connection ends, if they fit.

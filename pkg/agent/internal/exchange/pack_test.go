@@ -80,7 +80,7 @@ func TestOpenStreamHoldsAFractionOfItsFrames(t *testing.T) {
 
 				openStream(t, recorder, frames, 300)
 
-				want := min(int64(len(frames)), agentconfig.DefaultMaxPayloadBytes) / 4
+				want := min(int64(len(frames)), agentconfig.FallbackPayloadBytes) / 4
 				if got := limiter.Used(); got > want {
 					t.Errorf("the stream holds %d bytes, want at most %d", got, want)
 				}
@@ -99,7 +99,7 @@ func TestBrokenStreamIsLoggedWithItsFrames(t *testing.T) {
 	for name, test := range map[string]struct{ frames, want string }{
 		"within the limit":       {frames: short},
 		"media within the limit": {frames: short + silence},
-		"beyond the limit":       {frames: long, want: long[:agentconfig.DefaultMaxPayloadBytes]},
+		"beyond the limit":       {frames: long, want: long[:agentconfig.FallbackPayloadBytes]},
 		"media beyond the limit": {
 			frames: silence + short + silence + short + silence,
 			want:   note + short + note + short + note,

@@ -129,7 +129,7 @@ func (r *Recorder) settle(job *eventJob) (filtered string) {
 	}
 	wasSampled, isRequest := job.info.Sampled, job.response == nil
 	job.info, job.builder = x.info, x.config.builder
-	if limit := x.config.MaxPayloadBytes; limit < x.recorded.MaxPayloadBytes && job.body.CapturedBytes() > limit {
+	if limit := x.config.LargestBody(); limit < x.recorded.LargestBody() && job.body.CapturedBytes() > limit {
 		job.body.Omitted = event.OmittedSize
 	}
 

@@ -1,0 +1,90 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import "github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+
+const (
+	// largeBodyDivisor limits one large body to a quarter of the memory for events.
+	largeBodyDivisor = 4
+	// maxLargeBacklog is the share of the memory, and of the spool, up to which large bodies are kept whole. The rest is
+	// for the events of other exchanges.
+	maxLargeBacklog = 0.5
+)
+
+// largestBody returns the size of the largest body that config and the memory limit allow.
+func (r *Recorder) largestBody(config *configSnapshot) int64 {
+	return max(min(config.LargestBody(), r.limiter.Limit()/largeBodyDivisor), config.MaxPayloadBytes)
+}
+
+// roomForLargeBody returns how many more bytes a large body may take now. It may be negative.
+func (r *Recorder) roomForLargeBody() int64 {
+	if r.sender.Backlog() > maxLargeBacklog {
+		return 0
+	}
+	limit := r.limiter.Limit()
+	return min(int64(maxLargeBacklog*float64(limit))-r.limiter.Committed(), limit/largeBodyDivisor)
+}
+
+// outgrowsLimit reports whether the body exceeds a maxBytes that can still be raised, with the next chunk or by its
+// declared length.
+func (b *bodyBuffer) outgrowsLimit(chunk []byte) bool {
+	isRaisable := !b.isLimitFinal && b.maxBytes >= agentconfig.FallbackPayloadBytes
+	return isRaisable && max(b.contentLength, b.Size+int64(len(chunk))) > b.maxBytes
+}
+
+// offerWhole raises maxBytes for a large body. Once that fails, the body is shortened or omitted as under any limit.
+func (b *bodyBuffer) offerWhole(chunk []byte) {
+	if !b.outgrowsLimit(chunk) {
+		return
+	}
+	size := max(b.contentLength, b.Size+int64(len(chunk)))
+	recorder := b.exchange.recorder
+	largest, previous := recorder.largestBody(b.exchange.config), b.maxBytes
+	b.isLimitFinal = true
+	if size > largest {
+		return
+	}
+	if size-int64(cap(b.Data)) > recorder.roomForLargeBody() {
+		b.LacksRoom = true
+		return
+	}
+
+	// A body of a known length gets its buffer at once, so that it cannot run out of memory halfway.
+	b.maxBytes = min(max(size, 2*previous), largest)
+	if size == b.contentLength && !b.tryGrow(size) {
+		b.maxBytes, b.LacksRoom = previous, true
+		return
+	}
+	b.isLimitFinal = false
+}
+
+// offerResponseLocked is offerWhole for the response, unless its capture serves only a failure that is unlikely: the
+// exchange is not sampled, or the event will have the merged form of a stream.
+func (x *exchange) offerResponseLocked(chunk []byte) {
+	body, stream := &x.responseBody, x.responseDecoder.stream
+	if !body.outgrowsLimit(chunk) {
+		return
+	}
+	isMerged := x.config.Streams != agentconfig.StreamFrames && stream != nil && stream.IsMerging()
+	isUnsampledSuccess := !x.info.Sampled && x.response.Status/100 == 2
+	if isUnsampledSuccess || (isMerged && stream.Metadata().IsStream) {
+		body.isLimitFinal = true
+	}
+	body.offerWhole(chunk)
+}
+
+// limitMergedResponseLocked shortens a large merged response when there is no more room for it.
+func (x *exchange) limitMergedResponseLocked() {
+	stream := x.responseDecoder.stream
+	if x.config.OffersLargeBodies && stream.MemoryBytes() > x.config.MaxPayloadBytes {
+		limit := x.recorder.largestBody(x.config)
+		if x.recorder.roomForLargeBody() <= 0 {
+			limit = x.config.MaxPayloadBytes
+		}
+		stream.LowerMergedLimit(limit)
+	}
+}
