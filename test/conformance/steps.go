@@ -264,19 +264,22 @@ func checkStatusAndDuration(f *Fixture) {
 	}
 }
 
+// oversizedBytes exceeds what the sidecar offers to any sink by default.
+const oversizedBytes = 8_400_000
+
 func checkOmitted(f *Fixture) {
 	// The agent cannot decode the "compress" content coding.
 	compressed := echoExchange("/x", "\x1f\x9d")
 	compressed.Header.Set("Content-Encoding", "compress")
 	f.ExpectAll(f.Call(compressed), map[string]string{"omitted": "encoding", "data": "", "datacontenttype": ""})
 
-	oversized := Exchange{Path: predictPath, Body: strings.Repeat(" ", 800_000) + predictRequest}
+	oversized := Exchange{Path: predictPath, Body: strings.Repeat(" ", oversizedBytes) + predictRequest}
 	f.Expect(f.Call(oversized)["request"], map[string]string{"omitted": "size", "data": ""})
 
-	photo := Exchange{Path: predictPath, Body: `{"instances":[{"b64":"` + strings.Repeat("A", 800_000) + `"}]}`}
+	photo := Exchange{Path: predictPath, Body: `{"instances":[{"b64":"` + strings.Repeat("A", oversizedBytes) + `"}]}`}
 	f.Expect(f.Call(photo)["request"], map[string]string{
 		"omitted": "media",
-		"data":    `{"instances":[{"b64":"[bytes omitted by Sidenote: 600000]"}]}`,
+		"data":    `{"instances":[{"b64":"[bytes omitted by Sidenote: 6300000]"}]}`,
 	})
 
 	const (
@@ -284,7 +287,7 @@ func checkOmitted(f *Fixture) {
 			`{"role":"user","content":"Read this"},`
 		newest = `{"role":"user","content":"Go on"}]}`
 	)
-	older := `{"role":"assistant","content":"` + strings.Repeat(" ", 800_000) + `"},`
+	older := `{"role":"assistant","content":"` + strings.Repeat(" ", oversizedBytes) + `"},`
 	chat := echoExchange(chatPath, opening+older+newest)
 	f.Expect(f.Call(chat)["request"], map[string]string{"omitted": "history", "data": opening + newest})
 }
@@ -294,13 +297,14 @@ func checkEndedBy(f *Fixture) {
 }
 
 func checkBodyBytes(f *Fixture) {
-	oversized := echoExchange("/x", strings.Repeat(" ", 800_000))
-	f.ExpectAll(f.Call(oversized), map[string]string{"bodybytes": "800000", "emptybody": ""})
+	oversized := echoExchange("/x", strings.Repeat(" ", oversizedBytes))
+	f.ExpectAll(f.Call(oversized), map[string]string{"bodybytes": "8400000", "emptybody": ""})
 	f.ExpectAll(f.Call(echoExchange("/x", "")), map[string]string{"bodybytes": "", "emptybody": "true"})
 }
 
 func checkResponseID(f *Fixture) {
-	oversized := echoExchange(chatPath, `{"id":"chatcmpl-1","padding":"`+strings.Repeat(" ", 800_000)+`",`+chatBody[1:])
+	padding := strings.Repeat(" ", oversizedBytes)
+	oversized := echoExchange(chatPath, `{"id":"chatcmpl-1","padding":"`+padding+`",`+chatBody[1:])
 	f.Expect(f.Call(oversized)["response"], map[string]string{"omitted": "size", "genairesponseid": "chatcmpl-1"})
 }
 
@@ -457,7 +461,7 @@ func checkBodyAttributes(f *Fixture) {
 }
 
 func checkUserID(f *Fixture) {
-	oversized := echoExchange(chatPath, `{"prompt":"`+strings.Repeat(" ", 800_000)+`","user":"u-1"}`)
+	oversized := echoExchange(chatPath, `{"prompt":"`+strings.Repeat(" ", oversizedBytes)+`","user":"u-1"}`)
 	f.Expect(f.Call(oversized)["request"], map[string]string{"userid": "u-1", "bodyattributes": "userid=user"})
 }
 

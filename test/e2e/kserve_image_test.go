@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-// largeRequest is above the default of maxPayloadBytes.
+// largeRequest is above the size to which a refused body is shortened.
 var largeRequest = `{"instances":[[1,1],[-1,-1]],"picture":"` + strings.Repeat("1 ", 500_000) + `"}`
 
 // deployWithAgent deploys a model whose logger sends to the subscriber "all". predictor is in YAML flow style.

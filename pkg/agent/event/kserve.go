@@ -37,7 +37,7 @@ func hasKServeProfile(e *Event) bool {
 func (b *Builder) kserveDropReason(omittedReason string) string {
 	switch omittedReason {
 	case OmittedSize:
-		if b.settings.OffersLargeBodies {
+		if b.settings.LargestBody() > b.settings.MaxPayloadBytes {
 			return LostSize // Nobody has asked for this limit.
 		}
 		return FilteredProfile

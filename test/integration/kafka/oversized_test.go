@@ -78,6 +78,32 @@ func TestOversizedEvent(t *testing.T) {
 	})
 }
 
+// TestDefaultLimit sends chats with a picture that Kafka does not take, and one with a picture that it does.
+func TestDefaultLimit(t *testing.T) {
+	brokerURL, subscriber := createBrokerWithSubscriber(t, kafkaSettings{})
+	harness := agenttest.NewHarness(t, conformance.NewLocal(t, routeThroughKafka).Launch,
+		agenttest.WithArgs("--sink="+brokerURL), agenttest.WithSettings("mode: request"))
+
+	var retries []uint64
+	for _, size := range []int{oversizedBytes, oversizedBytes, 900_000} {
+		predict(t, harness, `{"question":"Which animal?","picture":`+jsonString(size)+"}")
+		retries = append(retries, harness.WaitIdle().Events.Retried)
+	}
+	if retries[0] == 0 || retries[2] != retries[0] {
+		t.Errorf("got the running totals of retries %v, want retries only for the first request", retries)
+	}
+
+	omitted := make(map[string]int)
+	for _, event := range subscriber.WaitForEvents(len(retries)) {
+		if strings.Contains(string(event.Data()), "Which animal?") {
+			omitted[event.Attribute("omitted")]++
+		}
+	}
+	if omitted["media"] != 2 || omitted[""] != 1 {
+		t.Errorf("got the questions with these omissions: %v, want two without their picture and one whole", omitted)
+	}
+}
+
 // sendAmongSmallEvents sends a request with the oversized body, and then small requests until the agent holds no event.
 // It checks that all small events arrive intact. It returns the agent's status, and the subscriber's events by
 // sequence number.

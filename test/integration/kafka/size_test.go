@@ -59,8 +59,8 @@ func readLargePayloadRecipe(t *testing.T) largePayloadRecipe {
 	}
 }
 
-// TestLargestPayload sends a body of exactly maxPayloadBytes in both content modes, with the default settings and with
-// the sizing guide's settings.
+// TestLargestPayload sends a body of exactly maxPayloadBytes in both content modes, with the size to which the agent
+// shortens a refused body, and with the sizing guide's settings.
 func TestLargestPayload(t *testing.T) {
 	launch := conformance.NewLocal(t, routeThroughKafka).Launch
 	recipes := map[string]largePayloadRecipe{
