@@ -70,7 +70,7 @@ func TestFieldAttributes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			model := respondWith(cmp.Or(test.status, http.StatusOK), contentTypeJSON, `{"choices":[{}]}`)
-			h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings(featureSettings, test.settings),
+			h := newHarness(t, fallbackLimit, agenttest.WithModel(model), agenttest.WithSettings(featureSettings, test.settings),
 				agenttest.WithArgs(test.args...))
 
 			h.Do(http.MethodPost, cmp.Or(test.path, chatPath), test.header, strings.NewReader(test.body))

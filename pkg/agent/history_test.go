@@ -74,7 +74,7 @@ func TestLongChatLosesItsOlderMessages(t *testing.T) {
 					}
 					w.WriteHeader(http.StatusInternalServerError)
 				})
-				h := newHarness(t, agenttest.WithModel(model),
+				h := newHarness(t, fallbackLimit, agenttest.WithModel(model),
 					agenttest.WithSettings(test.settings, "fields: {feature: metadata.feature}"))
 				var body io.Reader = strings.NewReader(test.body)
 				if isChunked {
@@ -101,7 +101,7 @@ func TestLongChatLosesItsOlderMessages(t *testing.T) {
 func TestLongChatOnWebSocketLosesItsOlderMessages(t *testing.T) {
 	create := strings.NewReplacer(`"messages"`, `"input"`, `"model"`, `"type":"response.create","model"`).Replace
 	answer := responsesEvents(3)
-	h := newHarness(t, agenttest.WithModel(responsesModel(answer...)))
+	h := newHarness(t, fallbackLimit, agenttest.WithModel(responsesModel(answer...)))
 	conn := dialSocket(t, h, responsesPath, nil, true)
 
 	for turn, test := range []struct{ request, wantOmitted, wantData string }{
@@ -121,7 +121,7 @@ func TestLongChatOnWebSocketLosesItsOlderMessages(t *testing.T) {
 }
 
 func TestKServeProfileSendsNoShortenedChat(t *testing.T) {
-	h := newHarness(t, agenttest.WithSettings("profile: kserve", "mode: request"))
+	h := newHarness(t, fallbackLimit, agenttest.WithSettings("profile: kserve", "mode: request"))
 
 	h.Post(chatPath, chatWith(readings(0), "Go on."))
 	h.WaitIdle()

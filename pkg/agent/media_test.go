@@ -56,7 +56,7 @@ func TestLargeRequestLosesItsMedia(t *testing.T) {
 						t.Errorf("the model got %d bytes, want the %d that the client sent", len(got), len(sent))
 					}
 				})
-				h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
+				h := newHarness(t, fallbackLimit, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
 				var body io.Reader = strings.NewReader(sent)
 				if isChunked {
 					body = io.MultiReader(body)
@@ -92,7 +92,7 @@ func TestLargeResponseLosesItsMedia(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			sent := withMedia(test.body)
-			h := newHarness(t, agenttest.WithModel(respondWith(test.status, test.contentType, sent)))
+			h := newHarness(t, fallbackLimit, agenttest.WithModel(respondWith(test.status, test.contentType, sent)))
 
 			if _, got := h.Post(test.path, "{}"); got != sent {
 				t.Errorf("the client got %d bytes, want the %d that the model sent", len(got), len(sent))
@@ -133,7 +133,7 @@ func TestLargeAnswerLosesItsLogProbabilities(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHarness(t, agenttest.WithModel(respondWith(http.StatusOK, test.contentType, test.body)))
+			h := newHarness(t, fallbackLimit, agenttest.WithModel(respondWith(http.StatusOK, test.contentType, test.body)))
 
 			h.Post(test.path, numbers)
 
@@ -155,7 +155,7 @@ func TestMergedFormIsPreferredToFramesWithoutMedia(t *testing.T) {
 		`"output":[{"type":"image_generation_call","result":"AAAA"}]}}` + "\n\n"
 	body := strings.Repeat(fmt.Sprintf(frames, strings.Repeat("A", 100_000)), 8) + end
 	model := respondWith(http.StatusOK, contentTypeSSE, body)
-	h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings("streams: frames"))
+	h := newHarness(t, fallbackLimit, agenttest.WithModel(model), agenttest.WithSettings("streams: frames"))
 
 	h.Post("/v1/responses", "{}")
 
@@ -165,7 +165,7 @@ func TestMergedFormIsPreferredToFramesWithoutMedia(t *testing.T) {
 func TestKServeProfileSendsNoBodyWithoutMedia(t *testing.T) {
 	body := withMedia(`{"instances":[{"b64":"@"}]}`)
 	model := respondWith(http.StatusOK, contentTypeJSON, body)
-	h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings("profile: kserve"))
+	h := newHarness(t, fallbackLimit, agenttest.WithModel(model), agenttest.WithSettings("profile: kserve"))
 
 	h.Post(predictPath, body)
 	h.WaitIdle()

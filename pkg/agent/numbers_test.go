@@ -29,13 +29,15 @@ func TestTokensAreReadBehindVectors(t *testing.T) {
 			vector := `{"index":0,"embedding":[` + strings.Repeat(elements, 100) + "1]},"
 			body := `{"object":"list","data":[` + strings.Repeat(vector, 800_000/len(vector)+1) +
 				`{}],"model":"e5","usage":{"prompt_tokens":4711,"total_tokens":4711}}`
-			h := newHarness(t, agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, body)))
+			for omitted, option := range map[string]agenttest.Option{"size": fallbackLimit, "": bufferOf(128 << 20)} {
+				h := newHarness(t, option, agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, body)))
 
-			h.Post("/v1/embeddings", `{"model":"e5","input":["a"]}`)
+				h.Post("/v1/embeddings", `{"model":"e5","input":["a"]}`)
 
-			checkAttributes(t, h.Sink.WaitForKind("response"), map[string]string{
-				"omitted": "size", "genaiinputtokens": "4711", "genairesponsemodel": "e5",
-			})
+				checkAttributes(t, h.Sink.WaitForKind("response"), map[string]string{
+					"omitted": omitted, "genaiinputtokens": "4711", "genairesponsemodel": "e5",
+				})
+			}
 		})
 	}
 }

@@ -127,7 +127,7 @@ func TestLongStreams(t *testing.T) {
 			case test.encoding != "":
 				sent = compress(t, test.encoding, body)
 			}
-			h := newHarness(t,
+			h := newHarness(t, fallbackLimit,
 				agenttest.WithModel(respondEncoded(http.StatusOK, contentTypeSSE, test.encoding, sent)),
 				agenttest.WithSettings(test.settings),
 				agenttest.WithArgs(test.args...))
@@ -290,7 +290,7 @@ func TestOmittedRequestHasItsModel(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			model := respondWith(http.StatusOK, contentTypeJSON, "{}")
-			h := newHarness(t, agenttest.WithModel(model), agenttest.WithArgs(test.args...))
+			h := newHarness(t, fallbackLimit, agenttest.WithModel(model), agenttest.WithArgs(test.args...))
 
 			h.Do(http.MethodPost, test.path, test.header, strings.NewReader(test.body))
 			h.WaitIdle()
@@ -351,7 +351,7 @@ func TestOmittedRequestHasItsUserAndSession(t *testing.T) {
 			if test.option != nil {
 				options = append(options, test.option)
 			}
-			h := newHarness(t, options...)
+			h := newHarness(t, append(options, fallbackLimit)...)
 
 			h.Do(http.MethodPost, cmp.Or(test.path, chatPath), test.header, strings.NewReader(test.body))
 			h.WaitIdle()

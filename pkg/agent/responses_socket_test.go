@@ -146,7 +146,7 @@ func TestTurnHasTheEventsOfAnHTTPRequest(t *testing.T) {
 	for _, test := range tests {
 		for _, compress := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/compress=%t", test.name, compress), func(t *testing.T) {
-				h := newHarness(t,
+				h := newHarness(t, fallbackLimit,
 					agenttest.WithModel(responsesModel(test.events...)),
 					agenttest.WithSettings(test.settings),
 					agenttest.WithArgs("--metadata=team=x"))

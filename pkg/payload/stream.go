@@ -309,6 +309,11 @@ func (s *Stream) consumeFrame(data string, state frames.State) {
 		return
 	}
 	if data == "" || data[0] != '{' || !jsonview.IsValid(data) {
+		if abridged := abridgeNonNumbers(data); abridged != "" {
+			s.merger.fail(ErrNotMergeable)
+			s.consumeFrame(abridged, frames.Abridged)
+			return
+		}
 		s.mayHideChoice = s.mayHideChoice || strings.Contains(data, `"choices"`) // Python writes NaN.
 		s.hasForeignFrame = s.hasForeignFrame || state != frames.Unterminated
 		s.merger.fail(ErrNotMergeable)
@@ -344,6 +349,23 @@ func (s *Stream) consumeFrame(data string, state frames.State) {
 		}
 	}
 	s.limitFrameBytes()
+}
+
+// abridgeNonNumbers returns the abridged form of a large frame if that is valid without its NaN and Infinity, which
+// Python writes into vectors, and otherwise "". The frame then has the metadata that it has if it is not buffered.
+func abridgeNonNumbers(frame string) string {
+	if len(frame) <= baseFrameBytes || frame[0] != '{' {
+		return ""
+	}
+	if !strings.Contains(frame, "NaN") && !strings.Contains(frame, "Infinity") {
+		return ""
+	}
+	var abridger jsonview.Abridger
+	abridger.Write(frame)
+	if abridged := jsonview.View(abridger.Bytes()); jsonview.IsValid(abridged) {
+		return abridged
+	}
+	return ""
 }
 
 // limitFrameBytes stops buffering large frames once merging has failed.
