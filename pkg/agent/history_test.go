@@ -74,8 +74,8 @@ func TestLongChatLosesItsOlderMessages(t *testing.T) {
 					}
 					w.WriteHeader(http.StatusInternalServerError)
 				})
-				h := newHarness(t, fallbackLimit, agenttest.WithModel(model),
-					agenttest.WithSettings(test.settings, "fields: {feature: metadata.feature}"))
+				h := newHarness(t, agenttest.WithModel(model),
+					withFallbackLimit(test.settings), agenttest.WithSettings("fields: {feature: metadata.feature}"))
 				var body io.Reader = strings.NewReader(test.body)
 				if isChunked {
 					body = io.MultiReader(body)

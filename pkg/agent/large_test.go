@@ -22,6 +22,16 @@ const kafkaLimitBytes = 1 << 20
 // fallbackLimit is the setting that shortens a large body at once, without offering it to the sink.
 var fallbackLimit = agenttest.WithSettings("maxPayloadBytes: " + strconv.Itoa(agentconfig.FallbackPayloadBytes))
 
+// withFallbackLimit applies settings, and fallbackLimit unless they have a limit.
+func withFallbackLimit(settings string) agenttest.Option {
+	return func(h *agenttest.Harness) {
+		agenttest.WithSettings(settings)(h)
+		if !strings.Contains(settings, "maxPayloadBytes") {
+			fallbackLimit(h)
+		}
+	}
+}
+
 func bufferOf(bytes int) agenttest.Option {
 	return agenttest.WithArgs("--buffer-bytes=" + strconv.Itoa(bytes))
 }

@@ -56,7 +56,7 @@ func TestLargeRequestLosesItsMedia(t *testing.T) {
 						t.Errorf("the model got %d bytes, want the %d that the client sent", len(got), len(sent))
 					}
 				})
-				h := newHarness(t, fallbackLimit, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
+				h := newHarness(t, agenttest.WithModel(model), withFallbackLimit(test.settings))
 				var body io.Reader = strings.NewReader(sent)
 				if isChunked {
 					body = io.MultiReader(body)

@@ -127,9 +127,9 @@ func TestLongStreams(t *testing.T) {
 			case test.encoding != "":
 				sent = compress(t, test.encoding, body)
 			}
-			h := newHarness(t, fallbackLimit,
+			h := newHarness(t,
 				agenttest.WithModel(respondEncoded(http.StatusOK, contentTypeSSE, test.encoding, sent)),
-				agenttest.WithSettings(test.settings),
+				withFallbackLimit(test.settings),
 				agenttest.WithArgs(test.args...))
 
 			if _, got := h.Post(test.stream.Path, "{}"); got != sent {

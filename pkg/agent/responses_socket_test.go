@@ -146,9 +146,9 @@ func TestTurnHasTheEventsOfAnHTTPRequest(t *testing.T) {
 	for _, test := range tests {
 		for _, compress := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/compress=%t", test.name, compress), func(t *testing.T) {
-				h := newHarness(t, fallbackLimit,
+				h := newHarness(t,
 					agenttest.WithModel(responsesModel(test.events...)),
-					agenttest.WithSettings(test.settings),
+					withFallbackLimit(test.settings),
 					agenttest.WithArgs("--metadata=team=x"))
 				path := cmp.Or(test.path, responsesPath) + "?api-version=1"
 				request := createRequest("Hello" + test.input)
