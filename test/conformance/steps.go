@@ -351,7 +351,7 @@ const (
 )
 
 func checkMerged(f *Fixture) {
-	const tokens = 12_000
+	tokens := oversizedBytes/len(tokenFrame) + 1
 	f.Expect(f.Call(echoExchange(chatPath, tokenFrame+lastFrame))["response"], map[string]string{
 		"merged":          "",
 		"data":            tokenFrame + lastFrame,

@@ -23,7 +23,7 @@ import (
 
 // Limits on the size of the spool volume.
 var (
-	// MinSpoolSize is large enough for several events of the default maximum payload size.
+	// MinSpoolSize is large enough for several events of 700 KiB, to which large bodies are shortened.
 	MinSpoolSize = resource.MustParse("16Mi")
 	// MaxSpoolSize is about the size of a node's disk. Anything larger is probably a typo.
 	MaxSpoolSize = resource.MustParse("1Ti")
