@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
-// IsLarge reports whether e has a body that exceeds maxPayloadBytes and is offered to the sink all the same. It is false
-// for a nil Builder.
+// IsLarge reports whether e has a body that exceeds maxPayloadBytes and is offered to the sink all the same. It is
+// false for a nil Builder.
 func (b *Builder) IsLarge(e *Event) bool {
 	return b != nil && b.settings.OffersLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
 }
@@ -79,7 +79,8 @@ func (b *Builder) mergeFrames(c *content, decoder payload.Decoder, data []byte, 
 	if whole := (content{data: data, contentType: c.contentType}); !whole.mayBeStream() || !decoder.MayDecode(data) {
 		return
 	}
-	stream := decoder.NewStream(payload.StreamOptions{ContentType: c.contentType, MaxMergedBytes: b.settings.MaxPayloadBytes})
+	options := payload.StreamOptions{ContentType: c.contentType, MaxMergedBytes: b.settings.MaxPayloadBytes}
+	stream := decoder.NewStream(options)
 	stream.Write(data)
 	merged, err := stream.Merged()
 	if err != nil {

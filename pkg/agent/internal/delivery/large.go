@@ -44,8 +44,8 @@ func (l *sizeLimit) recordAcceptance(size int) {
 	}
 }
 
-// admit reports whether to offer a body whole. If it does so although the sink has refused that size, the next probe has
-// to wait.
+// admit reports whether to offer a body whole. If it does so although the sink has refused that size, the next probe
+// has to wait.
 func (l *sizeLimit) admit(now time.Time, size int) bool {
 	if l.refusedBytes == 0 || size < l.refusedBytes {
 		return true
