@@ -987,7 +987,9 @@ spec:
                           older messages, or not at all, and the attribute "omitted"
                           says which. Must be between 1 and 16777216, and at most
                           one eighth of the sidecar''s memory limit. Default: max-payload-bytes
-                          in the ConfigMap config-agent (716800).'
+                          in the ConfigMap config-agent. Without either, a body of
+                          up to 8 MiB is offered whole, and is shortened to 700 KiB
+                          if the sink refuses it.'
                         format: int64
                         maximum: 16777216
                         minimum: 1
@@ -3618,7 +3620,9 @@ spec:
                           older messages, or not at all, and the attribute "omitted"
                           says which. Must be between 1 and 16777216, and at most
                           one eighth of the sidecar''s memory limit. Default: max-payload-bytes
-                          in the ConfigMap config-agent (716800).'
+                          in the ConfigMap config-agent. Without either, a body of
+                          up to 8 MiB is offered whole, and is shortened to 700 KiB
+                          if the sink refuses it.'
                         format: int64
                         maximum: 16777216
                         minimum: 1
@@ -5917,7 +5921,9 @@ spec:
                           older messages, or not at all, and the attribute "omitted"
                           says which. Must be between 1 and 16777216, and at most
                           one eighth of the sidecar''s memory limit. Default: max-payload-bytes
-                          in the ConfigMap config-agent (716800).'
+                          in the ConfigMap config-agent. Without either, a body of
+                          up to 8 MiB is offered whole, and is shortened to 700 KiB
+                          if the sink refuses it.'
                         format: int64
                         maximum: 16777216
                         minimum: 1
