@@ -457,6 +457,9 @@ spec:
 		in.kubectl("create", "rolebinding", "viewer", "--clusterrole=view", "--user=viewer")
 		kubeconfig, _ := startAPIProxy(t, "viewer")
 		in.waitForReport(func(r *checkReport) error {
+			if r.exitCode != 2 {
+				return fmt.Errorf("got exit code %d, want 2", r.exitCode)
+			}
 			return errors.Join(
 				r.expectNoProblem(),
 				r.expectResult("delivery", "skipped", "pods/portforward"),

@@ -123,8 +123,9 @@ func (r *checkReport) expectResult(step, status string, words ...string) error {
 
 // expectNoProblem returns an error if the report has a failure or a warning.
 func (r *checkReport) expectNoProblem() error {
-	if r.exitCode != 0 || len(r.withStatus("failure", "warning")) > 0 {
-		return fmt.Errorf("got exit code %d, want 0, no failure and no warning", r.exitCode)
+	isIncomplete := r.exitCode == 2 && r.Status == "skipped"
+	if (r.exitCode != 0 && !isIncomplete) || len(r.withStatus("failure", "warning")) > 0 {
+		return fmt.Errorf("got exit code %d, want no failure and no warning", r.exitCode)
 	}
 	return nil
 }

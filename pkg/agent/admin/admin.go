@@ -69,6 +69,8 @@ type Status struct {
 	Unsplit map[string]uint64 `json:"unsplit"`
 	// Shedding is true while the agent skips logging some exchanges, because its memory or spool is nearly full.
 	Shedding bool `json:"shedding,omitempty"`
+	// LastLoss is when the latest event was lost.
+	LastLoss time.Time `json:"lastLoss,omitzero"`
 	// SpoolFailing is true if an attempt to open or write to the spool has failed in the last few seconds.
 	SpoolFailing bool `json:"spoolFailing,omitempty"`
 	// MemoryUsed is the memory reserved for events, in bytes.

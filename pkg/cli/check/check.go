@@ -152,15 +152,23 @@ func checkModel(s *Snapshot, model *Model) []Result {
 			results = append(results, result.at(rule.step, model))
 		}
 
-		if slices.ContainsFunc(found, Result.concludesModel) {
-			return results
+		isConcluded := slices.ContainsFunc(found, Result.concludesModel)
+		failed, isBlocked := findBlockingStep(rule.step, found)
+		if !isConcluded && !isBlocked {
+			continue
 		}
-		if failed, isBlocked := findBlockingStep(rule.step, found); isBlocked {
-			for _, later := range rules[i+1:] {
+		for _, later := range rules[i+1:] {
+			var lost []Result
+			if later.step == StepDelivery {
+				lost = checkOnlyLosses(model)
+			}
+			if lost != nil {
+				results = append(results, lost...)
+			} else if !isConcluded {
 				results = append(results, blockedBy(failed).at(later.step, model))
 			}
-			return results
 		}
+		return results
 	}
 	return results
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
@@ -30,7 +29,8 @@ NAME is a model: an InferenceService, a Knative Service or a Deployment. The
 default is all models of the namespace. The command is read-only, and never wakes
 a model that is scaled to zero. Steps are skipped if you lack the RBAC permission.
 
-The exit status is 1 if a step failed, 2 if the cluster could not be read, and otherwise 0.`
+The exit status is 1 if a step failed. Otherwise it is 2 if the cluster could not be
+read, or if a step was skipped for want of a permission or an answer, and else 0.`
 
 const checkExample = `  # Check all models of a namespace:
   sidenote check -n team-a
@@ -124,10 +124,10 @@ func printReport(cmd *cobra.Command, report *Report, format outputflag.Format, k
 	} else {
 		err = report.WriteText(cmd.OutOrStdout())
 	}
-	if err != nil || report.Status != Failure {
+	if err != nil {
 		return err
 	}
 
 	cmd.SilenceErrors = true // The report has said it.
-	return exitstatus.Found(errors.New(report.Summary()))
+	return report.Err()
 }

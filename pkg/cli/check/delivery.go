@@ -55,11 +55,15 @@ func checkDelivery(s *Snapshot, m *Model) []Result {
 			worst = problem
 		}
 	}
-	if worst != nil {
-		return []Result{*worst}
+	lost := countLosses(m)
+	switch {
+	case worst != nil && worst.Status == Info: // A later step fails with the cause.
+		return []Result{lost.mention(*worst)}
+	case worst != nil:
+		return []Result{lost.rate(lost.mention(*worst))}
 	}
 
-	result := describeCounts(m, answered)
+	result := lost.rate(describeCounts(m, answered, lost))
 	if len(answered) < len(m.Agents) {
 		result.Message += fmt.Sprintf(" (in %d of %d pods)", len(answered), len(m.Agents))
 	}
@@ -109,7 +113,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	case status.SpoolFailing:
 		return new(warningf("the sidecar cannot use its spool, so events wait only in memory").
 			withRemedy("Give each pod a writable directory of its own, with free space. The log has the error:\n%s", readLog))
-	case status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent:
+	case isBufferFull(status):
 		pending := strutil.Count(status.Events.Pending, "event")
 		return new(warningf("the sidecar's buffer is nearly full, with %s pending", pending).
 			withRemedy("Make the sink faster, or give the sidecar more memory or a spool."))
@@ -124,6 +128,10 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		result.Message += "; a subscriber of the Broker probably fails"
 	}
 	return &result
+}
+
+func isBufferFull(status *admin.Status) bool {
+	return status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent
 }
 
 // deliveries returns the sidecar's delivery history. a.Status must be set. If the last error was for an event of an
@@ -166,9 +174,6 @@ func describeFailing(agent *Agent) Result {
 
 	if pending := status.Events.Pending; pending > 0 {
 		result.Message += fmt.Sprintf("; %d pending", pending)
-	}
-	if lost := sum(status.Events.Lost); lost > 0 {
-		result.Message += fmt.Sprintf("; %d lost", lost)
 	}
 	return result
 }
@@ -330,9 +335,8 @@ func deniedByBrokerRemedy(s *Snapshot, broker *Broker, failure egress.Failure) s
 }
 
 // describeCounts returns one result with the total event counts of sidecars that have no current delivery problem.
-func describeCounts(m *Model, agents []*Agent) Result {
+func describeCounts(m *Model, agents []*Agent, lost losses) Result {
 	var sent, fromRequests, deadLettered, pending uint64
-	lost := make(map[string]uint64)
 	filtered := make(map[string]uint64)
 	var successAges, errorAges []time.Duration
 	var lastError egress.Failure
@@ -342,7 +346,6 @@ func describeCounts(m *Model, agents []*Agent) Result {
 		deadLettered += status.Events.DeadLettered
 		pending += status.Events.Pending
 		fromRequests += status.Events.Recovered + status.Events.Numbered - min(status.Reports, status.Events.Numbered)
-		addCounts(lost, status.Events.Lost)
 		addCounts(filtered, status.Events.Filtered)
 		if success := status.Sink.LastSuccess; !success.IsZero() {
 			successAges = append(successAges, status.Time.Sub(success))
@@ -376,8 +379,8 @@ func describeCounts(m *Model, agents []*Agent) Result {
 	}
 	// The remaining details describe past problems, so they do not cause a warning.
 	present := len(details)
-	if count := sum(lost); count > 0 {
-		details = append(details, fmt.Sprintf("%d lost earlier (%s)", count, joinReasons(lost)))
+	if phrase := lost.String(); phrase != "" {
+		details = append(details, phrase)
 	}
 	if deadLettered > 0 {
 		details = append(details, fmt.Sprintf("%d sent to the dead letter sink", deadLettered))

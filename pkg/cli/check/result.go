@@ -15,6 +15,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -71,6 +72,8 @@ type Result struct {
 	models []*Model
 	// isConclusion ends the model's check, so that its later steps are omitted.
 	isConclusion bool
+	// isBeyondLimits is true if the step was skipped because of the command's own limits, such as --max-pods.
+	isBeyondLimits bool
 }
 
 func okf(format string, args ...any) Result      { return newResult(OK, format, args...) }
@@ -121,7 +124,9 @@ func unread(err error) Result {
 	if read, isRead := errors.AsType[*readError](err); isRead && apierrors.IsForbidden(err) {
 		return skippedf("needs the right to %s", read.action)
 	}
-	return skippedf("%v", err)
+	result := skippedf("%v", err)
+	result.isBeyondLimits = errors.Is(err, errNotAsked) || errors.Is(err, errTooManyNamespaces)
+	return result
 }
 
 // blockedBy is the result of a step that follows a failure.
@@ -213,6 +218,19 @@ func newReport(s *Snapshot, results []Result) *Report {
 		}
 	}
 	return report
+}
+
+// Err returns the error that gives the command its exit status: a finding if a step has failed, and a plain error if a
+// step was skipped for want of a permission or an answer. Otherwise it returns nil.
+func (r *Report) Err() error {
+	switch {
+	case r.Status == Failure:
+		return exitstatus.Found(errors.New(r.Summary()))
+	case slices.ContainsFunc(r.Results, func(r Result) bool { return r.Status == Skipped && !r.isBeyondLimits }):
+		return errors.New(r.Summary())
+	default:
+		return nil
+	}
 }
 
 // Count returns the number of results with a status.

@@ -34,6 +34,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 )
 
 // scriptTime is the time of every check.
@@ -54,6 +55,7 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	                       gets the usual ones; the text after a line "later" is the answer from the fourth second of a check
 //	log POD                set the log of a pod
 //	locate                 print the namespaces of the tables of demo, and why there may be more
+//	status                 print the exit status of a check, which takes max-pods=N
 //	check [NAME]           print the report; n=NAMESPACE, trigger=NAME, max-pods=N and json are the command's flags,
 //	                       and from=STEP and to=STEP print only those steps, without the summary
 func TestScripts(t *testing.T) {
@@ -103,6 +105,14 @@ func TestScripts(t *testing.T) {
 					d.Fatalf(t, "a pod was contacted")
 				}
 				return fmt.Sprintf("tables: %v, gap: %v", found.Namespaces, found.Gap)
+			case "status":
+				var snapshot *check.Snapshot
+				var err error
+				options := check.Options{Namespace: "demo"}
+				d.MaybeScanArgs(t, "max-pods", &options.MaxPods)
+				synctest.Test(t, func(t *testing.T) { snapshot, err = check.Collect(t.Context(), cluster, options, scriptTime) })
+				mustSucceed(t, err)
+				return strconv.Itoa(exitstatus.Of(check.Run(snapshot).Err()))
 			case "check":
 				return runScriptedCheck(t, cluster, d, args)
 			default:

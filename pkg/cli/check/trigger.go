@@ -378,6 +378,7 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 	switch {
 	case match.err != nil:
 		result = skippedf("the filter of Trigger %s was not evaluated: %v", subject, match.err)
+		result.isBeyondLimits = true
 	case !match.getsEvents():
 		result = describeMismatch(s, m, match, isRequired)
 	case isUnready:

@@ -1,0 +1,96 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package check
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+)
+
+// lossWindow is how long after the latest loss events still count as being lost.
+const lossWindow = time.Minute
+
+// losses are the lost events of all sidecars of a model that have answered.
+type losses struct {
+	byReason map[string]uint64
+	// losing is a sidecar that is losing events at present, or nil.
+	losing *Agent
+}
+
+func countLosses(m *Model) losses {
+	l := losses{byReason: make(map[string]uint64)}
+	for _, agent := range m.Agents {
+		if agent.Status == nil {
+			continue
+		}
+		addCounts(l.byReason, agent.Status.Events.Lost)
+		if l.losing == nil && isLosing(agent.Status) {
+			l.losing = agent
+		}
+	}
+	return l
+}
+
+func isLosing(status *admin.Status) bool {
+	switch lost := status.Events.Lost; {
+	case status.Shedding:
+		return true
+	case !status.LastLoss.IsZero():
+		return status.Time.Sub(status.LastLoss) < lossWindow
+	default:
+		// An upgrade replaces no sidecar. If one does not date its losses, they last as long as their cause.
+		failedAt := status.Sink.LastError.Time
+		hasJustFailed := !failedAt.IsZero() && status.Time.Sub(failedAt) < lossWindow
+		return (hasJustFailed && lost[event.LostRejected]+lost[event.LostRetries]+lost[event.LostSize] > 0) ||
+			(isBufferFull(status) && lost[event.LostMemory] > 0)
+	}
+}
+
+// String returns a phrase such as "516 lost (shed)", or "" if no event was lost.
+func (l losses) String() string {
+	count := sum(l.byReason)
+	switch {
+	case count == 0:
+		return ""
+	case l.losing == nil:
+		return fmt.Sprintf("%d lost earlier (%s)", count, joinReasons(l.byReason))
+	default:
+		return fmt.Sprintf("%d lost (%s)", count, joinReasons(l.byReason))
+	}
+}
+
+// mention adds the losses to the message of a result.
+func (l losses) mention(result Result) Result {
+	if phrase := l.String(); phrase != "" {
+		result.Message += "; " + phrase
+	}
+	return result
+}
+
+// rate makes a result a failure while events are being lost.
+func (l losses) rate(result Result) Result {
+	if l.losing == nil {
+		return result
+	}
+	result.Status = Failure
+	if result.Remedy == "" {
+		return result.withRemedy("The sidecar's log says why events are lost:\n%s", l.losing.logCommand())
+	}
+	return result
+}
+
+// checkOnlyLosses stands in for the step delivery if an earlier step has ended the model's check. It returns nil if no
+// event was lost.
+func checkOnlyLosses(m *Model) []Result {
+	l := countLosses(m)
+	if l.String() == "" {
+		return nil
+	}
+	return []Result{l.rate(infof("%s", l)).at(StepDelivery, m)}
+}
