@@ -194,6 +194,9 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		m.SinkRef = new(*ref)
 		m.SinkRef.Namespace = cmp.Or(ref.Namespace, s.Namespace)
 	}
+	if namespace := s.NamespaceObject.Value; namespace != nil {
+		m.Metadata.NamespaceAnnotations, m.Metadata.NamespaceLabels = namespace.Annotations, namespace.Labels
+	}
 	// Ignore the problems that Resolve finds with the default policy. The controller knows the cluster's actual deny
 	// lists, and reports such problems in its status.
 	dynamic, _ := loggerspec.Resolve(*logger, m.Metadata, loggerspec.DefaultPolicy())

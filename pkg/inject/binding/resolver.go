@@ -94,7 +94,7 @@ func (r Resolver) ForNamespace(name string) (NamespaceResolver, error) {
 	if err != nil {
 		return NamespaceResolver{}, err
 	}
-	return NamespaceResolver{candidates: candidates, limits: limits}, nil
+	return NamespaceResolver{namespace: namespace, candidates: candidates, limits: limits}, nil
 }
 
 // NamespaceLimits returns the LimitRanges and ResourceQuotas of a namespace.
@@ -157,6 +157,7 @@ func (r Resolver) listNamespacedCandidates(namespace string) ([]candidate, error
 
 // NamespaceResolver resolves the Knative Services of one namespace. The zero value matches nothing.
 type NamespaceResolver struct {
+	namespace  *corev1.Namespace
 	candidates []candidate
 	limits     sidecar.NamespaceLimits
 }
@@ -172,6 +173,7 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	winner := candidates[decision.Winner]
 
 	loggedService := newLoggedService(service)
+	loggedService.SetNamespaceMetadata(r.namespace)
 	loggedService.Limits = r.limits
 	loggedService.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
 
@@ -199,7 +201,7 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 }
 
 // SelectionChangeHandler returns an event handler for bindings and namespaces. It calls onChange for each event that
-// can change which Knative Services are bound, and ignores status-only updates.
+// can change which Knative Services are bound or what they log, and ignores status-only updates.
 func SelectionChangeHandler(onChange func(metav1.Object)) cache.ResourceEventHandler {
 	onAddOrDelete := func(object any) {
 		if accessor, err := kmeta.DeletionHandlingAccessor(object); err == nil {
@@ -219,5 +221,6 @@ func SelectionChangeHandler(onChange func(metav1.Object)) cache.ResourceEventHan
 func affectsSelection(oldMeta, newMeta metav1.Object) bool {
 	return oldMeta.GetGeneration() != newMeta.GetGeneration() ||
 		!maps.Equal(oldMeta.GetLabels(), newMeta.GetLabels()) ||
+		!maps.Equal(oldMeta.GetAnnotations(), newMeta.GetAnnotations()) ||
 		newMeta.GetDeletionTimestamp() != nil
 }

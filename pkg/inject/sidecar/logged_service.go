@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 
+	corev1 "k8s.io/api/core/v1"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/network"
 	"knative.dev/pkg/system"
@@ -52,6 +53,12 @@ type LoggedService struct {
 	DeadLetterSink *duckv1.Addressable
 	// Limits are the LimitRanges and ResourceQuotas of the namespace.
 	Limits NamespaceLimits
+}
+
+// SetNamespaceMetadata lets the logger read the annotations and labels of the Service's namespace.
+func (s *LoggedService) SetNamespaceMetadata(namespace *corev1.Namespace) {
+	s.MetadataSource.NamespaceAnnotations = namespace.Annotations
+	s.MetadataSource.NamespaceLabels = namespace.Labels
 }
 
 // DesiredAgent returns the agent to inject into a new template of the Service. If the logger is invalid, the agent

@@ -11,6 +11,7 @@ package agentconfig
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -223,5 +224,7 @@ func (s Settings) metadataFor(initial Settings) map[string]string {
 	if last, isRecorded := s.Older.Metadata[initial.TemplateID]; isRecorded {
 		return last
 	}
-	return s.FilterMetadata(initial.Metadata, s.Older.Attributes)
+	attributes := s.FilterMetadata(initial.Metadata, s.Older.Attributes)
+	maps.Copy(attributes, s.Older.Shared)
+	return attributes
 }

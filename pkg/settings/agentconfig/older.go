@@ -21,6 +21,8 @@ type Older struct {
 	// Attributes are the names that the logger lists. A Revision without an entry in Metadata takes these attributes
 	// from its arguments.
 	Attributes []string `yaml:"attributes,omitempty"`
+	// Shared holds the current values of Listing.Shared, which a Revision without an entry in Metadata adds to them.
+	Shared map[string]string `yaml:"shared,omitempty"`
 }
 
 // LastValues is the last metadata of a template, in the form of Settings.MetadataToStore. An entry exists only if that
@@ -38,9 +40,14 @@ func ParseLastValues(record string) (entries []LastValues) {
 
 // ScopeMetadata restricts Metadata to the agents with templateID. The others get their entries in record.
 func (s *Settings) ScopeMetadata(templateID string, record []LastValues) {
-	listed := s.ListedAttributes()
+	listed := slices.DeleteFunc(s.ListedAttributes(), func(name string) bool {
+		return slices.Contains(s.Listing.Shared, name)
+	})
 	s.TemplateID = templateID
 	s.Older = &Older{Attributes: listed, Metadata: map[string]map[string]string{}}
+	if len(s.Listing.Shared) > 0 {
+		s.Older.Shared = s.FilterMetadata(nil, nil)
+	}
 	for _, last := range record {
 		s.Older.Metadata[last.TemplateID] = s.FilterMetadata(last.Metadata, listed)
 	}
@@ -51,6 +58,8 @@ func (s *Settings) ScopeMetadata(templateID string, record []LastValues) {
 type Listing struct {
 	// Missing are the listed attributes that have no usable value.
 	Missing []string
+	// Shared are the listed attributes that come from the namespace. Every Revision has their current values.
+	Shared []string
 	// MatchedKeys maps each attribute that comes from a pattern, such as example.com/*, to its annotation key.
 	MatchedKeys map[string]string
 	// MatchesKey reports whether a pattern would turn an annotation into an attribute. It is nil without patterns.
@@ -72,11 +81,18 @@ func (s Settings) MetadataToStore() map[string]string {
 	return stored
 }
 
-// FilterMetadata returns the attributes of an older Revision: the result of FilterStored, keyed by attribute name.
+// FilterMetadata returns the attributes of an older Revision: the result of FilterStored, keyed by attribute name, with
+// the current values of Listing.Shared.
 func (s Settings) FilterMetadata(stored map[string]string, listed []string) map[string]string {
 	attributes := make(map[string]string)
 	for key, value := range s.FilterStored(stored, listed) {
 		attributes[metadata.DefaultName(key)] = value
+	}
+	for _, name := range s.Listing.Shared {
+		delete(attributes, name)
+		if value, exists := s.Metadata[name]; exists {
+			attributes[name] = value
+		}
 	}
 	return attributes
 }

@@ -41,9 +41,10 @@ type metadataEntry struct {
 	isShorthand bool
 }
 
-// metadataEntries returns the elements of metadataAnnotations, followed by the elements of metadata.
+// metadataEntries returns the elements of metadataAnnotations, followed by the elements of metadata. Those that read the
+// namespace come before all others, so that a model's own values cannot crowd them out.
 func (s Spec) metadataEntries() []metadataEntry {
-	var entries []metadataEntry
+	var fromNamespace, entries []metadataEntry
 	for i, key := range s.MetadataAnnotations {
 		entry := metadataEntry{
 			MetadataSource: MetadataSource{Annotation: key},
@@ -56,9 +57,14 @@ func (s Spec) metadataEntries() []metadataEntry {
 		entries = append(entries, entry)
 	}
 	for i, source := range s.Metadata {
-		entries = append(entries, metadataEntry{MetadataSource: source, position: fmt.Sprintf("metadata[%d]", i)})
+		entry := metadataEntry{MetadataSource: source, position: fmt.Sprintf("metadata[%d]", i)}
+		if entry.isFromNamespace() {
+			fromNamespace = append(fromNamespace, entry)
+		} else {
+			entries = append(entries, entry)
+		}
 	}
-	return entries
+	return append(fromNamespace, entries...)
 }
 
 // String identifies the entry in messages. An annotation, the most common source, is identified by its bare key. The
@@ -67,6 +73,10 @@ func (e metadataEntry) String() string {
 	switch {
 	case e.Label != "":
 		return "label " + e.Label
+	case e.NamespaceAnnotation != "":
+		return "namespace annotation " + e.NamespaceAnnotation
+	case e.NamespaceLabel != "":
+		return "namespace label " + e.NamespaceLabel
 	case e.Header != "":
 		return "header " + e.Header
 	case e.Field != "":
@@ -87,6 +97,12 @@ func (e metadataEntry) sourceKinds() []string {
 	if e.Label != "" {
 		kinds = append(kinds, "label")
 	}
+	if e.NamespaceAnnotation != "" {
+		kinds = append(kinds, "namespaceAnnotation")
+	}
+	if e.NamespaceLabel != "" {
+		kinds = append(kinds, "namespaceLabel")
+	}
 	if e.Header != "" {
 		kinds = append(kinds, "header")
 	}
@@ -102,7 +118,11 @@ func (e metadataEntry) sourceKinds() []string {
 // sourceKey returns the annotation key, label key, header name or field of an entry with a single source. It is empty
 // for a literal value.
 func (e metadataEntry) sourceKey() string {
-	return cmp.Or(e.Annotation, e.Label, e.Header, e.Field)
+	return cmp.Or(e.Annotation, e.Label, e.NamespaceAnnotation, e.NamespaceLabel, e.Header, e.Field)
+}
+
+func (e metadataEntry) isFromNamespace() bool {
+	return e.NamespaceAnnotation != "" || e.NamespaceLabel != ""
 }
 
 // subfields returns the paths of the named fields of the entry, relative to the logger.
@@ -194,8 +214,9 @@ func (r *resolver) validateEntry(entry metadataEntry) bool {
 	case len(kinds) == 0 && entry.isShorthand:
 		r.reject(AttributeMissing, "annotation key is empty", "specify a key, or remove the entry", entry.position)
 	case len(kinds) == 0:
-		r.reject(AttributeMissing, entry.String()+" has no source", "set one of annotation, label, header, field or value",
-			entry.subfields("annotation", "label", "header", "field", "value")...)
+		r.reject(AttributeMissing, entry.String()+" has no source",
+			"set one of annotation, label, namespaceAnnotation, namespaceLabel, header, field or value",
+			entry.subfields("annotation", "label", "namespaceAnnotation", "namespaceLabel", "header", "field", "value")...)
 	case len(kinds) > 1:
 		r.reject(AttributeMissing, entry.String()+" has multiple sources", "set only one", entry.subfields(kinds...)...)
 	case isDenied && entry.Value == "":
@@ -203,7 +224,7 @@ func (r *resolver) validateEntry(entry metadataEntry) bool {
 		r.reject(AttributeMissing, message, "use a different "+kinds[0], entry.position)
 	case entry.isShorthand && entry.isPattern():
 		return r.validatePattern(entry)
-	case strings.Contains(entry.Annotation+entry.Label, "*"):
+	case strings.Contains(entry.Annotation+entry.Label+entry.NamespaceAnnotation+entry.NamespaceLabel, "*"):
 		r.reject(AttributeMissing, entry.String()+" is a pattern, but an attribute has a single value",
 			"specify an exact key; only metadataAnnotations accepts patterns", entry.subfields(kinds...)...)
 	default:
@@ -265,6 +286,9 @@ func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
 		return
 	}
 
+	if entry.isFromNamespace() {
+		r.settings.Listing.Shared = append(r.settings.Listing.Shared, entry.Attribute)
+	}
 	value, objectField, found := r.lookupValue(entry)
 	if !found {
 		r.settings.Listing.Missing = append(r.settings.Listing.Missing, entry.Attribute)
@@ -299,7 +323,7 @@ func addRequestEntry(attributes metadata.Set, sources *map[string]string, name, 
 }
 
 // lookupValue returns the value of an annotation, label or literal entry. objectField is the path of the annotation
-// or label in the object, and is empty for a literal.
+// or label in the object, and is empty for a literal and for a value of the namespace.
 func (r *resolver) lookupValue(entry metadataEntry) (value, objectField string, found bool) {
 	switch {
 	case entry.Annotation != "":
@@ -308,6 +332,12 @@ func (r *resolver) lookupValue(entry metadataEntry) (value, objectField string, 
 	case entry.Label != "":
 		value, found = r.object.Labels[entry.Label]
 		return value, "metadata.labels[" + entry.Label + "]", found
+	case entry.NamespaceAnnotation != "":
+		value, found = r.object.NamespaceAnnotations[entry.NamespaceAnnotation]
+		return value, "", found
+	case entry.NamespaceLabel != "":
+		value, found = r.object.NamespaceLabels[entry.NamespaceLabel]
+		return value, "", found
 	default:
 		return entry.Value, "", true
 	}
@@ -319,6 +349,10 @@ func (r *resolver) warnKeyNotFound(entry metadataEntry) {
 		Fields:  []string{r.fieldPath(entry.position)},
 		Reason:  AttributeMissing,
 		Message: entry.String() + ": not found on the object",
+	}
+	if entry.isFromNamespace() {
+		problem.Message = entry.String() + ": not found on the namespace"
+		problem.Remedy = "add it to the namespace, or remove the entry from the logger"
 	}
 	if !metadataKeyPattern.MatchString(entry.sourceKey()) {
 		problem.Message = entry.String() + ": not a valid annotation or label key"

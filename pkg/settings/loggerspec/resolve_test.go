@@ -309,6 +309,8 @@ metadata:
 			wantErrors: []string{
 				"logger.metadata[0].annotation",
 				"logger.metadata[0].label",
+				"logger.metadata[0].namespaceAnnotation",
+				"logger.metadata[0].namespaceLabel",
 				"logger.metadata[0].header",
 				"logger.metadata[0].field",
 				"logger.metadata[0].value",

@@ -55,8 +55,8 @@ type EventSpec struct {
 	// +listType=atomic
 	MetadataAnnotations []string `json:"metadataAnnotations,omitempty"`
 	// Metadata lists CloudEvents attributes to add to every event. Each value comes
-	// from an annotation, a label, a request header, a field of the request or a
-	// literal. Default: none.
+	// from an annotation or a label of the model or its namespace, a request header, a
+	// field of the request or a literal. Default: none.
 	// +optional
 	// +listType=atomic
 	Metadata []MetadataSource `json:"metadata,omitempty"`
@@ -155,7 +155,8 @@ type Sampling struct {
 }
 
 // MetadataSource defines one event attribute and the source of its value. Exactly
-// one of annotation, label, header, field and value must be set.
+// one of annotation, label, namespaceAnnotation, namespaceLabel, header, field and
+// value must be set.
 //
 // +k8s:deepcopy-gen=true
 type MetadataSource struct {
@@ -171,6 +172,14 @@ type MetadataSource struct {
 	// Service.
 	// +optional
 	Label string `json:"label,omitempty"`
+	// NamespaceAnnotation is the key of an annotation on the model's namespace. A
+	// changed value reaches every Revision.
+	// +optional
+	NamespaceAnnotation string `json:"namespaceAnnotation,omitempty"`
+	// NamespaceLabel is the key of a label on the model's namespace. A changed value
+	// reaches every Revision.
+	// +optional
+	NamespaceLabel string `json:"namespaceLabel,omitempty"`
 	// Header is the case-insensitive name of a request header. If the request has the header, its value is added to both
 	// the request and the response event. Header values count toward the 4 KiB limit, after the fixed values. Headers
 	// that carry credentials are rejected: Authorization, Proxy-Authorization, Cookie, Set-Cookie, and any that match the

@@ -46,6 +46,9 @@ var fieldPattern = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
 type Object struct {
 	Annotations map[string]string
 	Labels      map[string]string
+	// NamespaceAnnotations and NamespaceLabels are those of the object's namespace.
+	NamespaceAnnotations map[string]string
+	NamespaceLabels      map[string]string
 }
 
 // DefaultName derives an attribute name from an annotation key or a header name. It lowercases the part after the last

@@ -12,6 +12,8 @@ import (
 	"encoding/json"
 	"errors"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -58,10 +60,19 @@ func Read(paths []string) (*Manifests, error) {
 	objects, err := readObjects(paths)
 	errs := []error{err}
 
+	namespaces := make(map[string]metav1.ObjectMeta)
+	for _, obj := range objects {
+		if obj.APIVersion == "v1" && obj.Kind == "Namespace" {
+			namespaces[obj.Metadata.Name] = obj.Metadata
+		}
+	}
+
 	var manifests Manifests
 	for _, obj := range objects {
 		obj.Metadata.Namespace = cmp.Or(obj.Metadata.Namespace, "default")
+		obj.namespace = namespaces[obj.Metadata.Namespace]
 		switch obj.APIVersion + " " + obj.Kind {
+		case "v1 Namespace": // It only supplies attributes.
 		case "serving.kubeflow.org/v1beta1 InferenceService":
 			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveLogger))
 		case "serving.kserve.io/v1beta1 InferenceService":
@@ -146,6 +157,9 @@ func (m *Model) resolveLogger(inferenceService *object, component componentSpec)
 	objectMeta := metadata.Object{
 		Annotations: inferenceService.Metadata.Annotations,
 		Labels:      inferenceService.Metadata.Labels,
+
+		NamespaceAnnotations: inferenceService.namespace.Annotations,
+		NamespaceLabels:      inferenceService.namespace.Labels,
 	}
 	settings, problems := loggerspec.Resolve(m.Logger, objectMeta, loggerspec.DefaultPolicy())
 	if settings != nil {

@@ -255,3 +255,20 @@ spec:
 		}
 	}
 }
+
+func TestReadTakesAttributesFromNamespace(t *testing.T) {
+	model := strings.Replace(inferenceServiceYAML, "metadataAnnotations: [team]",
+		"metadata: [{attribute: cost, namespaceLabel: cost}]", 1)
+	const namespaces = `---
+{apiVersion: v1, kind: Namespace, metadata: {name: default, labels: {cost: c1}}}
+---
+{apiVersion: v1, kind: Namespace, metadata: {name: other, labels: {cost: c2}}}
+`
+	manifests, err := manifest.Read([]string{writeManifest(t, model+namespaces)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := manifests.Models[0].Settings.Metadata["cost"]; got != "c1" {
+		t.Errorf("got cost=%q, want c1", got)
+	}
+}

@@ -33,6 +33,8 @@ type object struct {
 	Spec       json.RawMessage   `json:"spec"`
 
 	filename string
+	// namespace is the metadata of the object's Namespace. It is empty unless a file has that too.
+	namespace metav1.ObjectMeta
 }
 
 // String returns the kind and the name.
