@@ -118,6 +118,7 @@ data:
     #   Sinks that were already admitted keep working.
     # - allowed: all namespaces are allowed.
     # - denied: such sinks are rejected, and existing ones stop receiving events.
+    #   This does not bind a ClusterLoggerBinding.
     # The default sink is exempt. For sinks given as a URI, see allowed-uri-hosts.
     cross-namespace-sinks: "review"
 

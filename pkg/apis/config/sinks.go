@@ -41,6 +41,8 @@ type SinkViolation struct {
 // A ref is checked against cross-namespace-sinks. A plain URI has no namespace and is checked against
 // allowed-uri-hosts. The SubjectAccessReview for CrossNamespaceReview is left to the webhook. A URI beside a ref is
 // checked once the ref has been resolved.
+//
+// namespace is empty for a ClusterLoggerBinding. Only an administrator can write one, so its ref may be anywhere.
 func (l *Logger) CheckSink(destination duckv1.Destination, namespace string) *SinkViolation {
 	if destination.Ref != nil {
 		return l.checkSinkRef(destination.Ref, namespace)
@@ -49,7 +51,7 @@ func (l *Logger) CheckSink(destination duckv1.Destination, namespace string) *Si
 }
 
 func (l *Logger) checkSinkRef(ref *duckv1.KReference, namespace string) *SinkViolation {
-	if l.CrossNamespaceSinks != CrossNamespaceDenied || !IsCrossNamespace(ref, namespace) {
+	if l.CrossNamespaceSinks != CrossNamespaceDenied || namespace == "" || !IsCrossNamespace(ref, namespace) {
 		return nil
 	}
 	return &SinkViolation{

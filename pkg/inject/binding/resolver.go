@@ -174,6 +174,7 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 
 	loggedService := newLoggedService(service)
 	loggedService.SetNamespaceMetadata(r.namespace)
+	loggedService.IsLoggerClusterScoped = winner.meta.Namespace == ""
 	loggedService.Limits = r.limits
 	loggedService.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
 

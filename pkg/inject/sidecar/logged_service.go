@@ -43,6 +43,8 @@ type LoggedService struct {
 	Logger *v1beta1.LoggerSpec
 	// Restrictions are those of the bindings that hold for the Service. Logger includes them: see Restrict.
 	Restrictions selection.Restrictions
+	// IsLoggerClusterScoped is true if Logger is that of a ClusterLoggerBinding.
+	IsLoggerClusterScoped bool
 	// MetadataSource supplies the annotations and labels that the logger refers to.
 	MetadataSource metadata.Object
 	// Sink is the resolved sink. While it is nil, the agents buffer their events, unless SinkRefused is set.

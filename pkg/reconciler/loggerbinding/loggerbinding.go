@@ -255,7 +255,7 @@ func (r *Reconciler) resolveSinks(
 
 	// The addresses in the status are the fallback for sinks that cannot be resolved now. Ignore the status of an older
 	// generation, whose addresses might belong to different sinks.
-	base := sidecar.LoggedService{Logger: b.logger()}
+	base := sidecar.LoggedService{Logger: b.logger(), IsLoggerClusterScoped: b.isClusterScoped()}
 	if b.status.ObservedGeneration == b.meta.Generation {
 		base.Sink = b.status.Sink
 		base.DeadLetterSink = b.status.DeadLetterSink

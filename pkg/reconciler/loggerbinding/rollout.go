@@ -111,7 +111,7 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 		}
 
 		isRollingOut := status.State == bindingsv1beta1.SubjectRollingOut && p.failedService == ""
-		if s.isGovernedBy(b) && !isRollingOut {
+		if s.isGovernedBy(b) && (!isRollingOut || s.match.SinkRefused) {
 			if reason := s.unloggedReason(status.State); reason != "" {
 				p.unlogged[reason]++
 			}

@@ -24,7 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
 
-// unloggedReason says why some of the subject's traffic reaches no sidecar. It returns "" if all of it does, or will
+// unloggedReason says why some of the subject's traffic is not logged. It returns "" if all of it is, or will be
 // once a pending Revision has taken over. state is the result of evaluate, which must have been called.
 func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 	service := s.service
@@ -43,6 +43,8 @@ func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 	hasServed := service.Status.LatestReadyRevisionName != ""
 
 	switch {
+	case s.match.SinkRefused:
+		return "sink_refused"
 	case isLogged, isDeployingAgent, !hasServed, s.match.IsOwnSink(service):
 		return ""
 	case s.desiredAgent.CanRun(templateAgent):

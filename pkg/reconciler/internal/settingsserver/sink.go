@@ -49,6 +49,9 @@ func (b *Builder) ResolveSinks(
 		loggerConfig: loggerConfig,
 		problems:     problems,
 	}
+	if loggedService.IsLoggerClusterScoped {
+		r.namespace = ""
+	}
 	destination, deadLetterDestination := loggedService.Destinations(loggerConfig)
 
 	sink := sinkTarget{
