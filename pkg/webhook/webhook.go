@@ -14,9 +14,11 @@ import (
 	"context"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/metadata"
 	"knative.dev/pkg/apis"
 	"knative.dev/pkg/configmap"
 	"knative.dev/pkg/controller"
+	"knative.dev/pkg/injection"
 	"knative.dev/pkg/leaderelection"
 	"knative.dev/pkg/logging"
 	observability "knative.dev/pkg/observability/configmap"
@@ -27,6 +29,7 @@ import (
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
 )
@@ -44,11 +47,16 @@ func NewValidationController(ctx context.Context, watcher configmap.Watcher) *co
 		bindingsv1beta1.SchemeGroupVersion.WithKind("LoggerBinding"):        &bindingsv1beta1.LoggerBinding{},
 		bindingsv1beta1.SchemeGroupVersion.WithKind("ClusterLoggerBinding"): &bindingsv1beta1.ClusterLoggerBinding{},
 	}
+	takeovers := TakeoverReviewer{
+		BindingResolver: binding.NewResolver(ctx),
+		Client:          metadata.NewForConfigOrDie(injection.GetConfig(ctx)),
+	}
 	withValidationContext := func(ctx context.Context) context.Context {
 		ctx = configStore.ToContext(ctx)
 		ctx = servingConfigStore.ToContext(ctx)
 		ctx = apis.AllowDifferentNamespace(ctx)
 		ctx = v1beta1.WithSinkReview(ctx, reviewSink)
+		ctx = bindingsv1beta1.WithReview(ctx, takeovers.Review)
 		return v1beta1.WithChildValidation(ctx, knativeservice.Validate)
 	}
 	const disallowUnknownFields = false

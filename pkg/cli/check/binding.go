@@ -194,7 +194,8 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	if m.binding != nil && m.binding.Namespace != "" {
 		// Use the LoggerBinding's status to see whether a ClusterLoggerBinding overrides it. The binding annotation on the
 		// Knative Service's template may be outdated.
-		hasClusterBinding = m.subjectProblem(s, m.binding, "ClusterBindingApplies", "BanOverruled", "OnlyBans") != nil
+		hasClusterBinding = m.subjectProblem(s, m.binding, "ClusterBindingApplies", "BanOverruled", "OnlyBans",
+			"SameSink") != nil
 	}
 
 	switch {

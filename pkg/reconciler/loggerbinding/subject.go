@@ -288,6 +288,12 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 	if own.OnlyRestricts {
 		return notBound(bindingsv1beta1.ReasonOnlyBans, fixable.Error{Message: err.Message})
 	}
+	if s.match != nil {
+		overridden := sidecar.LoggedService{Namespace: s.service.Namespace, Logger: b.logger(), Sink: b.status.Sink}
+		if binding.HasSameSink(overridden, s.match.LoggedService, config.FromContext(ctx).Logger) {
+			return notBound(bindingsv1beta1.ReasonSameSink, fixable.Error{Message: err.Message + "; it has the same sink"})
+		}
+	}
 	return notBound(reason, err)
 }
 

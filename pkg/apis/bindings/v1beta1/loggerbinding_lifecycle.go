@@ -31,6 +31,10 @@ const (
 // subject is counted as NotBound, but needs no action and does not affect Ready.
 const ReasonOnlyBans = "OnlyBans"
 
+// ReasonSameSink is the reason of a subject that another binding logs to the same sink. It is treated like
+// ReasonOnlyBans.
+const ReasonSameSink = "SameSink"
+
 // maxStatusEntries is the maximum length of status.subjects and status.newRevisions.
 const maxStatusEntries = 100
 
@@ -87,7 +91,7 @@ func (s SubjectStatus) FullName() string {
 func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionErr error) {
 	messagesByState := make(map[SubjectState][]string)
 	for _, subject := range subjects {
-		if !subject.isOnlyBanned() {
+		if !subject.isLeftToAnother() {
 			message := subject.FullName() + ": " + subject.Message
 			messagesByState[subject.State] = append(messagesByState[subject.State], message)
 		}
@@ -160,7 +164,7 @@ func countFitting(subjects []SubjectStatus) int {
 
 // urgency is higher for a subject that needs more attention.
 func (s SubjectStatus) urgency() int {
-	if s.isOnlyBanned() {
+	if s.isLeftToAnother() {
 		return -1
 	}
 	states := []SubjectState{SubjectBound, SubjectWaiting, SubjectRollingOut, SubjectNotBound}
@@ -171,11 +175,15 @@ func (s SubjectStatus) urgency() int {
 	return urgency
 }
 
-func (s SubjectStatus) isOnlyBanned() bool {
-	return slices.ContainsFunc(s.Problems, func(p v1beta1.ProblemStatus) bool { return p.Reason == ReasonOnlyBans })
+func (s SubjectStatus) isLeftToAnother() bool {
+	return slices.ContainsFunc(s.Problems, isHarmlessOverride)
 }
 
-// needsAction is false for ReasonOnlyBans, and for an outdated image, which every subject has after an upgrade.
+func isHarmlessOverride(problem v1beta1.ProblemStatus) bool {
+	return problem.Reason == ReasonOnlyBans || problem.Reason == ReasonSameSink
+}
+
+// needsAction is false for a harmless override, and for an outdated image, which every subject has after an upgrade.
 func needsAction(problem v1beta1.ProblemStatus) bool {
-	return problem.Reason != v1beta1.ReasonBehind && problem.Reason != ReasonOnlyBans
+	return problem.Reason != v1beta1.ReasonBehind && !isHarmlessOverride(problem)
 }

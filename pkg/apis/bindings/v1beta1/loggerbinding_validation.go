@@ -15,9 +15,29 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
+// Review returns warnings about the effect of a LoggerBinding or ClusterLoggerBinding on the other bindings.
+type Review func(ctx context.Context, binding metav1.Object) *apis.FieldError
+
+type reviewKey struct{}
+
+// WithReview returns a context in which validation also returns the warnings of a Review.
+func WithReview(ctx context.Context, review Review) context.Context {
+	return context.WithValue(ctx, reviewKey{}, review)
+}
+
+// review runs the context's Review, if there is one and the request changes the spec.
+func review(ctx context.Context, binding metav1.Object) *apis.FieldError {
+	run, hasReview := ctx.Value(reviewKey{}).(Review)
+	stored, isUpdate := apis.GetBaseline(ctx).(metav1.Object)
+	if !hasReview || (isUpdate && stored.GetGeneration() == binding.GetGeneration()) {
+		return nil
+	}
+	return run(ctx, binding)
+}
+
 // Validate implements apis.Validatable. It checks only what the CRD schema does not.
 func (b *LoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).validateSpec)
+	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).validateSpec).Also(review(ctx, b))
 }
 
 func (b *LoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
@@ -34,7 +54,7 @@ func (b *LoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
 
 // Validate implements apis.Validatable. It checks only what the CRD schema does not.
 func (b *ClusterLoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).validateSpec)
+	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).validateSpec).Also(review(ctx, b))
 }
 
 func (b *ClusterLoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
