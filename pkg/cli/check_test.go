@@ -38,6 +38,11 @@ func serveEmptyCluster(w http.ResponseWriter, r *http.Request) {
 
 func runCheckCommand(ctx context.Context, t *testing.T, server, args string) (status int, stdout, stderr string) {
 	t.Helper()
+	return runOnCluster(ctx, t, server, "check "+args)
+}
+
+func runOnCluster(ctx context.Context, t *testing.T, server, args string) (status int, stdout, stderr string) {
+	t.Helper()
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	content := fmt.Sprintf(`
 current-context: staging
@@ -50,7 +55,7 @@ clusters: [{name: staging, cluster: {server: %q}}]
 
 	var out, errOut strings.Builder
 	root := NewCommand("test", &out, &errOut)
-	root.SetArgs(append([]string{"check", "--kubeconfig", kubeconfig}, clitest.Split(args)...))
+	root.SetArgs(append(clitest.Split(args), "--kubeconfig", kubeconfig))
 	return exitstatus.Of(root.ExecuteContext(ctx)), out.String(), errOut.String()
 }
 
@@ -125,5 +130,33 @@ func TestCheckPrintsNoReportAfterAnInterrupt(t *testing.T) {
 	status, stdout, stderr := runCheckCommand(ctx, t, cluster.URL, "")
 	if status != exitstatus.Failure || stdout != "" || stderr != "Error: interrupted\n" {
 		t.Errorf("got status %d, stdout %q and stderr %q, want only the error interrupted", status, stdout, stderr)
+	}
+}
+
+func TestListReadsInPages(t *testing.T) {
+	cluster := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		const page = `{"metadata": {"continue": %q}, "items": [{"metadata": {"name": "m", "namespace": %q}}]}`
+		switch query := r.URL.Query(); {
+		case r.URL.Path == "/apis/bindings.sidenote.dev/v1beta1/clusterloggerbindings":
+			http.Error(w, "broken", http.StatusInternalServerError)
+		case r.URL.Path != "/apis/serving.knative.dev/v1/services" || query.Get("limit") == "":
+			serveEmptyCluster(w, r)
+		case query.Get("continue") == "":
+			fmt.Fprintf(w, page, "next", "team-a")
+		default:
+			fmt.Fprintf(w, page, "", "team-b")
+		}
+	}))
+	defer cluster.Close()
+
+	status, stdout, stderr := runOnCluster(t.Context(), t, cluster.URL, "list -A")
+	if !regexp.MustCompile(`^NAMESPACE .*\nteam-a +m +no .*\nteam-b +m +no .*\n$`).MatchString(stdout) {
+		t.Errorf("got the list %q, want the model of each page", stdout)
+	}
+	if status != exitstatus.Failure || !strings.Contains(stderr, "cannot list clusterloggerbindings") {
+		t.Errorf("got status %d and stderr %q, want 2 and the read that failed", status, stderr)
+	}
+	if _, stdout, _ := runOnCluster(t.Context(), t, cluster.URL, "list -o json"); !strings.Contains(stdout, `"items": []`) {
+		t.Errorf("got %q for an empty namespace, want an empty list", stdout)
 	}
 }

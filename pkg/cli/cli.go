@@ -35,6 +35,7 @@ traffic, which needs no cluster and no model, run:
 	root.AddCommand(
 		tablecmd.InGroup(tablecmd.GroupRun, dev.NewCommand()),
 		tablecmd.InGroup(tablecmd.GroupMaintain, check.NewCommand()),
+		tablecmd.InGroup(tablecmd.GroupMaintain, check.NewListCommand()),
 	)
 	return root
 }

@@ -68,7 +68,7 @@ func TestJSONKeysAreTheFieldNamesInSnakeCase(t *testing.T) {
 			}
 		}
 	}
-	for _, output := range []any{check.Report{}, compare.Pair{}, drift.Result{}, replay.Report{}} {
+	for _, output := range []any{check.Report{}, check.Inventory{}, compare.Pair{}, drift.Result{}, replay.Report{}} {
 		visit(reflect.TypeOf(output))
 	}
 	if keys < 80 {

@@ -27,6 +27,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"erase":   {"--yes --max-delete=99 text --from " + unreachable, "--yes --from " + unreachable},
 		"export":  {"--from " + unreachable},
 		"find":    {"--from " + unreachable, "--from no-such-directory", "--since=never"},
+		"list":    {"--kubeconfig=no-such-file", "--selector=a=b=c", "surplus"},
 		"replay":  {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
 		"score":   {"my-id a=1 --from " + unreachable, "my-id a=1 --from no-such-directory", "--file=no-such-file", ""},
 		"show":    {"my-id --from " + unreachable, "my-id --from no-such-directory", ""},

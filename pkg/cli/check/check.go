@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 // Package check follows the path of an event through a cluster, and reports the first step at which it stops.
 //
 // [Collect] reads the cluster into a [Snapshot]. It only reads, and never calls a model. [Run] turns the Snapshot into
-// a [Report], without I/O.
+// a [Report], without I/O. [ListModels] applies the same rules to many namespaces, for "sidenote list".
 //
 // # Models
 //

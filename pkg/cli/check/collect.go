@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"path"
 	"slices"
@@ -31,6 +32,8 @@ const (
 	DefaultMaxPods = 10
 	// maxForwards is the number of port forwards that are open at once.
 	maxForwards = 16
+	// pageSize is the number of objects in one answer of the API server, as in kubectl.
+	pageSize = "500"
 
 	apiTimeout = 15 * time.Second
 	podTimeout = 10 * time.Second
@@ -50,8 +53,8 @@ type Cluster interface {
 	GetFromPod(ctx context.Context, namespace, pod string, port int, path string) ([]byte, error)
 }
 
-// Collect reads the cluster into a Snapshot. The number of its requests does not depend on the number of models. Failed
-// reads are recorded in the snapshot. Collect itself fails only if the namespace name is invalid, if neither
+// Collect reads the cluster into a Snapshot. Apart from paging, the number of its requests is the same for any number
+// of models. Failed reads are recorded in the snapshot. Collect itself fails only if the namespace name is invalid, if neither
 // Deployments nor Knative Services can be listed, or if ctx is done.
 func Collect(ctx context.Context, cluster Cluster, options Options, now time.Time) (*Snapshot, error) {
 	if !isNamespaceName(options.Namespace) {
@@ -63,8 +66,8 @@ func Collect(ctx context.Context, cluster Cluster, options Options, now time.Tim
 
 	// Phase 1: read the installation and the models' namespace.
 	c.readKnownObjects(s)
-	if s.Deployments.Err != nil && (s.KnativeServices.Err != nil || s.KnativeServices.IsAbsent) {
-		return nil, s.Deployments.Err
+	if err := s.fatalError(); err != nil {
+		return nil, err
 	}
 
 	models := findModels(s)
@@ -90,6 +93,14 @@ func Collect(ctx context.Context, cluster Cluster, options Options, now time.Tim
 	return s, ctx.Err()
 }
 
+// fatalError returns an error if neither Deployments nor Knative Services could be listed.
+func (s *Snapshot) fatalError() error {
+	if s.KnativeServices.Err != nil || s.KnativeServices.IsAbsent {
+		return s.Deployments.Err
+	}
+	return nil
+}
+
 // collector runs reads in parallel. Each read writes only to its own destination.
 type collector struct {
 	ctx     context.Context
@@ -110,15 +121,24 @@ func newCollector(ctx context.Context, cluster Cluster) *collector {
 // readKnownObjects reads the installation and the models' namespace, and waits for them.
 func (c *collector) readKnownObjects(s *Snapshot) {
 	c.readInstallation(s)
-	c.readManagedModels(s)
-	c.readLLMServices(s)
+	c.readModels(s)
 	c.readNamespace(s, s.Namespace)
+	c.reads.Wait()
+}
+
+// readModels starts to read the objects that findModels needs.
+func (c *collector) readModels(s *Snapshot) {
+	if s.Namespace != allNamespaces {
+		get(c, &s.NamespaceObject, resource{"", "v1", "namespaces"}, "", s.Namespace)
+		get(c, &s.LLMSettings, resource{"", "v1", "configmaps"}, s.Namespace, llmConfigName)
+	}
+	c.readManagedModels(s)
+	list(c, &s.LLMServices, resource{kserveGroup, "v1alpha2", "llminferenceservices"}, s.Namespace)
 	list(c, &s.Pods, resource{"", "v1", "pods"}, s.Namespace)
 	listSelected(c, &s.Deployments, resource{"apps", "v1", "deployments"}, s.Namespace,
 		withLabels("!"+revisionLabelKey))
 	list(c, &s.StatefulSets, resource{"apps", "v1", "statefulsets"}, s.Namespace)
 	c.readKServe(s)
-	c.reads.Wait()
 }
 
 func (c *collector) readInstallation(s *Snapshot) {
@@ -137,7 +157,6 @@ func (c *collector) readInstallation(s *Snapshot) {
 }
 
 func (c *collector) readManagedModels(s *Snapshot) {
-	get(c, &s.NamespaceObject, resource{"", "v1", "namespaces"}, "", s.Namespace)
 	list(c, &s.ClusterBindings, resource{bindings.GroupName, "v1beta1", "clusterloggerbindings"}, "")
 	list(c, &s.Bindings, resource{bindings.GroupName, "v1beta1", "loggerbindings"}, s.Namespace)
 	list(c, &s.InferenceServices, resource{sidenoteGroup, "v1beta1", "inferenceservices"}, s.Namespace)
@@ -224,22 +243,38 @@ func list[T any](c *collector, into *List[T], r resource, namespace string) {
 	listSelected(c, into, r, namespace, nil)
 }
 
-// listSelected starts to list the objects that the selectors in query match.
+// listSelected starts to list the objects that the selectors in query match, in pages.
 func listSelected[T any](c *collector, into *List[T], r resource, namespace string, query url.Values) {
 	c.reads.Go(func() {
-		var body struct {
-			Items []T `json:"items"`
-		}
-		err := c.read(r.path(namespace, ""), query, &body)
+		items, err := readPages[T](c, r.path(namespace, ""), query)
 		switch {
 		case err == nil:
-			into.Items = body.Items
+			into.Items = items
 		case c.isAbsent(r, err):
 			into.IsAbsent = true
 		default:
 			into.Err = &readError{action: r.action("list", namespace), err: err}
 		}
 	})
+}
+
+func readPages[T any](c *collector, path string, selectors url.Values) (items []T, _ error) {
+	query := url.Values{"limit": {pageSize}}
+	maps.Copy(query, selectors)
+	for {
+		var page struct {
+			Metadata metav1.ListMeta `json:"metadata"`
+			Items    []T             `json:"items"`
+		}
+		if err := c.read(path, query, &page); err != nil {
+			return nil, err
+		}
+		items = append(items, page.Items...)
+		if page.Metadata.Continue == "" {
+			return items, nil
+		}
+		query.Set("continue", page.Metadata.Continue)
+	}
 }
 
 // get reads an object in the background. c.reads tracks its completion.

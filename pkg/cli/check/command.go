@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"time"
 
@@ -84,14 +85,30 @@ func runCheck(ctx context.Context, cluster *kube.Flags, options Options) (*Repor
 	options.Namespace = client.Namespace()
 
 	snapshot, err := Collect(ctx, client, options, time.Now())
-	switch {
-	case ctx.Err() != nil:
-		return nil, errors.New("interrupted")
-	case err != nil:
-		err = egress.WithoutURL(err) // Which request failed first is of no interest.
-		return nil, fmt.Errorf("cannot read the cluster of context %s: %w", client.Context(), err)
+	if err := explainReadError(ctx, client, err); err != nil {
+		return nil, err
 	}
 	return Run(snapshot), nil
+}
+
+// explainReadError returns the command's error for the outcome of reading a cluster, or nil if that has worked.
+func explainReadError(ctx context.Context, client *kube.Client, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return errors.New("interrupted")
+	case err != nil:
+		err = egress.WithoutURL(err) // Which request failed first is of no interest.
+		return fmt.Errorf("cannot read the cluster of context %s: %w", client.Context(), err)
+	default:
+		return nil
+	}
+}
+
+func writeJSON(out io.Writer, value any) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(value)
 }
 
 // kubectlLine matches the start of a command in a remedy.
@@ -117,10 +134,7 @@ func printReport(cmd *cobra.Command, report *Report, format outputflag.Format, k
 
 	var err error
 	if format.IsJSON() {
-		encoder := json.NewEncoder(cmd.OutOrStdout())
-		encoder.SetIndent("", "  ")
-		encoder.SetEscapeHTML(false)
-		err = encoder.Encode(report)
+		err = writeJSON(cmd.OutOrStdout(), report)
 	} else {
 		err = report.WriteText(cmd.OutOrStdout())
 	}

@@ -123,7 +123,7 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 
 	for i := range m.routes {
 		r := &m.routes[i]
-		r.revision = findNamed(s.Revisions.Items, r.RevisionName)
+		r.revision = s.revisionsByName[r.RevisionName]
 		if r.revision != nil {
 			r.container, r.args = findAgent(r.revision)
 		}
@@ -139,9 +139,8 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 }
 
 func (m *managedModel) addPods(s *Snapshot, r *route) {
-	for i := range s.Pods.Items {
-		pod := &s.Pods.Items[i]
-		if pod.Labels[revisionLabelKey] != r.RevisionName || hasEnded(pod) {
+	for _, pod := range s.podsByRevision[r.RevisionName] {
+		if hasEnded(pod) {
 			continue
 		}
 		m.pods = append(m.pods, pod)

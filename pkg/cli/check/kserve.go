@@ -129,12 +129,16 @@ type kserveModel struct {
 func findKServeModels(s *Snapshot, models []*Model) []*Model {
 	config := readKServeConfig(s)
 
+	byWorkload := make(map[string]int)
+	for i, model := range models {
+		if model.Resource == kserveResource {
+			byWorkload[model.Workload] = i
+		}
+	}
 	for i := range s.KnativeServices.Items {
 		service := &s.KnativeServices.Items[i]
-		known := slices.IndexFunc(models, func(m *Model) bool {
-			return m.Resource == kserveResource && m.Workload == service.Name
-		})
-		if known < 0 || service.Spec.Template.Annotations[kserveLoggerKey] == "" {
+		known, isKnown := byWorkload[service.Name]
+		if !isKnown || service.Spec.Template.Annotations[kserveLoggerKey] == "" {
 			continue
 		}
 		// If a LoggerBinding selects the model while KServe still injects its own agent, the user is migrating to
@@ -142,8 +146,10 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 		logURL := cmp.Or(service.Spec.Template.Annotations[kserveURLKey], config.defaultURL)
 		isUnasked := logURL != "" && !loggerspec.AsksForSidenote(logURL)
 		isMigrating := models[known].controller != "" && !s.hasOptedOut() && (isKServeImage(config.image) || isUnasked)
-		if !isMigrating {
-			models[known] = newKnativeModeModel(s, config, service)
+		if model := newKnativeModeModel(s, config, service); isMigrating {
+			models[known].kserveLogger = model.kserveLogger
+		} else {
+			models[known] = model
 		}
 	}
 
@@ -156,10 +162,14 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 		}
 	}
 
+	isDeployed := make(map[string]bool)
+	for _, model := range models {
+		if model.Resource == kserveResource {
+			isDeployed[model.Name] = true
+		}
+	}
 	for i := range s.KServeServices.Items {
-		isvc := &s.KServeServices.Items[i]
-		isComponent := func(m *Model) bool { return m.Resource == kserveResource && m.Name == isvc.Name }
-		if !slices.ContainsFunc(models, isComponent) {
+		if isvc := &s.KServeServices.Items[i]; !isDeployed[isvc.Name] {
 			models = append(models, newUndeployedModel(s, isvc))
 		}
 	}
@@ -220,6 +230,7 @@ func hasKServeLogger(template *corev1.PodTemplateSpec) bool {
 }
 
 func (m *kserveModel) resolve(s *Snapshot) {
+	m.kserveLogger = m
 	m.running = m.template
 	args := m.predictArguments(s)
 	if pod := m.currentPod(); pod != nil {
@@ -259,6 +270,13 @@ func asksForSidenote(pod *corev1.Pod) bool {
 // and then answers on its status port.
 func (m *kserveModel) isLeftToKServe() bool {
 	return !m.asksForSidenote && len(m.reportedSettings()) == 0
+}
+
+// runsKServeAgent reports whether KServe's own agent, which knows no restrictions, runs in a pod or will in the next.
+func (m *kserveModel) runsKServeAgent() bool {
+	hasKServeImage := func(pod *corev1.Pod) bool { return isKServeImage(agentImage(pod)) }
+	return m.isLeftToKServe() || slices.ContainsFunc(m.pods, hasKServeImage) ||
+		(len(m.pods) == 0 && isKServeImage(m.kserve.image))
 }
 
 // predictArguments returns the arguments that KServe's webhook will give the agent of the next pod.

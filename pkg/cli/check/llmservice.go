@@ -56,11 +56,6 @@ type LLMService struct {
 	Status ObjectStatus `json:"status"`
 }
 
-func (c *collector) readLLMServices(s *Snapshot) {
-	list(c, &s.LLMServices, resource{kserveGroup, "v1alpha2", "llminferenceservices"}, s.Namespace)
-	get(c, &s.LLMSettings, resource{"", "v1", "configmaps"}, s.Namespace, llmConfigName)
-}
-
 // owningLLMService returns the name of the LLMInferenceService that a pod or a Deployment belongs to, or "".
 func owningLLMService(object *metav1.ObjectMeta) string {
 	if object.Labels["app.kubernetes.io/part-of"] != "llminferenceservice" {

@@ -57,6 +57,9 @@ type Model struct {
 	reportedRestrictions []string
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
 	rules []rule
+	// kserveLogger is the logger in KServe's InferenceService, or nil. A model that a binding selects too has the
+	// binding's settings and rules.
+	kserveLogger *kserveModel
 	// formatRemedy tells the user how to switch to Sidenote's event format. If it is empty, a default text is used.
 	formatRemedy string
 	// kserveFormatRemedy is like formatRemedy, for the switch to KServe's format.
@@ -152,6 +155,7 @@ func modelNames(models []*Model) []string {
 
 // findModels returns all models of the namespace, sorted by name.
 func findModels(s *Snapshot) []*Model {
+	s.indexRevisions()
 	var models []*Model
 	for _, find := range finders {
 		models = find(s, models)
@@ -161,9 +165,14 @@ func findModels(s *Snapshot) []*Model {
 			cmp.Compare(a.Component, b.Component))
 	})
 
+	isShared := make(map[string]bool)
+	for i := 1; i < len(models); i++ {
+		if models[i].Name == models[i-1].Name && models[i].Resource != models[i-1].Resource {
+			isShared[models[i].Name] = true
+		}
+	}
 	for _, model := range models {
-		isNamesake := func(other *Model) bool { return other.Name == model.Name && other.Resource != model.Resource }
-		model.isShared = slices.ContainsFunc(models, isNamesake)
+		model.isShared = isShared[model.Name]
 	}
 	return models
 }

@@ -55,6 +55,7 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	                       gets the usual ones; the text after a line "later" is the answer from the fourth second of a check
 //	log POD                set the log of a pod
 //	locate                 print the namespaces of the tables of demo, and why there may be more
+//	list                   print the models of all namespaces; n=NAMESPACE, l=LABEL and json are the command's flags
 //	status                 print the exit status of a check, which takes max-pods=N
 //	check [NAME]           print the report; n=NAMESPACE, trigger=NAME, max-pods=N and json are the command's flags,
 //	                       and from=STEP and to=STEP print only those steps, without the summary
@@ -105,6 +106,8 @@ func TestScripts(t *testing.T) {
 					d.Fatalf(t, "a pod was contacted")
 				}
 				return fmt.Sprintf("tables: %v, gap: %v", found.Namespaces, found.Gap)
+			case "list":
+				return runScriptedList(t, cluster, d)
 			case "status":
 				var snapshot *check.Snapshot
 				var err error
@@ -165,6 +168,33 @@ func runScriptedCheck(t *testing.T, cluster check.Cluster, d *datadriven.TestDat
 		return lines
 	}
 	return lines + "\n" + summary
+}
+
+func runScriptedList(t *testing.T, cluster *scriptedCluster, d *datadriven.TestData) string {
+	var options check.ListOptions
+	var selector string
+	d.MaybeScanArgs(t, "n", &options.Namespace)
+	d.MaybeScanArgs(t, "l", &selector)
+	var err error
+	options.Selector, err = labels.Parse(selector)
+	mustSucceed(t, err)
+
+	podReads := cluster.podReads.Load()
+	inventory, err := check.ListModels(t.Context(), cluster, options, scriptTime)
+	if err != nil {
+		return "error: " + err.Error()
+	}
+	if cluster.podReads.Load() != podReads {
+		d.Fatalf(t, "a pod was contacted")
+	}
+	if d.HasArg("json") {
+		encoded, err := json.MarshalIndent(inventory, "", "  ")
+		mustSucceed(t, err)
+		return string(encoded)
+	}
+	var out strings.Builder
+	mustSucceed(t, inventory.WriteText(&out, options.Namespace == ""))
+	return out.String() + strings.Join(inventory.Gaps, "\n")
 }
 
 func mustSucceed(t *testing.T, err error) {

@@ -68,6 +68,22 @@ type Snapshot struct {
 	Destinations map[string]*NamespaceObjects
 	// FilterLog holds the subscriber failures that an in-memory Broker has logged. It is empty for other sinks.
 	FilterLog FilterLog
+
+	// revisionsByName and podsByRevision index Revisions and Pods. findModels sets them.
+	revisionsByName map[string]*Revision
+	podsByRevision  map[string][]*corev1.Pod
+}
+
+func (s *Snapshot) indexRevisions() {
+	s.revisionsByName = make(map[string]*Revision)
+	for i := range s.Revisions.Items {
+		s.revisionsByName[s.Revisions.Items[i].Name] = &s.Revisions.Items[i]
+	}
+	s.podsByRevision = make(map[string][]*corev1.Pod)
+	for i := range s.Pods.Items {
+		revision := s.Pods.Items[i].Labels[revisionLabelKey]
+		s.podsByRevision[revision] = append(s.podsByRevision[revision], &s.Pods.Items[i])
+	}
 }
 
 // List is the outcome of listing a resource. A step must not conclude anything from Items if Err is set.
