@@ -7,21 +7,22 @@ package settingsserver
 
 import (
 	"context"
+	"time"
 
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"knative.dev/pkg/resolver"
+	"knative.dev/pkg/controller"
 	"knative.dev/pkg/tracker"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sinkresolver"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // Builder resolves the sinks of a logger and builds its dynamic settings.
 type Builder struct {
-	URIResolver  *resolver.URIResolver
-	ExternalName ExternalNameFunc
+	sinkresolver.Resolver
 	TrustBundles *TrustBundles
 }
 
@@ -29,8 +30,7 @@ type Builder struct {
 // compute a status. The Builder registers the sinks that it resolves with sinkTracker.
 func NewBuilder(ctx context.Context, sinkTracker tracker.Interface) *Builder {
 	return &Builder{
-		URIResolver:  resolver.NewURIResolverFromTracker(ctx, sinkTracker),
-		ExternalName: NewExternalNameFunc(ctx),
+		Resolver:     sinkresolver.New(ctx, sinkTracker),
 		TrustBundles: new(TrustBundles),
 	}
 }
@@ -63,6 +63,16 @@ func (b *Builder) Build(
 		deadLetterSink.CACerts = sinkCACerts(loggedService.DeadLetterSink, bundleCerts)
 	}
 	return settings, nil
+}
+
+// RequeueIfUnresolved returns an error that requeues the key after a minute if a sink is unresolved, and nil otherwise.
+// The tracker notifies a controller when a sink object appears, but not when its CRD does, for example because Knative
+// Eventing is installed later.
+func RequeueIfUnresolved(problems v1beta1.Problems) error {
+	if problems.HasUnresolvedSink() {
+		return controller.NewRequeueAfter(time.Minute)
+	}
+	return nil
 }
 
 // sinkCACerts returns the PEM certificates to trust for a sink: the trust bundles, followed by the sink's CACerts.

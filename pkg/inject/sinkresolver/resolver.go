@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package settingsserver
+// Package sinkresolver finds the addresses of a logger's sinks, and applies the cluster's restrictions to them.
+package sinkresolver
 
 import (
 	"context"
@@ -12,12 +13,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"knative.dev/pkg/controller"
 	"knative.dev/pkg/resolver"
+	"knative.dev/pkg/tracker"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
@@ -27,12 +27,23 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
+// Resolver resolves sinks.
+type Resolver struct {
+	uriResolver  *resolver.URIResolver
+	externalName externalNameFunc
+}
+
+// New returns a Resolver that reads from informers. It registers the sinks that it resolves with sinkTracker.
+func New(ctx context.Context, sinkTracker tracker.Interface) Resolver {
+	return Resolver{resolver.NewURIResolverFromTracker(ctx, sinkTracker), newExternalNameFunc(ctx)}
+}
+
 // ResolveSinks sets the Sink and DeadLetterSink of loggedService to the addresses of the logger's destinations, and
 // adds any failure to problems. A sink that cannot be resolved at the moment keeps its previous address.
 //
 // The sinks are tracked on behalf of parent, so its controller is notified when they change. isSinkLoop reports whether
 // a URL points back at the logged Service.
-func (b *Builder) ResolveSinks(
+func (s Resolver) ResolveSinks(
 	ctx context.Context,
 	parent any,
 	loggedService *sidecar.LoggedService,
@@ -41,8 +52,8 @@ func (b *Builder) ResolveSinks(
 	problems v1beta1.Problems,
 ) {
 	r := sinkResolver{
-		uriResolver:  b.URIResolver,
-		externalName: b.ExternalName,
+		uriResolver:  s.uriResolver,
+		externalName: s.externalName,
 		parent:       parent,
 		namespace:    loggedService.Namespace,
 		isSinkLoop:   isSinkLoop,
@@ -78,16 +89,6 @@ func (b *Builder) ResolveSinks(
 	})
 }
 
-// RequeueIfUnresolved returns an error that requeues the key after a minute if a sink is unresolved, and nil otherwise.
-// The tracker notifies a controller when a sink object appears, but not when its CRD does, for example because Knative
-// Eventing is installed later.
-func RequeueIfUnresolved(problems v1beta1.Problems) error {
-	if problems.HasUnresolvedSink() {
-		return controller.NewRequeueAfter(time.Minute)
-	}
-	return nil
-}
-
 // sinkTarget is a sink or dead letter sink to be resolved.
 type sinkTarget struct {
 	// role starts every message about the sink, for example "the dead letter sink".
@@ -110,10 +111,10 @@ func (t sinkTarget) description() string {
 	return fmt.Sprintf("%s (%s %s/%s)", t.role, ref.Kind, ref.Namespace, ref.Name)
 }
 
-// sinkResolver resolves the sinks of one logged Service. See Builder.ResolveSinks for its fields.
+// sinkResolver resolves the sinks of one logged Service. See Resolver.ResolveSinks for its fields.
 type sinkResolver struct {
 	uriResolver  *resolver.URIResolver
-	externalName ExternalNameFunc
+	externalName externalNameFunc
 	parent       any
 	namespace    string
 	isSinkLoop   func(*apis.URL) bool

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package settingsserver
+package sinkresolver
 
 import (
 	"context"
@@ -31,14 +31,16 @@ const (
 	maxAliases = 8
 	// externalNameTTL only frees memory, because an entry is for one version of a Service.
 	externalNameTTL = time.Hour
+	// getTimeout limits one read from the API server.
+	getTimeout = 2 * time.Second
 )
 
-// ExternalNameFunc returns the host for which a Kubernetes Service is an alias, or "" if it is none or does not exist.
-type ExternalNameFunc func(ctx context.Context, namespace, name string) (string, error)
+// externalNameFunc returns the host for which a Kubernetes Service is an alias, or "" if it is none or does not exist.
+type externalNameFunc func(ctx context.Context, namespace, name string) (string, error)
 
-// NewExternalNameFunc returns an ExternalNameFunc that uses the clients in injected. The resolver's cache has no spec,
+// newExternalNameFunc returns an externalNameFunc that uses the clients in injected. The resolver's cache has no spec,
 // so each version of a Service is read once from the API server. That saves a second informer for all Services.
-func NewExternalNameFunc(injected context.Context) ExternalNameFunc {
+func newExternalNameFunc(injected context.Context) externalNameFunc {
 	hosts := cache.NewExpiring()
 	return func(ctx context.Context, namespace, name string) (string, error) {
 		_, lister, err := addressable.Get(injected).Get(injected, corev1.SchemeGroupVersion.WithResource("services"))
@@ -61,7 +63,7 @@ func NewExternalNameFunc(injected context.Context) ExternalNameFunc {
 			return host.(string), nil
 		}
 
-		ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+		ctx, cancel := context.WithTimeout(ctx, getTimeout)
 		defer cancel()
 		service, err := kubeclient.Get(injected).CoreV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
