@@ -30,6 +30,9 @@ subjects:
 - kind: ServiceAccount
   name: controller
   namespace: sidenote-system
+- kind: ServiceAccount
+  name: webhook
+  namespace: sidenote-system
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

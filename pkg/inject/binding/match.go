@@ -50,8 +50,8 @@ func (m *Match) DesiredAgent(ctx context.Context, cfg *config.Config) *sidecar.A
 	return agent
 }
 
-// perNamespaceAudiences derives the token audiences of per-namespace sinks from their references. The webhook does
-// not know the resolved addresses of these sinks, yet must inject the same agent as the controller.
+// perNamespaceAudiences derives the token audiences of per-namespace sinks from their references. The webhook may
+// fail to resolve these sinks, yet must inject the same agent as the controller.
 func (m *Match) perNamespaceAudiences(loggerConfig *config.Logger) (audience, deadLetterAudience string) {
 	if !m.NeedsTokens {
 		return "", ""
@@ -61,6 +61,11 @@ func (m *Match) perNamespaceAudiences(loggerConfig *config.Logger) (audience, de
 		deadLetterAudience = v1beta1.DefaultAudience(*deadLetterSink)
 	}
 	return v1beta1.DefaultAudience(*sink), deadLetterAudience
+}
+
+// HasSinkWithAudience reports whether the resolved sink or dead letter sink requires an OIDC token.
+func (m *Match) HasSinkWithAudience() bool {
+	return (m.Sink != nil && m.Sink.Audience != nil) || (m.DeadLetterSink != nil && m.DeadLetterSink.Audience != nil)
 }
 
 // IsOwnSink reports whether a Knative Service is its own sink. Logging it would cause an endless loop of events.

@@ -116,9 +116,9 @@ func (r *sinkResolver) checkAliases(ctx context.Context, sink sinkTarget) (*conf
 		}
 
 		next, isInCluster := serviceAt(host, "")
-		violation := r.loggerConfig.CheckSink(duckv1.Destination{URI: apis.HTTP(host)}, r.namespace)
+		violation := r.loggerConfig.CheckSink(duckv1.Destination{URI: apis.HTTP(host)}, r.loggerNamespace)
 		if violation == nil && isRef && isInCluster {
-			violation = r.loggerConfig.CheckSink(duckv1.Destination{Ref: next}, r.namespace)
+			violation = r.loggerConfig.CheckSink(duckv1.Destination{Ref: next}, r.loggerNamespace)
 		}
 		if violation != nil {
 			violation.Message = fmt.Sprintf("Service %s/%s has the type ExternalName, and %s",

@@ -60,8 +60,8 @@ func (s Resolver) ResolveSinks(
 		loggerConfig: loggerConfig,
 		problems:     problems,
 	}
-	if loggedService.IsLoggerClusterScoped {
-		r.namespace = ""
+	if !loggedService.IsLoggerClusterScoped {
+		r.loggerNamespace = loggedService.Namespace
 	}
 	destination, deadLetterDestination := loggedService.Destinations(loggerConfig)
 
@@ -120,6 +120,8 @@ type sinkResolver struct {
 	isSinkLoop   func(*apis.URL) bool
 	loggerConfig *config.Logger
 	problems     v1beta1.Problems
+	// loggerNamespace is empty for a ClusterLoggerBinding, and otherwise equals namespace.
+	loggerNamespace string
 }
 
 // resolve returns the address of a sink. Without a usable address, it returns the last known one, which may be nil.
@@ -197,7 +199,7 @@ func (r *sinkResolver) staysWithinRef(ctx context.Context, sink sinkTarget, url 
 
 // checkDestination reports whether a sink may be resolved. If not, it records the reason as a problem.
 func (r *sinkResolver) checkDestination(sink sinkTarget) bool {
-	violation := r.loggerConfig.CheckSink(sink.destination, r.namespace)
+	violation := r.loggerConfig.CheckSink(sink.destination, r.loggerNamespace)
 	if violation != nil && !sink.isClusterDefault {
 		r.addViolation(sink, violation)
 		return false

@@ -31,7 +31,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"knative.dev/pkg/apis"
-	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/controller"
 	pkgreconciler "knative.dev/pkg/reconciler"
 	"knative.dev/serving/pkg/apis/serving"
@@ -295,7 +294,7 @@ func (r *Reconciler) resolveSinks(
 		s.match.Sink = sinks.Sink
 		s.match.SinkRefused = sinks.SinkRefused
 		s.match.DeadLetterSink = sinks.DeadLetterSink
-		if requiresToken(sinks.Sink) || requiresToken(sinks.DeadLetterSink) {
+		if s.match.HasSinkWithAudience() {
 			needsTokens = true
 		}
 	}
@@ -307,10 +306,6 @@ func (r *Reconciler) resolveSinks(
 		}
 	}
 	return sharedProblems
-}
-
-func requiresToken(sink *duckv1.Addressable) bool {
-	return sink != nil && sink.Audience != nil
 }
 
 // injectAgents injects the agent into up to freeSlots Knative Services, continuing after errors. A write that was
