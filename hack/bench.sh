@@ -40,6 +40,7 @@ The inference table:
 The CLI:
   tail     The time from a response to its line in sidenote tail, through sidenote dev.
   check    sidenote check for 100 models, against five kubectl get calls, on the cluster of make e2e.
+  list     sidenote list for 1,000 services, against kubectl get, on a bare API server.
 END
 }
 
@@ -124,6 +125,10 @@ tail)
   ;;
 check)
   ./hack/e2e.sh -v -run='^TestCheckSpeed$' -measure-check
+  ;;
+list)
+  [[ -n ${KUBEBUILDER_ASSETS:-} ]] || ./hack/cluster.sh build
+  go test -tags=e2e -count=1 -v -run='^TestListSpeed$' ./test/integration/controlplane -measure-list
   ;;
 *)
   usage >&2

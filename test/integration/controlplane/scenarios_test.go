@@ -48,6 +48,7 @@ var namespacedScenarios = []scenario{
 	{name: "stolen controller token", run: testStolenControllerToken},
 	{name: "large template", run: testLargeTemplate},
 	{name: "cluster binding takes precedence", run: testClusterBindingTakesPrecedence},
+	{name: "company-wide binding", run: testCompanyBinding},
 	{name: "binding of running services becomes ready", run: testBindingOfRunningServicesBecomesReady},
 	{name: "service created before its binding", run: testServiceCreatedBeforeBinding},
 	{name: "services that KServe owns", run: testServicesThatKServeOwns},
