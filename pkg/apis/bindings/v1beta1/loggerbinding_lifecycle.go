@@ -23,7 +23,8 @@ import (
 const (
 	// SubjectsBound: every selected Knative Service is running with the sidecar or, depending on rollout, is waiting for
 	// the next change to its template. status.waiting counts the latter. It is false while a sidecar cannot apply the
-	// binding, for example because the sidecar lacks the current root key or the token for the sink.
+	// binding, for example because the sidecar lacks the current root key or the token for the sink. A service
+	// that another binding logs to the same sink does not count.
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 
