@@ -62,7 +62,7 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 			wantReason: "OnlyBans",
 		},
 		"ban that expects events too": {
-			bindings:    []kubeObject{NewLoggerBinding("quiet", withBan)},
+			bindings:    []kubeObject{NewLoggerBinding("quiet", withBan, withSink)},
 			winner:      bindingName,
 			wantBan:     "in LoggerBinding quiet",
 			wantReady:   "False",
@@ -108,7 +108,7 @@ func TestTeamBanUnderClusterBan(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newClusterWithBoundServices(t, "iris")
 			c.patchBinding(bindingName, withBan)
-			c.put(NewClusterBinding("audit"))
+			c.put(NewClusterBinding("audit", withSink))
 			ban(c)
 			c.converge()
 

@@ -99,6 +99,9 @@ func judgeLogging(s *Snapshot, m *Model) (_ Logged, reason string) {
 	}
 	logged := LoggedYes
 	for _, rule := range m.rules {
+		if rule.step == StepSettings && m.controller != "" {
+			continue // Without a sidecar's status, this costly step would only warn.
+		}
 		results := rule.run(s, m)
 		for _, result := range results {
 			switch {
@@ -169,7 +172,7 @@ func (m *Model) allRestrictions() []string {
 			Redact:              new(loggerspec.Redact(m.Settings.Redact)),
 		})
 	}
-	return append(own.Strings(), m.addedRestrictions()...)
+	return slices.Concat(own.Strings(), m.addedRestrictions(), m.restrictions.From(configSource).Strings())
 }
 
 // WriteText writes the items as a table in the style of kubectl.
