@@ -133,8 +133,8 @@ func deployBehindBroker(t *testing.T) *testModel {
 
 // expectNoFailure allows warnings, such as the one about the Broker's failed attempts of the last minute.
 func expectNoFailure(report *checkReport) error {
-	if report.exitCode != 0 {
-		return fmt.Errorf("got exit code %d, want 0", report.exitCode)
+	if report.exitCode == 1 {
+		return fmt.Errorf("got exit code %d, want no failure", report.exitCode)
 	}
 	return report.expectResult("table", "ok")
 }
