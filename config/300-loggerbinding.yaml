@@ -203,13 +203,14 @@ spec:
                     type: integer
                   metadata:
                     description: 'Metadata lists CloudEvents attributes to add to
-                      every event. Each value comes from an annotation, a label, a
-                      request header, a field of the request or a literal. Default:
-                      none.'
+                      every event. Each value comes from an annotation or a label
+                      of the model or its namespace, a request header, a field of
+                      the request or a literal. Default: none.'
                     items:
                       description: MetadataSource defines one event attribute and
                         the source of its value. Exactly one of annotation, label,
-                        header, field and value must be set.
+                        namespaceAnnotation, namespaceLabel, header, field and value
+                        must be set.
                       properties:
                         annotation:
                           description: Annotation is the key of an annotation on the
@@ -242,6 +243,15 @@ spec:
                         label:
                           description: Label is the key of a label on the InferenceService
                             or the bound Knative Service.
+                          type: string
+                        namespaceAnnotation:
+                          description: NamespaceAnnotation is the key of an annotation
+                            on the model's namespace. A changed value reaches every
+                            Revision.
+                          type: string
+                        namespaceLabel:
+                          description: NamespaceLabel is the key of a label on the
+                            model's namespace. A changed value reaches every Revision.
                           type: string
                         value:
                           description: 'Value is a literal value: a single line of

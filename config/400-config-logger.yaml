@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: logger
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "1db6bd92"
+    knative.dev/example-checksum: "42a409cd"
 data:
   _example: |
     ################################
