@@ -251,7 +251,14 @@ func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 	case !errors.Is(err, table.ErrNotFound):
 		return err
 	}
-	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
+	err := b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
+	if isConditionFailed(err) {
+		// Callers take a conflict for a stored object, and drop their own copy.
+		if _, statErr := b.stat(ctx, name); statErr == nil {
+			return fmt.Errorf("create %s: %w", name, table.ErrConflict)
+		}
+	}
+	return err
 }
 
 // Put is like Create for a name that is known to be unique. It needs neither conditional writes nor the permission to
@@ -275,7 +282,7 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	// The lock is taken once the content is written, and held until the upload has completed.
 	unlock := func() {}
 	defer func() { unlock() }()
-	return b.upload(ctx, object.Name, options, func(w io.Writer) error {
+	err := b.upload(ctx, object.Name, options, func(w io.Writer) error {
 		if err := write(w); err != nil {
 			return err
 		}
@@ -288,6 +295,13 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 		}
 		return err
 	})
+	if isConditionFailed(err) {
+		versionErr := b.checkVersion(ctx, object)
+		if errors.Is(versionErr, table.ErrConflict) || errors.Is(versionErr, table.ErrNotFound) {
+			return fmt.Errorf("replace %s: %w", object.Name, table.ErrConflict)
+		}
+	}
+	return err
 }
 
 // Delete implements objstore.Bucket.
@@ -342,7 +356,7 @@ func (s *Storage) AcquireOwnership(ctx context.Context, candidate string) (strin
 		options := &blob.WriterOptions{ContentType: "text/plain", IfNotExist: true}
 		err = s.parent.upload(ctx, objstore.OwnerName, options, objstore.WriteBytes([]byte(candidate)))
 		// Read the owner back, because another server may have written it first.
-		if err == nil || errors.Is(err, table.ErrConflict) {
+		if err == nil || isConditionFailed(err) {
 			owner, err = s.parent.ReadAll(ctx, objstore.OwnerName)
 		}
 	}
@@ -360,27 +374,6 @@ func (s *Storage) TransferOwnership(ctx context.Context, from, to string) (strin
 	}
 	options := &blob.WriterOptions{ContentType: "text/plain"}
 	return to, s.parent.upload(ctx, objstore.OwnerName, options, objstore.WriteBytes([]byte(to)))
-}
-
-// upload stores the output of write as an object. It stores nothing if write fails.
-func (b *Bucket) upload(
-	ctx context.Context, name string, options *blob.WriterOptions, write func(io.Writer) error,
-) error {
-	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
-	defer cancel()
-	w := &uploadWriter{open: func() (*blob.Writer, error) { return b.client.Load().NewWriter(ctx, name, options) }}
-	if err := write(w); err != nil {
-		// Closing a writer whose context is done aborts the upload.
-		cancel()
-		if w.stream != nil {
-			w.stream.Close()
-		}
-		return err
-	}
-	if w.stream == nil {
-		return writeError(send(ctx, func() error { return b.client.Load().WriteAll(ctx, name, w.buffered, options) }))
-	}
-	return writeError(w.stream.Close())
 }
 
 // checkVersion returns table.ErrNotFound or table.ErrConflict unless object is the current version.
@@ -402,28 +395,4 @@ func (b *Bucket) stat(ctx context.Context, name string) (attributes, error) {
 		return attributes{}, readError(err)
 	}
 	return statAttributes(response), nil
-}
-
-// uploadWriter buffers a small object, and streams a large one. Google's SDK allocates 16 MiB for each stream.
-type uploadWriter struct {
-	open     func() (*blob.Writer, error)
-	buffered []byte
-	stream   *blob.Writer
-}
-
-func (w *uploadWriter) Write(p []byte) (n int, err error) {
-	if w.stream == nil {
-		if len(w.buffered)+len(p) <= objstore.MaxSmallUploadBytes {
-			w.buffered = append(w.buffered, p...)
-			return len(p), nil
-		}
-		if w.stream, err = w.open(); err != nil {
-			return 0, writeError(err)
-		}
-		if _, err := w.stream.Write(w.buffered); err != nil {
-			return 0, writeError(err)
-		}
-	}
-	n, err = w.stream.Write(p)
-	return n, writeError(err)
 }

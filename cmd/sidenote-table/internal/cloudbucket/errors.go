@@ -93,15 +93,17 @@ func isThrottled(err error) bool {
 	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
 }
 
+// isConditionFailed reports whether a cloud may have refused a write for its condition. That proves nothing about the
+// object: gocloud.dev gives the same code to S3's 409 for overlapping requests, and to Google's 412 for a policy.
+func isConditionFailed(err error) bool {
+	return gcerrors.Code(err) == gcerrors.FailedPrecondition
+}
+
 func writeError(err error) error {
-	switch gcerrors.Code(err) {
-	case gcerrors.OK:
+	if err == nil {
 		return nil
-	case gcerrors.FailedPrecondition:
-		return fmt.Errorf("%w: %w", table.ErrConflict, err)
-	default:
-		return unavailable(err)
 	}
+	return unavailable(err)
 }
 
 func readError(err error) error {

@@ -45,6 +45,8 @@ type Server struct {
 	LacksVersions atomic.Bool
 	// OnRequest, if set, is called before each request is served, also concurrently.
 	OnRequest atomic.Pointer[func()]
+	// Intercept, if set, gets each request first, and reports whether it has answered it.
+	Intercept atomic.Pointer[func(http.ResponseWriter, *http.Request) bool]
 	// Requests counts all requests.
 	Requests atomic.Int64
 	// Connections counts the accepted connections.
@@ -74,6 +76,9 @@ func Start(t testing.TB) *Server {
 		s.Requests.Add(1)
 		if onRequest := s.OnRequest.Load(); onRequest != nil {
 			(*onRequest)()
+		}
+		if intercept := s.Intercept.Load(); intercept != nil && (*intercept)(w, r) {
+			return
 		}
 		key := s.AccessKey.Load()
 		switch {
