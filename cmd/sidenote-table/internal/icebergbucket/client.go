@@ -6,12 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package icebergbucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
@@ -78,7 +81,8 @@ func (c *restClient) doOnce(ctx context.Context, request func(Catalog) error) er
 	}
 	err = request(current)
 	// Reconnect after any REST error that may be about the token. iceberg-go hides the status of a non-JSON 401.
-	isTokenAccepted := errors.Is(err, rest.ErrForbidden) || errors.Is(err, icebergtable.ErrCommitFailed)
+	isTokenAccepted := errors.Is(err, rest.ErrForbidden) || errors.Is(err, icebergtable.ErrCommitFailed) ||
+		refusalOf(err).isThrottling()
 	if errors.Is(err, rest.ErrRESTError) && !isTokenAccepted && c.session.CompareAndSwap(current, nil) {
 		if closer, canClose := current.Catalog.(io.Closer); canClose {
 			_ = closer.Close() // It only has idle connections to release.
@@ -87,21 +91,49 @@ func (c *restClient) doOnce(ctx context.Context, request func(Catalog) error) er
 	return err
 }
 
+// read is like do for a request that changes nothing. It repeats the request while the catalog is throttling.
+func (c *restClient) read(ctx context.Context, request func(Catalog) error) error {
+	const maxAttempts = 4
+
+	for attempt := 1; ; attempt++ {
+		err := c.do(ctx, request)
+		response := refusalOf(err)
+		if !response.isThrottling() || attempt == maxAttempts {
+			return err
+		}
+		select {
+		case <-time.After(response.pause(attempt)):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// list returns the tables of a namespace. The error matches catalog.ErrNoSuchNamespace only if the catalog has said so.
+func (c *restClient) list(ctx context.Context, namespace icebergtable.Identifier) ([]icebergtable.Identifier, error) {
+	var ids []icebergtable.Identifier
+	err := c.read(ctx, func(client Catalog) error {
+		ids = nil
+		for id, err := range client.ListTables(ctx, namespace) {
+			if err != nil {
+				return err
+			}
+			ids = append(ids, id)
+		}
+		return nil
+	})
+	if refusalOf(err).isStray() {
+		return nil, fmt.Errorf("got a 404 that is not the catalog's NoSuchNamespaceException: "+
+			"check --catalog, and any gateway in front of it (%.200s)", err.Error())
+	}
+	return ids, err
+}
+
 func (c *restClient) ListTables(
 	ctx context.Context, namespace icebergtable.Identifier,
 ) iter.Seq2[icebergtable.Identifier, error] {
 	return func(yield func(icebergtable.Identifier, error) bool) {
-		var ids []icebergtable.Identifier
-		err := c.do(ctx, func(client Catalog) error {
-			ids = nil
-			for id, err := range client.ListTables(ctx, namespace) {
-				if err != nil {
-					return err
-				}
-				ids = append(ids, id)
-			}
-			return nil
-		})
+		ids, err := c.list(ctx, namespace)
 		if err != nil {
 			yield(nil, err)
 			return
@@ -130,12 +162,28 @@ func (c *restClient) CreateTable(
 	return created, err
 }
 
+// LoadTable believes a 404 only if the catalog does not list the table either. A gateway without a route answers with
+// 404 too, and so do some catalogs if the table is forbidden.
 func (c *restClient) LoadTable(ctx context.Context, id icebergtable.Identifier) (loaded *icebergtable.Table, err error) {
-	err = c.do(ctx, func(client Catalog) (err error) {
+	load := func(client Catalog) (err error) {
 		loaded, err = client.LoadTable(ctx, id)
 		return err
-	})
-	return loaded, err
+	}
+	if err = c.read(ctx, load); !errors.Is(err, catalog.ErrNoSuchTable) {
+		return loaded, err
+	}
+	ids, listErr := c.list(ctx, catalog.NamespaceFromIdent(id))
+	isSame := func(other icebergtable.Identifier) bool {
+		return catalog.TableNameFromIdent(other) == catalog.TableNameFromIdent(id)
+	}
+	if listErr != nil || !slices.ContainsFunc(ids, isSame) {
+		return nil, cmp.Or(listErr, err)
+	}
+	// Another server may just have created the table.
+	if err = c.read(ctx, load); !errors.Is(err, catalog.ErrNoSuchTable) {
+		return loaded, err
+	}
+	return nil, errors.New("the catalog lists it, but answers with 404: check the server's permissions, and any gateway")
 }
 
 func (c *restClient) CommitTable(
