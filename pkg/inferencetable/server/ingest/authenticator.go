@@ -8,16 +8,11 @@ package ingest
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -62,8 +57,7 @@ type Authenticator struct {
 // NewAuthenticator starts OIDC discovery, and does not wait for it. Until discovery succeeds, senders must retry.
 func NewAuthenticator(options AuthenticatorOptions) (*Authenticator, error) {
 	if !strings.HasPrefix(options.Issuer, "https://") {
-		return nil, fmt.Errorf("invalid --issuer %q: must be an https URL, because it receives the pod's token",
-			options.Issuer)
+		return nil, fmt.Errorf("invalid --issuer %q: must be an https URL", options.Issuer)
 	}
 	grants, err := parseSubjects(options.Subjects)
 	if err != nil {
@@ -76,7 +70,7 @@ func NewAuthenticator(options AuthenticatorOptions) (*Authenticator, error) {
 	client := &http.Client{
 		Transport: transport,
 		Timeout:   issuerTimeout,
-		// Do not follow redirects, because the transport would send the pod's token to the new location.
+		// Do not follow redirects, which could lead to keys that are served without TLS.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	discovery := &issuerDiscovery{issuer: options.Issuer, client: client, now: options.Now, logger: options.Logger}
@@ -144,38 +138,6 @@ func (a *Authenticator) authenticate(r *http.Request) (grant, error) {
 		}
 	}
 	return g, nil
-}
-
-// issuerTransport adds the pod's token to requests, because Kubernetes serves its keys only to authenticated clients.
-type issuerTransport struct {
-	next      http.RoundTripper
-	tokenPath string
-	// isFailing reports whether the latest request failed.
-	isFailing atomic.Bool
-}
-
-func newIssuerTransport(serviceAccountDir string) (*issuerTransport, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	if clusterCA, err := os.ReadFile(filepath.Join(serviceAccountDir, "ca.crt")); err == nil {
-		roots, err := x509.SystemCertPool()
-		if err != nil {
-			return nil, fmt.Errorf("load system certificates: %w", err)
-		}
-		roots.AppendCertsFromPEM(clusterCA)
-		transport.TLSClientConfig = &tls.Config{RootCAs: roots}
-	}
-	return &issuerTransport{next: transport, tokenPath: filepath.Join(serviceAccountDir, "token")}, nil
-}
-
-// RoundTrip adds the pod's token to a request. It reads the file each time, because the kubelet rotates the token.
-func (t *issuerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if token, err := os.ReadFile(t.tokenPath); err == nil {
-		r = r.Clone(r.Context())
-		r.Header.Set("Authorization", "Bearer "+string(token))
-	}
-	response, err := t.next.RoundTrip(r)
-	t.isFailing.Store(err != nil || response.StatusCode != http.StatusOK)
-	return response, err
 }
 
 // discoveryRetryDelay is the least time between a failed discovery and the next attempt.

@@ -9,6 +9,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -50,7 +51,7 @@ func newCluster(t *testing.T) *cluster {
 		c.requests.Add(1)
 		switch path, isMoved := strings.CutPrefix(r.URL.Path, "/moved"); {
 		case r.Header.Get("Authorization") != "Bearer "+podToken:
-			w.WriteHeader(http.StatusForbidden)
+			http.Error(w, "Refused: "+r.Header.Get("Authorization"), http.StatusForbidden)
 		case isMoved:
 			http.Redirect(w, r, path, http.StatusFound)
 		default:
@@ -213,8 +214,8 @@ func TestSendersRetryUntilTheIssuerIsDiscovered(t *testing.T) {
 		})
 	}
 	senders.Wait()
-	if got := c.requests.Load(); got != 1 {
-		t.Errorf("the issuer got %d requests, want 1", got)
+	if got := c.requests.Load(); got != 2 {
+		t.Errorf("the issuer got %d requests, want one without the token and one with it", got)
 	}
 
 	c.mount("token", podToken)
@@ -238,5 +239,60 @@ func TestPodTokenGoesOnlyToTheIssuer(t *testing.T) {
 	c.newFixture().serve(c.request(c.key, nil))
 	if got := logs.All(); len(got) != 1 || !strings.Contains(fmt.Sprint(got[0].ContextMap()), "302 Found") {
 		t.Errorf("after a redirect: logs = %v, want one error with the status", got)
+	}
+}
+
+func TestPodTokenIsNotLogged(t *testing.T) {
+	c := newCluster(t)
+	core, logs := observer.New(zap.ErrorLevel)
+	c.options.Logger = zap.New(core)
+	c.mount("token", "revoked-token")
+	c.newFixture().serve(c.request(c.key, nil))
+	if got := fmt.Sprint(logs.All()[0].ContextMap()); !strings.Contains(got, "403") || strings.Contains(got, "revoked") {
+		t.Errorf("got the log %s, want the status without the token", got)
+	}
+}
+
+func TestPodTokenGoesOnlyToTheClusterAfterARefusal(t *testing.T) {
+	for _, test := range []struct {
+		status                        int
+		hasTLS, isInCluster, wantSent bool
+	}{
+		{status: 401, hasTLS: true, isInCluster: true, wantSent: true},
+		{status: 403, hasTLS: true, isInCluster: true, wantSent: true},
+		{status: 200, hasTLS: true, isInCluster: true},
+		{status: 404, hasTLS: true, isInCluster: true},
+		{status: 403, hasTLS: true},
+		{status: 403, isInCluster: true},
+	} {
+		c := newCluster(t)
+		if !test.isInCluster {
+			c.mount("ca.crt", "")
+		}
+		transport, err := newIssuerTransport(c.options.ServiceAccountDir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var isAsked, isSent atomic.Bool
+		host := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			isAsked.Store(true)
+			isSent.CompareAndSwap(false, r.Header.Get("Authorization") != "")
+			w.WriteHeader(test.status)
+		}))
+		defer host.Close()
+		if test.hasTLS {
+			host.StartTLS()
+			publicRoots := x509.NewCertPool()
+			publicRoots.AddCert(host.Certificate())
+			transport.anonymous = newTransport(publicRoots)
+		} else {
+			host.Start()
+		}
+		if response, err := (&http.Client{Transport: transport}).Get(host.URL); err == nil {
+			response.Body.Close()
+		}
+		if !isAsked.Load() || isSent.Load() != test.wantSent {
+			t.Errorf("%+v: got asked = %t, and sent = %t", test, isAsked.Load(), isSent.Load())
+		}
 	}
 }
