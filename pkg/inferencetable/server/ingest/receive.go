@@ -140,7 +140,8 @@ func checkAttributeNames(header http.Header) error {
 }
 
 // checkStructured rejects a structured-mode event whose attributes are not scalars, or exceed MaxHeaderBytes in total.
-// Parsing such attributes would take many times their size in memory.
+// Parsing such attributes would take many times their size in memory. It also hides a null that stands for the unused
+// one of data and data_base64, which the SDK would take for the data.
 func checkStructured(event []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(event))
 	if start, err := decoder.Token(); err != nil || start != json.Delim('{') {
@@ -148,8 +149,10 @@ func checkStructured(event []byte) error {
 	}
 
 	var value json.RawMessage
-	attributeBytes := 0
+	var nullData []byte
+	attributeBytes, hasBase64 := 0, false
 	for decoder.More() {
+		start := decoder.InputOffset()
 		token, err := decoder.Token()
 		if err == nil {
 			err = decoder.Decode(&value)
@@ -159,8 +162,18 @@ func checkStructured(event []byte) error {
 		}
 
 		name, _ := token.(string)
+		member, isNull := event[start:decoder.InputOffset()], value[0] == 'n'
 		switch {
-		case name == "data", name == "data_base64" && value[0] == '"':
+		case name == "data" && isNull:
+			nullData = member
+			continue
+		case name == "data":
+			continue
+		case name == "data_base64" && isNull:
+			hideNull(member)
+			continue
+		case name == "data_base64" && value[0] == '"':
+			hasBase64 = true
 			continue
 		case name == "data_base64":
 			return errors.New("data_base64 must be a string")
@@ -172,5 +185,14 @@ func checkStructured(event []byte) error {
 			return fmt.Errorf("the attributes exceed %d bytes", MaxHeaderBytes)
 		}
 	}
+	if hasBase64 && nullData != nil {
+		hideNull(nullData)
+	}
 	return nil
+}
+
+// hideNull turns a member with the value null into a null attribute, which counts as absent.
+func hideNull(member []byte) {
+	name := member[bytes.IndexByte(member, '"')+1 : bytes.LastIndexByte(member, '"')]
+	copy(name, bytes.Repeat([]byte("0"), len(name)))
 }
