@@ -13,6 +13,7 @@ package trino
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"database/sql"
 	"errors"
@@ -53,7 +54,7 @@ type Client struct {
 
 // Open returns the client for a URL such as https://sidenote@trino.example.com:8443/iceberg, without connecting. The
 // path is Trino's name for the Iceberg catalog, and the user defaults to sidenote. With https, the environment can have
-// TRINO_PASSWORD or TRINO_TOKEN, and in TRINO_CA_CERTS the PEM certificates to trust.
+// TRINO_PASSWORD or TRINO_TOKEN, and in TRINO_CA_CERTS further PEM certificates to trust.
 func Open(address string) (*Client, error) {
 	config, err := newConfig(address)
 	if err != nil {
@@ -61,8 +62,14 @@ func Open(address string) (*Client, error) {
 	}
 	server, _ := url.Parse(address) // newConfig has parsed it.
 	transport := &http.Transport{IdleConnTimeout: time.Minute}
-	if transport.TLSClientConfig, err = config.TLSConfig(); err != nil {
-		return nil, fmt.Errorf("configure TLS for Trino: %w", err)
+	if config.SSLCert != "" {
+		// Keep the system's authorities, because Trino can spool a result to a cloud's bucket.
+		roots, err := x509.SystemCertPool()
+		if err != nil {
+			return nil, fmt.Errorf("load system certificates: %w", err)
+		}
+		roots.AppendCertsFromPEM([]byte(config.SSLCert))
+		transport.TLSClientConfig = &tls.Config{RootCAs: roots}
 	}
 	transport.Proxy = func(request *http.Request) (*url.URL, error) {
 		// Refuse a downgrade to HTTP, because the driver sends the credentials to any URL that Trino returns.
