@@ -114,8 +114,11 @@ func (b *TrustBundles) inputs() []input {
 }
 
 func appendBundle(ctx context.Context, certs *strings.Builder, bundle *corev1.ConfigMap) {
-	for _, key := range slices.Sorted(maps.Keys(bundle.Data)) {
-		entry := strings.TrimSpace(bundle.Data[key]) + "\n"
+	// The API server refuses a key that is in both maps.
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(bundle.Data)), maps.Keys(bundle.BinaryData))
+	slices.Sort(keys)
+	for _, key := range keys {
+		entry := strings.TrimSpace(bundle.Data[key]+string(bundle.BinaryData[key])) + "\n"
 		if !strings.Contains(entry, pemCertificateHeader) {
 			continue
 		}
