@@ -111,7 +111,8 @@ func IsModelLoad(finishReason string) bool {
 
 // IsTokenLimit reports whether a finish reason says that an answer reached its token limit.
 func IsTokenLimit(finishReason string) bool {
-	return slices.Contains([]string{"length", "limit", "max_tokens", "max_output_tokens"}, strings.ToLower(finishReason))
+	limits := []string{"length", "limit", "max_tokens", "max_output_tokens", "model_context_window_exceeded"}
+	return slices.Contains(limits, strings.ToLower(finishReason))
 }
 
 // parseWhole parses a copy of a body that must not be truncated.

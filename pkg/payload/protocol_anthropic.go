@@ -149,7 +149,7 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 		m.set(m.root, "role", nodeString, llm.RoleAssistant)
 		m.mergeFrame(frame.Get("message"))
 	case "message_delta":
-		if frame.Get("usage.cache_read_input_tokens").Num > 0 {
+		if frame.Get("usage.cache_read_input_tokens").Num > 0 && frame.Get("usage.input_tokens").Type == gjson.Number {
 			m.remove(m.root.field("usage"), "input_tokens") // At first, vLLM includes the cached tokens in it.
 		}
 		m.mergeFrame(frame.Get("delta"))
