@@ -232,8 +232,9 @@ type part struct {
 	ID      string `json:"id,omitempty"`
 	Name    string `json:"name,omitempty"`
 	// Arguments is JSON, or a string if the model wrote something else, or if it was cut.
-	Arguments any    `json:"arguments,omitempty"`
-	Response  string `json:"response,omitempty"`
+	Arguments any `json:"arguments,omitempty"`
+	// Response is required of a tool's result, even if it is empty.
+	Response *string `json:"response,omitempty"`
 }
 
 // toolDefinition follows the JSON schema of gen_ai.tool.definitions.
@@ -262,7 +263,7 @@ func (c *content) newMessage(attribute string, m llm.Message) message {
 				next.Arguments = json.RawMessage(text)
 			}
 		case p.Kind == llm.PartToolResult && m.Role != llm.RoleAssistant:
-			next = part{Type: "tool_call_response", ID: p.ToolCallID, Response: text}
+			next = part{Type: "tool_call_response", ID: p.ToolCallID, Response: &text}
 		default:
 			// Export reasoning and the results of server-side tools as reasoning, as the table's reasoning column does.
 			next = part{Type: "reasoning", Content: text}

@@ -87,6 +87,17 @@ data: {"choices":[{"delta":{"tool_calls":[{"index":0,"function":{"arguments":"1}
 					`"finish_reason":"stop"}]`,
 			},
 		},
+		"empty result": {
+			"/v1/messages",
+			`{"messages":[{"role":"user","content":[{"type":"tool_result","tool_use_id":"1","content":""}]}]}`,
+			`{"type":"message","content":[{"type":"text","text":"A secret."}],"stop_reason":"model_context_window_exceeded"}`,
+			map[string]string{
+				"output.value":          "A secret.",
+				"gen_ai.input.messages": `[{"role":"tool","parts":[{"type":"tool_call_response","id":"1","response":""}]}]`,
+				"gen_ai.output.messages": `[{"role":"assistant","parts":[{"type":"text","content":"A secret."}],` +
+					`"finish_reason":"length"}]`,
+			},
+		},
 		"MCP": {
 			"/mcp",
 			`{"jsonrpc":"2.0","id":"secret","method":"tools/call","params":{"name":"add","arguments":{"a":"secret"}}}`,
