@@ -52,7 +52,7 @@ func addLinked(t *testing.T, lines string, servers ...*clitest.Table) {
 			if id, isSet := event.Extensions()["response"]; isSet {
 				event.SetSubject("/v1/responses")
 				event.DataEncoded = fmt.Appendf(nil, `{"id":%q,"object":"response","status":"completed","output":[]}`, id)
-				if strings.Contains(line, "httpmethod=GET") {
+				if strings.Contains(line, "httpmethod=GET") || strings.Contains(line, "idinpath=") {
 					event.SetSubject(fmt.Sprint("/v1/responses/", id))
 				}
 			}
@@ -142,6 +142,10 @@ func TestEraseFollowsLinks(t *testing.T) {
 		"fetched response": {rows: `
 			post llm 100 response=resp_0123456789abcdef userid=42
 			get llm 100 response=resp_0123456789abcdef httpmethod=GET`, filter: byUser, output: "also deletes 1 linked"},
+		"fetch without its request event": {rows: `
+			post llm 100 response=resp_0123456789abcdef only=response
+			get llm 100 response=resp_0123456789abcdef only=response idinpath=true
+			other llm 100 response=resp_0123456789abcdef only=response`, filter: "id=post", kept: "other", unlisted: "other"},
 		"fetches of others": {rows: `
 			post llm 100 response=resp_0123456789abcdef userid=42
 			get llm 100 response=resp_0123456789abcdef httpmethod=GET

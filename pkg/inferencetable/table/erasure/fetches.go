@@ -15,18 +15,24 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 )
 
+// isFetch reports whether a row with a response ID has read a stored response. The path tells, also for a call that
+// cancels the response, and if the request event with the method is lost.
+func isFetch(x *table.Exchange) bool {
+	return x.Method == "GET" || strings.Contains(x.Path, x.ResponseID)
+}
+
 // followFetches erases the GET requests that fetched the stored responses of rows. For a background request, only the
 // GET contains the answer, and a GET lacks a body that could name the user.
 func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, depth int) error {
 	creators := make(map[string][]*table.Exchange)
 	earliest := table.MaxTimestamp
 	for _, x := range rows {
-		// Follow only the request that created a response. One with the ID in its path may read another user's response.
-		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !strings.Contains(x.Path, x.ResponseID)
+		// Follow only the request that created a response. A fetch may read another user's response.
+		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !isFetch(x)
 		// Search for GETs of the response only in an erasure by user or session, or for a call to the Responses API.
 		// Otherwise erasing a month of chats would rescan all newer files for each batch of rows.
 		isWorthSearch := w.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")
-		if isCreator && isWorthSearch && x.Method != "GET" {
+		if isCreator && isWorthSearch {
 			creators[x.ResponseID] = append(creators[x.ResponseID], x)
 			earliest = min(earliest, x.Time)
 		}
@@ -35,11 +41,14 @@ func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, dept
 		return nil
 	}
 
-	filter := w.team.With("method", "GET")
+	filter := w.team
 	filter.IDs, filter.Since = slices.Sorted(maps.Keys(creators)), earliest.Time().Add(-clockMargin)
 	return w.readBatches(ctx, filter, &w.unreadable, func(fetches []*table.Exchange) error {
 		var own, ofOtherUsers []*table.Exchange
 		for _, x := range fetches {
+			if !isFetch(x) {
+				continue
+			}
 			for _, creator := range creators[x.ResponseID] {
 				isLinked := x.Service == creator.Service && x.Tenant(w.TeamBy) == creator.Tenant(w.TeamBy)
 				if isLinked && namesOtherUser(x, creator) {
