@@ -114,9 +114,9 @@ func (ns *testNamespace) checkFindAndErase(requestID string) {
 		ns.t.Errorf("find: got %q and the error %v, want one line", found, err)
 	}
 
-	erased, err := ns.runCLI("y\n", "erase", filter)
-	prompt := "Erase the 1 matching request in namespace " + ns.name + " of context "
-	if err := errors.Join(err, expectText(erased, prompt), expectText(erased, "Erased 1 request")); err != nil {
+	erased, err := ns.runCLI("", "erase", "--yes", filter)
+	summary := "1 matching request in namespace " + ns.name + " of context "
+	if err := errors.Join(err, expectText(erased, summary), expectText(erased, "Erased 1 request")); err != nil {
 		ns.t.Errorf("erase: %v", err)
 	}
 

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
@@ -114,7 +115,7 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		{name: "default answer", args: []string{"--where=team=risk"}, stdin: "\n", wantOutput: "nothing was erased"},
 		{name: "start", args: []string{"--since=2020-01-02T03:04:05"}, wantOutput: "Since 2020-01-02 03:04:05"},
 		{name: "end", args: []string{"--until=2020-01-02"}, wantOutput: "Until 2020-01-02 00:00:00"},
-		{name: "no terminal", args: []string{"--where=team=risk"}, wantOutput: "or add --yes"},
+		{name: "end of the input", args: []string{"--where=team=risk"}, wantOutput: "or add --yes"},
 		{name: "no filter", args: []string{"--yes"}, wantOutput: "a filter is required"},
 		{name: "blank text", args: []string{"--yes", "--where=team=risk", ""}, wantOutput: "must not be blank"},
 		{name: "blank value", args: []string{"--yes", "--where=team=risk", "--where=user_id="},
@@ -152,7 +153,8 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 			source := clitest.NewTable(t)
 			source.AddChat(1, "What arrived?", "A parcel.")
 
-			got := cli.RunWithInput(t, test.stdin, append([]string{"erase", "--from", source.URL}, test.args...)...)
+			got := cli.RunOnTerminal(t, tableclient.Backends{}, test.stdin,
+				append([]string{"erase", "--from", source.URL}, test.args...)...)
 			if (got.Err == nil) != test.wantErased || !strings.Contains(got.Stdout+got.Stderr, test.wantOutput) {
 				t.Errorf("want %q, got %s", test.wantOutput, got)
 			}
@@ -322,7 +324,7 @@ func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
 	source.AddToolLoop()
 	source.AddChat(1, "Is Müller a friend of Erika?", "No.")
 
-	got := cli.RunWithInput(t, "y\n", "erase", "--from", source.URL, "erika", "müller")
+	got := cli.RunOnTerminal(t, tableclient.Backends{}, "y\n", "erase", "--from", source.URL, "erika", "müller")
 	preview, result, _ := strings.Cut(got.Stdout, "[y/N]")
 	hasPreview := strings.Count(preview, "«Erika Müller»") == 1 && strings.Contains(preview, "has the text in 3 of ")
 	if !hasPreview || !strings.Contains(result, "Erased 3 requests") {

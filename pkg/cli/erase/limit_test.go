@@ -88,7 +88,7 @@ func TestMatchesAreCountedAgainAfterTheQuestion(t *testing.T) {
 				}
 				command := NewCommand(tableclient.Backends{})
 				command.SetArgs(args)
-				command.SetIn(io.MultiReader(arrive, strings.NewReader("y\n")))
+				command.SetIn(clitest.Terminal{Reader: io.MultiReader(arrive, strings.NewReader("y\n"))})
 				command.SetOut(io.Discard)
 				command.SetErr(io.Discard)
 
@@ -131,7 +131,8 @@ func TestLimitCountsScoresThatMatchByTheirOwnText(t *testing.T) {
 			if !errors.Is(err, table.ErrInvalid) {
 				t.Errorf("got the error %v from the server, want a refusal", err)
 			}
-			clitest.CheckResult(t, cli.Run(t, "erase --from "+source.URL+" "+test.args), test.wantStatus, test.want)
+			got := cli.RunOnTerminal(t, tableclient.Backends{}, "n\n", clitest.Split("erase --from "+source.URL+" "+test.args)...)
+			clitest.CheckResult(t, got, test.wantStatus, test.want)
 			if test.wantStatus != 0 {
 				checkBytes(t, []string{source.Dir}, "Quite Irrelevant", "Quite Irrelevant")
 			}

@@ -52,7 +52,8 @@ func TestCommandsUseAllServersOfACluster(t *testing.T) {
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "show -n audit exchange-10"), 0, "A secret.")
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "show -n audit exchange-22"), 0, "A secret.")
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", export+" -n audit"), 0, "from 6 requests")
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "y\n", "erase --context prod secret"), 0,
+	backends := tableclient.Backends{Cluster: &clitest.FakeCluster{ServerURLs: servers}}
+	clitest.CheckResult(t, cli.RunOnTerminal(t, backends, "y\n", "erase", "--context=prod", "secret"), 0,
 		"Erase the 6 matching requests in namespace audit of context prod,", "Erased 6 ")
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "No request matches")
 }

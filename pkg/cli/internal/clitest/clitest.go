@@ -80,11 +80,32 @@ func (c CLI) RunInCluster(t *testing.T, serverURLs []string, stdin, commandLine 
 
 // RunWithBackends runs a command of a binary that has the given backends.
 func (c CLI) RunWithBackends(t *testing.T, backends tableclient.Backends, stdin string, args []string) Result {
+	return c.run(t, backends, strings.NewReader(stdin), args)
+}
+
+// Terminal is an input or an output that claims to be a terminal.
+type Terminal struct {
+	io.Reader
+	io.Writer
+}
+
+// IsTerminal implements the method that terminal.IsTerminal looks for.
+func (Terminal) IsTerminal() bool { return true }
+
+// RunOnTerminal runs a command whose stdin and stdout are a terminal, on which the user types input.
+func (c CLI) RunOnTerminal(t *testing.T, backends tableclient.Backends, input string, args ...string) Result {
+	return c.run(t, backends, Terminal{Reader: strings.NewReader(input)}, args)
+}
+
+func (c CLI) run(t *testing.T, backends tableclient.Backends, stdin io.Reader, args []string) Result {
 	var stdout, stderr strings.Builder
 	root := c.newRoot(backends)
 	root.SetArgs(args)
-	root.SetIn(strings.NewReader(stdin))
+	root.SetIn(stdin)
 	root.SetOut(&stdout)
+	if _, isTerminal := stdin.(Terminal); isTerminal {
+		root.SetOut(Terminal{Writer: &stdout})
+	}
 	root.SetErr(&stderr)
 	err := root.ExecuteContext(t.Context())
 	return Result{Stdout: stdout.String(), Stderr: stderr.String(), Err: err}

@@ -53,10 +53,18 @@ func writeStyled(out io.Writer, style Style, styled, plain string) error {
 	return err
 }
 
-// IsTerminal reports whether out is a file that is a terminal.
-func IsTerminal(out io.Writer) bool {
-	file, isFile := out.(*os.File)
+// IsTerminal reports whether a reader or a writer is a terminal. One that is no file can say so by a method IsTerminal.
+func IsTerminal(stream any) bool {
+	if wrapper, isWrapper := stream.(interface{ IsTerminal() bool }); isWrapper {
+		return wrapper.IsTerminal()
+	}
+	file, isFile := stream.(*os.File)
 	return isFile && term.IsTerminal(int(file.Fd()))
+}
+
+// IsTerminal implements the method that [IsTerminal] looks for.
+func (w *escapingWriter) IsTerminal() bool {
+	return IsTerminal(w.out)
 }
 
 // Width returns the number of columns of the terminal that out is, or else 80.
