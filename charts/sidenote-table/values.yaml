@@ -25,12 +25,13 @@ tables: 1
 drainingTables: 0
 
 # The retention period, such as 30d. Data is deleted a day at a time. By default, it is kept
-# forever.
-retention: ""
+# forever. To end a retention without an alert, set it to "".
+retention: null
 
 # The period after which exchanges lose their bodies, such as 30d. Usage reports stay the same. It
-# must be shorter than retention. By default, bodies are kept as long as their exchanges.
-bodyRetention: ""
+# must be shorter than retention. By default, bodies are kept as long as their exchanges. To end
+# it without an alert, set it to "".
+bodyRetention: null
 
 # The namespaces whose events are stored, such as [team-a, team-b]. Defaults to the release
 # namespace.

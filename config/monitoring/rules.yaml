@@ -395,6 +395,16 @@ spec:
         description: >-
           Retention fails on {{ $value }} files, so their expired rows or bodies remain. The server's log says why.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableretentionblocked
+    - alert: SidenoteTableRetentionMissing
+      expr: max by (namespace, server, flag) (sidenote_table_retention_missing) > 0
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} has lost its retention.
+        description: >-
+          The server once ran with --{{ $labels.flag }}, and now runs without it, so expired data remains. Set the flag
+          again, or give it an empty value.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableretentionmissing
     - alert: SidenoteTableDataCorrupt
       # What is found at startup is counted before the first scrape, so a new counter counts in full.
       expr: |

@@ -60,7 +60,8 @@ spec:
             # The web UI listens on localhost, so only port forwarding reaches it.
             - --ui-token=false
             {{- range $key, $value := $flags }}
-            {{- if $value }}
+            {{- /* An empty retention ends the one that the table remembers. */}}
+            {{- if or $value (and (has $key (list "retention" "bodyRetention")) (kindIs "string" $value)) }}
             - {{ printf "--%s=%s" (kebabcase $key) $value | quote }}
             {{- end }}
             {{- end }}

@@ -89,6 +89,9 @@ func openTable(options Options, eventSink sink.Sink) (*localTable, error) {
 		}
 		return nil, err
 	}
+	for _, flag := range t.RememberedFlags {
+		fmt.Fprintf(options.Stderr, "The table in %s remembers its %s. To end that, pass %[2]s=\n", t.dir, flag)
+	}
 	return t, nil
 }
 

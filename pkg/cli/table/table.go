@@ -26,6 +26,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
@@ -50,6 +51,10 @@ const (
 	minDriftInterval = time.Second
 	// sinkVariable is the environment variable with the default of --sink. A Knative SinkBinding sets it.
 	sinkVariable = "K_SINK"
+	// podVariable is an environment variable that Kubernetes sets in every pod.
+	podVariable = "KUBERNETES_SERVICE_HOST"
+	// podEventAddress is the default of --listen in a pod, where a NetworkPolicy decides who may send events.
+	podEventAddress = ":8080"
 	// ballastBytes makes the garbage collector run less often while the heap is small, as it is during ingest. A higher
 	// GOGC would also multiply the peaks. The ballast is never accessed, so it uses no physical memory itself.
 	ballastBytes = 32 << 20
@@ -91,9 +96,15 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 logger, and stores each request with its response as a row in Parquet files. It
 serves a web UI for searching them, and an API under /api/v1 on the same port.
 
-The port that receives events also serves /metrics and /healthz.`,
-		Example: `  # Run locally. Point a Trigger, or the url of KServe's logger, at port 8080:
+The port that receives events also serves /metrics and /healthz.
+
+The table remembers each --redact flag until you give it another value, or an
+empty one.`,
+		Example: `  # Run locally, and receive events at http://localhost:8080:
   sidenote table --dir my-table
+
+  # Also receive events from other machines and from containers:
+  sidenote table --listen :8080
 
   # Also export each request as a span to Langfuse, Phoenix, Tempo or Jaeger:
   sidenote table --otlp http://localhost:4318
@@ -102,10 +113,7 @@ The port that receives events also serves /metrics and /healthz.`,
   duckdb -c "FROM 'my-table/requests/month=*/*.parquet'"`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			options.hasRoutes = command.Flags().Changed("routes")
-			if !command.Flags().Changed("sink") {
-				options.sinkURL = os.Getenv(sinkVariable)
-			}
+			options.complete(command.Flags())
 			return options.run(command.Context(), backends, command.OutOrStdout())
 		},
 	}
@@ -114,6 +122,19 @@ The port that receives events also serves /metrics and /healthz.`,
 	options.addSinkFlags(command)
 	options.addUIFlags(command)
 	return command
+}
+
+// complete notes which flags were given, and takes the defaults of others from the environment.
+func (o *tableOptions) complete(flags *pflag.FlagSet) {
+	o.hasRoutes = flags.Changed("routes")
+	o.server.HasRetentionFlag = flags.Changed("retention")
+	o.server.HasBodyRetentionFlag = flags.Changed("body-retention")
+	if !flags.Changed("listen") && os.Getenv(podVariable) != "" {
+		o.eventAddress = podEventAddress
+	}
+	if !flags.Changed("sink") {
+		o.sinkURL = os.Getenv(sinkVariable)
+	}
 }
 
 func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tableclient.Backends) {
@@ -148,7 +169,8 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 		"how often new requests are written to Parquet files, such as 10m or 1h. Each flush writes new files. "+
 			"The web UI shows requests immediately")
 	flags.StringVar(&o.retention, "retention", "",
-		"number of `days` after which requests are deleted, such as 30d. By default they are retained forever")
+		"number of `days` after which requests are deleted, such as 30d. By default they are retained forever. "+
+			"To end a retention without an alert, give an empty value")
 	flags.StringVar(&o.bodyRetention, "body-retention", "",
 		"number of `days` after which bodies and the explanations of scores are deleted, such as 30d. Usage reports "+
 			"that search for no words stay the same. It must be shorter than --retention")
@@ -156,7 +178,8 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {
 	flags := command.Flags()
-	flags.StringVar(&o.eventAddress, "listen", ":8080", "`host:port` on which to receive events")
+	flags.StringVar(&o.eventAddress, "listen", "localhost:8080",
+		"`host:port` on which to receive events. In a Kubernetes pod, it defaults to "+podEventAddress)
 	flags.StringVar(&o.routesPath, "routes", "",
 		"`file` that authenticates senders by secret URL paths, with lines of the form NAME /SECRET NAMESPACES. A path "+
 			"accepts only the events of its NAMESPACES, which are comma-separated, or *. Without --routes or --sender, any "+

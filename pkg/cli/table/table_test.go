@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 )
 
 func TestTableRejectsInvalidFlags(t *testing.T) {
@@ -82,6 +84,26 @@ func TestTableTakesSinkFromSinkBinding(t *testing.T) {
 		got := cli.Run(t, "table --listen= --dir="+t.TempDir()+" "+args)
 		if got.Status() != 2 || !strings.Contains(got.Stderr, wantMessage) {
 			t.Errorf("%q: want an error with %q, got %s", args, wantMessage, got)
+		}
+	}
+}
+
+func TestEventPortIsOpenOnlyInAPodOrOnRequest(t *testing.T) {
+	for _, test := range []struct{ serviceHost, args, want string }{
+		{want: "localhost:8080"},
+		{args: "--listen=:8080", want: ":8080"},
+		{serviceHost: "kubernetes", want: ":8080"},
+		{serviceHost: "kubernetes", args: "--listen=localhost:8080", want: "localhost:8080"},
+	} {
+		t.Setenv(podVariable, test.serviceHost)
+		var options tableOptions
+		command := new(cobra.Command)
+		options.addEventFlags(command)
+		if err := command.ParseFlags(strings.Fields(test.args)); err != nil {
+			t.Fatal(err)
+		}
+		if options.complete(command.Flags()); options.eventAddress != test.want {
+			t.Errorf("%+v: got the address %q", test, options.eventAddress)
 		}
 	}
 }

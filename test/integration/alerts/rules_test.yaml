@@ -391,6 +391,21 @@ tests:
     eval_time: 22m
     exp_samples: [{labels: '{server="table"}', value: 1}]
 
+- name: a retention is no longer given
+  interval: 1m
+  input_series:
+  - series: sidenote_table_retention_missing{server="table", flag="retention"}
+    values: 0x4 1x20
+  - series: sidenote_table_retention_missing{server="table", flag="body-retention"}
+    values: 0x25
+  promql_expr_test:
+  - expr: count by (flag) (ALERTS{alertname="SidenoteTableRetentionMissing", alertstate="firing"})
+    eval_time: 10m
+    exp_samples: []
+  - expr: count by (flag) (ALERTS{alertname="SidenoteTableRetentionMissing", alertstate="firing"})
+    eval_time: 17m
+    exp_samples: [{labels: '{flag="retention"}', value: 1}]
+
 - name: a table server cannot be scraped
   interval: 1m
   input_series:

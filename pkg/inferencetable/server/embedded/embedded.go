@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"sync"
 	"time"
@@ -37,6 +38,8 @@ type Options struct {
 	server.Options
 	// DB configures the storage. Open sets its hooks, its budget, its logger and its registerer.
 	DB db.Options
+	// HasRetentionFlag and HasBodyRetentionFlag say that a zero in DB was given, and ends that retention on purpose.
+	HasRetentionFlag, HasBodyRetentionFlag bool
 }
 
 // Server is a table server together with its database.
@@ -44,14 +47,24 @@ type Server struct {
 	*server.Server
 	// DB is the concrete database, for operations that server.Database lacks, such as a flush.
 	DB *db.DB
+	// RememberedFlags names the redaction flags whose values come from an earlier run.
+	RememberedFlags []string
 
 	logger *zap.Logger
 }
 
 // Open opens or creates a table. It contacts the bucket only if options.DB.Location has changed since an earlier run.
+//
+// The table remembers each list of options.Redact. A nil list stands for the remembered one, and an empty one ends it.
 func Open(options Options) (*Server, error) {
-	s := new(Server)
-	var err error
+	remembered, err := loadPolicy(options.DB.Dir)
+	if err != nil {
+		return nil, err
+	}
+	current, rememberedFlags := remembered.with(options)
+	options.Redact.Names, options.Redact.Values, options.Redact.Patterns = current.Names, current.Values, current.Patterns
+
+	s := &Server{RememberedFlags: rememberedFlags}
 	s.Server, err = server.Open(options.serverOptions(), func(given server.DatabaseOptions) (server.Database, error) {
 		opened, err := openDatabase(options, given)
 		s.DB = opened.DB
@@ -60,6 +73,19 @@ func Open(options Options) (*Server, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+
+	if len(rememberedFlags) > 0 {
+		s.logger.Warn("redacting by the rules of an earlier run; give a flag an empty value to end its rules",
+			zap.Strings("flags", rememberedFlags))
+	}
+	s.reportRetention(current, options)
+	// Save only now that the rules have proved valid, and the directory is locked. A full volume must not stop the server,
+	// whose retention and erasures can make room.
+	if !reflect.DeepEqual(current, remembered) {
+		if err := current.save(options.DB.Syncer, options.DB.Dir); err != nil {
+			s.logger.Error("cannot remember the flags for redaction and retention; give them at the next start", zap.Error(err))
+		}
 	}
 	return s, nil
 }

@@ -28,6 +28,7 @@ SPDX-License-Identifier: Apache-2.0
 //	DIR/head/         the write-ahead log: see package head
 //	DIR/state.json    the owner's name, unfinished work, and the URLs of models
 //	DIR/location.json the bucket and the catalog that have the flushed rows
+//	DIR/policy.json   the flags for redaction and retention: see package embedded
 //	DIR/clock.json    the last clock reading, and the trusted time
 //	BUCKET/requests/  the blocks, in month=…/: see package block
 //	BUCKET/_journal/  see below

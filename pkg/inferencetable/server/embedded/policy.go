@@ -1,0 +1,101 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package embedded
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+)
+
+// policyName is the file in the table's directory that holds a policy.
+const policyName = "policy.json"
+
+// policy is what a table remembers of its flags, because applying a manifest again resets them.
+type policy struct {
+	Names             []string `json:"redact,omitempty"`
+	Values            []string `json:"redact_values,omitempty"`
+	Patterns          []string `json:"redact_patterns,omitempty"`
+	RetentionDays     int      `json:"retention_days,omitempty"`
+	BodyRetentionDays int      `json:"body_retention_days,omitempty"`
+}
+
+func loadPolicy(dir string) (policy, error) {
+	var p policy
+	path := filepath.Join(dir, policyName)
+	content, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(content, &p)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return policy{}, fmt.Errorf("read %s: %w. Delete that file, and give the flags for redaction and retention again",
+			path, err)
+	}
+	return p, nil
+}
+
+func (p policy) save(syncer fsync.Syncer, dir string) error {
+	if syncer == nil {
+		syncer = fsync.Disk{}
+	}
+	path := filepath.Join(dir, policyName)
+	return fsync.WriteFile(syncer, path, path+".tmp", func(w io.Writer) error { return json.NewEncoder(w).Encode(p) })
+}
+
+// with returns the policy after a start with options, and the redaction flags that options lacks and p supplies. Each
+// flag stands alone, so that a manifest which has kept one of them does not end the others.
+func (p policy) with(options Options) (next policy, rememberedFlags []string) {
+	rules := func(flag string, given, remembered []string) []string {
+		if given == nil && len(remembered) > 0 {
+			rememberedFlags = append(rememberedFlags, flag)
+			return remembered
+		}
+		if len(given) == 0 || slices.Equal(given, []string{""}) {
+			return nil
+		}
+		return given
+	}
+	p.Names = rules("--redact", options.Redact.Names, p.Names)
+	p.Values = rules("--redact-values", options.Redact.Values, p.Values)
+	p.Patterns = rules("--redact-pattern", options.Redact.Patterns, p.Patterns)
+	if options.DB.RetentionDays > 0 || options.HasRetentionFlag {
+		p.RetentionDays = options.DB.RetentionDays
+	}
+	if options.DB.BodyRetentionDays > 0 || options.HasBodyRetentionFlag {
+		p.BodyRetentionDays = options.DB.BodyRetentionDays
+	}
+	return p, rememberedFlags
+}
+
+// reportRetention logs and exports each retention that p has and options lacks. Such a retention is not applied,
+// because an operator may have removed the flag to keep the data.
+func (s *Server) reportRetention(p policy, options Options) {
+	missing := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "sidenote_table_retention_missing",
+		Help: "Whether the table once ran with this flag, and now runs without it. An empty value of the flag ends that.",
+	}, []string{"flag"})
+	s.Metrics.MustRegister(missing)
+	report := func(flag string, rememberedDays, givenDays int) {
+		gauge := missing.WithLabelValues(flag)
+		if rememberedDays != givenDays {
+			gauge.Set(1)
+			s.logger.Warn("a retention is no longer given, so it deletes nothing; set the flag again, or give it an empty value",
+				zap.String("was", fmt.Sprintf("--%s=%dd", flag, rememberedDays)))
+		}
+	}
+	report("retention", p.RetentionDays, options.DB.RetentionDays)
+	report("body-retention", p.BodyRetentionDays, options.DB.BodyRetentionDays)
+}
