@@ -9,10 +9,17 @@ kind: ServiceAccount
 metadata:
   name: sidenote-table
 ---
+# The volume may hold the only copy of the data. To keep it, uninstall with
+# kubectl delete -f FILE -l app.kubernetes.io/component!=table-volume
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: sidenote-table
+  labels: {app.kubernetes.io/component: table-volume}
+  annotations:
+    # Argo CD and Flux keep the claim if it leaves their manifests.
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   accessModes: [ReadWriteOnce]
   resources:

@@ -71,7 +71,9 @@ func TestRelease(t *testing.T) {
 
 	underLoad(models, func() {
 		shell.mustRun(findCommand(t, "docs/install/control-plane.md", "kubectl delete loggerbindings"))
-		shell.mustRun("kubectl delete -f table.yaml -n " + withManifests.name)
+		deleteTable := findCommand(t, "docs/table/install.md", "kubectl -n team-a delete -f table.yaml ")
+		shell.mustRun(strings.ReplaceAll(deleteTable, "team-a", withManifests.name))
+		shell.expect("kubectl get pvc sidenote-table -n "+withManifests.name, "Bound")
 		shell.mustRun("helm uninstall table -n " + withCharts.name)
 		shell.mustRun(findCommand(t, "docs/install/control-plane.md", "helm uninstall sidenote "))
 		withCharts.waitForNoPods(systemNamespace, "")

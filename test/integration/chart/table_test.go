@@ -45,12 +45,45 @@ func TestTableChartMatchesRelease(t *testing.T) {
 			// The chart keeps the volume on uninstall.
 			want := parseManifests(t, releaseManifests(t, component))
 			claimMetadata := nestedField(want["PersistentVolumeClaim /sidenote-table"], "metadata").(map[string]any)
-			claimMetadata["annotations"] = map[string]any{"helm.sh/resource-policy": "keep"}
+			claimMetadata["annotations"].(map[string]any)["helm.sh/resource-policy"] = "keep"
 
 			if diff := cmp.Diff(want, renderTable(t, values)); diff != "" {
 				t.Errorf("objects differ (-release, +chart): %s", diff)
 			}
 		})
+	}
+}
+
+func TestGitOpsToolsKeepTheClaim(t *testing.T) {
+	claim := parseManifests(t, releaseManifests(t, "table"))["PersistentVolumeClaim /sidenote-table"]
+	want := map[string]any{
+		"argocd.argoproj.io/sync-options":   "Prune=false,Delete=false",
+		"kustomize.toolkit.fluxcd.io/prune": "disabled",
+	}
+	if diff := cmp.Diff(want, nestedField(claim, "metadata", "annotations")); diff != "" {
+		t.Errorf("annotations differ (-want, +got): %s", diff)
+	}
+}
+
+func TestOnlyAnExplicitEmptyRetentionIsPassed(t *testing.T) {
+	for values, want := range map[string]string{
+		"":                              "",
+		"{retention: null, bucket: ''}": "",
+		"retention: ''":                 "--retention=",
+		"bodyRetention: ''":             "--body-retention=",
+		"retention: 30d":                "--retention=30d",
+	} {
+		deployment := renderTable(t, values)["Deployment /sidenote-table"]
+		container := nestedField(deployment, "spec", "template", "spec", "containers").([]any)[0]
+		got := ""
+		for _, arg := range nestedField(container, "args").([]any) {
+			if text := arg.(string); strings.Contains(text, "retention") || strings.Contains(text, "bucket") {
+				got += text
+			}
+		}
+		if got != want {
+			t.Errorf("%q: got the argument %q, want %q", values, got, want)
+		}
 	}
 }
 
