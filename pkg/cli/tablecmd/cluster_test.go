@@ -99,7 +99,7 @@ func TestEraseReachesAllTablesOfTheNamespace(t *testing.T) {
 	cluster := &clitest.FakeCluster{Own: &tableclient.ClusterTable{Context: "prod", Namespace: "team-a", ServerNamespace: "team-a"}}
 	cluster.Own.Servers = []tableclient.ClusterServer{clitest.NewClusterServer("sidenote-table", own.URL)}
 	run := func(commandLine string) clitest.Result {
-		return cli.RunWithBackends(t, tableclient.Backends{Cluster: cluster}, "y\n", clitest.Split(commandLine+" -n team-a"))
+		return cli.RunOnTerminal(t, tableclient.Backends{Cluster: cluster}, "y\n", clitest.Split(commandLine+" -n team-a")...)
 	}
 
 	cluster.ServerURLs = []string{"http://127.0.0.1:1"}
