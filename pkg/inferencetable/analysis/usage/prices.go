@@ -13,6 +13,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/shopspring/decimal"
@@ -75,16 +76,18 @@ func ParsePrices(data []byte) (*Prices, error) {
 	}
 
 	prices := &Prices{Currency: file.Currency, Models: []Price{}}
+	isPriced := make(map[[3]string]bool)
 	for _, node := range file.Models {
 		price, err := parsePrice(&node)
 		if err != nil {
 			return nil, err
 		}
-		isDuplicate := func(other Price) bool { return other.key() == price.key() && other.From == price.From }
-		if slices.ContainsFunc(prices.Models, isDuplicate) {
+		key := [3]string{price.Service, price.Model, price.From}
+		if isPriced[key] {
 			return nil, fmt.Errorf("line %d: %q has a price already: set a different date in from",
 				node.Line, cmp.Or(price.Model, price.Service))
 		}
+		isPriced[key] = true
 		prices.Models = append(prices.Models, price)
 	}
 	slices.SortStableFunc(prices.Models, func(a, b Price) int { return a.start.Compare(b.start) })
@@ -93,17 +96,18 @@ func ParsePrices(data []byte) (*Prices, error) {
 
 var syntaxErrorPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
 
-// locateSyntaxError finds an error's line by parsing ever longer prefixes of the file. The YAML library names no line
-// for the first line or for an unknown alias, and the line before for an unclosed bracket.
+// locateSyntaxError finds an error's line by bisection: it ends the shortest prefix of the file with the same error.
+// The YAML library names no line for the first line or for an unknown alias, and the line before for an unclosed
+// bracket.
 func locateSyntaxError(data []byte, err error) error {
-	var number, end int
+	ends := []int{0}
 	for line := range bytes.Lines(data) {
-		number++
-		end += len(line)
-		if partErr := yaml.Unmarshal(data[:end], &yaml.Node{}); partErr != nil && partErr.Error() == err.Error() {
-			break
-		}
+		ends = append(ends, ends[len(ends)-1]+len(line))
 	}
+	number := sort.Search(len(ends)-1, func(lines int) bool {
+		partErr := yaml.Unmarshal(data[:ends[lines]], &yaml.Node{})
+		return partErr != nil && partErr.Error() == err.Error()
+	})
 	return fmt.Errorf("line %d: invalid YAML: %s", number, syntaxErrorPrefix.ReplaceAllString(err.Error(), ""))
 }
 
