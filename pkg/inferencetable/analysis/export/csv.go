@@ -21,7 +21,25 @@ import (
 // csvColumn is a column of [Exporter.WriteCSV]. An empty value is NULL.
 type csvColumn struct {
 	name  string
-	value func(*table.Exchange) string
+	value func(csvRow) string
+}
+
+// csvRow is an exchange with its scores by name, so that no column has to search them.
+type csvRow struct {
+	*table.Exchange
+	values map[string]string
+	// explanations holds the comments of all who gave a score.
+	explanations map[string][]string
+}
+
+func newCSVRow(x *table.Exchange) csvRow {
+	row := csvRow{Exchange: x, values: scoring.Values(x.Scores), explanations: make(map[string][]string)}
+	for _, score := range x.Scores {
+		if score.Explanation != "" {
+			row.explanations[score.Name] = append(row.explanations[score.Name], score.Explanation)
+		}
+	}
+	return row
 }
 
 // WriteCSV writes the columns of the web UI's list for a spreadsheet, with one line for each exchange. Unlike the other
@@ -48,8 +66,9 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 		if err != nil {
 			return nil, err
 		}
+		row := newCSVRow(x)
 		for i, column := range columns {
-			record[i] = usage.CSVCell(column.value(x))
+			record[i] = usage.CSVCell(column.value(row))
 		}
 		if writer.Write(record) != nil {
 			break
@@ -79,47 +98,36 @@ func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
 	}
 
 	columns := slices.Concat(
-		[]csvColumn{{"time", func(x *table.Exchange) string { return x.Time.Time().Format("2006-01-02T15:04:05.000Z") }}},
+		[]csvColumn{{"time", func(x csvRow) string { return x.Time.Time().Format("2006-01-02T15:04:05.000Z") }}},
 		storedColumns("status", "failed", "cancelled"),
-		[]csvColumn{{"error_type", (*table.Exchange).NamedError}},
+		[]csvColumn{{"error_type", csvRow.NamedError}},
 		storedColumns("namespace", "service", "component", "model", "input", "output", "duration_ms"),
 		storedColumns("input_tokens", "output_tokens"),
 		costColumns(e.Prices),
 		storedColumns("sampled_rate", "user_id", "session_id", "correlation_id"),
 	)
 	for _, name := range scores {
-		value := func(x *table.Exchange) string { return scoring.Values(x.Scores)[name] }
-		explanation := func(x *table.Exchange) string { return joinExplanations(x.Scores, name) }
+		value := func(x csvRow) string { return x.values[name] }
+		explanation := func(x csvRow) string { return strings.Join(x.explanations[name], " | ") }
 		field := table.ScorePrefix + name
 		columns = append(columns, csvColumn{field, value}, csvColumn{field + "_explanation", explanation})
 	}
 	for _, name := range attributes {
 		hasColumn := slices.ContainsFunc(table.Columns, func(c *table.Column) bool { return c.Attribute == name })
 		if !hasColumn && name != table.FeatureNamesAttribute {
-			value := func(x *table.Exchange) string { return x.Metadata[name] }
+			value := func(x csvRow) string { return x.Metadata[name] }
 			columns = append(columns, csvColumn{table.MetadataField(name), value})
 		}
 	}
 	return columns, nil
 }
 
-// joinExplanations returns the comments of all who gave a score with this name.
-func joinExplanations(scores []table.Score, name string) string {
-	var explanations []string
-	for _, score := range scores {
-		if score.Name == name && score.Explanation != "" {
-			explanations = append(explanations, score.Explanation)
-		}
-	}
-	return strings.Join(explanations, " | ")
-}
-
 func storedColumns(names ...string) []csvColumn {
 	columns := make([]csvColumn, len(names))
 	for i, name := range names {
 		column := table.MustColumn(name)
-		columns[i] = csvColumn{name, func(x *table.Exchange) string {
-			if value, exists := column.Get(x); exists {
+		columns[i] = csvColumn{name, func(x csvRow) string {
+			if value, exists := column.Get(x.Exchange); exists {
 				return column.Format(value)
 			}
 			return ""
@@ -132,11 +140,11 @@ func costColumns(prices *usage.Prices) []csvColumn {
 	if prices == nil {
 		return nil
 	}
-	amount := func(x *table.Exchange) string {
-		if cost := prices.Cost(x); cost.Valid {
+	amount := func(x csvRow) string {
+		if cost := prices.Cost(x.Exchange); cost.Valid {
 			return cost.Decimal.String()
 		}
 		return ""
 	}
-	return []csvColumn{{"cost", amount}, {"currency", func(*table.Exchange) string { return prices.Currency }}}
+	return []csvColumn{{"cost", amount}, {"currency", func(csvRow) string { return prices.Currency }}}
 }
