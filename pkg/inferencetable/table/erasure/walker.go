@@ -24,8 +24,9 @@ const (
 	maxDepth = 8
 	// maxKept bounds the list of linked exchanges that are reported as not erased.
 	maxKept = 10_000
-	// chainRows is the number of rows whose hops are looked up at once, which bounds memory.
-	chainRows = 200
+	// chainRows is the number of rows whose hops are looked up at once, which bounds memory. Each lookup reads an
+	// hour of the rows with the same IDs, so small lookups would be slow for a job that sends one request ID.
+	chainRows = maxBatchRows
 )
 
 // walker follows the links of the rows that match a filter, depth first. Each step reaches all servers before the next

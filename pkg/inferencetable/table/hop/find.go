@@ -9,9 +9,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -27,8 +25,11 @@ const (
 	maxRounds = 8
 	// maxFitsPerOrigin limits a row's candidate hops per service component, in case a client always sends the same ID.
 	maxFitsPerOrigin = 100
-	// batchRows is the number of rows whose IDs one query looks up. Fewer rows span less time, so the query reads less.
+	// batchRows is the number of rows that one query looks up if they are far apart. Fewer rows span less time, so the
+	// query reads less.
 	batchRows = 50
+	// maxBatchIDBytes bounds the IDs in one query, which may be sent to a table server.
+	maxBatchIDBytes = 1 << 20
 )
 
 // Finder finds the rows that all services logged for the same request. Only Querier is required.
@@ -37,9 +38,11 @@ type Finder struct {
 	Querier table.Querier
 	// Among restricts the hops to consider. It must not set IDs.
 	Among table.Filter
-	// IsBulk looks up all rows with one query, instead of 50 at a time. That suits thousands of rows from all over the
+	// IsBulk looks up all rows with one query, instead of an hour at a time. That suits thousands of rows from all over the
 	// table, whose small queries would read the same files many times.
 	IsBulk bool
+	// WithScores also reads the scores of the rows found.
+	WithScores bool
 	// Memory is charged for the rows found.
 	Memory *membudget.Scope
 	// Unreadable collects the files that were skipped because they cannot be read.
@@ -51,10 +54,6 @@ type Finder struct {
 //
 // Each query reads only the period of the rows that it looks up. Memory grows with the number of rows.
 func (f Finder) Find(ctx context.Context, rows []*table.Exchange) ([]Chain, error) {
-	rowsPerQuery := batchRows
-	if f.IsBulk {
-		rowsPerQuery = math.MaxInt
-	}
 	fitting := make(map[Ref][]*table.Exchange)
 	// Search in rounds: a link must be unique in both directions, so each candidate's own candidates are read next.
 	unread := rows
@@ -66,7 +65,9 @@ func (f Finder) Find(ctx context.Context, rows []*table.Exchange) ([]Chain, erro
 			}
 			return isKnown || len(sharedIDs(x)) == 0
 		})
-		for batch := range slices.Chunk(unread, rowsPerQuery) {
+		for rest := unread; len(rest) > 0; {
+			batch := f.firstBatch(rest)
+			rest = rest[len(batch):]
 			if err := f.readFitting(ctx, batch, fitting); err != nil {
 				return nil, fmt.Errorf("look for hops: %w", err)
 			}
@@ -81,15 +82,30 @@ func (f Finder) Find(ctx context.Context, rows []*table.Exchange) ([]Chain, erro
 	return chains, nil
 }
 
+// firstBatch returns the first rows, as many as one query should look up. They must be sorted by time.
+func (f Finder) firstBatch(rows []*table.Exchange) []*table.Exchange {
+	if f.IsBulk {
+		return rows
+	}
+	idBytes := 0
+	for i, x := range rows {
+		idBytes += len(x.RequestID) + len(x.ClientRequestID) + len(x.ResponseID)
+		// A query reads maxDistance before its first row. Another query for a row this near would read the same rows again.
+		isNear := x.Time.Time().Sub(rows[0].Time.Time()) <= maxDistance
+		if i >= batchRows && (!isNear || idBytes > maxBatchIDBytes) {
+			return rows[:i]
+		}
+	}
+	return rows
+}
+
 // readFitting adds the candidate hops of each row in batch to fitting. The batch must be sorted by time.
 func (f Finder) readFitting(ctx context.Context, batch []*table.Exchange, fitting map[Ref][]*table.Exchange) error {
 	filter := f.Among
 	var end time.Time
-	rowsByID := make(map[string][]*table.Exchange)
+	index := make(rowIndex)
 	for _, x := range batch {
-		for _, id := range sharedIDs(x) {
-			rowsByID[id] = append(rowsByID[id], x)
-		}
+		index.add(x)
 		if latest := latestInnerStart(x); latest.After(end) {
 			end = latest
 		}
@@ -100,28 +116,23 @@ func (f Finder) readFitting(ctx context.Context, batch []*table.Exchange, fittin
 	if until := end.Add(time.Microsecond); filter.Until.IsZero() || until.Before(filter.Until) {
 		filter.Until = until
 	}
-	filter.IDs = slices.Sorted(maps.Keys(rowsByID))
+	filter.IDs = slices.Sorted(maps.Keys(index))
 
-	found := f.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	found := f.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: f.WithScores})
 	for other, err := range table.SkipUnreadable(found, f.Unreadable) {
 		if err != nil {
 			return err
 		}
 		isKept := false
-		for _, id := range sharedIDs(other) {
-			for _, x := range nearbyRows(rowsByID[id], other.Time.Time()) {
-				known := fitting[NewRef(x)]
-				if !Fit(x, other) || Contains(known, other) {
-					continue
-				}
-				// Reserve half of maxFitsPerOrigin for candidates that overlap x in time. Otherwise later retries with the same
-				// ID could crowd them out.
-				count := countOrigin(known, other)
-				fitsReservedHalf := count < maxFitsPerOrigin && isNested(x, other)
-				if count < maxFitsPerOrigin/2 || fitsReservedHalf {
-					fitting[NewRef(x)] = append(known, other)
-					isKept = true
-				}
+		for x := range index.near(other) {
+			known := fitting[NewRef(x)]
+			// Reserve half of maxFitsPerOrigin for candidates that overlap x in time. Otherwise later retries with the same
+			// ID could crowd them out.
+			count := countOrigin(known, other)
+			hasRoom := count < maxFitsPerOrigin/2 || (count < maxFitsPerOrigin && isNested(x, other))
+			if hasRoom && Fit(x, other) && !Contains(known, other) {
+				fitting[NewRef(x)] = append(known, other)
+				isKept = true
 			}
 		}
 		if isKept {
@@ -131,14 +142,6 @@ func (f Finder) readFitting(ctx context.Context, batch []*table.Exchange, fittin
 		}
 	}
 	return nil
-}
-
-// nearbyRows returns the rows within maxDistance of a time. rows must be sorted by time. If a client always sends the
-// same ID, comparing all of a year's rows with each other would take hours.
-func nearbyRows(rows []*table.Exchange, at time.Time) []*table.Exchange {
-	start := sort.Search(len(rows), func(i int) bool { return at.Sub(rows[i].Time.Time()) <= maxDistance })
-	end := sort.Search(len(rows), func(i int) bool { return rows[i].Time.Time().Sub(at) > maxDistance })
-	return rows[start:end]
 }
 
 // decisiveFits returns the candidate hops to search from in the next round. It skips a service component with several
