@@ -87,7 +87,7 @@ func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 		req.options[derivedFromParameter] = query.Filter.DerivedFrom
 		req.filter.DerivedFrom = nil
 	}
-	return table.Exchanges(c.getStream(ctx, req.orForm("/exchanges/select")))
+	return table.Exchanges(c.getStream(ctx, req))
 }
 
 // Search implements [table.Querier].
@@ -104,7 +104,7 @@ func (c *Client) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 		return table.Aggregation{}, err
 	}
 	req := request{path: "/aggregate", filter: query.Filter, options: encodeAggregateOptions(query)}
-	return callJSON[table.Aggregation](ctx, c, req.orForm("/aggregate"))
+	return callJSON[table.Aggregation](ctx, c, req)
 }
 
 // Conversations implements [table.Querier].
@@ -240,14 +240,17 @@ func (r request) encode() (string, error) {
 	return values.Encode(), nil
 }
 
-// orForm returns the request, or a POST of its parameters to path if they are too long for a URL.
-func (r request) orForm(path string) request {
+// orForm returns the request, or for a GET whose parameters are too long for a URL, a POST of them.
+func (r request) orForm() request {
 	form, err := r.encode()
-	if err != nil || len(form) <= maxQueryBytes {
+	if isGet := r.method == "" || r.method == http.MethodGet; !isGet || err != nil || len(form) <= maxQueryBytes {
 		return r
 	}
 	const formMediaType = "application/x-www-form-urlencoded"
-	return request{method: http.MethodPost, path: path, body: strings.NewReader(form), bodyType: formMediaType}
+	return request{
+		isInternal: r.isInternal, method: http.MethodPost, path: formPath(r.path),
+		body: strings.NewReader(form), bodyType: formMediaType,
+	}
 }
 
 func callJSON[T any](ctx context.Context, c *Client, req request) (T, error) {
@@ -322,6 +325,7 @@ func (c *Client) do(request *http.Request) (*http.Response, error) {
 }
 
 func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request, error) {
+	req = req.orForm()
 	query, err := req.encode()
 	if err != nil {
 		return nil, err

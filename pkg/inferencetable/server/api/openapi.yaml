@@ -110,6 +110,16 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: searchExchangesByForm
+      summary: Like `GET /search`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
 
   /tail:
     get:
@@ -121,6 +131,16 @@ paths:
       parameters:
         - $ref: '#/components/parameters/Filter'
         - $ref: '#/components/parameters/Projection'
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: tailExchangesByForm
+      summary: Like `GET /tail`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
@@ -225,6 +245,16 @@ paths:
                   exchanges: {type: integer}
                   unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: countExchangesByForm
+      summary: Like `GET /count`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
+      responses:
+        '200': {$ref: '#/paths/~1count/get/responses/200'}
+        default: {$ref: '#/components/responses/Error'}
 
   /conversations:
     get:
@@ -266,6 +296,16 @@ paths:
                     description: The sums leave out the turns before this time. Absent if they cover the whole period.
                   unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: listConversationsByForm
+      summary: Like `GET /conversations`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
+      responses:
+        '200': {$ref: '#/paths/~1conversations/get/responses/200'}
+        default: {$ref: '#/components/responses/Error'}
 
   /metadata-keys:
     get:
@@ -286,6 +326,16 @@ paths:
                 properties:
                   keys: {type: array, items: {type: string}}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: listMetadataKeysByForm
+      summary: Like `GET /metadata-keys`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
+      responses:
+        '200': {$ref: '#/paths/~1metadata-keys/get/responses/200'}
+        default: {$ref: '#/components/responses/Error'}
 
   /engine:
     get:
@@ -304,6 +354,16 @@ paths:
                 required: [engine]
                 properties:
                   engine: {type: string, enum: [embedded, trino]}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: getPreferredEngineByForm
+      summary: Like `GET /engine`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
+      responses:
+        '200': {$ref: '#/paths/~1engine/get/responses/200'}
         default: {$ref: '#/components/responses/Error'}
 
   /completeness:

@@ -128,8 +128,13 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	}
 
 	// The client has no method for openapi.yaml itself, and TestTailCountsWhatASlowClientMisses validates /tail.
-	if want := len(new(Server).routes()) - 2; len(validated) != want {
-		t.Errorf("validated %d operations, want %d: add the new one to storeCalls", len(validated), want)
+	// The POST of a form has the responses of its GET.
+	for _, route := range new(Server).routes() {
+		isExempt := route.path == "/openapi.yaml" || route.path == "/tail" ||
+			(route.method == http.MethodPost && validated[http.MethodGet+" "+Prefix+route.path])
+		if pattern := route.method + " " + Prefix + route.path; !validated[pattern] && !isExempt {
+			t.Errorf("%s was not validated: add it to storeCalls", pattern)
+		}
 	}
 }
 

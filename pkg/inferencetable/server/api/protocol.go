@@ -69,6 +69,14 @@ const (
 	cborMediaType = "application/cbor-seq"
 )
 
+// formPath returns the path to which a query's parameters are posted if they are too long for a URL.
+func formPath(path string) string {
+	if path == "/exchanges" { // A POST to a collection would mean adding to it.
+		return path + "/select"
+	}
+	return path
+}
+
 // The response bodies that are not types of package table.
 type (
 	metadataKeysResponse struct {

@@ -18,6 +18,7 @@ import (
 	"io"
 	"iter"
 	"net/http"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -35,6 +36,8 @@ var openAPIDocument []byte
 const (
 	// writeTimeout bounds the writing of a response that is not a stream.
 	writeTimeout = time.Minute
+	// drainTimeout bounds the wait for the rest of a body that was refused.
+	drainTimeout = 30 * time.Second
 	// recordTimeout bounds the wait for a client that reads or sends the next record of a stream. It is this long because
 	// a replay at the recorded pace is idle overnight.
 	recordTimeout = 24 * time.Hour
@@ -126,42 +129,51 @@ func (s *Server) admit(handle handlerFunc) handlerFunc {
 // routes are the operations of openapi.yaml.
 func (s *Server) routes() []route {
 	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter, scoresParameter}
+	tailOptions := []string{projectionParameter}
+	return slices.Concat(
+		s.queryRoutes("/exchanges", queryOptions, s.selectExchanges),
+		s.queryRoutes("/search", searchOptions, s.search),
+		s.queryRoutes("/aggregate", aggregateOptions, s.aggregate),
+		s.queryRoutes("/count", nil, s.count),
+		s.queryRoutes("/conversations", conversationOptions, s.conversations),
+		s.queryRoutes("/metadata-keys", []string{engineParameter}, s.metadataKeys),
+		s.queryRoutes("/engine", nil, s.engine),
+		[]route{
+			// Erasure uses DELETE, which browsers cannot send cross-site because no CORS preflight is granted. It bypasses
+			// admit, because an erasure must never be refused for lack of memory.
+			{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
+			{http.MethodGet, "/tail", tailOptions, s.tail},
+			{http.MethodPost, "/tail", nil, drainOnError(s.withForm(tailOptions, s.tail))},
+			{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
+			{http.MethodGet, "/removals", nil, s.admit(s.removals)},
+			{http.MethodPost, "/scores", nil, drainOnError(s.admit(s.addScores))},
+			{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
+			{http.MethodGet, "/models", nil, s.models},
+			{http.MethodGet, "/prices", nil, s.servePrices},
+			{http.MethodGet, "/server", nil, s.serverInfo},
+			{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
+		},
+	)
+}
+
+// queryRoutes returns the two routes of a query: a GET, and a POST of parameters that are too long for a URL.
+func (s *Server) queryRoutes(path string, options []string, handle handlerFunc) []route {
 	return []route{
-		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
-		{http.MethodPost, "/exchanges/select", nil, s.admit(s.withForm(queryOptions, s.selectExchanges))},
-		// Erasure uses DELETE, which browsers cannot send cross-site because no CORS preflight is granted. It bypasses
-		// admit, because an erasure must never be refused for lack of memory.
-		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
-		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
-		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
-		{http.MethodGet, "/aggregate", aggregateOptions, s.admit(s.aggregate)},
-		{http.MethodPost, "/aggregate", nil, s.admit(s.withForm(aggregateOptions, s.aggregate))},
-		{http.MethodGet, "/count", nil, s.admit(s.count)},
-		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
-		{http.MethodGet, "/metadata-keys", []string{engineParameter}, s.admit(s.metadataKeys)},
-		{http.MethodGet, "/engine", nil, s.admit(s.engine)},
-		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
-		{http.MethodGet, "/removals", nil, s.admit(s.removals)},
-		{http.MethodPost, "/scores", nil, s.admit(s.addScores)},
-		{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
-		{http.MethodGet, "/models", nil, s.models},
-		{http.MethodGet, "/prices", nil, s.servePrices},
-		{http.MethodGet, "/server", nil, s.serverInfo},
-		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
+		{http.MethodGet, path, options, s.admit(handle)},
+		{http.MethodPost, formPath(path), nil, drainOnError(s.admit(s.withForm(options, handle)))},
 	}
 }
 
 // internalRoutes returns the endpoints through which a client coordinates an erasure across several servers.
 func (s *Server) internalRoutes() []route {
-	return []route{
+	return append(s.queryRoutes("/scores/search", nil, s.findScores), []route{
 		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},
 		{http.MethodPost, "/exchanges/erase", []string{reasonParameter}, s.eraseRows},
 		{http.MethodPost, "/caches/purge", nil, s.purgeCaches},
 		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
-		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
 		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
 		{http.MethodPost, "/scores/hold", nil, s.holdScores},
-	}
+	}...)
 }
 
 // ServeHTTP implements [http.Handler].
@@ -182,11 +194,14 @@ func (s *Server) withForm(options []string, handle handlerFunc) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, _ parameters) error {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
 		form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxFormBytes))
+		if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
+			return table.Invalidf("the parameters exceed %d MiB: shorten the filter", maxFormBytes>>20)
+		}
 		if err != nil {
 			return table.Invalidf("read the form: %w", err)
 		}
 		_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-		params, err := parseParameters(r.Method, string(form), options)
+		params, err := parseParameters(r.Method, r.URL.RawQuery+"&"+string(form), options)
 		if err == nil {
 			err = params.resolve(r.Context(), s.store)
 		}
@@ -194,6 +209,19 @@ func (s *Server) withForm(options []string, handle handlerFunc) handlerFunc {
 			return err
 		}
 		return handle(w, r, params)
+	}
+}
+
+// drainOnError wraps a handler, so that the rest of a refused body is read before the error is sent. Most clients read
+// no response until they have sent the body, and would see only a reset connection.
+func drainOnError(handle handlerFunc) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
+		err := handle(w, r, params)
+		if err != nil {
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(drainTimeout))
+			_, _ = io.Copy(io.Discard, r.Body)
+		}
+		return err
 	}
 }
 
