@@ -8,24 +8,20 @@ package score
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"slices"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/internal/format"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 type scoreOptions struct {
@@ -52,7 +48,7 @@ replaces the earlier score, unless you give another --id.
 --file reads CSV with a header, or JSON lines. Its fields are exchange, name, and
 value or label. exchange is a correlation, response or request ID. The fields
 explanation, source, id and time are optional, and take precedence over the flags.
-Nothing is sent unless the whole file is valid.
+Nothing is sent unless the whole file is valid. It may have up to 256 MiB.
 
 The exit status is 1 if an ID matches no request, or several. The server keeps
 such a score hidden for up to 14 days, in case its request still arrives.
@@ -99,17 +95,28 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	if err != nil {
 		return err
 	}
-	list := scoreList{defaults: o.defaults}
+	var scores source
+	var count int
 	switch {
 	case o.file != "" && len(args) == 0:
-		err = list.addFile(o.file, command.InOrStdin())
+		input := command.InOrStdin()
+		if o.file != "-" {
+			file, err := os.Open(o.file)
+			if err != nil {
+				return fmt.Errorf("read --file: %w", err)
+			}
+			defer file.Close()
+			input = file
+		}
+		if scores, count, err = o.checkFile(input); err != nil {
+			return fmt.Errorf("invalid --file %s: %w", o.file, err)
+		}
 	case o.file == "" && len(args) >= 2:
-		err = list.addArguments(strings.TrimSpace(args[0]), args[1:])
+		if count, err = fromArguments(strings.TrimSpace(args[0]), args[1:]).withDefaults(o.defaults).check(); err != nil {
+			return err
+		}
 	default:
-		err = errors.New("give either an ID and NAME=VALUE, such as chatcmpl-17 helpful=1, or --file")
-	}
-	if err != nil {
-		return err
+		return errors.New("give either an ID and NAME=VALUE, such as chatcmpl-17 helpful=1, or --file")
 	}
 
 	ctx := command.Context()
@@ -119,16 +126,33 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	}
 	defer target.Close()
 	if o.file == "" {
-		if err := expandShortID(ctx, target, list.scores, where); err != nil {
+		id, err := expandShortID(ctx, target, strings.TrimSpace(args[0]), where)
+		if err != nil {
 			return err
 		}
+		scores = fromArguments(id, args[1:]).withDefaults(o.defaults)
 	}
 
-	states, err := send(ctx, target, list.scores, where)
+	outcomes, err := send(ctx, target, scores, count, where)
 	if err != nil {
 		return err
 	}
-	return report(command.OutOrStdout(), list.scores, states)
+	return report(command.OutOrStdout(), outcomes, count)
+}
+
+// checkFile returns the scores of --file and their number, if all are valid.
+func (o *scoreOptions) checkFile(input io.Reader) (scores source, count int, err error) {
+	content, err := makeRereadable(input)
+	if err != nil {
+		return nil, 0, err
+	}
+	scores = fromFile(content).withDefaults(o.defaults)
+	stopSpinner := progress.StartSpinner("Checking scores")
+	defer stopSpinner()
+	if count, err = scores.check(); err == nil && count == 0 {
+		err = errors.New("it has no scores: add one score in each line, in CSV below a header")
+	}
+	return scores, count, err
 }
 
 func parseWhere(conditions []string) (map[string]string, error) {
@@ -147,97 +171,26 @@ func parseWhere(conditions []string) (map[string]string, error) {
 	return where, nil
 }
 
-// expandShortID replaces a short ID, as the find command prints it, with the correlation ID that servers require. It
-// adds the conditions that select this exchange to where.
-func expandShortID(ctx context.Context, querier table.Querier, scores []table.Score, where map[string]string) error {
-	id := scores[0].Exchange
+// expandShortID turns a short ID, as the find command prints it, into the correlation ID that servers require. It adds
+// the conditions that select this exchange to where. Any other ID is returned as it is.
+func expandShortID(ctx context.Context, querier table.Querier, id string, where map[string]string) (string, error) {
 	var unreadable table.UnreadableFiles
 	matches, err := table.FindByShortID(ctx, querier, table.Query{Projection: table.WithoutBodies}, id, &unreadable)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if len(unreadable) > 0 {
-		return fmt.Errorf("look up %s: %w", id, unreadable[0])
+		return "", fmt.Errorf("look up %s: %w", id, unreadable[0])
 	}
+	expanded := id
 	for _, x := range matches {
-		if isTaken := scores[0].Exchange != id && scores[0].Exchange != x.CorrelationID; isTaken {
-			return fmt.Errorf("several requests have the ID %q: use the correlation ID", id)
+		if isTaken := expanded != id && expanded != x.CorrelationID; isTaken {
+			return "", fmt.Errorf("several requests have the ID %q: use the correlation ID", id)
 		}
-		for i := range scores {
-			scores[i].Exchange = x.CorrelationID
-		}
+		expanded = x.CorrelationID
 		conditions := x.ScoreWhere()
 		maps.Copy(conditions, where) // The user's conditions take precedence.
 		maps.Copy(where, conditions)
 	}
-	return nil
-}
-
-func send(
-	ctx context.Context, scorer table.Scorer, scores []table.Score, where map[string]string,
-) ([]table.ScoreState, error) {
-	advance, stop := progress.StartCounter(len(scores), "Storing scores")
-	defer stop()
-
-	var states []table.ScoreState
-	for len(states) < len(scores) {
-		batch := firstBatch(scores[len(states):])
-		added, err := scorer.AddScores(ctx, table.ScoreRequest{Scores: batch, Where: where, Await: true})
-		if err != nil && len(states) > 0 {
-			err = fmt.Errorf("stopped after %d of %d scores; it is safe to send all again: %w",
-				len(states), len(scores), err)
-		}
-		if err != nil {
-			return nil, err
-		}
-		states = append(states, added...)
-		advance(len(batch))
-	}
-	return states, nil
-}
-
-// firstBatch returns as many of the first scores as fit into one request. Any valid score fits.
-func firstBatch(scores []table.Score) []table.Score {
-	bytes := 0
-	for i, score := range scores {
-		line, _ := json.Marshal(score) // The client reports a score that cannot be encoded.
-		bytes += len(line) + len("\n")
-		if i == table.MaxScoresPerRequest || bytes > table.MaxScoreRequestBytes {
-			return scores[:i]
-		}
-	}
-	return scores
-}
-
-// report prints the outcome, and returns an error with exit status 1 unless all scores are attached.
-func report(out io.Writer, scores []table.Score, states []table.ScoreState) error {
-	const maxListed = 10
-
-	exchanges := make(map[table.ScoreState][]string)
-	for i, state := range states {
-		exchanges[state] = append(exchanges[state], scores[i].Exchange)
-	}
-	fmt.Fprintf(out, "Attached %s of %s\n",
-		format.Count(len(exchanges[table.ScoreAttached])), strutil.Count(len(scores), "score"))
-
-	var findings []error
-	for _, problem := range []struct {
-		state       table.ScoreState
-		explanation string
-	}{
-		{table.ScoreWaiting, "will wait for up to 14 days, but the server keeps only about 50,000 such scores. " +
-			"Check these IDs, unless their requests are still to come"},
-		{table.ScoreAmbiguous, "matched several requests. Add --where, or use correlation IDs instead of these"},
-	} {
-		ids := exchanges[problem.state]
-		if len(ids) == 0 {
-			continue
-		}
-		count := strutil.Count(len(ids), "score")
-		if ids = slices.Compact(ids); len(ids) > maxListed {
-			ids = append(ids[:maxListed], "and more")
-		}
-		findings = append(findings, fmt.Errorf("%s %s:\n  %s", count, problem.explanation, strings.Join(ids, "\n  ")))
-	}
-	return exitstatus.Found(errors.Join(findings...))
+	return expanded, nil
 }
