@@ -12,7 +12,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"math/rand/v2"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -76,48 +76,24 @@ func openCSV(path string) (*referenceFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	header, records, err := sampleCSV(csv.NewReader(file))
+	dataset, err := newSampledDataset(readCSV(file))
 	if err != nil {
 		file.Close()
 		return nil, fmt.Errorf("read %s as CSV with a header: %w", path, err)
 	}
-	first := 0
-	if header[0] == "" { // The index of a pandas data frame.
-		first = 1
-	}
-	cells := func(_ context.Context, column int) iter.Seq2[rows.Cell, error] {
-		return func(yield func(rows.Cell, error) bool) {
-			for _, record := range records {
-				if !yield(rows.ParseCell(strutil.ValidUTF8(record[first+column])), nil) {
-					return
-				}
-			}
-		}
-	}
-	dataset := drift.Dataset{Names: header[first:], Untyped: header, Rows: int64(len(records)), Cells: cells}
 	return &referenceFile{Dataset: dataset, Closer: file}, nil
 }
 
-// sampleCSV keeps up to drift.MaxRows records by reservoir sampling, the same ones each time.
-func sampleCSV(reader *csv.Reader) (header []string, records [][]string, err error) {
-	if header, err = reader.Read(); err != nil {
-		return nil, nil, err
-	}
-	for i, name := range header {
-		header[i] = strings.TrimSpace(strings.TrimPrefix(name, "\uFEFF"))
-	}
-	random := rand.New(rand.NewPCG(0, 0))
-	for count := 1; ; count++ {
-		record, err := reader.Read()
-		switch index := random.IntN(count); {
-		case errors.Is(err, io.EOF):
-			return header, records, nil
-		case err != nil:
-			return nil, nil, err
-		case count <= drift.MaxRows:
-			records = append(records, record)
-		case index < drift.MaxRows:
-			records[index] = record
+// readCSV returns the records of a file, from its start each time that they are iterated.
+func readCSV(file io.ReaderAt) records {
+	return func(yield func([]string, error) bool) {
+		reader := csv.NewReader(io.NewSectionReader(file, 0, math.MaxInt64))
+		reader.ReuseRecord = true
+		for {
+			record, err := reader.Read()
+			if errors.Is(err, io.EOF) || !yield(record, err) || err != nil {
+				return
+			}
 		}
 	}
 }

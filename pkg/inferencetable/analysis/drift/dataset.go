@@ -29,6 +29,9 @@ type Dataset struct {
 	Rows       int64
 	// Cells yields one cell per row of the column Names[column]. It is called only for the columns that match.
 	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
+	// Preload, if set, is told which columns Cells will be asked for. A file that is stored by row can then be read once,
+	// without keeping its other columns.
+	Preload func(ctx context.Context, columns []int) error
 
 	// isDropped marks the rows that thinning has removed, by their position in the result of readSample.
 	isDropped map[int]bool
@@ -94,12 +97,28 @@ func (d *Dataset) match(
 		}
 	}
 
+	if err := d.preload(ctx, isMatched); err != nil {
+		return sides{}, sides{}, fmt.Errorf("read the reference: %w", err)
+	}
 	if features.reference, err = d.summarize(ctx, current, featureNames, false); err != nil {
 		return sides{}, sides{}, err
 	}
 	outputs.reference, err = d.summarize(ctx, current, outputNames, true)
 	features.current, outputs.current = current.summarize(isMatched)
 	return features, outputs, err
+}
+
+func (d *Dataset) preload(ctx context.Context, isMatched map[string]bool) error {
+	if d.Preload == nil {
+		return nil
+	}
+	var columns []int
+	for i, name := range d.Names {
+		if isMatched[name] {
+			columns = append(columns, i)
+		}
+	}
+	return d.Preload(ctx, columns)
 }
 
 // asTraffic returns d, unless d is an export of rows. It then returns the traffic that the export stands for: without
@@ -113,6 +132,15 @@ func (d *Dataset) asTraffic(ctx context.Context, isInTraffic func(name string) b
 	traffic := &Dataset{Names: names, Unreadable: d.Unreadable, Rows: d.Rows}
 	traffic.Cells = func(ctx context.Context, column int) iter.Seq2[rows.Cell, error] {
 		return d.Cells(ctx, fixedColumns+column)
+	}
+	if d.Preload != nil {
+		traffic.Preload = func(ctx context.Context, columns []int) error {
+			shifted := make([]int, len(columns))
+			for i, column := range columns {
+				shifted[i] = fixedColumns + column
+			}
+			return d.Preload(ctx, shifted)
+		}
 	}
 	for i, name := range names {
 		if slices.Contains(d.Untyped, d.Names[fixedColumns+i]) {

@@ -16,6 +16,9 @@ const (
 	// resolution is the number of quantiles that a distribution keeps. The share of rows in a range of numbers is
 	// accurate to about 1/resolution.
 	resolution = 256
+	// tailResolution refines the tails of an output: the share of rows beyond a number is accurate to this fraction of
+	// that share.
+	tailResolution = 8
 	// keptCategories is how many of the most common strings a distribution keeps. Any other string fills under 2 % of the
 	// rows.
 	keptCategories = 50
@@ -34,6 +37,8 @@ type distribution struct {
 	// number is at most points[i]. Rare numbers are rounded up to the next point.
 	points []float64
 	atMost []uint16
+	// hasTails is true if the points are denser towards both ends, as [comparison.tailMeasures] needs them.
+	hasTails bool
 	// isRounded is true if there are too many distinct numbers for each to keep its own point.
 	isRounded  bool
 	categories map[string]int
@@ -71,7 +76,8 @@ func (d *distribution) setNumbers(sorted []float64) {
 		isLowest := len(d.points) == 0 || math.IsInf(d.points[len(d.points)-1], -1)
 		isHighest := isLast || math.IsInf(sorted[next], 1)
 		rowsSinceLastPoint := next - d.countBefore(len(d.points))
-		completesQuantile := rowsSinceLastPoint*resolution >= len(sorted)
+		completesQuantile := rowsSinceLastPoint*resolution >= len(sorted) ||
+			(d.hasTails && rowsSinceLastPoint*tailResolution >= min(next, len(sorted)-next))
 		if !d.isRounded || isLowest || isHighest || completesQuantile || isCommon(sorted, next) {
 			d.points = append(d.points, number)
 			d.atMost = append(d.atMost, uint16(next))

@@ -42,6 +42,11 @@ func allRows(d *distribution) int {
 
 // quantiles returns the 101 percentiles of the finite numbers, from 0 to 100 %, or nil without finite numbers.
 func (p pool) quantiles() []float64 {
+	return p.cuts(100)
+}
+
+// cuts returns the bounds that divide the finite numbers into equal parts, or nil without finite numbers.
+func (p pool) cuts(parts int) []float64 {
 	type point struct {
 		number float64
 		count  int
@@ -63,7 +68,7 @@ func (p pool) quantiles() []float64 {
 	seen := 0
 	for _, point := range points {
 		seen += point.count
-		for len(quantiles)*total <= seen*100 {
+		for len(quantiles)*total <= seen*parts {
 			quantiles = append(quantiles, point.number)
 		}
 	}

@@ -65,7 +65,7 @@ type measure struct {
 	// the reference. explain must then supply the Condition and the Sentence of the current period's Finding.
 	size    func(*distribution) float64
 	explain func() (Condition, string)
-	// classes is set if the measure tests one rare class. It lists all classes of the column.
+	// classes is set if the measure tests one rare class or tail. It lists all classes or tails of the column.
 	classes []Condition
 }
 
@@ -213,7 +213,7 @@ func (c *comparison) measures() []measure {
 	for _, category := range commonCategories(c.reference, 20) {
 		shift.conditions = append(shift.conditions, Condition{Operator: IsCategory, Categories: []string{category}})
 	}
-	return slices.Concat(measures, []measure{shift}, c.categoryMeasures(), c.rareClassMeasures())
+	return slices.Concat(measures, []measure{shift}, c.categoryMeasures(), c.rareClassMeasures(), c.tailMeasures())
 }
 
 // commonValues returns a condition for each value that is common enough to have grown by minChange.

@@ -17,6 +17,9 @@ import (
 // becomes ReasonShifted if the value only became more common.
 func (c *comparison) describe(m measure, largest change) (Reason, string) {
 	reason, condition := m.reason, largest.condition
+	if m.classes != nil && m.conditions[0].Operator == OutOfRange {
+		return reason, c.describeRange(condition)
+	}
 	if m.classes != nil && reason == ReasonShifted {
 		return reason, c.shares("equal to "+formatValue(m.conditions[0]), m.conditions[0])
 	}
@@ -81,7 +84,11 @@ func (c *comparison) describeShift(largest change) string {
 		medians := formatApart(quantiles[50], median)
 		return fmt.Sprintf("shifted: median %s, usually %s", medians[0], medians[1])
 	}
+	return c.describeRange(condition)
+}
 
+// describeRange gives the shares of the numbers on one side of a bound.
+func (c *comparison) describeRange(condition Condition) string {
 	var side string
 	bound := condition.Max
 	switch {
@@ -94,7 +101,7 @@ func (c *comparison) describeShift(largest change) string {
 	default:
 		side, bound = "at least", condition.Min
 	}
-	return c.shares("shifted: "+side+" "+formatApart(*bound, median)[0], condition)
+	return c.shares("shifted: "+side+" "+formatApart(*bound, c.quantiles[50])[0], condition)
 }
 
 func (c *comparison) currentShare(condition Condition) float64 {

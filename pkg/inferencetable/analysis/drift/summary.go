@@ -53,6 +53,7 @@ func (s *Sample) Summarize() *Summary {
 		commonCodes := column.commonCodes(counts)
 
 		d := summary.emptyDistribution()
+		d.hasTails = column.Output
 		d.setNumbers(sorted)
 		d.setCategories(column, counts, commonCodes)
 		d.setAllCategories(column, counts, s.parts)
