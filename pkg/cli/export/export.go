@@ -59,6 +59,9 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 sidenote find. The file appears when it is complete, and only you can read it.
 Erasing requests later does not remove them from the file.
 
+If several hops have logged a request, such as a gateway and its model, only the
+innermost selected one is written.
+
 --format rows writes Parquet for predictive models, with one row per instance. The
 columns are time, correlation_id, request_id, row, revision and sampled_rate, and
 then the features, outputs, scores and labels.
@@ -179,10 +182,6 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return fmt.Errorf("invalid --output: %w", err)
 	}
 	defer file.Discard()
-	// Ignore an error from Ctrl-C here. It is reported below, with a better message.
-	if err := tableclient.WarnOfMixedHops(ctx, stderr, source, filter); err != nil && ctx.Err() == nil {
-		return err
-	}
 
 	progress, stopProgress := progress.Start(ctx, source, filter, 0)
 	summary, err := o.write(ctx, &export.Exporter{

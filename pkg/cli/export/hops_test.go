@@ -13,22 +13,24 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 )
 
-func TestWarnsOfMixedHops(t *testing.T) {
+func TestKeepsOneHopOfEachRequest(t *testing.T) {
 	tt := clitest.NewTable(t)
 	tt.AddPredictions(`
 		{"instances":[[1]]} {"predictions":[1]} component=transformer requestid=envoy clientrequestid=a
-		{"instances":[[2]]} {"predictions":[0]} component=predictor requestid=envoy`)
+		{"instances":[[2],[3]]} {"predictions":[0,0]} component=predictor requestid=envoy
+		{"instances":[[4]]} {"predictions":[1]} component=transformer requestid=alone`)
 	t.Chdir(t.TempDir())
-	if err := os.WriteFile("labels.csv", []byte("request_id,label\na,1\n"), 0o600); err != nil {
+	if err := os.WriteFile("labels.csv", []byte("request_id,row,label\na,0,1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 
 	command := "export --output rows.parquet --labels labels.csv --from " + tt.URL
-	clitest.CheckResult(t, cli.Run(t, command), 0, "several hops", "add the filter component!=transformer\n")
+	clitest.CheckResult(t, cli.Run(t, command), 0,
+		"3 rows from 2 requests", "Skipped 1 request: repeated by another hop", ": 1 matched")
 	got := cli.Run(t, command+" --where component=transformer")
-	clitest.CheckResult(t, got, 0, "request_id: 1 matched")
-	if strings.Contains(got.Stderr, "hops") {
-		t.Errorf("got a warning for one hop: %s", got)
+	clitest.CheckResult(t, got, 0, "2 rows from 2 requests", ": 1 matched")
+	if strings.Contains(got.Stderr, "Skipped") {
+		t.Errorf("skipped the only selected hop: %s", got)
 	}
 }
 

@@ -8,6 +8,7 @@ package rows
 import (
 	"bytes"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -19,6 +20,9 @@ import (
 
 // maxObjectDepth limits how many levels of nested objects are flattened into columns.
 const maxObjectDepth = 8
+
+// batchFields name the rows of a request in KServe V1, the Open Inference Protocol and MLflow.
+var batchFields = []string{"instances", "inputs", "dataframe_records", "dataframe_split"}
 
 // parseJSON parses KServe V1, MLflow, the Open Inference Protocol with or without binary tensors, plain JSON, and
 // JSON Lines.
@@ -42,6 +46,9 @@ func (p *parser) parseJSON(decoder payload.Decoder, body payload.Body, role body
 }
 
 func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
+	if hasSeveralBatches(document) {
+		return noLayout(ProblemSeveralBatches)
+	}
 	for name, value := range jsonview.Fields(document) {
 		switch {
 		case value.Type != gjson.JSON:
@@ -65,6 +72,23 @@ func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
 		}
 	}
 	return p.parsePlainRequest(document)
+}
+
+// hasSeveralBatches reports whether a request repeats the envelope of a protocol: on several lines, in a list, or in one
+// object. Servers read the first, the last or all of them, so any choice of rows could be only a part.
+func hasSeveralBatches(document gjson.Result) bool {
+	countBatches := func(object gjson.Result) (count int) {
+		for name, value := range jsonview.Fields(object) {
+			if value.Type == gjson.JSON && slices.Contains(batchFields, name) {
+				count++
+			}
+		}
+		return count
+	}
+	if document.IsArray() {
+		return countBatches(document.Get("0")) > 0 && countBatches(document.Get("1")) > 0
+	}
+	return countBatches(document) > 1
 }
 
 func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows int) layouts {

@@ -72,6 +72,8 @@ const (
 	ProblemBinary Problem = "image or other binary value"
 	// ProblemRagged is rows or columns of different lengths.
 	ProblemRagged Problem = "rows or columns of different lengths"
+	// ProblemSeveralBatches is a body with more than one request of a protocol in it.
+	ProblemSeveralBatches Problem = "several requests in one body"
 	// ProblemEmpty is a batch without rows or columns.
 	ProblemEmpty Problem = "empty batch"
 	// ProblemTooLarge is a body beyond MaxColumns or MaxCells, or with a name of more than 1 KiB.

@@ -22,6 +22,8 @@ type Exporter struct {
 	// Select optionally replaces Querier.Select for the exchanges to export, and may limit and reorder them. Unless they
 	// come newest first, an earlier turn of a conversation can get a chat of its own.
 	Select func(table.Query) iter.Seq2[*table.Exchange, error]
+	// IsOnePerRequest says that Select yields only one hop of each request, which must then not be skipped for another.
+	IsOnePerRequest bool
 	// Progress is called once for each exchange that has been read. It may be nil.
 	Progress func()
 	// Prices is the price list for the cost column of a CSV file. If it is nil, that column is omitted.
@@ -73,9 +75,9 @@ func (e *Exporter) selectExchanges(ctx context.Context, query table.Query) iter.
 }
 
 // read yields the result of a query, reports the progress, and adds unreadable files to the summary. It skips and
-// counts derived exchanges and redirects. Any error that it yields is the last element.
+// counts derived exchanges, redirects and repeated hops. Any error that it yields is the last element.
 func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
+	exchanges := func(yield func(*table.Exchange, error) bool) {
 		for x, err := range table.SkipUnreadable(e.selectExchanges(ctx, query), &summary.Unreadable) {
 			if err == nil && e.Progress != nil {
 				e.Progress()
@@ -93,4 +95,8 @@ func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary
 			}
 		}
 	}
+	if e.IsOnePerRequest {
+		return exchanges
+	}
+	return e.withoutRepeats(ctx, exchanges, summary)
 }

@@ -70,10 +70,11 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 
 	rows := 0
 	exporter := export.Exporter{
-		Querier:  r.querier,
-		Filter:   r.filter.Filter,
-		Prices:   s.prices,
-		Progress: func() { rows++ },
+		Querier:         r.querier,
+		Filter:          r.filter.Filter,
+		Prices:          s.prices,
+		Progress:        func() { rows++ },
+		IsOnePerRequest: r.filter.sort == costSort,
 		Select: func(query table.Query) iter.Seq2[*table.Exchange, error] {
 			return limitBytes(s.selectDownload(ctx, r, query, chosen), file)
 		},
