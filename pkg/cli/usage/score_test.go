@@ -33,7 +33,7 @@ func TestScores(t *testing.T) {
 	for flags, wants := range map[string][]string{
 		"": {"NO PRICE HELPFUL SCORED r-1", " 0.50 2 r-2", " -0.50 ~4 r-3", " - 0 TOTAL", " -0.17 ~6 Events"},
 		"-o csv": {
-			"estimated,score.helpful_mean,score.helpful_count,currency", ",0.5,2,,, r-2", ",-0.5,4,,, r-3", "false,,0,",
+			"estimated,empty_body,score.helpful_mean,score.helpful_count,currency", ",0.5,2,,, r-2", ",-0.5,4,,, r-3", "false,0,,0,",
 		},
 		"-o json":                  {`"score.helpful_count":6,"score.helpful_mean":-0.166667`, `"score.helpful_mean":null`},
 		"--by score.tone -o csv":   {"r-1,calm,1,"},

@@ -37,6 +37,10 @@ func writeText(out io.Writer, report *usage.Report) error {
 		"REQUESTS", "FAILED", "CANCELLED", "INPUT", "CACHED", "OUTPUT", "P50", "P95",
 		strings.TrimSpace("COST " + report.Currency()), "NO TOKENS", "NO PRICE",
 	}
+	hasEmptyBodies := report.Total.EmptyBodies > 0
+	if hasEmptyBodies {
+		headings = append(headings, "EMPTY BODY")
+	}
 	for _, name := range scores {
 		headings = append(headings, strings.ToUpper(name), "SCORED")
 	}
@@ -44,6 +48,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 	// Format costs without the currency, which the column's heading already names.
 	cost := usage.Cost("", report.Column()...)
 	costWidth := len(cost.Describe(report.Total))
+	columns := textColumns(cost, hasEmptyBodies, scores)
 	for _, row := range report.Rows {
 		var labels []string
 		if report.Step != "" {
@@ -52,12 +57,12 @@ func writeText(out io.Writer, report *usage.Report) error {
 		for _, value := range row.Values {
 			labels = append(labels, usage.ValueLabel(strutil.Preview(value)))
 		}
-		printLine(labels, formatTotals(row.Totals, cost, costWidth, scores))
+		printLine(labels, formatTotals(row.Totals, columns, costWidth))
 	}
-	if len(report.Rows) > 1 {
+	if len(report.Rows) > 1 && !report.MixesHops() {
 		labels := make([]string, len(names))
 		labels[0] = "TOTAL"
-		printLine(labels, formatTotals(report.Total, cost, costWidth, scores))
+		printLine(labels, formatTotals(report.Total, columns, costWidth))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -81,22 +86,29 @@ func formatStart(report *usage.Report, row usage.Row) string {
 	return format.Time(row.Start)
 }
 
-func formatTotals(t usage.Totals, cost usage.Measure, costWidth int, scores []string) []string {
+func textColumns(cost usage.Measure, hasEmptyBodies bool, scores []string) []usage.Measure {
 	columns := []usage.Measure{
 		usage.Requests, usage.Failures, usage.CancelledShare, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
 		usage.MedianLatency, usage.TailLatency, cost, usage.WithoutTokens, usage.WithoutPrice,
+	}
+	if hasEmptyBodies {
+		columns = append(columns, usage.EmptyBodies)
 	}
 	for _, name := range scores {
 		mean, count := usage.Score(name)
 		columns = append(columns, mean, count)
 	}
+	return columns
+}
+
+func formatTotals(t usage.Totals, columns []usage.Measure, costWidth int) []string {
 	cells := make([]string, len(columns))
 	for i, column := range columns {
 		cells[i] = unknown
 		if _, isKnown := column.Value(t); isKnown {
 			cells[i] = column.Describe(t)
 		}
-		if column.Name == cost.Name && cells[i] != unknown {
+		if column.Name == usage.Cost("").Name && cells[i] != unknown {
 			cells[i] = fmt.Sprintf("%*s", costWidth, cells[i])
 		}
 	}

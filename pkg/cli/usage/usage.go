@@ -45,7 +45,10 @@ Conditions and words select the requests, as in sidenote find. Latency is the
 median and the 95th percentile of the requests that did not fail.
 
 A dash is an unknown value, and ~ marks an estimate from sampling weights.
-Warnings on stderr say which requests are missing, or may be counted twice.`,
+Warnings on stderr say which requests are missing.
+
+If several hops have logged a request, such as a gateway and its model, each hop
+gets its own rows, and there is no total. A report has at most 50,000 rows.`,
 		Example: `  # Tokens and cost per team, model and day:
   sidenote usage --by team,model --step day --since 30d
 
@@ -87,7 +90,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	if o.query.Filter, err = o.filter.ParseSearch(args); err != nil {
 		return err
 	}
-	o.query.Filter.Engine = table.EngineAuto
+	o.query.Filter.Engine, o.query.SeparatesEmptyBodies = table.EngineAuto, true
 
 	ctx, stdout, stderr := command.Context(), command.OutOrStdout(), command.ErrOrStderr()
 	source, err := o.from.OpenFor(ctx, backends, stderr, &o.query.Filter)
@@ -193,7 +196,8 @@ func checkNames(ctx context.Context, querier table.Querier, report *usage.Report
 	}
 	suspects := table.Filter{Engine: table.EngineAuto}
 	for i, name := range report.By {
-		if !slices.ContainsFunc(report.Rows, func(row usage.Row) bool { return row.Values[i] != "" }) {
+		isSet := func(row usage.Row) bool { return row.Values[i] != "" }
+		if !slices.ContainsFunc(report.Rows, isSet) && !slices.Contains(report.HopFields(), name) {
 			suspects = suspects.With(name, table.AnyValue)
 		}
 	}

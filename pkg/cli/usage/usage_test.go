@@ -98,7 +98,7 @@ func TestGuide(t *testing.T) {
 	addResponses(tt, at.Add(time.Second), chat+"team=risk requestid=q inferenceservicename=gateway",
 		chat+"team=risk requestid=q durationms=30")
 	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "add the filter service!=gateway", "set --prices")
-	if got := cli.Run(t, commands[2]+" --from "+tt.URL); got.Err != nil || strings.Contains(got.Stderr, "twice") {
+	if got := cli.Run(t, commands[2]+" --from "+tt.URL); got.Err != nil || strings.Contains(got.Stderr, "hops") {
 		t.Errorf("got %s", got)
 	}
 
@@ -108,7 +108,7 @@ func TestGuide(t *testing.T) {
 	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=second")
 	got = cli.Run(t, "usage --by team,model --since 2025-11-01 --until 2025-12-01 --time-zone Europe/Berlin -o csv "+
 		"--from "+tt.URL)
-	if !strings.HasSuffix(got.Stdout, "currency,since,until\nfirst,llama,1,0,0,90000,60000,,2000,40,40,,,,0,0,1,false,,"+
+	if !strings.HasSuffix(got.Stdout, "currency,since,until\nfirst,llama,1,0,0,90000,60000,,2000,40,40,,,,0,0,1,false,0,,"+
 		"2025-11-01T00:00:00+01:00,2025-12-01T00:00:00+01:00\n") {
 		t.Errorf("got %s", got)
 	}

@@ -51,7 +51,7 @@ func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querie
 		return err
 	}
 	mix, err := hop.FindMix(ctx, querier, filter, counts, nil)
-	for _, warning := range mix.Warnings() {
+	for _, warning := range mix.Warnings("Requests appear twice or more") {
 		fmt.Fprintln(stderr, "Warning:", warning)
 	}
 	return err

@@ -25,8 +25,10 @@ const (
 	revisionField      = "revision"
 	responseModelField = "response_model"
 	derivedFromField   = "derived_from"
-	requestBytesField  = "request_bytes"
 	maxListedServices  = 5
+	// maxSessionAge is how long before the period a session may have begun, and still be assumed to reach into it. The
+	// table does not know when a session ended.
+	maxSessionAge = 24 * time.Hour
 )
 
 const emptyBodiesAdvice = "Requests with an empty body, such as health checks, are left out. " +
@@ -125,14 +127,13 @@ func New(
 		return nil, table.Invalidf("cannot compare %.100q with %.100q: name two different values", candidate, baseline)
 	}
 	c := &Comparison{Field: query.By[len(query.By)-1], now: now, isNamed: isNamed}
-	query.Step = ""
+	query.Step, query.SeparatesEmptyBodies, query.KeepsLargest = "", false, false
 	query.By = withServiceFields(query.By)
 	query.Filter = query.Filter.Without(derivedFromField, table.AnyValue)
 	selection := query.Filter
-	// A condition such as path!=/metrics does not say that the other requests are inferences.
-	namesRoute := len(query.Filter.Where["method"]) > 0 || len(query.Filter.Where["path"]) > 0
+	namesRoute := usage.NamesRoute(query.Filter)
 	if !namesRoute {
-		query.Filter = query.Filter.Without(requestBytesField, "0")
+		query.Filter = usage.WithoutEmptyBodies(query.Filter)
 	}
 	var err error
 	if c.Report, err = usage.NewReport(ctx, querier, query); err != nil {
@@ -169,7 +170,7 @@ func New(
 
 	lacksSide := len(c.Pairs) == 0 || min(c.Pairs[0].Baseline.whole.Logged, c.Pairs[0].Candidate.whole.Logged) == 0
 	if lacksSide && !namesRoute {
-		emptyRequests := selection.With(requestBytesField, "0")
+		emptyRequests := usage.OnlyEmptyBodies(selection)
 		emptyRequests.Engine = c.Report.Filter.Engine
 		count, err := table.Count(ctx, querier, emptyRequests)
 		if err != nil {
@@ -187,6 +188,9 @@ func (c *Comparison) countSessions(
 ) error {
 	filter = filter.With("unsplit", table.AnyValue).With("failed", "false").Without("grpc_status", table.AnyValue)
 	filter.Engine = c.Report.Filter.Engine
+	if !filter.Since.IsZero() {
+		filter.Since = filter.Since.Add(-maxSessionAge)
+	}
 	if c.isNamed {
 		filter.Where[usage.GroupField(c.Field)] = named
 	}

@@ -511,6 +511,7 @@ func TestGateDoesNotPassOverSessions(t *testing.T) {
 	pendingCall := func(x *table.Exchange) { x.Unsplit, x.Status, x.Failed, x.DurationMS = "protocol", 0, nil, nil }
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	bothMethods := table.Filter{Where: map[string][]string{"method": {"GET", "POST"}}}
+	lastHalfHour := table.Filter{Since: now.Add(-30 * time.Minute)}
 	one := steady("s-2", 1, 400, 900, session)
 	for name, test := range map[string]struct {
 		rows      rowset.Rows
@@ -522,6 +523,8 @@ func TestGateDoesNotPassOverSessions(t *testing.T) {
 		"of the baseline":    {rows: steady("s-1", 1, 400, 900, session), want: remedy},
 		"selected":           {rows: one, filter: bothMethods, want: remedy},
 		"only sessions":      {rows: steady("s-3", 9, 0, 900, session), isUnnamed: true, want: remedy},
+		"before the period":  {rows: steady("s-2", 1, -4000, -3000, session), filter: lastHalfHour, want: remedy},
+		"over a day before":  {rows: steady("s-2", 1, -99000, -98000, session), filter: lastHalfHour, want: pass},
 		"of a third":         {rows: steady("s-3", 9, 0, 900, session), want: pass},
 		"with the remedy":    {rows: one, filter: all.Without("unsplit", table.AnyValue), want: pass},
 		"only uploads":       {rows: one, filter: all.With("method", "POST"), want: pass},

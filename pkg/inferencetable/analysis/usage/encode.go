@@ -10,6 +10,7 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"io"
+	"maps"
 	"regexp"
 	"strconv"
 	"strings"
@@ -66,6 +67,7 @@ func (t Totals) measures(scores []string) []measure {
 		{"without_tokens", number(t.WithoutTokens, true)},
 		{"without_price", number(t.WithoutPrice, true)},
 		{"estimated", strconv.FormatBool(t.IsEstimate())},
+		{"empty_body", number(t.EmptyBodies, true)},
 	}
 	for _, name := range scores {
 		var mean string
@@ -180,6 +182,10 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		Total:         r.Total.jsonFields(scores),
 		RemovedDays:   r.Removals,
 		Warnings:      append([]string{}, r.Warnings()...),
+	}
+	if r.MixesHops() {
+		// A score belongs to one hop. Every other figure would count some requests twice.
+		maps.DeleteFunc(report.Total, func(name string, _ any) bool { return !table.IsScore(name) && name != "estimated" })
 	}
 	if count, isKnown := r.LostEvents(); isKnown {
 		report.LostEvents = &count

@@ -55,7 +55,10 @@ func (m Measure) expectsValue(totals Totals) bool {
 // These are the predefined measures. [Cost] and [Score] build the measures that depend on an argument.
 var (
 	Requests = newCount("requests", "Requests", func(t Totals) table.Sum {
-		return table.Sum{Total: t.Requests, Count: t.Requests}
+		return table.Sum{Total: t.Requests, Count: max(t.Requests, t.EmptyBodies)}
+	})
+	EmptyBodies = newCount("", "Empty body", func(t Totals) table.Sum {
+		return table.Sum{Total: t.EmptyBodies, Count: 1}
 	})
 	Failures = Measure{
 		Label:  "Failures",

@@ -31,7 +31,7 @@ const maxScores = 11
 type Query struct {
 	Filter table.Filter
 	// By lists the columns or attributes to group by. At most 3 are allowed, not counting service, component, model,
-	// response_model, failed and cancelled.
+	// response_model, failed and cancelled. A report adds its [Report.HopFields].
 	By []string
 	// Step also groups by time, unless it is empty. The filter must then have Since and Until.
 	Step table.Step
@@ -39,15 +39,23 @@ type Query struct {
 	TimeZone string
 	// Prices is the price list for computing costs. If it is nil, costs are unknown.
 	Prices *Prices
-	// IgnoresHops skips the check for requests that count twice because several services logged them.
+	// IgnoresHops skips the check for requests that several services logged: see [Report.MixesHops].
 	IgnoresHops bool
+	// SeparatesEmptyBodies counts the requests with an empty body in [Totals.EmptyBodies], unless the filter names a
+	// route or a size.
+	SeparatesEmptyBodies bool
+	// KeepsLargest makes a report with too many rows keep the largest ones, instead of failing.
+	KeepsLargest bool
 }
 
 // Report is the usage in a period, together with what it is known to lack.
 type Report struct {
 	Query
 	// Rows is in ascending order of time, and then of the values. It has at most [table.MaxGroups] elements.
-	Rows  []Row
+	Rows []Row
+	// OmittedRows counts the rows that [Query.KeepsLargest] has left out. Total includes them.
+	OmittedRows int
+	// Total sums all rows. If [Report.MixesHops], it shows only which measures are known, and the means of the scores.
 	Total Totals
 	// Timeline splits the same requests into time steps, as unsorted Rows without scores. Revisions groups them by
 	// [RevisionFields], with each group's first step as its Start. Only [NewReportWithTimeline] sets these fields.
@@ -74,6 +82,8 @@ type Report struct {
 	unpricedModels map[string]bool
 	// mix lists the services that logged the same requests.
 	mix hop.Mix
+	// hopFields is the result of [Report.HopFields].
+	hopFields []string
 
 	zone *time.Location
 	// steps lists the start of each step, followed by the end of the last step.
@@ -101,6 +111,14 @@ type reportBuilder struct {
 	origins map[hop.Origin]int64
 	// lastRequests maps each origin to the time of its last request.
 	lastRequests map[hop.Origin]table.Timestamp
+	// hasEmptyBodies is true once a request has been seen that [Query.SeparatesEmptyBodies] applies to.
+	hasEmptyBodies bool
+	// sizes has the size of every row, also beyond the limit. It is filled only for [Query.KeepsLargest].
+	sizes rowSizes
+
+	// The first pass over the table sets these fields for the second: see [reportBuilder.refine].
+	readsEmptyBodiesApart bool
+	keptRows              map[rowID]bool
 }
 
 // Row is the usage of one group of requests, which share their [Query.By] values and their time step, such as a day.
@@ -174,11 +192,13 @@ func newReportBuilder(query Query) (*reportBuilder, error) {
 	if _, err := (table.AggregateQuery{TimeZone: query.TimeZone}).Steps(); err != nil {
 		return nil, err
 	}
+	query.SeparatesEmptyBodies = query.SeparatesEmptyBodies && !NamesRoute(query.Filter) && !namesSize(query.Filter)
 	r := &reportBuilder{
 		Report:       &Report{Query: query, omittedScores: map[string]bool{}, unpricedModels: map[string]bool{}},
 		origins:      map[hop.Origin]int64{},
 		lastRequests: map[hop.Origin]table.Timestamp{},
 		rowIndexes:   map[rowKey]int{},
+		sizes:        rowSizes{},
 	}
 	var err error
 	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
@@ -203,6 +223,30 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 		r.scores = r.scores[:maxScores]
 	}
 
+	if err := r.addPeriods(ctx, querier); err != nil {
+		return nil, err
+	}
+	if !r.IgnoresHops {
+		if r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests); err != nil {
+			return nil, err
+		}
+		r.hopFields = r.mix.Fields(r.origins)
+	}
+	if r, err = r.refine(ctx, querier); err != nil {
+		return nil, err
+	}
+	slices.SortFunc(r.Rows, func(a, b Row) int {
+		return cmp.Or(a.Start.Compare(b.Start), slices.Compare(a.Values, b.Values))
+	})
+	if r.timeline != nil {
+		r.Timeline = r.timeline.Report
+	}
+	r.checkCompleteness(ctx, querier)
+	return r.Report, nil
+}
+
+// addPeriods makes one pass over the table.
+func (r *reportBuilder) addPeriods(ctx context.Context, querier table.Querier) error {
 	periods := r.Prices.splitPeriod(r.Filter)
 	if r.timeline != nil && r.timeline.Filter.Since.After(r.Filter.Since) {
 		// Also query the time before the timeline starts, so that its unreadable files are reported.
@@ -211,23 +255,17 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 		periods = slices.Concat(r.Prices.splitPeriod(before), r.Prices.splitPeriod(after))
 	}
 	for _, period := range periods {
-		if err := r.addPeriod(ctx, querier, period); err != nil {
-			return nil, err
+		parts := []table.Filter{period}
+		if r.readsEmptyBodiesApart {
+			parts = []table.Filter{WithoutEmptyBodies(period), OnlyEmptyBodies(period)}
+		}
+		for _, part := range parts {
+			if err := r.addPeriod(ctx, querier, part); err != nil {
+				return err
+			}
 		}
 	}
-	slices.SortFunc(r.Rows, func(a, b Row) int {
-		return cmp.Or(a.Start.Compare(b.Start), slices.Compare(a.Values, b.Values))
-	})
-	if !r.IgnoresHops {
-		if r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests); err != nil {
-			return nil, err
-		}
-	}
-	if r.timeline != nil {
-		r.Timeline = r.timeline.Report
-	}
-	r.checkCompleteness(ctx, querier)
-	return r.Report, nil
+	return nil
 }
 
 // sampleFilter returns the filter for finding requests that several services logged. That search always runs on the
@@ -299,6 +337,9 @@ func (q Query) aggregation(period table.Filter) table.AggregateQuery {
 		IsWeighted: true,
 		Limit:      table.MaxGroups,
 	}
+	if q.SeparatesEmptyBodies {
+		aggregation.Histograms = append(slices.Clip(histograms), requestBytesField)
+	}
 	// Only calendar steps use the time zone. Other steps would be misaligned across a daylight saving change.
 	if q.Step == table.Day || q.Step == table.Month {
 		aggregation.TimeZone = q.TimeZone
@@ -324,7 +365,7 @@ func newRowKey(values []string, start table.Timestamp, hasSteps bool) rowKey {
 	return rowKey{values: strings.Join(values, "\xff"), start: start}
 }
 
-var errTooManyRows = table.Invalidf("the report has more than %d groups: "+
+var errTooManyRows = table.Invalidf("the report has more than %d rows: "+
 	"group by fewer fields, choose a longer step, or add a filter", table.MaxGroups)
 
 // addPeriod adds a period in which no price changes. If it has too many groups, it adds each half on its own.
@@ -338,15 +379,11 @@ func (r *reportBuilder) addPeriod(ctx context.Context, querier table.Querier, pe
 		return err
 	}
 	if len(result.Others) > 0 {
-		// detailFields can push the groups over the limit, so split the period by day even for a report without steps.
-		query.Step = cmp.Or(query.Step, table.Day)
-		steps, err := query.Steps()
-		if err != nil || len(steps) <= 2 {
-			return errTooManyRows
+		// detailFields can push the groups over the limit, although the report has fewer rows.
+		first, second, err := halve(ctx, querier, query.Filter)
+		if err != nil {
+			return err
 		}
-		first, second := period, period
-		first.Until = steps[len(steps)/2].Time()
-		second.Since = first.Until
 		if err := r.addPeriod(ctx, querier, first); err != nil {
 			return err
 		}
@@ -361,13 +398,45 @@ func (r *reportBuilder) addPeriod(ctx context.Context, querier table.Querier, pe
 	return r.addGroups(query, result.Groups)
 }
 
+// halve divides a period in the middle between its first and its last request.
+func halve(ctx context.Context, querier table.Querier, period table.Filter) (first, second table.Filter, err error) {
+	oldest, err := FindRequestTime(ctx, querier, table.Query{Filter: period, OldestFirst: true})
+	if err != nil {
+		return first, second, err
+	}
+	newest, err := FindRequestTime(ctx, querier, table.Query{Filter: period})
+	if err != nil {
+		return first, second, err
+	}
+	if !newest.After(oldest) {
+		return first, second, errTooManyRows
+	}
+	first, second = period, period
+	first.Until = newest.Add(-(newest.Sub(oldest) / 2).Truncate(time.Microsecond))
+	second.Since = first.Until
+	return first, second, nil
+}
+
 func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Group) error {
 	for _, group := range groups {
+		totals := r.priceGroup(query, group)
+		r.Total.Add(totals)
+		r.hasEmptyBodies = r.hasEmptyBodies || (r.SeparatesEmptyBodies && hasEmptyBodies(group))
+
 		values := group.Values[:len(r.By)]
 		key := newRowKey(values, group.Start, r.Step != "")
+		if r.KeepsLargest {
+			if err := r.sizes.add(key.id(), totals); err != nil {
+				return err
+			}
+		}
 		if _, exists := r.rowIndexes[key]; !exists {
-			if len(r.Rows) == table.MaxGroups {
+			isFull := len(r.Rows) == table.MaxGroups
+			if isFull && !r.KeepsLargest {
 				return errTooManyRows
+			}
+			if isFull || (r.keptRows != nil && !r.keptRows[key.id()]) {
+				continue
 			}
 			row := Row{Values: values}
 			if r.Step != "" {
@@ -376,11 +445,9 @@ func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Gro
 			r.rowIndexes[key] = len(r.Rows)
 			r.Rows = append(r.Rows, row)
 		}
-		totals := r.priceGroup(query, group)
 		row := &r.Rows[r.rowIndexes[key]]
 		row.Add(totals)
 		row.Last = max(row.Last, group.Last)
-		r.Total.Add(totals)
 	}
 	return nil
 }
@@ -394,8 +461,12 @@ func (r *reportBuilder) priceGroup(query table.AggregateQuery, group table.Group
 	origin := hop.Origin{Service: value("service"), Component: value("component")}
 	r.origins[origin] += totals.Requests
 	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
+	totals.Cost = price.cost(totals)
+	// If empty bodies are separated, only OnlyEmptyBodies can have named a size.
+	if r.SeparatesEmptyBodies && namesSize(query.Filter) {
+		totals = totals.asEmptyBodies()
+	}
 	if hasPrice {
-		totals.Cost = price.cost(totals)
 		return totals
 	}
 	totals.WithoutPrice = max(totals.chargeable(), totals.InputTokens.Count, totals.OutputTokens.Count)

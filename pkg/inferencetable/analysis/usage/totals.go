@@ -21,6 +21,9 @@ type Totals struct {
 	// Logged is the number of rows in the inference table, and LoggedFailures how many of them have failed.
 	Logged, LoggedFailures int
 	Requests, Failures     int64
+	// EmptyBodies counts the requests that [Query.SeparatesEmptyBodies] has set apart. They are not in Requests, and have
+	// no outcome or latency. They are in Logged, and their tokens, cost and scores count.
+	EmptyBodies int64
 	// Cancelled counts the requests that their clients abandoned, which are neither Failures nor successes. It includes
 	// CancelledBeforeOutput.
 	Cancelled, CancelledBeforeOutput int64
@@ -83,7 +86,7 @@ func newTotals(group table.Group, failed, cancelled string, scores []string, pri
 
 // IsEstimate reports whether the totals are extrapolated from sampling weights, after sampling or shedding.
 func (t Totals) IsEstimate() bool {
-	return t.Requests != int64(t.Logged)
+	return t.Requests != int64(t.Logged)-t.EmptyBodies
 }
 
 // Ended returns the number of requests whose outcome is known. If it is 0, Failures and Cancelled are unknown.
@@ -135,6 +138,7 @@ func (t *Totals) Add(other Totals) {
 	t.Logged += other.Logged
 	t.LoggedFailures += other.LoggedFailures
 	add(&t.Requests, other.Requests)
+	add(&t.EmptyBodies, other.EmptyBodies)
 	add(&t.Failures, other.Failures)
 	add(&t.Cancelled, other.Cancelled)
 	add(&t.CancelledBeforeOutput, other.CancelledBeforeOutput)

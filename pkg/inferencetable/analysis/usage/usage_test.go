@@ -7,7 +7,6 @@ package usage_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
@@ -207,8 +206,10 @@ func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 		}
 	}
 
-	if _, err := usage.NewReport(t.Context(), limitedQuerier{engine, 2}, q); !errors.Is(err, table.ErrInvalid) {
-		t.Errorf("got error %v for too many groups in one step", err)
+	// An open period is divided too, and so is a single step.
+	q.Filter, q.Step = table.Filter{}, ""
+	if report, err := usage.NewReport(t.Context(), limitedQuerier{engine, 2}, q); err != nil || report.Total.Logged != 500 {
+		t.Errorf("got %+v and error %v for 2 groups in a query, want 500 requests", report, err)
 	}
 }
 
@@ -351,7 +352,7 @@ func TestCSVHasSafeCellsAndNoFalseZeros(t *testing.T) {
 		if err := report.WriteCSV(&got); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,,1,0,1,false,,,\n") {
+		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,,1,0,1,false,0,,,\n") {
 			t.Errorf("%q: got %s", value, &got)
 		}
 	}

@@ -21,6 +21,10 @@ func (r *Report) Warnings() []string {
 	var warnings []string
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 
+	noun := "request"
+	if r.MixesHops() {
+		noun = "hop"
+	}
 	if len(r.Unreadable) > 0 {
 		warn("The report lacks the rows of %s.", strutil.Count(len(r.Unreadable), "unreadable file"))
 	}
@@ -35,37 +39,53 @@ func (r *Report) Warnings() []string {
 	const keyCaveat = " With sampling.by, the figure of one user or session is no estimate: it is multiplied or missing."
 	switch c := r.Completeness; {
 	case c != nil && c.Shed > 0:
-		warn("Totals are estimates: %s of about %s requests were logged. Overloaded sidecars shed %s on these days, "+
+		warn("Totals are estimates: %s of about %s %ss were logged. Overloaded sidecars shed %s on these days, "+
 			"of all teams. The weights of logged requests already count them, unless those requests were erased."+keyCaveat,
-			format.Count(r.Total.Logged), format.Count(r.Total.Requests), strutil.Count(c.Shed, "event"))
+			format.Count(r.Total.Logged), format.Count(r.Total.Requests+r.Total.EmptyBodies), noun,
+			strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():
 		// Mention both sampling and load shedding. A row's weight does not show its cause, and recently shed events are not
 		// yet counted in Completeness.Shed.
-		warn("Totals are estimates: %s of about %s requests were logged, because of sampling or shedding."+keyCaveat,
-			format.Count(r.Total.Logged), format.Count(r.Total.Requests))
+		warn("Totals are estimates: %s of about %s %ss were logged, because of sampling or shedding."+keyCaveat,
+			format.Count(r.Total.Logged), format.Count(r.Total.Requests+r.Total.EmptyBodies), noun)
 	}
 	if count := r.Total.WithoutResponse; count > 0 {
 		warn("Failures and tokens are unknown for %s whose response is pending, lost or not logged. "+
-			"Only a price per request is charged for those.", strutil.Count(count, "request"))
+			"Only a price per request is charged for those.", strutil.Count(count, noun))
 	}
 	if count := r.Total.WithoutTokens - r.Total.unanswered; count > 0 {
 		warn("Tokens and their cost are unknown for %s without final counts. A stream has them only at its end, and only "+
 			"if the client sets stream_options.include_usage, or vLLM runs with --enable-force-include-usage.",
-			strutil.Count(count, "request"))
+			strutil.Count(count, noun))
 	}
 	if count := r.Total.WithoutPrice; count > 0 && r.Prices != nil {
 		warn("The cost omits %s without a price, for the model %s.",
-			strutil.Count(count, "request"), listNames(r.unpricedModels))
+			strutil.Count(count, noun), listNames(r.unpricedModels))
 	}
 	if len(r.omittedScores) > 0 {
 		warn("A report has at most %d scores, and omits %s. Add a filter.", maxScores, listNames(r.omittedScores))
 	}
-	return slices.Concat(warnings, r.mix.Warnings(), r.completenessWarnings())
+	if r.Total.EmptyBodies > 0 {
+		warn("Requests with an empty body, such as polls, are counted apart. Their tokens and a price per request are " +
+			"still billed. If they are inferences, name their method or path in the filter, as in method=GET.")
+	}
+	if r.OmittedRows > 0 {
+		warn("There are %s groups, and a report holds at most %s. This one keeps the %s largest by requests, tokens and "+
+			"cost. To list or download all, add a filter or choose a shorter period.",
+			format.Count(len(r.Rows)+r.OmittedRows), format.Count(table.MaxGroups), format.Count(KeptRows))
+	}
+	return slices.Concat(warnings, r.mix.Warnings("Each hop is shown apart, without a total"), r.completenessWarnings())
 }
 
-// MixesHops reports whether some requests count several times, as when a gateway and its model both log them.
+// MixesHops reports whether some requests were logged several times, as by a gateway and its model. Each row then
+// belongs to one hop, and rows must not be added up.
 func (r *Report) MixesHops() bool {
 	return len(r.mix.Conditions) > 0
+}
+
+// HopFields returns the fields of [Query.By] that tell the hops apart. It returns nil unless [Report.MixesHops].
+func (r *Report) HopFields() []string {
+	return r.hopFields
 }
 
 // HopConditions returns the filter conditions to add so that a request logged by several services, such as a gateway

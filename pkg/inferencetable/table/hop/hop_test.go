@@ -276,8 +276,38 @@ func TestMixAdvisesOnlyOnEvidence(t *testing.T) {
 		rows := parseRows("a a 0 90 request_id=request-1 " + test.outer + "\nb b 1 50 request_id=request-1 " + test.inner)
 		counts := map[hop.Origin]int64{{Service: "a"}: 1, {Service: "b"}: 1}
 		mix, err := hop.FindMix(t.Context(), rowsQuerier{rows: rows}, table.Filter{}, counts, nil)
-		if got := mix.Warnings(); err != nil || len(got) != 1 || !strings.Contains(got[0], test.want) {
+		if got := mix.Warnings("Requests repeat"); err != nil || len(got) != 1 || !strings.Contains(got[0], test.want) {
 			t.Errorf("%s: got %q and %v, want %q", name, got, err, test.want)
+		}
+	}
+}
+
+type countingQuerier struct {
+	rowsQuerier
+	queries *int
+}
+
+func (q countingQuerier) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	*q.queries++
+	return q.rowsQuerier.Select(ctx, query)
+}
+
+func TestJobWithOneRequestIDIsReadOnce(t *testing.T) {
+	const requests = 200
+	var text strings.Builder
+	for i := range requests {
+		fmt.Fprintf(&text, "g%d gateway %d 300 request_id=job\nm%[1]d model %[3]d 250 request_id=job\n", i, i*5000, i*5000+20)
+	}
+	// The last gateway's request is much longer than the others.
+	rows := parseRows(text.String() + "g gateway 1100000 900000 request_id=job\nm model 1990000 250 request_id=job")
+	var queries int
+	chains, err := hop.Finder{Querier: countingQuerier{rowsQuerier{rows: rows}, &queries}}.Find(t.Context(), rows)
+	if err != nil || queries != 1 {
+		t.Fatalf("got %d queries and error %v, want 1 query", queries, err)
+	}
+	for _, chain := range chains {
+		if len(chain.Hops) != 2 {
+			t.Errorf("got %q, want two hops", describe(chain))
 		}
 	}
 }

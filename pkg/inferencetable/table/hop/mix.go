@@ -17,16 +17,23 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// [FindMix] samples this many service components, and this many rows of each, so a busy one cannot hide the others.
 const (
-	sampledOrigins       = 10
+	// [FindMix] samples this many service components, and this many rows of each, so a busy one cannot hide the others.
+	sampledOrigins       = 50
 	sampledRowsPerOrigin = 25
+	// sampledRowsPerEnd is the number of the oldest rows, and of the newest, that it samples as well. They show hops that
+	// are a small part of both services' traffic, or that have ended.
+	sampledRowsPerEnd = 1000
+
+	day = 24 * time.Hour
 )
 
 // Mix describes the rows of a selection that several services have logged under one ID.
 type Mix struct {
 	// Conditions exclude the upstream rows that [Repeats] finds, so that no request is counted twice.
 	Conditions []table.Comparison
+	// spansNamespaces is true if only the namespace tells two hops apart.
+	spansNamespaces bool
 	// sharesIDs is true if linked rows remain after Conditions.
 	sharesIDs bool
 }
@@ -52,8 +59,6 @@ func FindMix(
 	ctx context.Context, querier table.Querier, filter table.Filter,
 	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
 ) (Mix, error) {
-	const day = 24 * time.Hour
-
 	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
 	})
@@ -77,9 +82,22 @@ func FindMix(
 		}
 	}
 
-	var chains []Chain
+	var batches [][]*table.Exchange
 	for _, lastDay := range slices.Sorted(maps.Keys(samples)) {
-		found, err := Finder{Querier: querier, Among: filter}.Find(ctx, samples[lastDay])
+		batches = append(batches, samples[lastDay])
+	}
+	if len(origins) > 1 {
+		last := slices.Max(append(slices.Collect(maps.Values(lastRequests)), 0))
+		ends, err := readEnds(ctx, querier, filter, last)
+		if err != nil {
+			return Mix{}, err
+		}
+		batches = append(batches, ends...)
+	}
+
+	var chains []Chain
+	for _, rows := range batches {
+		found, err := Finder{Querier: querier, Among: filter}.Find(ctx, rows)
 		if err != nil {
 			return Mix{}, err
 		}
@@ -90,7 +108,11 @@ func FindMix(
 	for _, chain := range chains {
 		for i, outer := range chain.Hops {
 			for _, inner := range slices.Backward(chain.Hops[i+1:]) {
-				if Repeats(outer, inner) && !mix.leavesOut(outer) && !mix.leavesOut(inner) {
+				if !Repeats(outer, inner) {
+					continue
+				}
+				mix.spansNamespaces = mix.spansNamespaces || NewOrigin(outer).Name() == NewOrigin(inner).Name()
+				if !mix.leavesOut(outer) && !mix.leavesOut(inner) {
 					mix.Conditions = append(mix.Conditions, leaveOut(outer, inner, counts))
 				}
 			}
@@ -100,6 +122,31 @@ func FindMix(
 		return len(slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)) > 1
 	})
 	return mix, nil
+}
+
+// readEnds returns the newest and the oldest rows of a selection. If the time of its last request is given, it reads
+// only a day at each end, so that a page with few matches does not read every file at each visit.
+func readEnds(
+	ctx context.Context, querier table.Querier, filter table.Filter, last table.Timestamp,
+) ([][]*table.Exchange, error) {
+	newest := table.Query{Filter: filter, SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerEnd}
+	oldest := newest
+	oldest.OldestFirst = true
+	if last != 0 && last.Time().Sub(filter.Since) > day {
+		newest.Filter.Since, oldest.Filter.Until = last.Time().Add(-day), filter.Since.Add(day)
+	}
+	var ends [][]*table.Exchange
+	for _, query := range []table.Query{newest, oldest} {
+		var rows []*table.Exchange
+		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+			if err != nil {
+				return nil, fmt.Errorf("read a sample of the selection: %w", err)
+			}
+			rows = append(rows, x)
+		}
+		ends = append(ends, rows)
+	}
+	return ends, nil
 }
 
 // Repeats reports whether there is evidence that two linked rows record the same inference. The link is no evidence,
@@ -117,17 +164,36 @@ func Repeats(a, b *table.Exchange) bool {
 	return sharesResponse || sharesCounts || isUpstreamTransformer(a, b) || isUpstreamTransformer(b, a)
 }
 
-// Warnings says whether requests are counted twice, and which filter avoids that.
-func (m Mix) Warnings() []string {
+// Warnings says whether requests repeat, and which filter avoids that. consequence begins that sentence.
+func (m Mix) Warnings(consequence string) []string {
 	var warnings []string
 	if len(m.Conditions) > 0 {
-		warnings = append(warnings, "Some requests appear twice or more, because several hops have logged them, such as a "+
-			"gateway and its model. To leave out the outer hops, add the filter "+table.JoinSearch(m.Conditions, ""))
+		warnings = append(warnings, consequence+", because several hops have logged some requests, such as a gateway and "+
+			"its model. To leave out the outer hops, add the filter "+table.JoinSearch(m.Conditions, ""))
 	}
 	if m.sharesIDs {
 		warnings = append(warnings, "Some rows of different services or components share an ID. Each row is counted.")
 	}
 	return warnings
+}
+
+// Fields returns the fields that tell the hops apart, or nil if no request repeats. counts is as for [FindMix].
+func (m Mix) Fields(counts map[Origin]int64) []string {
+	if len(m.Conditions) == 0 {
+		return nil
+	}
+	fields := []string{"service"}
+	if m.spansNamespaces {
+		fields = []string{"namespace", "service"}
+	}
+	services := make(map[string]bool)
+	for origin := range counts {
+		services[origin.Service] = true
+	}
+	if len(services) < len(counts) {
+		fields = append(fields, "component")
+	}
+	return fields
 }
 
 func (m Mix) leavesOut(x *table.Exchange) bool {

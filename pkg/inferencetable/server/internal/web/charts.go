@@ -13,6 +13,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
@@ -27,9 +28,11 @@ const (
 	defaultTokensBy   = "model"
 	// maxTokenGroups is how many groups get their own color. The rest are combined as "others".
 	maxTokenGroups = 3
+	maxChartedHops = 4
 )
 
-// chartsView holds the summary charts on the request list. They show the same numbers as the Usage page.
+// chartsView holds the summary charts on the request list. Like the list, they include the requests with an empty
+// body.
 type chartsView struct {
 	// Charts is empty if no request matches.
 	Charts                []chart
@@ -80,6 +83,12 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 	v.Unreadable, v.CompleteUntil = newUnreadableView(report.Unreadable), report.CompleteUntil
 	v.IsEstimate, v.MixesHops = total.IsEstimate(), report.MixesHops()
 	if total.Requests == 0 {
+		return nil
+	}
+
+	if v.MixesHops {
+		v.Charts = newHopCharts(axis, report)
+		v.Table = newChartTable(r.filter, v.Charts...)
 		return nil
 	}
 
@@ -135,6 +144,50 @@ func newLatencyChart(axis *timeAxis, total usage.Totals, steps []usage.Totals) c
 		tail.measured(usage.TailLatency, steps),
 	}
 	return view
+}
+
+// newHopCharts returns the summary charts for requests that several hops have logged. Each of the busiest hops is a
+// line, and nothing is added up.
+func newHopCharts(axis *timeAxis, report *usage.Report) []chart {
+	byHop := &usage.Report{}
+	totals := make(map[string]*usage.Totals)
+	for _, row := range report.Rows {
+		var names []string
+		for _, field := range report.HopFields() {
+			if name := row.Values[slices.Index(report.By, field)]; name != "" {
+				names = append(names, name)
+			}
+		}
+		name := strings.Join(names, "/")
+		row.Values = []string{name}
+		byHop.Rows = append(byHop.Rows, row)
+		totals[name] = cmp.Or(totals[name], &usage.Totals{})
+		totals[name].Add(row.Totals)
+	}
+	hops := slices.SortedFunc(maps.Keys(totals), func(a, b string) int {
+		return cmp.Or(cmp.Compare(totals[b].Requests, totals[a].Requests), cmp.Compare(a, b))
+	})
+
+	var charts []chart
+	for _, measure := range []usage.Measure{usage.Requests, usage.MedianLatency, usage.Tokens} {
+		if _, isKnown := measure.Value(report.Total); !isKnown {
+			continue
+		}
+		view := chart{Name: measure.Label + " by hop", GroupBy: "hop", Kind: asLines, Unit: measure.Unit, Axis: axis}
+		for rank, name := range hops[:min(len(hops), maxChartedHops)] {
+			series := newGroupSeries(rank, []string{name}).measured(measure, axis.totals(byHop, name))
+			series.Legend += " " + measure.Describe(*totals[name])
+			if measure.Name == usage.Requests.Name && totals[name].Failures > 0 {
+				series.Legend += ", " + usage.Failures.Describe(*totals[name]) + " failed"
+			}
+			view.Series = append(view.Series, series)
+		}
+		charts = append(charts, view)
+	}
+	if len(hops) > maxChartedHops {
+		charts[0].Note = "The Usage page has " + strutil.Count(len(hops)-maxChartedHops, "more hop")
+	}
+	return charts
 }
 
 // newTokenChart stacks the groups with the most tokens, and all others together.

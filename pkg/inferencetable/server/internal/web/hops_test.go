@@ -57,7 +57,13 @@ func TestUsageLinksToItsAdviceOnHops(t *testing.T) {
 
 	mixed := c.get("/usage?since=7d&_by=service&search=service!=retired")
 	mixed.assertContains("several hops")
+	mixed.assertLacks("<tfoot>", "Requests <b>")
+	byModel := c.get("/usage?since=7d&_by=model&_measure=requests")
+	byModel.assertContains("Requests by model and service")
+	byModel.assertLacks("<tfoot>", "Requests <b>")
+	c.get("/charts?since=7d").assertContains("Requests by hop", "gateway 1", "writer 1")
 	once := c.get(mixed.find(`href="([^"]*)">Count each request once<`))
 	assertEqual(t, "services", once.findAll(`>(gateway|writer|ranker|retired)</a></td>`), []string{"ranker", "writer"})
+	once.assertContains("<tfoot>", "Requests <b>2</b>")
 	once.assertLacks("several hops", "Count each request once")
 }

@@ -68,7 +68,10 @@ func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(htt
 
 func (s *Server) newUsageQuery(r *request, by string) usage.Query {
 	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
-	return usage.Query{Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices}
+	return usage.Query{
+		Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices,
+		SeparatesEmptyBodies: true,
+	}
 }
 
 func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
@@ -121,6 +124,7 @@ type usageView struct {
 	// WithoutOuterHopsURL filters out double counts if several components logged the same requests. It may be empty.
 	WithoutOuterHopsURL string
 	// Headers labels the group column, and then the cells of Rows and Total. OmittedRows counts the rows not shown.
+	// Total is empty if the rows are hops that must not be added up.
 	Headers     []sortHeader
 	Rows        []usageRow
 	Total       []string
@@ -242,7 +246,9 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	if err != nil {
 		return err
 	}
-	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, axis.divide(query))
+	timeline := axis.divide(query)
+	query.KeepsLargest = true
+	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, timeline)
 	if err != nil {
 		return err
 	}
@@ -264,7 +270,10 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	measures := s.usageMeasures(report.Total)
 	measure := s.chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
 	for _, m := range measures {
-		tab := measureTab{link: r.filter.link(m.Label, measureParameter, m.Name), Total: m.Describe(report.Total)}
+		tab := measureTab{link: r.filter.link(m.Label, measureParameter, m.Name)}
+		if !report.MixesHops() {
+			tab.Total = m.Describe(report.Total)
+		}
 		tab.IsCurrent = m.Name == measure.Name
 		view.Measures = append(view.Measures, tab)
 	}
@@ -278,6 +287,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	}
 
 	by := strings.Join(query.By, ",")
+	view.Chart.GroupBy = by // Without the fields of the hops, which the user has not chosen.
 	const downloadPath = usagePath + "/download.csv"
 	view.Downloads = []link{{Label: "Download CSV", URL: r.filter.url(downloadPath, byParameter, by)}}
 	if axis.Until.Sub(axis.Since) > 2*day {
@@ -287,6 +297,10 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		}
 		target := r.filter.url(downloadPath, byParameter, by, stepParameter, string(step))
 		view.Downloads = append(view.Downloads, link{Label: "CSV per " + string(step), URL: target})
+	}
+
+	if report.OmittedRows > 0 {
+		view.Downloads = nil // They would be refused.
 	}
 
 	field := query.By[len(query.By)-1]
@@ -340,7 +354,10 @@ func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter url
 		name := link{Label: formatGroup(row.Values), URL: requestsURL(report.RowFilter(row))}
 		view.Rows = append(view.Rows, usageRow{Series: series, Name: name, Cells: cells(row.Totals)})
 	}
-	view.Total, view.OmittedRows = cells(report.Total), len(report.Rows)-len(view.Rows)
+	view.OmittedRows = report.OmittedRows + len(report.Rows) - len(view.Rows)
+	if !report.MixesHops() {
+		view.Total = cells(report.Total)
+	}
 }
 
 // requestsURL leads to the list of the requests that match a filter. It is empty if the filter is too long.

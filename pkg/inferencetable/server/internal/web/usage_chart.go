@@ -46,7 +46,7 @@ type revisionMark struct {
 // queryUsageChart charts a measure over time for the first groups of report, whose rows cover the whole period.
 func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
 	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
-	view.Name, view.GroupBy = measure.Label+" by "+strings.Join(report.By, " and "), strings.Join(report.By, ",")
+	view.Name = measure.Label + " by " + strings.Join(report.By, " and ")
 	if _, isKnown := measure.Value(report.Total); isKnown && len(axis.Bounds) > 0 {
 		if err := view.querySeries(r, report, measure); err != nil {
 			return usageChart{}, err
@@ -58,12 +58,13 @@ func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure u
 }
 
 // querySeries draws a summed measure as stacked bars, with "others" on top, and any other measure as one line per
-// group.
+// group. Hops get lines too, because a stack would add them up.
 func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage.Measure) error {
 	query := report.Query
-	query.IgnoresHops = true
+	query.IgnoresHops, query.KeepsLargest = true, false
+	groups := len(report.Rows) + report.OmittedRows
 	// If there are too many groups for one query, each charted group is queried separately.
-	hasManyGroups := report.Timeline == nil && len(report.Rows)*len(c.Axis.Bounds) > maxChartCells
+	hasManyGroups := report.Timeline == nil && groups*len(c.Axis.Bounds) > maxChartCells
 	queryOfAll := query
 	if hasManyGroups {
 		queryOfAll.By = nil
@@ -86,9 +87,9 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 		}
 		c.Series = append(c.Series, newGroupSeries(rank, row.Values).measured(measure, c.Axis.totals(steps, row.Values...)))
 	}
-	if measure.IsSum {
+	if measure.IsSum && !report.MixesHops() {
 		c.Kind = asStack
-		if others := len(report.Rows) - len(c.Series); others > 0 {
+		if others := groups - len(c.Series); others > 0 {
 			c.addOthers(others, measure, c.Axis.totals(all))
 		}
 	}

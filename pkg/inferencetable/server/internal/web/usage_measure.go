@@ -51,6 +51,9 @@ func (s *Server) usageColumns(report *usage.Report) []usage.Measure {
 	if total.Cancelled > 0 {
 		columns = slices.Insert(columns, 2, usage.CancelledShare)
 	}
+	if total.EmptyBodies > 0 {
+		columns = slices.Insert(columns, 1, usage.EmptyBodies)
+	}
 	for _, name := range total.ScoreNames() {
 		mean, count := usage.Score(name)
 		columns = append(columns, mean, count)
