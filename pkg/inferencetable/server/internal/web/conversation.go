@@ -209,6 +209,8 @@ type outline struct {
 	// WithoutTokens counts the exchanges that are missing in the sums of tokens.
 	WithoutTokens int
 	costSum
+	// totals counts each request once, however many hops have logged it.
+	totals table.Conversation
 
 	// context is where to start reading, about contextTurns before the page's first turn.
 	context position
@@ -219,7 +221,8 @@ func (c *conversationReader) readOutline(ctx context.Context, firstTurn int, pri
 
 	var o outline
 	var count int
-	var elapsedMS, modelMS int64
+	var elapsedMS int64
+	sum := newTurnSum(prices)
 	err := c.each(ctx, c.query(table.ShortColumns), func(x *table.Exchange) bool {
 		if count < firstTurn-contextTurns && x.Time.Time().After(o.context.time) {
 			o.context = position{time: x.Time.Time(), skipped: count}
@@ -227,20 +230,17 @@ func (c *conversationReader) readOutline(ctx context.Context, firstTurn int, pri
 		count++
 
 		if x.DurationMS != nil {
-			modelMS += *x.DurationMS
 			elapsedMS = max(elapsedMS, x.Time.Time().Sub(c.totals.Start.Time()).Milliseconds()+*x.DurationMS)
-			o.ElapsedMS, o.ModelMS = &elapsedMS, &modelMS
+			o.ElapsedMS, o.ModelMS = &elapsedMS, &sum.durationMS
 		}
-		isFinishedAudio := x.InferenceStatus == table.InferenceFinished && table.AudioPath.MatchString(x.Path)
-		if table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts()) && !isFinishedAudio {
-			o.WithoutTokens++
-		}
-		o.addCost(prices, x)
+		sum.Add(x)
 		if x.Model != "" && len(o.Models) < maxModels && !slices.Contains(o.Models, x.Model) {
 			o.Models = append(o.Models, x.Model)
 		}
 		return true
 	})
+	sum.Flush()
+	o.totals, o.WithoutTokens, o.costSum = sum.correct(c.totals), sum.withoutTokens, sum.costSum
 	return o, err
 }
 
@@ -351,7 +351,7 @@ func (c *conversationReader) readView(
 	if err != nil {
 		return conversationView{}, err
 	}
-	view := conversationView{Totals: c.totals, Outline: outline, Tokens: formatConversationTokens(c.totals)}
+	view := conversationView{Totals: outline.totals, Outline: outline, Tokens: formatConversationTokens(outline.totals)}
 	view.Owners = newOwnerViews(c.totals.Latest, formatter.filter, nil)
 
 	var toolsMS int64

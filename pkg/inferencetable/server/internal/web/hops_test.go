@@ -67,3 +67,20 @@ func TestUsageLinksToItsAdviceOnHops(t *testing.T) {
 	once.assertContains("<tfoot>", "Requests <b>2</b>")
 	once.assertLacks("several hops", "Count each request once")
 }
+
+func TestConversationCountsEachRequestOnce(t *testing.T) {
+	store := newStore()
+	for n := range 6 {
+		x := newChat(n, "Q", "A")
+		x.Time = newChat(0, "Q", "A").Time + table.Timestamp(n/2*10e6+n%2)
+		x.Service, x.DurationMS = []string{"gateway", "model"}[n%2], new(int64(90-n%2))
+		x.ConversationID, x.ResponseID = "chat", "chatcmpl-8c1f04b7e2d94a6b"+strings.Repeat("0", n/2)
+		x.InputTokens, x.OutputTokens = new(int64(100)), new(int64(7))
+		store.rows = append(store.rows, x)
+	}
+	for _, path := range []string{"/?since=all", "/conversation/chat"} {
+		p := newClient(t, store).get(path)
+		p.assertContains("3 requests", "300 in, 21 out")
+		p.assertLacks("600 in")
+	}
+}

@@ -127,7 +127,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	costs, err := s.describeCosts(r, page.Conversations)
+	costs, err := s.sumTurns(r, page.Conversations)
 	if err != nil {
 		return err
 	}
@@ -164,22 +164,23 @@ func (s *Server) pollIntervalMS(start time.Time) int64 {
 	return max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
 }
 
-// describeCosts returns the formatted cost of each row, or "" if it is unknown. It reads a conversation's turns again,
-// because its token totals may mix models with different prices.
-func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string, error) {
-	totals := make([]costSum, len(rows))
+// sumTurns returns the formatted cost of each row, or "" if it is unknown. It reads a conversation's turns again,
+// because its token totals may mix models with different prices. If hops repeat a turn, it also corrects rows in place.
+func (s *Server) sumTurns(r *request, rows []table.Conversation) ([]string, error) {
+	totals := make([]*turnSum, len(rows))
 	filter := r.filter.With(table.ConversationIDColumn.Name, "")
 	var since table.Timestamp
 	rowsByID := make(map[string]int)
 	for i, row := range rows {
+		totals[i] = newTurnSum(s.prices)
 		if row.Turns == 1 {
-			totals[i].addCost(s.prices, row.Latest)
+			totals[i].Add(row.Latest)
 			continue
 		}
 		rowsByID[row.Latest.ConversationID] = i
 		since = min(cmp.Or(since, row.Start), row.Start)
 	}
-	if s.prices != nil && len(rowsByID) > 0 {
+	if len(rowsByID) > 0 {
 		filter.Where[table.ConversationIDColumn.Name] = slices.Collect(maps.Keys(rowsByID))
 		filter.Since, filter.Until = since.Time(), (rows[0].Latest.Time + 1).Time()
 		turns := r.querier.Select(r.Context(), table.Query{Filter: filter, Projection: table.ShortColumns})
@@ -187,12 +188,14 @@ func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string,
 			if err != nil {
 				return nil, err
 			}
-			totals[rowsByID[x.ConversationID]].addCost(s.prices, x)
+			totals[rowsByID[x.ConversationID]].Add(x)
 		}
 	}
 
 	amounts := make([]float64, len(rows))
 	for i, total := range totals {
+		total.Flush()
+		rows[i] = total.correct(rows[i])
 		amounts[i] = total.Cost.Decimal.InexactFloat64()
 	}
 	costs := make([]string, len(rows))
