@@ -183,9 +183,10 @@ func (c *crawler) checkServices(target string, services *html.Node) {
 func (c *crawler) checkUsage(target string, page, groupTable *html.Node) {
 	all, groups := requestList{}, map[string]requestList{}
 	head, rows := readTable(groupTable)
+	hasTotal := strings.HasPrefix(text(rows[len(rows)-1][0]), "Total") // Hops have none.
 	for n, row := range rows {
 		place, list := "total", all
-		if n < len(rows)-1 {
+		if n < len(rows)-1 || !hasTotal {
 			place, list = "group", c.list(firstLink(row[0]))
 			groups[text(row[0])] = list
 			maps.Copy(all, list)
@@ -197,7 +198,9 @@ func (c *crawler) checkUsage(target string, page, groupTable *html.Node) {
 
 	var charted string
 	for _, tab := range findAll(findAll(page, "nav", "Measure")[0], "a") {
-		c.compare(target, "tab", text(tab.FirstChild), text(tab.LastChild), all)
+		if tab.LastChild != tab.FirstChild {
+			c.compare(target, "tab", text(tab.FirstChild), text(tab.LastChild), all)
+		}
 		if attribute(tab, "aria-current") != "" {
 			charted = text(tab.FirstChild)
 		}

@@ -47,7 +47,7 @@ func TestDemo(t *testing.T) {
 	firstSecond := "--since " + midnight.Format(time.RFC3339) +
 		" --until " + midnight.Add(time.Second).Format(time.RFC3339)
 	for command, pattern := range map[string]string{
-		"usage --by demo":               `DEMO .*\ntrue .*\n\n`,
+		"usage --by demo":               `DEMO .*\n(true .*\n)+\n`,
 		"usage --since 24h --by team":   `(\w+ .* \d\.\d\d .*\n){3}support .* [23]\.\d\d `,
 		"usage --since 4h --by service": `copywriter +[23]\d +1\d `,
 		"usage --by team":               `several hops.* service!=gateway`,

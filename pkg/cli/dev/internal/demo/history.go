@@ -37,8 +37,8 @@ const (
 	canaryFailureRate = 0.15
 	canarySlowdown    = 2
 
-	// gatewayAge is the age of the request that both the gateway and its model log. It exceeds a day, so that the totals
-	// of the last 24 hours count no request twice.
+	// gatewayAge is the age of the request that both the gateway and its model log. It exceeds a day, so that a report
+	// of the last 24 hours has a total.
 	gatewayAge  = 2 * day
 	gatewayTime = 40 * time.Millisecond
 
