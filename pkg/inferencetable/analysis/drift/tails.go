@@ -5,10 +5,15 @@ SPDX-License-Identifier: Apache-2.0
 
 package drift
 
-// tailSizes are the shares of the reference, in thousandths, that count as its highest and as its lowest numbers.
-var tailSizes = []int{1, 3, 10, 30}
+// minTailRatio is the factor by which a tail must grow. It is above minRatio, because a mild change in the spread of the
+// numbers already doubles a far tail.
+const minTailRatio = 5
 
-// tailMeasures returns a measure for each tail of an output whose share has grown by more than a factor of minRatio. The
+// tailSizes are the shares of the reference, in thousandths, that count as its highest and as its lowest numbers. The
+// wide tails also show how much the column varies from day to day, for which the narrow ones have too few rows.
+var tailSizes = []int{1, 3, 10, 30, 100}
+
+// tailMeasures returns a measure for each tail of an output whose share has grown by more than minTailRatio. The
 // rare high scores of a fraud model are a rare class by another name, and are tested like one.
 //
 // Features are left out. They are many, and their extremes come in bursts, as the delays of flights do in a storm.
@@ -27,7 +32,7 @@ func (c *comparison) tailMeasures() []measure {
 	var measures []measure
 	for _, tail := range tails {
 		m := measure{reason: ReasonShifted, conditions: []Condition{tail}, classes: tails}
-		if m.share(pool{c.current}, tail) > minRatio*m.share(c.reference, tail) {
+		if m.share(pool{c.current}, tail) > minTailRatio*m.share(c.reference, tail) {
 			measures = append(measures, m)
 		}
 	}
