@@ -67,6 +67,7 @@ var Steps = []Step{
 	{Row: "genaioperation", Check: checkGenAIOperation},
 	{Row: "mcpmethod, genaitool", Check: checkMCPToolCall},
 	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
+	{Row: "sidenoteredacted", Check: checkRedacted},
 	{Row: "clientrequestid", Check: checkClientRequestID},
 	{Row: "requestid, traceparent, clienttraceparent", Check: checkTraceContext},
 	{Row: "derivedfrom", Check: checkDerivedFrom},
@@ -426,6 +427,12 @@ func checkInferenceHeaderLength(f *Fixture) {
 		"inferenceheaderlen": "13",
 		"datacontenttype":    "application/octet-stream",
 	})
+}
+
+func checkRedacted(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sidenoteredacted": ""})
+	events := f.Call(echoExchange(predictPath, `{"instances":[1],"api_key":"made-up"}`))
+	f.ExpectAll(events, map[string]string{"sidenoteredacted": "data", "bodybytes": "37"})
 }
 
 func checkClientRequestID(f *Fixture) {
