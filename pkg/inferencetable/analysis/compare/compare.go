@@ -128,6 +128,7 @@ func New(
 	}
 	c := &Comparison{Field: query.By[len(query.By)-1], now: now, isNamed: isNamed}
 	query.Step, query.SeparatesEmptyBodies, query.KeepsLargest = "", false, false
+	query.SamplesHops = true // A comparison adds up no services.
 	query.By = withServiceFields(query.By)
 	query.Filter = query.Filter.Without(derivedFromField, table.AnyValue)
 	selection := query.Filter

@@ -145,3 +145,34 @@ func TestLimitOfRows(t *testing.T) {
 			report.Warnings())
 	}
 }
+
+func TestRepeatsOutsideTheSamplesAreFound(t *testing.T) {
+	const id, middle = "chatcmpl-4f9a1c7be02d", 2400
+	withTokens := func(x *table.Exchange, output int64) *table.Exchange {
+		x.InputTokens, x.OutputTokens = new(int64(7)), &output
+		return x
+	}
+	edge := newRow(middle, "m", "", id)
+	edge.Namespace, edge.CorrelationID = "edge", "other"
+	for name, pair := range map[string][2]*table.Exchange{
+		"response ID":  {newRow(middle, "g", "", id), newRow(middle, "m", "", id)},
+		"token counts": {withTokens(newRow(middle, "g", "", ""), 9), withTokens(newRow(middle, "m", "", ""), 9)},
+		"transformer":  {newRow(middle, "s", "transformer", ""), newRow(middle, "s", "predictor", "")},
+		"namespaces":   {edge, newRow(middle, "m", "", id)},
+		"ensemble":     {withTokens(newRow(middle, "g", "", ""), 9), withTokens(newRow(middle, "m", "", ""), 8)},
+	} {
+		rows := rowset.Rows{pair[0], pair[1], newRow(0, "unrelated", "", "")}
+		for second := 1; second < 2*middle; second += 2 {
+			like := pair[second/2%2]
+			x := newRow(second, like.Service, like.Component, "")
+			x.Namespace = like.Namespace
+			rows = append(rows, x)
+		}
+		if mustReport(t, rows, usage.Query{SamplesHops: true}).MixesHops() {
+			t.Fatalf("%s: the samples contain the pair", name)
+		}
+		if got := mustReport(t, rows, usage.Query{}).MixesHops(); got == (name == "ensemble") {
+			t.Errorf("%s: MixesHops returned %t", name, got)
+		}
+	}
+}

@@ -41,6 +41,8 @@ type Query struct {
 	Prices *Prices
 	// IgnoresHops skips the check for requests that several services logged: see [Report.MixesHops].
 	IgnoresHops bool
+	// SamplesHops limits that check to samples. It suits a page, which must not read every row at each visit.
+	SamplesHops bool
 	// SeparatesEmptyBodies counts the requests with an empty body in [Totals.EmptyBodies], unless the filter names a
 	// route or a size.
 	SeparatesEmptyBodies bool
@@ -227,7 +229,11 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 		return nil, err
 	}
 	if !r.IgnoresHops {
-		if r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests); err != nil {
+		r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests)
+		if err == nil && !r.SamplesHops && r.Filter.Engine != table.EngineTrino {
+			r.mix, err = r.mix.Confirm(ctx, querier, r.Filter, r.origins)
+		}
+		if err != nil {
 			return nil, err
 		}
 		r.hopFields = r.mix.Fields(r.origins)

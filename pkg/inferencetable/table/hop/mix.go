@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
 const (
@@ -36,6 +37,8 @@ type Mix struct {
 	spansNamespaces bool
 	// sharesIDs is true if linked rows remain after Conditions.
 	sharesIDs bool
+	// isUnconfirmed is true if the selection was too large for [Mix.Confirm].
+	isUnconfirmed bool
 }
 
 // CountOrigins counts the matching rows by service and component. The keys leave Namespace empty.
@@ -103,6 +106,10 @@ func FindMix(
 		}
 		chains = append(chains, found...)
 	}
+	return newMix(chains, counts), nil
+}
+
+func newMix(chains []Chain, counts map[Origin]int64) Mix {
 	slices.SortStableFunc(chains, func(a, b Chain) int { return cmp.Compare(len(b.Hops), len(a.Hops)) })
 	var mix Mix
 	for _, chain := range chains {
@@ -121,7 +128,7 @@ func FindMix(
 	mix.sharesIDs = slices.ContainsFunc(chains, func(chain Chain) bool {
 		return len(slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)) > 1
 	})
-	return mix, nil
+	return mix
 }
 
 // readEnds returns the newest and the oldest rows of a selection. If the time of its last request is given, it reads
@@ -150,11 +157,9 @@ func readEnds(
 }
 
 // Repeats reports whether there is evidence that two linked rows record the same inference. The link is no evidence,
-// because an application can call two models under one request ID.
+// because an application can call two models under one request ID. Each kind of evidence has its [clue].
 func Repeats(a, b *table.Exchange) bool {
-	// Two classifiers with one tokenizer agree in their input, and both answer with one token.
-	isAboveOne := func(count *int64) bool { return count != nil && *count > 1 }
-	sharesCounts := hasSameTokens(a, b) && isAboveOne(a.InputTokens) && isAboveOne(a.OutputTokens)
+	sharesCounts := hasSameTokens(a, b) && hasTellingCounts(a)
 
 	// Two models can return one ID if the ID is short, or is derived from X-Request-Id, as in vLLM.
 	isDerived := a.RequestID != "" && strings.HasSuffix(a.ResponseID, a.RequestID)
@@ -162,6 +167,13 @@ func Repeats(a, b *table.Exchange) bool {
 	isCollision := mayCollide && a.HasTokenCounts() && b.HasTokenCounts() && !hasSameTokens(a, b)
 	sharesResponse := a.ResponseID != "" && a.ResponseID == b.ResponseID && !isCollision
 	return sharesResponse || sharesCounts || isUpstreamTransformer(a, b) || isUpstreamTransformer(b, a)
+}
+
+// hasTellingCounts reports whether a row's token counts are unlikely to be another model's too. Two classifiers with one
+// tokenizer agree in their input, and both answer with one token.
+func hasTellingCounts(x *table.Exchange) bool {
+	isAboveOne := func(count *int64) bool { return count != nil && *count > 1 }
+	return isAboveOne(x.InputTokens) && isAboveOne(x.OutputTokens)
 }
 
 // Warnings says whether requests repeat, and which filter avoids that. consequence begins that sentence.
@@ -173,6 +185,11 @@ func (m Mix) Warnings(consequence string) []string {
 	}
 	if m.sharesIDs {
 		warnings = append(warnings, "Some rows of different services or components share an ID. Each row is counted.")
+	}
+	if m.isUnconfirmed {
+		warnings = append(warnings, fmt.Sprintf("Only samples were checked for requests that several hops have logged, and "+
+			"they show none. To check all, select one service, or a period with at most %s requests.",
+			format.Count(maxConfirmedRows)))
 	}
 	return warnings
 }

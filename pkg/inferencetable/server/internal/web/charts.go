@@ -68,7 +68,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 		return err
 	}
 	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
-	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.now.Location().String()}
+	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.now.Location().String(), SamplesHops: true}
 	report, err := axis.report(ctx, r.querier, query)
 	if errors.Is(err, table.ErrInvalid) {
 		// The field has too many values to group by. Retry without it, so that the totals are still shown.

@@ -247,7 +247,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		return err
 	}
 	timeline := axis.divide(query)
-	query.KeepsLargest = true
+	query.KeepsLargest, query.SamplesHops = true, true
 	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, timeline)
 	if err != nil {
 		return err
