@@ -188,8 +188,8 @@ func (o *tableOptions) addEventFlags(command *cobra.Command) {
 		"https `URL` of the cluster's OIDC issuer, which is used to verify the tokens of senders. Requires --sender")
 	flags.StringArrayVar(&o.senders.Subjects, "sender", nil,
 		"OIDC `subject` that may send the events of its own namespace, such as system:serviceaccount:team-a:sender. "+
-			"SUBJECT=team-a,team-b allows those namespaces instead, and SUBJECT=* any. Can be repeated")
-	command.MarkFlagsRequiredTogether("issuer", "sender")
+			"SUBJECT=team-a,team-b allows those namespaces instead, and SUBJECT=* any. Can be repeated. "+
+			"The table remembers this flag or --routes, until you pass --sender=none")
 	command.MarkFlagsMutuallyExclusive("routes", "sender")
 	o.server.Redact.AddFlags(flags)
 	flags.StringVar(&o.server.OTLPEndpoint, "otlp", "", otlp.EndpointHelp)
@@ -331,37 +331,12 @@ func (o *tableOptions) validate() error {
 		return errors.New("--team-ui-url and --team-group require --team-ui-address")
 	case o.server.OTLPContent && o.server.OTLPEndpoint == "":
 		return errors.New("--otlp-content requires --otlp")
-	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0):
+	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0) && !o.endsAuthentication():
 		// An empty variable in a manifest must not switch authentication off.
 		return errors.New("invalid --issuer or --sender: both must have a value, or neither")
 	default:
 		return nil
 	}
-}
-
-func (o *tableOptions) restrictSenders() (err error) {
-	switch {
-	case o.senders.Issuer != "":
-		o.senders.Logger = o.server.Logger
-		o.server.Authenticator, err = ingest.NewAuthenticator(o.senders)
-	case o.hasRoutes:
-		o.server.Routes, err = readRoutes(o.routesPath)
-	case o.catalogURL != "" || o.teamUIAddress != "":
-		o.server.Logger.Warn("any sender can write to the table of any team; set --routes or --sender")
-	}
-	return err
-}
-
-func readRoutes(path string) (*ingest.Routes, error) {
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("read --routes: %w", err)
-	}
-	routes, err := ingest.ParseRoutes(string(content))
-	if err != nil {
-		return nil, fmt.Errorf("invalid --routes %s: %w", path, err)
-	}
-	return routes, nil
 }
 
 func (o *tableOptions) setRetentions() (err error) {

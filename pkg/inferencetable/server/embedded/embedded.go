@@ -40,6 +40,8 @@ type Options struct {
 	DB db.Options
 	// HasRetentionFlag and HasBodyRetentionFlag say that a zero in DB was given, and ends that retention on purpose.
 	HasRetentionFlag, HasBodyRetentionFlag bool
+	// Senders, unless it is nil, is saved for [LoadSenders]. The caller sets Routes or Authenticator from it.
+	Senders *Senders
 }
 
 // Server is a table server together with its database.
@@ -84,7 +86,8 @@ func Open(options Options) (*Server, error) {
 	// whose retention and erasures can make room.
 	if !reflect.DeepEqual(current, remembered) {
 		if err := current.save(options.DB.Syncer, options.DB.Dir); err != nil {
-			s.logger.Error("cannot remember the flags for redaction and retention; give them at the next start", zap.Error(err))
+			s.logger.Error("cannot remember the flags for redaction, retention and senders; give them at the next start",
+				zap.Error(err))
 		}
 	}
 	return s, nil

@@ -31,6 +31,20 @@ type policy struct {
 	Patterns          []string `json:"redact_patterns,omitempty"`
 	RetentionDays     int      `json:"retention_days,omitempty"`
 	BodyRetentionDays int      `json:"body_retention_days,omitempty"`
+	Senders           Senders  `json:"senders,omitzero"`
+}
+
+// Senders holds the flags that authenticate senders. The zero value accepts every sender.
+type Senders struct {
+	RoutesPath string   `json:"routes,omitempty"`
+	Issuer     string   `json:"issuer,omitempty"`
+	Subjects   []string `json:"subjects,omitempty"`
+}
+
+// LoadSenders returns the latest [Options.Senders] of the table in dir.
+func LoadSenders(dir string) (Senders, error) {
+	p, err := loadPolicy(dir)
+	return p.Senders, err
 }
 
 func loadPolicy(dir string) (policy, error) {
@@ -41,8 +55,8 @@ func loadPolicy(dir string) (policy, error) {
 		err = json.Unmarshal(content, &p)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return policy{}, fmt.Errorf("read %s: %w. Delete that file, and give the flags for redaction and retention again",
-			path, err)
+		return policy{}, fmt.Errorf("read %s: %w. Delete that file, "+
+			"and give the flags for redaction, retention and senders again", path, err)
 	}
 	return p, nil
 }
@@ -76,6 +90,9 @@ func (p policy) with(options Options) (next policy, rememberedFlags []string) {
 	}
 	if options.DB.BodyRetentionDays > 0 || options.HasBodyRetentionFlag {
 		p.BodyRetentionDays = options.DB.BodyRetentionDays
+	}
+	if options.Senders != nil {
+		p.Senders = *options.Senders
 	}
 	return p, rememberedFlags
 }
