@@ -104,6 +104,10 @@ func chooseHop(chain hop.Chain) *table.Exchange {
 			return nil
 		}
 		chosen.ClientRequestID = cmp.Or(chosen.ClientRequestID, other.ClientRequestID, other.RequestID)
+		// The hop that samples least also exports the requests that the others have not logged.
+		if other.SampledRate == nil || (chosen.SampledRate != nil && *other.SampledRate < *chosen.SampledRate) {
+			chosen.SampledRate = other.SampledRate
+		}
 		if len(other.Scores) > 0 {
 			chosen.Scores = scoring.Current(slices.Concat(chosen.Scores, other.Scores))
 		}

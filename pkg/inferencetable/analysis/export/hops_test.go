@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package export
 
 import (
+	"cmp"
 	"context"
 	"testing"
 
@@ -33,6 +34,18 @@ func TestChooseHop(t *testing.T) {
 		}
 		if inner != nil && len(inner.Scores) != test.innerScores {
 			t.Errorf("%s: got the scores %v, want %d", name, inner.Scores, test.innerScores)
+		}
+	}
+}
+
+func TestChosenHopHasTheLowestWeight(t *testing.T) {
+	for _, test := range []struct{ outer, inner, want int64 }{{1, 10, 1}, {10, 1, 1}, {5, 10, 5}, {10, 10, 10}} {
+		hops := []*table.Exchange{{Component: "transformer"}, {Component: "predictor", SampledRate: &test.inner}}
+		if test.outer > 1 {
+			hops[0].SampledRate = &test.outer
+		}
+		if got := chooseHop(hop.Chain{Hops: hops, Index: 1}); *cmp.Or(got.SampledRate, new(int64(1))) != test.want {
+			t.Errorf("%+v: got the weight %d", test, *got.SampledRate)
 		}
 	}
 }
