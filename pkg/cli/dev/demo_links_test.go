@@ -39,9 +39,12 @@ func checkLinks(t *testing.T, loginURL string, start time.Time) {
 		format := func(age time.Duration) string { return start.Add(-age).UTC().Format(time.RFC3339) }
 		return url.Values{"since": {format(since)}, "until": {format(until)}}.Encode()
 	}
-	// Short periods keep the lists small. The latest has the outage, and the earlier the gateway and the stopped answer.
+	// Short periods keep the lists small. The latest has the outage, and the earlier the stopped answer.
 	latest, earlier := period(80*time.Minute, 0), period(48*time.Hour+10*time.Minute, 48*time.Hour-10*time.Minute)
-	for _, target := range []string{"/models?" + latest, "/models?" + earlier, "/usage?_by=cancelled&" + earlier} {
+	withGateway := period(169*time.Hour+10*time.Minute, 169*time.Hour-10*time.Minute)
+	for _, target := range []string{
+		"/models?" + latest, "/models?" + earlier, "/usage?_by=cancelled&" + earlier, "/usage?" + withGateway,
+	} {
 		c.followLinks(target)
 	}
 	for _, grouping := range findAll(findAll(c.visit("/usage?"+latest), "nav", "Group by")[0], "a") {

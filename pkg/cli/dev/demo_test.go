@@ -49,6 +49,7 @@ func TestDemo(t *testing.T) {
 	for command, pattern := range map[string]string{
 		"usage --by demo":               `DEMO .*\n(true .*\n)+\n`,
 		"usage --since 24h --by team":   `(\w+ .* \d\.\d\d .*\n){3}support .* [23]\.\d\d `,
+		"usage --since 7d --by team":    `(?m)^TOTAL `,
 		"usage --since 4h --by service": `copywriter +[23]\d +1\d `,
 		"usage --by team":               `several hops.* service!=gateway`,
 		"find kettle of the week":       `(?s)copywriter.*gateway.*2 of 2 `,

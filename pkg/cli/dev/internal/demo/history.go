@@ -37,9 +37,9 @@ const (
 	canaryFailureRate = 0.15
 	canarySlowdown    = 2
 
-	// gatewayAge is the age of the request that both the gateway and its model log. It exceeds a day, so that a report
-	// of the last 24 hours has a total.
-	gatewayAge  = 2 * day
+	// gatewayAge is the age of the request that both the gateway and its model log. It exceeds a week, so that
+	// reports of the last 24 hours and the last 7 days have a total.
+	gatewayAge  = week + time.Hour
 	gatewayTime = 40 * time.Millisecond
 
 	toolTime  = 400 * time.Millisecond
@@ -49,7 +49,7 @@ const (
 	chatAge = 9 * time.Minute
 	// stopAge is the age of the answer that a user cancelled, which has no token counts. It exceeds a day, so that the
 	// token totals of the last 24 hours are complete.
-	stopAge = gatewayAge - time.Minute
+	stopAge = 2*day - time.Minute
 )
 
 var errOverloaded = errors.New("the model is overloaded")
