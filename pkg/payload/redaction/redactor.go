@@ -175,6 +175,10 @@ func (r *Redactor) MayRepeatValue(isRequestRedacted, isRequestUnseen bool) bool 
 
 // maskCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
 func maskCredentials(body payload.Body) payload.Body {
+	if isFramed := hasFrames(body); isFramed || body.IsProtobuf() {
+		body.Data = maskKeepingLengths(body.Data, isFramed)
+		return body
+	}
 	if spans := payload.FormCredentials(body.Data); len(spans) > 0 {
 		body.Data = payload.Replace(body.Data, spans, payload.Mask)
 	}

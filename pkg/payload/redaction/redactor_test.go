@@ -9,7 +9,9 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
 )
 
 var labels = redaction.Labels{Fields: "--redact", Values: "--redact-values", Patterns: "--redact-pattern"}
@@ -30,6 +32,25 @@ func TestErrorsNameTheFlagAndTheRemedy(t *testing.T) {
 		_, err := redaction.New(redaction.Rules{Values: test.kinds, Patterns: test.patterns}, labels)
 		if err == nil || !regexp.MustCompile(test.want).MatchString(err.Error()) {
 			t.Errorf("New(%q, %q) = %v, want %s", test.kinds, test.patterns, err, test.want)
+		}
+	}
+}
+
+func TestMaskKeepsLengthPrefixes(t *testing.T) {
+	const message, masked = `{"api_key":"abcdef"}`, `{"api_key":"******"}`
+	const prefix, tensor = "\x00\x00\x00\x00\x14", "\n\x01m*\x14\n"
+	redactor, _ := redaction.New(redaction.Rules{}, labels)
+	for _, test := range []struct{ contentType, data, want string }{
+		{"application/connect+json", prefix + message + prefix + message, prefix + masked + prefix + masked},
+		{"application/grpc-web+json", prefix + message + "\x00\x00", prefix + masked + "\x00\x00"},
+		{"application/grpc+json", prefix + message[:15], prefix + `{"api_key":"**"`},
+		{"application/protobuf", tensor + message, tensor + masked},
+		{"application/json", message, `{"api_key":"***"}`},
+	} {
+		data := []byte(test.data)
+		got, err := redactor.Body("/", rewrite.Source{Body: payload.Body{ContentType: test.contentType, Data: data}}, 0)
+		if err != nil || string(got.Data) != test.want || string(data) != test.data {
+			t.Errorf("%s: got %q (%v) and the source %q, want %q", test.contentType, got.Data, err, data, test.want)
 		}
 	}
 }
