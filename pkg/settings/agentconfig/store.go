@@ -101,7 +101,7 @@ func (s *SettingsStore) OmitPayloads() {
 //
 // An unknown field gives an error, but does not invalidate the known fields. In hand-written settings, an unknown field
 // also turns off payloads (see Config.SettingsFor), even if the settings are rejected. A controller's unknown field
-// gives only one error.
+// gives only one error. Rejected settings also turn off payloads if they have a restriction.
 func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	if s.hasUpdated && bytes.Equal(settingsYAML, s.lastYAML) {
 		return false, nil
@@ -128,13 +128,23 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	next := s.config.SettingsFor(&dynamic)
 	if !isValid {
 		s.current.UnknownFields = next.UnknownFields
-		if len(next.UnknownFields) > 0 && !s.config.HasController() {
+		if (len(next.UnknownFields) > 0 && !s.config.HasController()) || s.current.mayLackRestrictionOf(settingsYAML) {
 			s.OmitPayloads()
 		}
 		return false, err
 	}
 	s.current = next
 	return true, err
+}
+
+// mayLackRestrictionOf reports whether invalid settings may forbid a body that s allows. It does not compare rules for
+// redaction, because those may be the part that cannot be read.
+func (s Settings) mayLackRestrictionOf(settingsYAML []byte) bool {
+	var fields map[string]any
+	_ = yaml.Unmarshal(settingsYAML, &fields) // The caller has reported the error.
+	header, _ := fields["payloadOptOutHeader"].(string)
+	return fields["payload"] == string(PayloadNone) || fields["redact"] != nil ||
+		(header != "" && !slices.Contains(s.OptOutHeaders(), header))
 }
 
 // parseDynamicSettings is like ParseSettings, but rejects a document that would select the defaults by accident: one

@@ -188,3 +188,28 @@ func TestFileReplacesOnlyTheFieldsThatItNames(t *testing.T) {
 		}
 	}
 }
+
+func TestRejectedRestrictionOmitsBodies(t *testing.T) {
+	for settings, want := range map[string]agentconfig.Payload{
+		"redact: {values: [passport]}":               agentconfig.PayloadNone,
+		"redact: {values: email}":                    agentconfig.PayloadNone,
+		"redact: {patterns: ['A=(']}":                agentconfig.PayloadNone,
+		"{mode: every, payload: None}":               agentconfig.PayloadNone,
+		"{mode: every, payloadOptOutHeader: X-New}":  agentconfig.PayloadNone,
+		"{mode: every, payloadOptOutHeader: X-Same}": agentconfig.PayloadAll,
+		"mode: every": agentconfig.PayloadAll,
+		"":            agentconfig.PayloadAll,
+	} {
+		config, _ := agentconfig.Parse([]string{"--sink=http://sink", "--settings-url=file:///settings.yaml"})
+		store, _ := agentconfig.NewSettingsStore(config, "")
+		for _, step := range []struct {
+			settings string
+			want     agentconfig.Payload
+		}{{"payloadOptOutHeader: X-Same", agentconfig.PayloadAll}, {settings, want}, {"{}", agentconfig.PayloadAll}} {
+			_, err := store.Update([]byte(step.settings))
+			if got := store.Current().Payload; got != step.want || (err != nil) != (step.settings == settings) {
+				t.Errorf("%q, at %q: got %q and the error %v, want %q", settings, step.settings, got, err, step.want)
+			}
+		}
+	}
+}
