@@ -32,8 +32,8 @@ func hasKServeProfile(e *Event) bool {
 }
 
 // kserveDropReason returns how to count an event that the kserve profile drops because its body is omitted. Subscribers
-// of KServe's logger expect every event to have its body. The event counts as lost if memory or the controller's
-// answer was lacking. Otherwise the settings or the request caused the omission, and the event counts as filtered.
+// of KServe's logger expect every event to have its body. The event counts as lost if the settings ask for a body
+// that the sidecar could not provide. Otherwise the settings or the request caused the omission, and it is filtered.
 func (b *Builder) kserveDropReason(omittedReason string) string {
 	switch omittedReason {
 	case OmittedSize:
@@ -45,6 +45,8 @@ func (b *Builder) kserveDropReason(omittedReason string) string {
 		return LostMemory
 	case OmittedSettings:
 		return LostSettings
+	case OmittedRedaction:
+		return LostRedaction
 	default:
 		return FilteredProfile
 	}

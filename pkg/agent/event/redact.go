@@ -67,6 +67,8 @@ func (b *Builder) redactNew(e *Event, omittedReason string, x *Exchange, body *B
 	}
 	redacted, reason := b.redact(e, &x.redactedRequest, reserve)
 	switch {
+	case redacted == nil && payload.ExchangesCredentials(e.Subject()):
+		return nil, FilteredProfile // Such a body is never meant to be logged.
 	case redacted == nil:
 		return nil, b.kserveDropReason(reason)
 	case reason == "":

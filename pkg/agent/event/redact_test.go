@@ -169,8 +169,11 @@ func TestResponseFollowsItsRedactedRequest(t *testing.T) {
 
 func TestRedactionFailsClosed(t *testing.T) {
 	builder := builderFor(t, someRules+"profile: kserve")
-	if e, reason := builder.Request(startExchange(builder, predictPath), new(wholeBody(`{"salary" 7}`))); e != nil || reason != event.FilteredProfile {
+	if e, reason := builder.Request(startExchange(builder, predictPath), new(wholeBody(`{"salary" 7}`))); e != nil || reason != event.LostRedaction {
 		t.Errorf("got %v and the reason %q for a malformed body in the kserve profile", e, reason)
+	}
+	if e, reason := builder.Request(startExchange(builder, "/v1/realtime/client_secrets"), new(wholeBody("{}"))); e != nil || reason != event.FilteredProfile {
+		t.Errorf("got %v and the reason %q for a route of credentials in the kserve profile", e, reason)
 	}
 
 	builder = builderFor(t, someRules)

@@ -63,11 +63,7 @@ func (s *scheduler) applyRestriction(e *entry, restricted event.Restricted) (isS
 	if restricted.Event == nil {
 		delete(s.inFlight, e)
 		s.queueFor(e).breaker.recordWithdrawal(e)
-		if restricted.Omitted == event.OmittedSettings {
-			s.markLost(e, event.LostSettings)
-		} else {
-			s.markLost(e, event.LostPolicy)
-		}
+		s.markLost(e, restricted.Omitted) // Each of these reasons is also a Lost* reason.
 		return false
 	}
 
