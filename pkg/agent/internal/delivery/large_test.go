@@ -23,7 +23,7 @@ func newDefaultScheduler() *scheduler {
 
 func addEvent(s *scheduler, now time.Time, eventType string, size int) *entry {
 	attributes := []event.Attribute{{Name: cloudevent.Type, Value: eventType}}
-	e := &entry{event: event.New(attributes, "", make([]byte, size)), enqueuedAt: now}
+	e := &entry{event: event.New(attributes, "", make([]byte, size)), createdAt: now, enqueuedAt: now}
 	s.add(e)
 	return e
 }
@@ -91,6 +91,49 @@ func TestOtherTypesUseUpNoRetry(t *testing.T) {
 		}
 		if got := s.stats.Lost[event.LostRetries]; got != wantLost {
 			t.Errorf("with %s accepted: got %d lost events, want %d", accepted, got, wantLost)
+		}
+	}
+}
+
+// A subscriber may fail every event of one type, for ever.
+func TestEventOfAFailingTypeGivesWay(t *testing.T) {
+	for name, test := range map[string]struct {
+		accepted     string
+		age          time.Duration
+		isBufferFull bool
+		wantLost     uint64
+	}{
+		"room and time": {cloudevent.TypeRequest, maxOvertakenAge - time.Hour, false, 0},
+		"too old":       {cloudevent.TypeRequest, maxOvertakenAge, false, 1},
+		"buffer full":   {cloudevent.TypeRequest, 0, true, 1},
+		"only reports":  {cloudevent.TypeReport, maxOvertakenAge, true, 0},
+	} {
+		s, now := newDefaultScheduler(), simulationStart
+		if test.isBufferFull {
+			reservation := s.limiter.Reserve(0)
+			reservation.MarkUndelivered()
+			reservation.Resize(s.limiter.FreeWithHeadroom())
+		}
+		failing, attempts := addEvent(s, now, cloudevent.TypeFailure, 0), 0
+		failing.createdAt = now.Add(-test.age)
+		const seconds = 600
+		for range seconds {
+			now = now.Add(time.Second)
+			addEvent(s, now, test.accepted, 0)
+			for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
+				status := http.StatusAccepted
+				if e == failing {
+					status = http.StatusInternalServerError
+					attempts++
+				}
+				s.finishAttempt(now, e, sendResult{status: status})
+			}
+		}
+		if got := s.stats.Lost[event.LostRetries]; got != test.wantLost {
+			t.Errorf("%s: got %d lost events, want %d", name, got, test.wantLost)
+		}
+		if test.accepted != cloudevent.TypeReport && attempts > seconds/5 {
+			t.Errorf("%s: got %d attempts, want them to slow down", name, attempts)
 		}
 	}
 }
