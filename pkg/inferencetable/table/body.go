@@ -133,14 +133,30 @@ func HasPlaceholder(text string) bool {
 	return placeholder.MatchString(text)
 }
 
-// RedactedIDKey returns the key in Metadata that marks a row whose ID the sidecar has redacted. attribute is userid or
-// sessionid. The dot keeps the key distinct from all attributes.
+// RedactedIDKey returns the key in Metadata that marks a row whose ID was redacted. attribute is userid or sessionid.
+// The dot keeps the key distinct from all attributes. The value is "true" if the sidecar did it, and otherwise what the
+// table's rules left of the ID.
 func RedactedIDKey(attribute string) string {
 	return "redacted." + attribute
 }
 
-// HasRedactedID reports whether the sidecar has redacted the ID for the attribute userid or sessionid, so that a body
-// can have only a placeholder for it.
+// SetBodySession gives a row without a session the one from its body, of which redaction has left redacted. A
+// placeholder would make all sessions one, so it only marks the row.
+func (x *Exchange) SetBodySession(original, redacted string) {
+	switch {
+	case x.SessionID != "", redacted == "", redacted == RedactedValue:
+	case redacted == original:
+		x.SessionID = original
+	default:
+		if x.Metadata == nil {
+			x.Metadata = map[string]string{}
+		}
+		x.Metadata[RedactedIDKey(cloudevent.SessionID)], x.Redacted = redacted, true
+	}
+}
+
+// HasRedactedID reports whether the ID for the attribute userid or sessionid was redacted, so that a body can have only
+// a placeholder for it.
 func (x *Exchange) HasRedactedID(attribute string) bool {
 	return x.Redacted && x.Metadata[RedactedIDKey(attribute)] != ""
 }

@@ -205,6 +205,24 @@ func TestOmittedRequestHasTheIdentityOfItsBody(t *testing.T) {
 	}
 }
 
+func TestPlaceholderIsNoSession(t *testing.T) {
+	options := PipelineOptions{Redact: redact.Options{Values: []string{"email"}}}
+	for session, want := range map[string]string{"ada@mail.test": "", "crm/ada@mail.test": "", "<s1>": "<s1>"} {
+		inBody := `{"message":{"contextId":"` + session + `","parts":[{"text":"bob@mail.test"}]}}`
+		for _, x := range []*table.Exchange{
+			newFixture(t, options).row(
+				newEvent(table.KindRequest, 1, "/message:send", inBody), newEvent(table.KindResponse, 1, "/message:send", "{}")),
+			newFixture(t, options).row(
+				newEvent(table.KindRequest, 1, "/predict", "{}", "sessionid", session, "bodyattributes", "sessionid=s"),
+				newEvent(table.KindResponse, 1, "/predict", "{}")),
+		} {
+			if x.SessionID != want || x.HasRedactedID("sessionid") != (want == "") {
+				t.Errorf("%s at %s: got the session %q and the metadata %v, want %q", session, x.Path, x.SessionID, x.Metadata, want)
+			}
+		}
+	}
+}
+
 func TestIndexDoesNotHideTheNameOfAField(t *testing.T) {
 	attributes := []string{"a", "1", "b", "2", "bodyattributes", "a=card.0.number&b=room.0.number"}
 	x := newFixture(t, redacting("card.number")).row(

@@ -90,7 +90,7 @@ func (r *Redactor) Redact(x *table.Exchange) {
 
 	if x.RequestRedacted {
 		x.Redacted = true
-		r.keepUser(x, &original)
+		r.keepIdentity(x, &original)
 	}
 }
 
@@ -146,10 +146,18 @@ func (r *Redactor) redactBody(x *table.Exchange, body payload.Body, isRequest bo
 	return r.Body(x.Path, source, table.MaxEventBytes)
 }
 
-// keepUser sets an empty user_id from the unredacted request, because an erasure needs the ID even if it is an email
-// address. It leaves user_id empty if the request field that holds the ID has a sensitive name.
-func (r *Redactor) keepUser(x, original *table.Exchange) {
-	user := original.Decoder().RequestClaims(original.RequestBody()).User
+// keepIdentity sets an empty user_id from the unredacted request, because an erasure needs the ID even if it is an email
+// address. It leaves user_id empty if the request field that holds the ID has a sensitive name. A session that
+// was redacted is only marked.
+func (r *Redactor) keepIdentity(x, original *table.Exchange) {
+	decoder := original.Decoder()
+	claims := decoder.RequestClaims(original.RequestBody())
+	if session := claims.Session.Value; session != "" && r.HasRules() && !x.HasRedactedID(cloudevent.SessionID) {
+		if redacted := decoder.RequestClaims(x.RequestBody()).Session.Value; redacted != session {
+			x.SetBodySession(session, redacted)
+		}
+	}
+	user := claims.User
 	if x.UserID == "" && !r.IsSensitiveField(user.Field) && !x.HasRedactedID(cloudevent.UserID) {
 		x.UserID = user.Value
 	}

@@ -18,6 +18,9 @@ import (
 // maxListedValues limits the values of one field in RedactedRows.Filter. A field with more values gets no condition.
 const maxListedValues = 20
 
+// redactedSession is the field that has what the table's rules left of a session.
+var redactedSession = table.MetadataPrefix + table.RedactedIDKey(cloudevent.SessionID)
+
 // RedactedRows counts the rows that might have matched an erasure, had their attribute or session not been redacted.
 type RedactedRows struct {
 	Exchanges int `json:"exchanges"`
@@ -52,6 +55,10 @@ func (w *walker) countRedacted(ctx context.Context) error {
 	}
 	if count > 0 {
 		maps.DeleteFunc(listed, func(_ string, values []string) bool { return len(values) > maxListedValues })
+		if listed["session_id"] != nil && listed[redactedSession] != nil {
+			delete(listed, "session_id") // No row has both.
+			delete(listed, redactedSession)
+		}
 		maps.Copy(others.Where, listed)
 		w.result.Redacted = []RedactedRows{{Exchanges: count, Filter: others.Values().Encode()}}
 	}
@@ -80,6 +87,9 @@ func (w *walker) splitRedactable() (others table.Filter, wanted map[string]strin
 func readRedactable(x *table.Exchange, wanted map[string]string) (stored map[string]string, mayMatch bool) {
 	stored = map[string]string{}
 	for name, value := range wanted {
+		if name == "session_id" && x.SessionID == "" {
+			name = redactedSession
+		}
 		stored[name] = x.SessionID
 		if field := table.ParseField(name); field.IsMetadata() {
 			stored[name] = x.Metadata[field.MetadataKey]
