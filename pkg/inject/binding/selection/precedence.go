@@ -89,7 +89,10 @@ type Binding struct {
 func NewBinding(rank Rank, events loggerspec.EventSpec, hasOtherFields bool) Binding {
 	if !hasOtherFields && (events.Payload == agentconfig.PayloadNone || events.Redact != nil) {
 		rest := events
-		rest.Payload, rest.PayloadOptOutHeader, rest.Redact = "", "", nil
+		rest.PayloadOptOutHeader, rest.Redact = "", nil
+		if rest.Payload == agentconfig.PayloadNone { // "payload: All" asks for events.
+			rest.Payload = ""
+		}
 		rank.OnlyRestricts = equality.Semantic.DeepEqual(rest, loggerspec.EventSpec{})
 	}
 	return Binding{Rank: rank, Restrictions: NewRestrictions(rank.String(), events)}

@@ -47,6 +47,7 @@ func TestDecide(t *testing.T) {
 		{[]string{"A {}", "b {" + redact + "}"}, "A", "", "redact"},
 		{[]string{"A {" + optOut + "}", "b {payload: None}"}, "A", "payloadOptOutHeader", "payload: None"},
 		{[]string{"A {payload: None, url: 'http://a'}", "b {" + redact + "}"}, "A", "payload: None", ""},
+		{[]string{"A {payload: All, " + redact + "}", "b {}"}, "A", "redact", ""},
 		{[]string{"A {mode: request, " + redact + "}", "b {" + redact + "}"}, "A", "redact", ""},
 		{[]string{"A {mode: request, " + redact + "}", "b {redact: {values: [email]}}"}, "A", "redact", "redact"},
 		{[]string{"A {" + optOut + "}", "b {payloadOptOutHeader: x-no-log}"}, "A", "payloadOptOutHeader", ""},
