@@ -53,7 +53,8 @@ type ListedModel struct {
 	Logger string `json:"logger,omitempty"`
 	// Sink is an object, or the origin of a URL.
 	Sink string `json:"sink,omitempty"`
-	// Bodies is true if events have bodies. It is nil if the model sends no events, or if a ban may be unreadable.
+	// Bodies is true if events have bodies. It is nil if the model sends no events, if a ban may be unreadable, or if
+	// the sidecars cannot apply their settings.
 	Bodies *bool `json:"bodies,omitempty"`
 	// Restrictions names each restriction with its source, as in "redact in ClusterLoggerBinding privacy".
 	Restrictions []string `json:"restrictions,omitempty"`
@@ -85,11 +86,25 @@ func describeModel(s *Snapshot, m *Model) ListedModel {
 		isKnown = !hasBodies || cmp.Or(s.LoggerConfigs.Err, s.ClusterBindings.Err, s.Bindings.Err) == nil
 	}
 
+	// These sidecars may not do what their logger says.
+	if problem := findFunc(m.problems, isAgentMismatch); problem != nil && listed.Logged != LoggedNo {
+		isKnown = false
+		listed.Reason = cmp.Or(listed.Reason, problem.Message)
+		if listed.Logged == LoggedYes && problem.Reason != "CannotRedact" {
+			listed.Logged = LoggedUnknown
+		}
+	}
+
 	if listed.Logged != LoggedNo && isKnown {
 		listed.Bodies = &hasBodies
 	}
 	listed.Reason = sanitize(listed.Reason)
 	return listed
+}
+
+// isAgentMismatch reports whether a problem says that sidecars cannot apply their settings.
+func isAgentMismatch(problem *Problem) bool {
+	return problem.Type == "AgentCurrent" && problem.Reason != "Behind"
 }
 
 // judgeLogging runs the model's own rules, which end with the step settings, and then looks at its sink.
