@@ -24,8 +24,10 @@ func (m *managedModel) checkKeys(s *Snapshot) (results []Result) {
 	for i := range s.Revisions.Items {
 		revision := &s.Revisions.Items[i]
 		index := slices.IndexFunc(m.routes, func(r route) bool { return r.RevisionName == revision.Name })
-		_, args := findAgent(revision)
-		if isOwn := index >= 0 || revision.Labels[serviceLabelKey] == m.service.Name; !isOwn || !m.lacksKey(args) {
+		if index < 0 && revision.Labels[serviceLabelKey] != m.service.Name {
+			continue
+		}
+		if _, args := findAgent(revision); !m.lacksKey(args) {
 			continue
 		}
 
