@@ -66,6 +66,12 @@ spec:
           value: config-logging
         - name: CONFIG_OBSERVABILITY_NAME
           value: config-observability
+        # A new Revision may need a read of its sink, and a restore creates many at once. A read that
+        # is throttled for too long leaves the Revision without the sink's address.
+        - name: KUBE_API_QPS
+          value: "200"
+        - name: KUBE_API_BURST
+          value: "400"
         - name: WEBHOOK_NAME
           value: webhook
         - name: WEBHOOK_PORT
