@@ -266,20 +266,25 @@ func (in *installation) patchUntilRepair(object, patch, repair string) {
 	in.kubectl("patch", object, "--type=merge", "--patch", patch)
 }
 
-// stopUntilRepair scales a Deployment to zero until the test ends. It returns when its pods are gone.
-func (in *installation) stopUntilRepair(namespace, name string) {
-	in.t.Helper()
-	deployment, err := in.kubeClient.AppsV1().Deployments(namespace).Get(in.t.Context(), name, metav1.GetOptions{})
+// stopUntilRepair scales a Deployment to zero until start is called or the test ends. It returns when the pods are
+// gone. start does not wait.
+func (ns *testNamespace) stopUntilRepair(namespace, name string) (start func()) {
+	ns.t.Helper()
+	deployment, err := ns.kubeClient.AppsV1().Deployments(namespace).Get(ns.t.Context(), name, metav1.GetOptions{})
 	if err != nil {
-		in.t.Fatal(err)
+		ns.t.Fatal(err)
 	}
-	in.t.Cleanup(func() {
-		in.kubectlIn(namespace, "scale", "deployment/"+name, fmt.Sprint("--replicas=", *deployment.Spec.Replicas))
-		in.kubectlIn(namespace, "rollout", "status", "deployment/"+name, "--timeout=4m")
+	start = func() {
+		ns.kubectlIn(namespace, "scale", "deployment/"+name, fmt.Sprint("--replicas=", *deployment.Spec.Replicas))
+	}
+	ns.t.Cleanup(func() {
+		start()
+		ns.kubectlIn(namespace, "rollout", "status", "deployment/"+name, "--timeout=4m")
 	})
 
-	in.kubectlIn(namespace, "scale", "deployment/"+name, "--replicas=0")
-	in.waitForNoPods(namespace, metav1.FormatLabelSelector(deployment.Spec.Selector))
+	ns.kubectlIn(namespace, "scale", "deployment/"+name, "--replicas=0")
+	ns.waitForNoPods(namespace, metav1.FormatLabelSelector(deployment.Spec.Selector))
+	return start
 }
 
 // waitForNoPods waits until the selected pods are gone. It shortens their grace period, because a webhook and a model

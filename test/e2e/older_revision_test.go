@@ -84,8 +84,7 @@ func (m versionedModel) deploy(version, team string) {
 	})
 }
 
-// expectTeam routes all traffic to a Revision, and waits for the team in a running pod and in a new one. It does not
-// judge a pod's first event, which has the values of the arguments if the first poll takes more than a second.
+// expectTeam routes all traffic to a Revision, and waits for the team in a running pod and in a new one.
 func (m versionedModel) expectTeam(revision, team string) {
 	m.t.Helper()
 	m.ns.kubectl("patch", m.kubectlName(), "--type=merge", "--patch",

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
@@ -57,7 +56,7 @@ spec:
 		return expectText(got, "redact in ClusterLoggerBinding a-privacy")
 	})
 
-	startController := ns.stopController()
+	startController := ns.stopUntilRepair(systemNamespace, "controller")
 	var requestIDs []string
 	request := strings.Replace(predictRequest, "{", `{"salary":`+salary+`,"note":"from `+address+`",`, 1)
 	// Each call also keeps the pod from scaling to zero.
@@ -91,26 +90,4 @@ spec:
 		t.Errorf("the subscriber has seen a redacted value:\n%s", log)
 	}
 	model.assertRevisionCount(1)
-}
-
-// stopController stops the controller of bindings until start is called or the test ends. start does not wait.
-func (ns *testNamespace) stopController() (start func()) {
-	ns.t.Helper()
-	const deployment = "deployment/controller"
-	controller, err := ns.kubeClient.AppsV1().Deployments(systemNamespace).
-		Get(ns.t.Context(), "controller", metav1.GetOptions{})
-	if err != nil {
-		ns.t.Fatal(err)
-	}
-	start = func() {
-		ns.kubectlIn(systemNamespace, "scale", deployment, fmt.Sprint("--replicas=", *controller.Spec.Replicas))
-	}
-	ns.t.Cleanup(func() {
-		start()
-		ns.kubectlIn(systemNamespace, "rollout", "status", deployment, "--timeout=4m")
-	})
-
-	ns.kubectlIn(systemNamespace, "scale", deployment, "--replicas=0")
-	ns.waitForNoPods(systemNamespace, metav1.FormatLabelSelector(controller.Spec.Selector))
-	return start
 }
