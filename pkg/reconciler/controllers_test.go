@@ -31,6 +31,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	bindingsclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1beta1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
@@ -41,6 +42,7 @@ import (
 	// Register the fake informers and clients for injection.
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/clusterloggerbinding/fake"
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/loggerbinding/fake"
+	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/serving/v1beta1/inferenceservice/fake"
 	_ "knative.dev/pkg/client/injection/ducks/duck/v1/addressable/fake"
 	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/limitrange/fake"
 	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace/fake"
@@ -247,6 +249,30 @@ func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 		h.apply(largeQuota)
 		h.waitForSubject("second", bindingsv1beta1.SubjectWaiting, "")
 	})
+}
+
+func TestInferenceServicesAreEnqueuedOnClusterBindingChange(t *testing.T) {
+	h := newControllerHarness(t)
+	h.apply(NewNamespace(testNamespace), NewClusterBinding("privacy", withBan))
+	isvcs := fakeclient.Get(h.ctx).ServingV1beta1().InferenceServices(testNamespace)
+	h.must(createOrUpdate(h.ctx, isvcs, FromYAML[v1beta1.InferenceService](
+		"metadata: {name: iris, namespace: models}",
+		"spec: {predictor: {containers: [{image: model}], logger: {url: 'http://collector.example'}}}",
+	)))
+	h.start(inferenceservice.NewController(h.ctx, h.configWatcher))
+	waitForRestrictions := func(want ...string) {
+		t.Helper()
+		agenttest.Eventually(t, fmt.Sprintf("the status has the restrictions %q", want), func() bool {
+			isvc, err := isvcs.Get(h.ctx, "iris", metav1.GetOptions{})
+			return err == nil && isvc.Status.Logger != nil && slices.Equal(isvc.Status.Logger.Restrictions, want)
+		})
+	}
+	waitForRestrictions("payload: None in ClusterLoggerBinding privacy")
+
+	// The controller's own writes enqueue the InferenceService too, which could mask a missing enqueue.
+	time.Sleep(time.Second)
+	h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "privacy", metav1.DeleteOptions{}))
+	waitForRestrictions()
 }
 
 func TestSettingsServerInvalidatesETagOnChange(t *testing.T) {
