@@ -140,16 +140,22 @@ spec:
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcileerrors
     - alert: SidenoteServicesNotLogged
       # The range bridges a restart of the controller or a change of leader. With it, the alert needs 10 minutes.
-      expr: max by (binding_namespace, binding, reason) (max_over_time(sidenote_binding_unlogged_services[5m])) > 0
+      expr: |
+        max by (binding_namespace, binding, reason) (max_over_time(sidenote_binding_unlogged_services[5m])) > 0
+        or
+        max by (inferenceservice_namespace, inferenceservice, reason) (
+          max_over_time(sidenote_inferenceservice_unlogged_services[5m])
+        ) > 0
       for: 15m
       labels: {severity: warning}
       annotations:
         summary: >-
-          The binding {{ with $labels.binding_namespace }}{{ . }}/{{ end }}{{ $labels.binding }} selects services that
-          are not logged.
+          {{ if $labels.binding }}The binding {{ with $labels.binding_namespace }}{{ . }}/{{ end }}{{ $labels.binding }}
+          selects{{ else }}The InferenceService {{ $labels.inferenceservice_namespace }}/{{ $labels.inferenceservice }}
+          has{{ end }} services that are not logged.
         description: >-
-          Services that the binding does not log: {{ $value }} (reason: {{ $labels.reason }}). The binding's status
-          names them, with a remedy.
+          Services that it does not log: {{ $value }} (reason: {{ $labels.reason }}). Its status names them, with a
+          remedy.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
     - alert: SidenoteSettingsFrozen
       expr: max by (namespace) (sidenote_settings_frozen_services) > 0

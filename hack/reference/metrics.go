@@ -60,6 +60,9 @@ func renderMetrics(out *bytes.Buffer) error {
 				"`binding` and [`reason`](../guides/monitoring.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
 				"itself, services that another binding governs, and rollouts in progress. Only the leader reports it, " +
 				"and only above 0."},
+		{code("sidenote_inferenceservice_unlogged_services"), "gauge",
+			"Number of components of one of Sidenote's InferenceServices whose sink is refused, by " +
+				"`inferenceservice_namespace`, `inferenceservice` and `reason`. It is reported only above 0."},
 		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
 		{code("sidenote_settings_connections_dropped_total"), "counter",
 			"Number of connections that the settings port closed because too many were open."},

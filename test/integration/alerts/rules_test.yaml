@@ -88,7 +88,23 @@ tests:
       exp_annotations:
         summary: The binding audit selects services that are not logged.
         description: >-
-          Services that the binding does not log: 2 (reason: obstacle). The binding's status names them, with a remedy.
+          Services that it does not log: 2 (reason: obstacle). Its status names them, with a remedy.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
+
+- name: the sink of an InferenceService is refused
+  interval: 1m
+  input_series:
+  - series: sidenote_inferenceservice_unlogged_services{inferenceservice_namespace="a", inferenceservice="iris", reason="sink_refused"}
+    values: 1x20
+  alert_rule_test:
+  - alertname: SidenoteServicesNotLogged
+    eval_time: 16m
+    exp_alerts:
+    - exp_labels: {inferenceservice_namespace: a, inferenceservice: iris, reason: sink_refused, severity: warning}
+      exp_annotations:
+        summary: The InferenceService a/iris has services that are not logged.
+        description: >-
+          Services that it does not log: 1 (reason: sink_refused). Its status names them, with a remedy.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
 
 - name: a late event fills the gap
