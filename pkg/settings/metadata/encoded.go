@@ -55,7 +55,7 @@ func DecodeAttributes(encoded string) map[string]string {
 		value := query.Get(name)
 		// Allow only metadata and free-text attributes, so that no pair overrides an event's ID, source or sequence.
 		properties, _ := cloudevent.Lookup(name)
-		isAllowedName := properties.IsText || ValidateName(name) == nil
+		isAllowedName := properties.IsText || (namePattern.MatchString(name) && !IsReserved(name))
 		if isAllowedName && ValidateValue(value) == nil && !IsHeaderSafe(value) {
 			values[name] = value
 		}

@@ -278,6 +278,10 @@ func TestEncodedAttributes(t *testing.T) {
 			[]string{"mcpserver", "billing", "genaicachewritetokens", "3", "knativearrivaltime", "1"},
 			metadata{"team": "risk", "mcpserver": "billing"},
 		},
+		"encoded name of an earlier release": {
+			[]string{"mcpserver", "??", encoded, "mcpserver=" + tokyo},
+			metadata{"team": "risk", "mcpserver": "東京"},
+		},
 		"malformed pair": {[]string{"a", "1", encoded, "a=%zz&&=&team=" + tokyo}, metadata{"team": "東京", "a": "1"}},
 		"outer spaces":   {[]string{"team", "", encoded, "team=%20a%20"}, metadata{"team": " a "}},
 		"only spaces":    {[]string{"team", "", encoded, "team=%20"}, metadata{"team": ""}},
