@@ -117,11 +117,23 @@ func (t Tombstone) matches(key []byte, x *table.Exchange) bool {
 	}
 	for name, wanted := range t.Conditions {
 		isWanted := func(value string) bool { return hmac.Equal(wanted, t.conditionHash(key, name, value)) }
-		if !slices.ContainsFunc(MatchingValues(table.ParseField(name), x), isWanted) {
+		if !slices.ContainsFunc(conditionValues(name, x), isWanted) {
 			return false
 		}
 	}
 	return true
+}
+
+// conditionValues returns the [MatchingValues] for the name of a stored condition. In a tombstone of an earlier release,
+// that can be the former name of a column.
+func conditionValues(name string, x *table.Exchange) []string {
+	values := MatchingValues(table.ParseField(name), x)
+	for _, column := range table.Columns {
+		if column.FormerName == name {
+			values = append(values, MatchingValues(table.ParseField(column.Name), x)...)
+		}
+	}
+	return values
 }
 
 // TombstoneSet matches exchanges against tombstones, in a time that does not depend on their number. It is immutable.

@@ -89,6 +89,24 @@ func TestTombstoneMatchesLikeItsFilter(t *testing.T) {
 	}
 }
 
+// An earlier release has stored the name agent for the column agent_instance. Today that name means an attribute.
+func TestTombstoneWithTheFormerNameOfAColumn(t *testing.T) {
+	erasedAt, key := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC), []byte("key")
+	tombstone := compileQuery(t, "user_id=42&agent=one", erasedAt).NewTombstone(key, erasedAt)
+	set := NewTombstoneSet(key, []Tombstone{tombstone})
+	for x, want := range map[*table.Exchange]bool{
+		{UserID: "42", AgentInstance: "one"}:                        true,
+		{UserID: "42", Metadata: map[string]string{"agent": "one"}}: true,
+		{UserID: "42", AgentInstance: "two"}:                        false,
+		{UserID: "43", AgentInstance: "one"}:                        false,
+	} {
+		x.Time = table.NewTimestamp(erasedAt.Add(-time.Hour))
+		if got := set.Matches(x); got != want {
+			t.Errorf("%+v: got %t, want %t", x, got, want)
+		}
+	}
+}
+
 func compileQuery(t *testing.T, query string, now time.Time) *Matcher {
 	t.Helper()
 	values, err := url.ParseQuery(query)
