@@ -165,8 +165,10 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 	if flags.settingsYAML != "" {
 		settings, err := ParseSettings([]byte(flags.settingsYAML))
 		if err != nil {
-			// The settings are invalid. Turn off payloads, but keep the model's names so that its events can be found.
+			// The settings are invalid. Turn off payloads, but keep the model's names so that its events can be found,
+			// and the ID by which dynamic settings address this Revision.
 			settings = Settings{
+				TemplateID:       settings.TemplateID,
 				Service:          settings.Service,
 				InferenceService: settings.InferenceService,
 				Namespace:        settings.Namespace,

@@ -115,3 +115,11 @@ func TestParseInvalidArgument(t *testing.T) {
 		})
 	}
 }
+
+// The controller reads the arguments of old Revisions, which can have a name that has been reserved since.
+func TestInvalidSettingsKeepTheTemplateID(t *testing.T) {
+	config, errs := agentconfig.Parse([]string{"--settings={templateID: a1, headers: {mcpsessionid: Mcp-Session-Id}}"})
+	if len(errs) != 1 || config.Settings.TemplateID != "a1" {
+		t.Errorf("got the ID %q and the errors %v, want a1 and one error", config.Settings.TemplateID, errs)
+	}
+}
