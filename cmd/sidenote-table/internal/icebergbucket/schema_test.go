@@ -117,6 +117,26 @@ func TestTableHasTheFieldIDsOfTheFiles(t *testing.T) {
 	}
 }
 
+func TestColumnIsRenamedWithoutAWrite(t *testing.T) {
+	w := newWarehouse(t)
+	create(t, w.newBucket(), 1, "one")
+	w.alter(func(tx *icebergtable.Transaction) error {
+		return tx.UpdateSchema(true, false).RenameColumn([]string{"agent_instance"}, "agent").Commit()
+	})
+
+	must(t, w.newBucket().RenameColumns(t.Context()))
+	renamed := w.load(riskTable)
+	if got, want := fieldIDs(t, renamed.Schema()), fieldIDs(t, blockSchema(t)); !maps.Equal(got, want) {
+		t.Errorf("got field IDs %v, want %v", got, want)
+	}
+	w.wantRequests("risk", "one")
+
+	must(t, w.newBucket().RenameColumns(t.Context()))
+	if w.load(riskTable).MetadataLocation() != renamed.MetadataLocation() {
+		t.Error("got a commit to a table that has the current names, want none")
+	}
+}
+
 func TestConflictingSchemaIsRefused(t *testing.T) {
 	alter := func(change func(*icebergtable.UpdateSchema) *icebergtable.UpdateSchema) func(*warehouse) {
 		return func(w *warehouse) {

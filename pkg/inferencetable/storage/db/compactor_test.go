@@ -369,6 +369,28 @@ func (r *purgeRecorder) PurgeVersionsAfter(_ context.Context, names []string, gr
 	return nil
 }
 
+// renameRecorder is a catalog that calls onRename.
+type renameRecorder struct {
+	purgeRecorder
+	onRename func()
+}
+
+func (r *renameRecorder) RenameColumns(context.Context) error {
+	r.onRename()
+	return nil
+}
+
+func TestIdleTableRenamesTheColumnsOfItsCatalog(t *testing.T) {
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	catalog := &renameRecorder{onRename: stop}
+	catalog.Storage = objstore.NewDirectory(t.TempDir(), fsync.None{})
+	openTable(t, Options{Dir: t.TempDir(), Bucket: catalog}).Run(ctx)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		t.Error("got no call of RenameColumns, want one")
+	}
+}
+
 func TestMergeInCatalogLetsRunningQueriesFinish(t *testing.T) {
 	for name, restarts := range map[string]bool{"daily clean-up": false, "restart": true} {
 		t.Run(name, func(t *testing.T) {
