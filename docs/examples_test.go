@@ -163,7 +163,7 @@ func TestConfigMapExampleHasValidSettings(t *testing.T) {
 
 func TestSettingsReferenceHasEveryField(t *testing.T) {
 	// Only a controller has a use for these.
-	settings := []string{"older", "templateID", "sinkRefused", "deniedHeaders"}
+	settings := []string{"older", "templateID", "sinkRefused", "deniedHeaders", "moreOptOutHeaders"}
 	var loggerFields []string
 	for _, row := range settingRow.FindAllStringSubmatch(readFile(t, "docs/reference/settings.md"), -1) {
 		for name := range parseSettingsExample(t, row[1]) {
