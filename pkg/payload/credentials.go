@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // Credentials returns the non-empty values of the fields that an API defines as secrets, such as the key of a remote

@@ -15,7 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // gRPC-Web sends a call's trailer at the end of the body, in a frame with this flag

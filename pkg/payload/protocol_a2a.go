@@ -12,8 +12,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -158,7 +158,7 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 		collectA2AParts(&c, cursor{position: position{item: items[id]}}, artifact)
 	}
 
-	for frame := range frames.All(jsonview.Terminated(body.Data)) {
+	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		event := a2aEvent(frame)
 		jsonview.SetLabel(&p.Session, event.Get("contextId"))

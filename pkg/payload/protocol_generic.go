@@ -21,8 +21,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
@@ -173,7 +173,7 @@ func isJSONLines(data []byte) bool {
 func joinFrames(data []byte) string {
 	joiner := newFrameJoiner()
 	text := string(data)
-	for frame := range frames.All(text + `"`) {
+	for frame := range bodyparse.Frames(text + `"`) {
 		joiner.add(0, frame, jsonview.MaxDepth)
 	}
 	joiner.addTextEvents(text)

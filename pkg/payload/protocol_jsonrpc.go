@@ -11,8 +11,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // ProtocolJSONRPC is JSON-RPC that is neither MCP nor A2A.
@@ -71,7 +71,7 @@ func observeRPCError(frame gjson.Result, s *summary) {
 }
 
 func (jsonRPC) decodeResponse(_ Decoder, body Body, p *Payload) {
-	for frame := range frames.All(jsonview.Terminated(body.Data)) {
+	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -114,7 +114,7 @@ func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
 
 func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
 	var c collector
-	for frame := range frames.All(jsonview.Terminated(body.Data)) {
+	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		result := frame.Get("result")
 		c.read(cursor{}, jsonview.FirstField(result, "content", "contents", "messages"))

@@ -8,7 +8,7 @@ package payload
 import (
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // ProtocolMLflow is MLflow's scoring protocol.

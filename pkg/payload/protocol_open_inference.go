@@ -21,8 +21,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 )
 
 // ProtocolOpenInference is the Open Inference Protocol as JSON, with binary tensors, or over gRPC.

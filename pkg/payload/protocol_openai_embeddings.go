@@ -8,7 +8,7 @@ package payload
 import (
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // ProtocolOpenAIEmbeddings is embeddings and reranking.

@@ -9,7 +9,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (

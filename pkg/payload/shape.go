@@ -11,8 +11,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (
@@ -241,7 +241,7 @@ func (b Body) HasNestedTokenCounts() bool {
 	if !mayMention || !mentionsTokenCount(text) {
 		return false
 	}
-	for frame := range frames.All(text) {
+	for frame := range bodyparse.Frames(text) {
 		for _, value := range jsonview.Fields(frame) {
 			if mentionsTokenCount(value.Raw) {
 				return true

@@ -14,8 +14,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // The errors that [Stream.Merged] returns if it cannot combine the frames into one response.
@@ -58,7 +58,7 @@ type Stream struct {
 	// isRecognized is true once a frame has matched the response format of the stream's protocol.
 	isRecognized bool
 
-	splitter frames.Splitter
+	splitter bodyparse.Splitter
 	summary  summary
 	merger   merger
 
@@ -294,12 +294,12 @@ func (s *Stream) completion(isStream bool) Completion {
 	return CompletionUnknown
 }
 
-func (s *Stream) consumeFrame(data string, state frames.State) {
+func (s *Stream) consumeFrame(data string, state bodyparse.FrameState) {
 	if data == "[DONE]" {
 		s.summary.hasFinalEvent = true
 		return
 	}
-	if state == frames.Abridged {
+	if state == bodyparse.Abridged {
 		s.merger.fail(ErrTooLarge)
 		s.mayHideChoice = true
 	}
@@ -311,11 +311,11 @@ func (s *Stream) consumeFrame(data string, state frames.State) {
 	if data == "" || data[0] != '{' || !jsonview.IsValid(data) {
 		if abridged := abridgeNonNumbers(data); abridged != "" {
 			s.merger.fail(ErrNotMergeable)
-			s.consumeFrame(abridged, frames.Abridged)
+			s.consumeFrame(abridged, bodyparse.Abridged)
 			return
 		}
 		s.mayHideChoice = s.mayHideChoice || strings.Contains(data, `"choices"`) // Python writes NaN.
-		s.hasForeignFrame = s.hasForeignFrame || state != frames.Unterminated
+		s.hasForeignFrame = s.hasForeignFrame || state != bodyparse.Unterminated
 		s.merger.fail(ErrNotMergeable)
 		return
 	}
@@ -325,7 +325,7 @@ func (s *Stream) consumeFrame(data string, state frames.State) {
 		s.recognize(frame)
 	}
 	// Ignore errors in array elements, because each concerns one input of a batch and not the whole response.
-	if !s.hasDefinedEnd() && !s.splitter.IsArray && reportsError(frame, state == frames.Abridged) {
+	if !s.hasDefinedEnd() && !s.splitter.IsArray && reportsError(frame, state == bodyparse.Abridged) {
 		s.summary.observeError(frame.Get("error"))
 	}
 	if !s.splitter.HasEvents && s.readsOnlyEvents() {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -61,7 +61,7 @@ func (t *TokenDetector) MemoryBytes() int64 {
 	return t.stream.MemoryBytes()
 }
 
-func (t *TokenDetector) consumeFrame(data string, state frames.State) {
+func (t *TokenDetector) consumeFrame(data string, state bodyparse.FrameState) {
 	if t.IsDone() {
 		return
 	}

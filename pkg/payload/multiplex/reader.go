@@ -12,7 +12,7 @@ import (
 	"math"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 )
 
 // finalResponseParameter is how a request asks a decoupled model to mark the end of its responses.

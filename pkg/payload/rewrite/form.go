@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // findInURLEncoded returns the edits for a form of the type application/x-www-form-urlencoded.

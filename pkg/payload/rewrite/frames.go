@@ -15,7 +15,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // documents yields the ranges of the objects and arrays that follow each other in a text. It validates nothing.

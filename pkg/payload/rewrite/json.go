@@ -14,8 +14,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 

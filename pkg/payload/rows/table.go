@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (

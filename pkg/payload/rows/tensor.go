@@ -12,8 +12,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 )
 
 // parseProtobuf parses a ModelInferRequest or a ModelInferResponse.

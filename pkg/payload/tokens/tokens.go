@@ -13,8 +13,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // tokenFieldEndings are the suffixes of the field names that hold tokens, in lower case and without underscores. They
@@ -78,7 +78,7 @@ func HasIDs(body string, isLLM bool) bool {
 	if strings.HasPrefix(body, "[") { // Only objects are frames.
 		return hasIDs(gjson.Parse(body), isLLM, jsonview.MaxDepth)
 	}
-	for frame := range frames.All(body) {
+	for frame := range bodyparse.Frames(body) {
 		if hasIDs(frame, isLLM, jsonview.MaxDepth) {
 			return true
 		}

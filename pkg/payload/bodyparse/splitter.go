@@ -3,25 +3,21 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package frames splits a body into its JSON frames: server-sent events, JSON lines, or the elements of an array.
-package frames
+package bodyparse
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
-	"github.com/tidwall/gjson"
-
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// State says how a frame was received.
-type State int
+// FrameState says how a frame was received.
+type FrameState int
 
 const (
 	// Whole is a complete frame, which ended with its delimiter.
-	Whole State = iota
+	Whole FrameState = iota
 	// Unterminated is the rest of a body after its last delimiter. It may be whole or truncated.
 	Unterminated
 	// Abridged exceeded the frame limit, and has lost its long strings and arrays.
@@ -46,7 +42,7 @@ const maxIdleBufferBytes = 8 << 10
 // Splitter splits chunks into frames. It copies only a frame that spans chunks.
 type Splitter struct {
 	// Consume receives the data of each frame, which is only valid during the call.
-	Consume func(data string, state State)
+	Consume func(data string, state FrameState)
 	// EventsOnly ignores a body that is not server-sent events.
 	EventsOnly bool
 	// MaxFrameBytes is the size above which a frame is Abridged.
@@ -168,7 +164,7 @@ func (s *Splitter) LowerLimit(maxFrameBytes int) {
 }
 
 // endFrame delivers the current frame, whose last bytes are text.
-func (s *Splitter) endFrame(text string, state State) {
+func (s *Splitter) endFrame(text string, state FrameState) {
 	if len(s.pending) > 0 || s.abridger != nil || len(text) > s.MaxFrameBytes {
 		s.buffer(text)
 		text = jsonview.View(s.pending)
@@ -190,7 +186,7 @@ func (s *Splitter) endFrame(text string, state State) {
 	}
 }
 
-func (s *Splitter) deliverLine(line string, state State) {
+func (s *Splitter) deliverLine(line string, state FrameState) {
 	kind, data := parseLine(line)
 	switch kind {
 	case lineData:
@@ -225,111 +221,4 @@ func (s *Splitter) MemoryBytes() int64 {
 		size += s.abridger.MemoryBytes()
 	}
 	return int64(size)
-}
-
-type lineKind int
-
-const (
-	lineOther lineKind = iota
-	lineData
-	// lineError is a line of the form "error: {...}", which llama.cpp sent until late 2025.
-	lineError
-	// lineErrorEvent is the line "event: error". The data of such an event can have any form.
-	lineErrorEvent
-	lineJSON
-	lineRetry
-	// lineIgnored is a blank line, a comment, an "id:" line, or an "event:" line other than "event: error".
-	lineIgnored
-)
-
-// errorPrefix is used to rewrite a line "error: {...}" as the usual error frame, {"error":{...}}.
-const errorPrefix = `{"error":`
-
-// parseLine parses a line of server-sent events. data is empty unless the line is a frame.
-func parseLine(line string) (kind lineKind, data string) {
-	line = strings.TrimPrefix(line, jsonview.ByteOrderMark)
-	if strings.HasPrefix(line, "{") {
-		return lineJSON, strings.TrimSpace(line)
-	}
-	name, value, _ := strings.Cut(line, ":")
-	value = strings.TrimSpace(value)
-	switch strings.TrimRight(name, "\r\n") {
-	case "data":
-		return lineData, value
-	case "error":
-		if strings.HasPrefix(value, "{") {
-			return lineError, value
-		}
-	case "retry":
-		return lineRetry, ""
-	case "event":
-		if value == "error" {
-			return lineErrorEvent, ""
-		}
-		return lineIgnored, ""
-	case "", "id":
-		return lineIgnored, ""
-	}
-	return lineOther, ""
-}
-
-// All yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
-// server-sent events. Their Index is their position in text. They are not validated.
-func All(text string) iter.Seq[gjson.Result] {
-	return withSuffix(text, "")
-}
-
-// AllTerminated is [All] for the result of [jsonview.Terminated], but does not copy complete JSON.
-func AllTerminated(data []byte) iter.Seq[gjson.Result] {
-	return withSuffix(jsonview.View(data), `"`)
-}
-
-// withSuffix yields the frames of text+suffix.
-func withSuffix(text, suffix string) iter.Seq[gjson.Result] {
-	return func(yield func(gjson.Result) bool) {
-		if !jsonview.StartsWithContainer(text) {
-			yieldEventData(text+suffix, yield)
-			return
-		}
-		for position := 0; ; {
-			offset := strings.IndexByte(text[position:], '{')
-			if offset < 0 {
-				return
-			}
-			position += offset
-			var scanner jsonview.ValueScanner
-			n, hasEnded := scanner.Scan(text[position:])
-			raw := text[position : position+n]
-			if !hasEnded {
-				raw += suffix
-			}
-			if !yield(gjson.Result{Type: gjson.JSON, Raw: raw, Index: position}) {
-				return
-			}
-			position += n
-		}
-	}
-}
-
-func yieldEventData(text string, yield func(gjson.Result) bool) {
-	end := 0
-	for line := range strings.Lines(text) {
-		end += len(line)
-		kind, data := parseLine(line)
-		if kind == lineOther || !strings.HasPrefix(data, "{") {
-			continue
-		}
-		frame := gjson.Result{Type: gjson.JSON, Raw: data, Index: end - len(line) + strings.IndexByte(line, '{')}
-		if !strings.HasSuffix(data, "}") {
-			frame.Raw += `"` // It ends a truncated string.
-		}
-		if kind == lineError {
-			// errorPrefix is not in the original body, so shift Index to keep the offsets within data correct.
-			frame.Raw = errorPrefix + data + "}"
-			frame.Index -= len(errorPrefix)
-		}
-		if !yield(frame) {
-			return
-		}
-	}
 }

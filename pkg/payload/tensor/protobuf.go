@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // The field numbers of KServe's open_inference_grpc.proto.

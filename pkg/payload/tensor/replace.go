@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // Contents are the elements of a tensor as binary data. Datatype is BYTES, FP32 or FP64.

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 )
 
 func field(number protowire.Number, parts ...string) string {

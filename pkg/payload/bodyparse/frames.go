@@ -1,0 +1,122 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package bodyparse
+
+import (
+	"iter"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+)
+
+// Frames yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
+// server-sent events. Their Index is their position in text. They are not validated.
+func Frames(text string) iter.Seq[gjson.Result] {
+	return withSuffix(text, "")
+}
+
+// TerminatedFrames is [Frames] for the result of [jsonview.Terminated], but does not copy complete JSON.
+func TerminatedFrames(data []byte) iter.Seq[gjson.Result] {
+	return withSuffix(jsonview.View(data), `"`)
+}
+
+// withSuffix yields the frames of text+suffix.
+func withSuffix(text, suffix string) iter.Seq[gjson.Result] {
+	return func(yield func(gjson.Result) bool) {
+		if !jsonview.StartsWithContainer(text) {
+			yieldEventData(text+suffix, yield)
+			return
+		}
+		for position := 0; ; {
+			offset := strings.IndexByte(text[position:], '{')
+			if offset < 0 {
+				return
+			}
+			position += offset
+			var scanner jsonview.ValueScanner
+			n, hasEnded := scanner.Scan(text[position:])
+			raw := text[position : position+n]
+			if !hasEnded {
+				raw += suffix
+			}
+			if !yield(gjson.Result{Type: gjson.JSON, Raw: raw, Index: position}) {
+				return
+			}
+			position += n
+		}
+	}
+}
+
+func yieldEventData(text string, yield func(gjson.Result) bool) {
+	end := 0
+	for line := range strings.Lines(text) {
+		end += len(line)
+		kind, data := parseLine(line)
+		if kind == lineOther || !strings.HasPrefix(data, "{") {
+			continue
+		}
+		frame := gjson.Result{Type: gjson.JSON, Raw: data, Index: end - len(line) + strings.IndexByte(line, '{')}
+		if !strings.HasSuffix(data, "}") {
+			frame.Raw += `"` // It ends a truncated string.
+		}
+		if kind == lineError {
+			// errorPrefix is not in the original body, so shift Index to keep the offsets within data correct.
+			frame.Raw = errorPrefix + data + "}"
+			frame.Index -= len(errorPrefix)
+		}
+		if !yield(frame) {
+			return
+		}
+	}
+}
+
+type lineKind int
+
+const (
+	lineOther lineKind = iota
+	lineData
+	// lineError is a line of the form "error: {...}", which llama.cpp sent until late 2025.
+	lineError
+	// lineErrorEvent is the line "event: error". The data of such an event can have any form.
+	lineErrorEvent
+	lineJSON
+	lineRetry
+	// lineIgnored is a blank line, a comment, an "id:" line, or an "event:" line other than "event: error".
+	lineIgnored
+)
+
+// errorPrefix is used to rewrite a line "error: {...}" as the usual error frame, {"error":{...}}.
+const errorPrefix = `{"error":`
+
+// parseLine parses a line of server-sent events. data is empty unless the line is a frame.
+func parseLine(line string) (kind lineKind, data string) {
+	line = strings.TrimPrefix(line, jsonview.ByteOrderMark)
+	if strings.HasPrefix(line, "{") {
+		return lineJSON, strings.TrimSpace(line)
+	}
+	name, value, _ := strings.Cut(line, ":")
+	value = strings.TrimSpace(value)
+	switch strings.TrimRight(name, "\r\n") {
+	case "data":
+		return lineData, value
+	case "error":
+		if strings.HasPrefix(value, "{") {
+			return lineError, value
+		}
+	case "retry":
+		return lineRetry, ""
+	case "event":
+		if value == "error" {
+			return lineErrorEvent, ""
+		}
+		return lineIgnored, ""
+	case "", "id":
+		return lineIgnored, ""
+	}
+	return lineOther, ""
+}
