@@ -31,6 +31,7 @@ var (
 //   - Texts are as they were sent, and each result of a tool is a message.
 //   - Tool arguments and schemas are JSON objects that any parser can read. Otherwise they are marked as inexact.
 func (d Decoder) DecodeChat(body Body) Payload {
+	body = body.InUTF8()
 	request, isValid := parseWhole(body.Data)
 	if !isValid {
 		return Payload{Messages: placeholder(llm.Unreadable)}
@@ -69,7 +70,7 @@ func (d Decoder) DecodeAnswers(body Body) []llm.Answer {
 	if metadata.Failure() != "" {
 		return []llm.Answer{{}}
 	}
-	data := body.Data
+	data := body.InUTF8().Data
 	if metadata.IsStream {
 		var err error
 		if data, err = stream.Merged(); err != nil {

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"bytes"
 	"cmp"
 	"regexp"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -36,8 +36,8 @@ func newClaim(field, value string) Claim {
 
 // RequestClaims returns the user and the session that a request names. It ignores fields that are truncated.
 func (d Decoder) RequestClaims(body Body) Claims {
-	if body.IsForm() {
-		return Claims{User: newClaim("user", formLabel(body.Data, "user"))}
+	if body = body.InUTF8(); body.IsForm() {
+		return Claims{User: newClaim("user", formLabel(jsonview.View(body.Data), "user"))}
 	}
 	if d.isImageRequest() {
 		return openAIStyle{}.readClaims(jsonview.Parse(body.Data))
@@ -105,13 +105,11 @@ func ParseTraceParent(value string) (traceID, spanID string) {
 }
 
 // formLabel returns the short value of a multipart form's field. It ignores files and truncated values.
-func formLabel(form []byte, name string) string {
-	for part := range FormParts(form) {
-		value := form[part.Content.Start:part.Content.End]
-		isFile := bytes.Contains(form[part.Header.Start:part.Header.End], []byte("filename"))
-		isWhole := part.Content.End < len(form)
-		if part.Name == name && !isFile && isWhole && len(value) <= jsonview.MaxLabelBytes {
-			return strutil.ValidUTF8(string(value))
+func formLabel(form, name string) string {
+	for part := range bodyparse.FormParts(form) {
+		value, isWhole := part.Content.In(form), part.Content.End < len(form)
+		if part.Name == name && !part.IsFile && isWhole && len(value) <= jsonview.MaxLabelBytes {
+			return strutil.ValidUTF8(strings.Clone(value))
 		}
 	}
 	return ""

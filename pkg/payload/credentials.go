@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -32,7 +33,7 @@ func findCredentials(data []byte) []Span {
 	inTools, _ := findRemoteTools(data)
 	spans = append(spans, inTools...)
 	// A form part can contain JSON, such as a realtime call's session or a batch's input file.
-	for part := range FormParts(data) {
+	for part := range bodyparse.FormParts(jsonview.View(data)) {
 		inPart, _ := findRemoteTools(data[part.Content.Start:part.Content.End])
 		for _, span := range inPart {
 			spans = append(spans, Span{Start: part.Content.Start + span.Start, End: part.Content.Start + span.End})
@@ -60,13 +61,11 @@ func FormCredentials(data []byte) []Span {
 			spans = append(spans, value)
 		}
 	}
-	for part := range FormParts(data) {
+	for part := range bodyparse.FormParts(jsonview.View(data)) {
 		add(part.Name, part.Content)
 	}
-	if IsURLEncoded(text) {
-		for field := range URLEncodedFields(text) {
-			add(UnescapeForm(text[field.Name.Start:field.Name.End]), field.Value)
-		}
+	for field := range bodyparse.URLEncodedFields(text) {
+		add(bodyparse.UnescapeForm(field.Name.In(text)), field.Value)
 	}
 	return spans
 }

@@ -8,7 +8,6 @@ package payload
 import (
 	"encoding/binary"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -87,14 +86,4 @@ func trailerField(trailer []byte, name string) string {
 		}
 	}
 	return ""
-}
-
-// protobufType matches subtypes such as grpc-web, x-protobuf, vnd.google.protobuf and connect+proto.
-var protobufType = regexp.MustCompile(`^application/(grpc|.*\bproto(\b|buf|col-?buf))`)
-
-// IsProtobuf reports whether the content type says protobuf, with or without gRPC prefixes. Such a body can be valid
-// UTF-8, but is never readable as it is.
-func (b Body) IsProtobuf() bool {
-	mediaType, _, _ := strings.Cut(strings.ToLower(b.ContentType), ";")
-	return !strings.Contains(mediaType, "json") && protobufType.MatchString(mediaType)
 }

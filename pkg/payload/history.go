@@ -53,7 +53,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 	if !isChat || d.operation != OperationChat || d.isBrief {
 		return d.DecodeRequest(body)
 	}
-	text := jsonview.View(body.Data)
+	text := jsonview.View(body.InUTF8().Data)
 	request := &cachedRequest{decoder: d, chat: chat, head: h.findHead(d, chat.name().traits().historyField, text)}
 	if request.head == "" {
 		return d.DecodeRequest(body)

@@ -6,11 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"bytes"
-	"encoding/csv"
 	"encoding/json"
 	"strconv"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
 // ProtocolCSV is a table in CSV.
@@ -29,35 +29,26 @@ func (csvTable) describe() traits {
 }
 
 func (csvTable) matchRequest(request Request) bool {
-	return request.Body.IsCSV()
-}
-
-// IsCSV reports whether the content type is text/csv.
-func (b Body) IsCSV() bool {
-	return hasMediaType(b.ContentType, "text/csv")
+	return request.Body.Kind() == bodyparse.CSV
 }
 
 // csvValue parses CSV into a list of rows for ResponseValue. ok is false if the data is invalid or too large.
-func (p *ValueParser) csvValue(data []byte) (value any, ok bool) {
-	// Reserve memory for each cell and row twice: for the CSV reader's records, and for the result.
-	if !p.reserve(2 * elementBytes * (bytes.Count(data, []byte(",")) + 2*bytes.Count(data, []byte("\n")))) {
-		return nil, false
-	}
-	records, err := csv.NewReader(bytes.NewReader(data)).ReadAll()
-	if err != nil {
-		return nil, false
-	}
-	rows := make([]any, len(records))
-	for i, record := range records {
-		cells := make([]any, len(record))
-		for j, cell := range record {
+func (p *ValueParser) csvValue(text string) (rows []any, ok bool) {
+	for scanner := bodyparse.NewCSVScanner(text); scanner.More(); {
+		var cells []any
+		for field := range scanner.Record() {
+			cell, isValid := bodyparse.UnquoteCSV(field.In(text))
+			if !isValid || !p.reserve(2*elementBytes) { // A growing list has spare room.
+				return nil, false
+			}
 			cell = strings.TrimSpace(cell)
-			cells[j] = cell
 			if _, err := strconv.ParseFloat(cell, 64); err == nil {
-				cells[j] = json.Number(cell)
+				cells = append(cells, json.Number(cell))
+			} else {
+				cells = append(cells, cell)
 			}
 		}
-		rows[i] = cells
+		rows = append(rows, cells)
 	}
 	return rows, true
 }

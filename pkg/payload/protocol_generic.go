@@ -8,11 +8,8 @@ package payload
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"hash/maphash"
-	"io"
-	"iter"
-	"mime/multipart"
+	"path"
 	"regexp"
 	"strings"
 	"unicode"
@@ -27,10 +24,8 @@ import (
 )
 
 const (
-	maxTextBytes = 64 << 10
-	// maxFormFields limits the parsed fields of a form, and maxBoundaryBytes is the limit of RFC 2046.
-	maxFormFields    = 100
-	maxBoundaryBytes = 70
+	maxTextBytes  = 64 << 10
+	maxFormFields = 100
 	// minEmbeddedStringBytes is the shortest run of printable characters that is extracted from binary data.
 	minEmbeddedStringBytes = 4
 )
@@ -67,35 +62,33 @@ func (generic) observe(frame gjson.Result, s *summary) {
 
 // decodeGeneric is the fallback that sets p.Text and p.SearchText if the protocol's decoder found no text.
 func decodeGeneric(body Body, isStream bool, p *Payload) {
+	kind, text := bodyparse.Classify(body.ContentType, body.Data)
 	switch {
 	case body.IsProtobuf():
-		// Skip the cases below for protobuf, whose lengths and tags can look like the start of a form or of JSON.
-	case isForm(body.Data):
-		p.SearchText = formText(body.Data)
+	case kind == bodyparse.Multipart:
+		p.SearchText = formText(text)
 		p.setText(p.SearchText)
-		if p.SearchText != "" {
-			return
-		}
+		return
 	case isStream || isJSONLines(body.Data):
 		p.Text = joinFrames(body.Data)
 		if p.Text != "" {
 			return
 		}
 	}
-	if !jsonview.IsText(body.Data) || body.IsProtobuf() {
+	if kind == bodyparse.Binary {
 		p.SearchText = embeddedStrings(body.Data)
 		return
 	}
-	p.Truncated = p.Truncated || len(body.Data) > maxTextBytes
-	p.setText(unescapeJSON(string(body.Data[:min(len(body.Data), maxTextBytes)])))
+	p.Truncated = p.Truncated || len(text) > maxTextBytes
+	p.setText(unescapeJSON(strings.Clone(text[:min(len(text), maxTextBytes)])))
 }
 
 // withoutMedia returns a body with an ellipsis in place of the sound and pictures in its JSON strings.
 func withoutMedia(body Body) Body {
-	if body.IsProtobuf() || !jsonview.IsText(body.Data) {
+	kind, text := bodyparse.Classify(body.ContentType, body.Data)
+	if kind == bodyparse.Binary || kind == bodyparse.Multipart {
 		return body
 	}
-	text := jsonview.View(body.Data)
 	var result []byte
 	var previous gjson.Result
 	for copied, end := 0, 0; ; {
@@ -149,11 +142,10 @@ func unescapeJSON(text string) string {
 		return text
 	}
 	return letterEscapes.ReplaceAllStringFunc(text, func(escaped string) string {
-		var letters string
-		if escaped == `\\` || json.Unmarshal([]byte(`"`+escaped+`"`), &letters) != nil {
+		if escaped == `\\` {
 			return escaped
 		}
-		return letters
+		return jsonview.Unescape(escaped)
 	})
 }
 
@@ -245,25 +237,19 @@ func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
 	}
 }
 
+// addTextEvents adds the server-sent events whose data is a JSON string or plain text.
 func (j *frameJoiner) addTextEvents(stream string) {
 	if jsonview.StartsWithContainer(stream) {
 		return
 	}
-	for line := range strings.Lines(stream) {
-		j.addTextEvent(line)
-	}
-}
-
-// addTextEvent adds a server-sent event whose data is a JSON string or plain text.
-func (j *frameJoiner) addTextEvent(line string) {
-	data, isData := strings.CutPrefix(strings.TrimRight(line, "\r\n"), "data:")
-	trimmed := strings.TrimSpace(data)
-	switch {
-	case !isData, trimmed == "[DONE]", strings.HasPrefix(trimmed, "{"):
-	case hasAnyPrefix(trimmed, `"`, "[") && jsonview.IsValid(trimmed):
-		j.add(0, gjson.Parse(trimmed), jsonview.MaxDepth)
-	default:
-		j.addString(0, strings.TrimPrefix(data, " "))
+	for line := range bodyparse.EventLines(stream) {
+		switch trimmed := strings.TrimSpace(line.Data.In(stream)); {
+		case !line.IsData, trimmed == "[DONE]", strings.HasPrefix(trimmed, "{"):
+		case hasAnyPrefix(trimmed, `"`, "[") && jsonview.IsValid(trimmed):
+			j.add(0, gjson.Parse(trimmed), jsonview.MaxDepth)
+		default:
+			j.addString(0, line.Data.In(stream))
+		}
 	}
 }
 
@@ -290,72 +276,35 @@ func embeddedStrings(data []byte) string {
 	return result.String()
 }
 
-// IsForm reports whether the body begins like a multipart form.
-func (b Body) IsForm() bool {
-	return isForm(b.Data)
-}
-
-func isForm(data []byte) bool {
-	return bytes.HasPrefix(data, []byte("--"))
-}
-
-// formField is a field of a multipart form. The text of a file is its name.
-type formField struct {
-	name, text string
-	// file reads the content of a file until the next field is yielded. It is nil for other fields.
-	file io.Reader
-}
-
-// formFields yields the fields of a multipart form. The boundary is taken from the body, so no header is needed.
-func formFields(form []byte) iter.Seq[formField] {
-	return func(yield func(formField) bool) {
-		firstLine, _, found := bytes.Cut(form[:min(len(form), len("--\r\n")+maxBoundaryBytes)], []byte("\r\n"))
-		if !found {
-			return
-		}
-		reader := multipart.NewReader(bytes.NewReader(form), string(firstLine[len("--"):]))
-		for range maxFormFields {
-			part, err := reader.NextPart()
-			if err != nil {
-				return
-			}
-			field := formField{name: strutil.ValidUTF8(part.FormName()), text: strutil.ValidUTF8(part.FileName()), file: part}
-			if field.text == "" {
-				field.text, field.file = readText(part), nil
-			}
-			if !yield(field) {
-				return
-			}
-		}
-	}
-}
-
-// readText returns what is available of a part: its text, or the strings within binary data.
-func readText(part io.Reader) string {
-	content, _ := io.ReadAll(part) // A truncated part is still worth reading.
-	if !jsonview.IsText(content) {
-		return embeddedStrings(content)
-	}
-	return strutil.ValidUTF8(string(content))
-}
-
-// formText returns a line "name: text" per field. The content of a file follows if it is text.
-func formText(form []byte) string {
+// formText returns a line "name: text" per field of a multipart form. The content of a file follows if it is text.
+func formText(form string) string {
 	var lines []string
-	for field := range formFields(form) {
-		lines = append(lines, field.name+": "+jsonview.Readable(field.text))
-		if field.file == nil {
+	for part := range bodyparse.FormParts(form) {
+		if len(lines) >= maxFormFields {
+			lines = append(lines, embeddedStrings(jsonview.Bytes(form[part.Header.Start:])))
+			break
+		}
+		if isEnd := part.Name == "" && part.Content.Start == part.Content.End; isEnd {
 			continue
 		}
-		content, _ := io.ReadAll(field.file) // A truncated part is still worth reading.
-		if len(content) > 0 && jsonview.IsText(content) {
-			lines = append(lines, jsonview.Readable(string(content)))
+		lines = append(lines, strutil.ValidUTF8(part.Name)+": "+jsonview.Readable(fieldText(form, part)))
+		if kind, text := part.Classify(form); part.FileName != "" && text != "" && kind != bodyparse.Binary {
+			lines = append(lines, jsonview.Readable(text))
 		}
 	}
-	if len(lines) >= maxFormFields {
-		lines = append(lines, embeddedStrings(form)) // The form may have more fields.
-	}
 	return strings.Join(lines, "\n")
+}
+
+// fieldText returns a copy of the name of a file, of the text of a field, or of the strings within a binary field.
+func fieldText(form string, part bodyparse.FormPart) string {
+	if part.FileName != "" {
+		return strutil.ValidUTF8(strings.Clone(path.Base(part.FileName)))
+	}
+	kind, text := part.Classify(form)
+	if kind == bodyparse.Binary {
+		return embeddedStrings(jsonview.Bytes(text))
+	}
+	return strutil.ValidUTF8(strings.Clone(text))
 }
 
 // decodeValue parses a body as binary tensors, JSON or CSV for ResponseValue. Any other body is returned as a string.
@@ -369,8 +318,8 @@ func (p *ValueParser) decodeValue(d Decoder, body Body) any {
 	if value, ok := p.ParseJSON(text); ok {
 		return value
 	}
-	if body.IsCSV() {
-		if value, ok := p.csvValue(body.Data); ok {
+	if body.Kind() == bodyparse.CSV {
+		if value, ok := p.csvValue(text); ok {
 			return value
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 )
@@ -288,7 +289,7 @@ func readableElements(t tensor.Tensor) []any {
 		if len(data) > maxTensorElements {
 			break
 		}
-		if value.Kind == tensor.Bytes && !jsonview.IsText(value.Bytes) {
+		if value.Kind == tensor.Bytes && !bodyparse.IsText(value.Bytes) {
 			data = append(data, fmt.Sprintf("(%d bytes)", len(value.Bytes)))
 		} else {
 			data = append(data, encodable(value.Any(), value.Float))
@@ -346,7 +347,7 @@ func writeTensorStrings(lines *strings.Builder, t tensor.Tensor) {
 		if value.Kind != tensor.Bytes {
 			continue
 		}
-		if jsonview.IsText(value.Bytes) {
+		if bodyparse.IsText(value.Bytes) {
 			lines.WriteString(strutil.ValidUTF8(jsonview.View(value.Bytes)) + "\n")
 		} else if embedded := embeddedStrings(value.Bytes); embedded != "" {
 			lines.WriteString(embedded + "\n")
@@ -452,7 +453,7 @@ func measureTexts(tensors iter.Seq[tensor.Tensor], isReadable func(string) bool)
 			return 0, false
 		}
 		for value := range t.Values() {
-			isUTF8 := value.Kind == tensor.Bytes && jsonview.IsText(value.Bytes) && utf8.Valid(value.Bytes)
+			isUTF8 := value.Kind == tensor.Bytes && bodyparse.IsText(value.Bytes) && utf8.Valid(value.Bytes)
 			if !isUTF8 || !isReadable(jsonview.View(value.Bytes)) {
 				return 0, false
 			}

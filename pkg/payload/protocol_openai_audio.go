@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -53,21 +54,22 @@ func (a openAIAudio) observe(frame gjson.Result, s *summary) {
 }
 
 func (a openAIAudio) decodeRequest(d Decoder, body Body, p *Payload) {
-	if !isForm(body.Data) {
+	if !body.IsForm() {
 		a.openAIStyle.decodeRequest(d, body, p)
 		return
 	}
 	var parts []llm.Part
-	for field := range formFields(body.Data) {
-		switch field.name {
+	form := jsonview.View(body.Data)
+	for field := range bodyparse.FormParts(form) {
+		switch field.Name {
 		case "file", "prompt", "keywords[]", "known_speaker_names[]":
-			if field.text != "" {
-				parts = append(parts, llm.Part{Text: field.text})
+			if text := fieldText(form, field); text != "" && len(parts) < maxFormFields {
+				parts = append(parts, llm.Part{Text: text})
 			}
 		}
 	}
 	p.addMessage(llm.RoleUser, parts...)
-	p.SearchText = formText(body.Data)
+	p.SearchText = formText(form)
 }
 
 func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
@@ -85,7 +87,7 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 	})
 	// The response formats text, srt and vtt are plain text instead of JSON.
 	isPlainText := !p.IsStream && len(body.Data) > 0 &&
-		jsonview.IsText(body.Data) && !jsonview.IsValid(jsonview.View(body.Data))
+		bodyparse.IsText(body.Data) && !jsonview.IsValid(jsonview.View(body.Data))
 	if isPlainText && len(p.Messages) == 0 && p.ErrorMessage == "" {
 		p.addMessage(llm.RoleAssistant, llm.Part{Text: strutil.ValidUTF8(string(body.Data))})
 	}

@@ -9,11 +9,11 @@ import (
 	"net/url"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -78,6 +78,7 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 // ReplayBlocker reports whether the body of a request asks for side effects, or depends on the state of the server. The
 // Decoder must have been detected with the method and the body. The path is for the caller to check.
 func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
+	request = request.InUTF8()
 	// Block agent calls and requests that name an MCP server, because a replay would run the tools again.
 	if _, hasMCPServer := findRemoteTools(request.Data); hasMCPServer || d.Family() == FamilyAgent {
 		return ReplayAgentCall
@@ -112,19 +113,14 @@ func isCallback(name string, value gjson.Result) bool {
 
 var modelInPath = regexp.MustCompile(`/(models|deployments)/[^/:]+`)
 
-// modelInForm captures the value of the field "model" of a multipart form.
-var modelInForm = regexp.MustCompile(
-	`(?i)\r\ncontent-disposition: *form-data; *name="model"\r\n(?:[^\r\n]+\r\n)*\r\n([^\r\n]*)\r\n--`)
-
 // WithModel returns the path and the body of a request that asks for another model. All other bytes are unchanged.
 func WithModel(path string, body []byte, model string) (string, []byte) {
 	segment := strings.ReplaceAll(url.PathEscape(model), "$", "$$")
 	path = modelInPath.ReplaceAllString(path, "/$1/"+segment)
-	if isForm(body) {
-		if match := modelInForm.FindSubmatchIndex(body); match != nil {
-			body = slices.Concat(body[:match[2]], []byte(model), body[match[3]:])
+	for part := range bodyparse.FormParts(jsonview.View(body)) {
+		if part.Name == "model" && !part.IsFile && part.Content.End < len(body) {
+			return path, Replace(body, []Span{part.Content}, model)
 		}
-		return path, body
 	}
 	field := jsonview.Parse(body).Get("model")
 	if !field.Exists() || !jsonview.IsValid(jsonview.View(body)) {

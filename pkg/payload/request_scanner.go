@@ -17,6 +17,8 @@ const (
 	formPartBytes = 2 << 10
 	// maxScannedFormBytes limits what is kept of all parts.
 	maxScannedFormBytes = 128 << 10
+	// maxBoundaryBytes is the limit of RFC 2046.
+	maxBoundaryBytes = 70
 )
 
 // RequestScanner finds the metadata, user, session and fields of a request that is too large to keep. Many clients send
@@ -30,6 +32,7 @@ type RequestScanner struct {
 	// parts shortened, or the beginning of any other body.
 	abridger *jsonview.Abridger
 	form     []byte
+	isForm   bool
 	// partStart is where the current part begins in form.
 	partStart int
 }
@@ -54,7 +57,7 @@ func (s *RequestScanner) Write(chunk []byte) {
 
 	for piece := range slices.Chunk(chunk, formPartBytes) {
 		isUndecided := len(s.form) < formPartBytes
-		if isUndecided || (isForm(s.form) && len(s.form) < maxScannedFormBytes) {
+		if isUndecided || (s.isForm && len(s.form) < maxScannedFormBytes) {
 			s.writeForm(piece)
 		}
 	}
@@ -67,7 +70,8 @@ func (s *RequestScanner) writeForm(piece []byte) {
 	searchStart := max(len(s.form)-maxLineBytes, s.partStart)
 	s.form = append(s.form, piece...)
 	boundary, _, found := bytes.Cut(s.form[:min(len(s.form), maxLineBytes)], []byte("\r\n"))
-	if !found || !isForm(boundary) {
+	s.isForm = s.isForm || Body{Data: s.form}.IsForm()
+	if !found || !s.isForm {
 		return
 	}
 	if recent := s.form[searchStart:]; bytes.Contains(recent, boundary) { // Contains is much faster than LastIndex.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -46,6 +46,7 @@ func (d Decoder) Generated(body Body) []llm.Part {
 //
 // Unlike a Payload, the tree is not truncated. See [ValueParser] for its memory.
 func (d Decoder) ResponseValue(body Body) any {
+	body = body.InUTF8()
 	d = d.ForResponse(body)
 	if d.Family() == FamilyLLM {
 		if merged, err := d.Merge(body); err == nil {
@@ -56,7 +57,7 @@ func (d Decoder) ResponseValue(body Body) any {
 	parser := NewValueParser(len(body.Data))
 	value := parser.decodeValue(d, body)
 	if text, isText := value.(string); isText {
-		if frames, isStream := parser.frameValues(text); isStream {
+		if frames, isStream := parser.frameValues(body.Kind(), text); isStream {
 			for _, frame := range frames {
 				d.deleteVolatileFields(frame)
 			}
@@ -70,24 +71,20 @@ func (d Decoder) ResponseValue(body Body) any {
 
 // frameValues parses JSON lines or server-sent events, of which at least one must be a JSON object. Comments, such as
 // pings, and the fields id and retry are left out. A line that is not JSON stays a string.
-func (p *ValueParser) frameValues(text string) (frames []any, isStream bool) {
-	hasEvents := strings.HasPrefix(text, "data:") || strings.Contains(text, "\ndata:")
-	if !hasEvents && !jsonview.StartsWithContainer(text) {
+func (p *ValueParser) frameValues(kind bodyparse.Kind, text string) (frames []any, isStream bool) {
+	if (kind != bodyparse.Events && kind != bodyparse.JSON) || !p.reserve(elementBytes*strings.Count(text, "\n")) {
 		return nil, false
 	}
-	if !p.reserve(elementBytes * strings.Count(text, "\n")) {
-		return nil, false
-	}
-	for line := range strings.Lines(text) {
-		if hasEvents && hasAnyPrefix(line, ":", "id:", "retry:") {
-			continue
+	for line := range bodyparse.EventLines(text) {
+		if line.IsData {
+			line.Span = line.Data
 		}
-		line = strings.TrimSpace(strings.TrimPrefix(line, "data:"))
-		if value, isJSON := p.ParseJSON(line); isJSON {
+		data := strings.TrimSpace(line.In(text))
+		if value, isJSON := p.ParseJSON(data); isJSON {
 			frames = append(frames, value)
-			isStream = isStream || gjson.Parse(line).IsObject()
-		} else if line != "" {
-			frames = append(frames, line)
+			isStream = isStream || gjson.Parse(data).IsObject()
+		} else if data != "" && !line.IsFraming {
+			frames = append(frames, data)
 		}
 	}
 	return frames, isStream

@@ -25,11 +25,8 @@ const (
 // mayBeLLM rules out most bodies of predictive models, without parsing them. data may be the beginning of a request, of
 // a response or of a stream.
 func mayBeLLM(data []byte) bool {
-	text := strings.TrimLeft(jsonview.View(data), jsonview.LeadingSpace)
-	if jsonview.StartsWithContainer(text) {
-		return mayHaveLLMShape(text)
-	}
-	return hasAnyPrefix(text, "data:", "event:", "id:", "retry:", ":")
+	kind, text := bodyparse.Sniff("", data), strings.TrimLeft(jsonview.View(data), jsonview.LeadingSpace)
+	return kind == bodyparse.Events || (kind == bodyparse.JSON && mayHaveLLMShape(text))
 }
 
 // mayHaveLLMShape reports whether a field of an LLM API occurs within edgeBytes of either end of text.

@@ -100,6 +100,7 @@ func (s *Stream) setProtocol(p protocol) {
 
 // readStream reads a whole body without copying it.
 func (d Decoder) readStream(body Body, maxMergedBytes int64) *Stream {
+	body = body.InUTF8()
 	s := d.NewStream(StreamOptions{ContentType: body.ContentType, MaxMergedBytes: maxMergedBytes})
 	s.splitter.MaxFrameBytes = math.MaxInt
 	s.splitter.EventsOnly = s.readsOnlyEvents() && !d.MayDecode(body.Data) && !MayReportError(body.Data)
@@ -257,7 +258,8 @@ func (s *Stream) isStream() bool {
 	case s.frameCount == 1 && !s.summary.expectsMore:
 		return false
 	}
-	return hasMediaType(s.contentType, "text/event-stream", "application/x-ndjson", "application/jsonl")
+	declared := bodyparse.Declared(s.contentType)
+	return declared == bodyparse.Events || declared == bodyparse.JSONLines
 }
 
 func (s *Stream) completion(isStream bool) Completion {
@@ -273,7 +275,7 @@ func (s *Stream) completion(isStream bool) Completion {
 		return Complete
 	case !isStream && s.summary.expectsMore && s.isRecognized:
 		return Incomplete
-	case !isStream && hasMediaType(s.contentType, "application/x-ndjson", "application/jsonl"):
+	case !isStream && bodyparse.Declared(s.contentType) == bodyparse.JSONLines:
 		return CompletionUnknown // More lines may follow.
 	case !isStream && s.frameCount > 0 && !s.splitter.IsArrayOpen:
 		return Complete

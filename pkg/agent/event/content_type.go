@@ -8,6 +8,8 @@ package event
 import (
 	"mime"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
 const (
@@ -19,12 +21,6 @@ const (
 
 	maxContentTypeBytes = 256
 )
-
-// parseMediaType returns the lowercase media type of a Content-Type, without parameters. It does not validate it.
-func parseMediaType(contentType string) string {
-	mediaType, _, _ := strings.Cut(contentType, ";")
-	return strings.ToLower(strings.TrimSpace(mediaType))
-}
 
 // normalizeContentType turns a body's Content-Type into a datacontenttype that every receiver can parse, and that none
 // mistakes for a structured event. Parameters are separated by "; ", because the JavaScript SDK (10.0.0) does not
@@ -39,7 +35,7 @@ func normalizeContentType(contentType string) string {
 	mediaType, parameters, err := mime.ParseMediaType(contentType)
 	if err != nil {
 		// The media type may be usable even if a parameter is malformed or duplicated.
-		mediaType = parseMediaType(contentType)
+		mediaType = bodyparse.MediaType(contentType)
 		parameters = nil
 	}
 

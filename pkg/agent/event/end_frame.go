@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 )
 
@@ -53,7 +54,7 @@ func (b *Builder) WatchEndFrame(r *Response, header http.Header) {
 	if b.usesKServeProfile() || contentType == contentTypeJSON {
 		return
 	}
-	switch mediaType := parseMediaType(contentType); {
+	switch mediaType := bodyparse.MediaType(contentType); {
 	case strings.HasPrefix(mediaType, "application/grpc-web"):
 		r.endFrame = &endFrameWatcher{
 			endFlag:  grpcWebEndFlag,

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -353,7 +354,7 @@ func valueBytes(attributes []Attribute) (size int64) {
 func (r *Response) HasSuccessStatus(exchange *Exchange) bool {
 	// Assume that a compressed body above this size is not an error, to avoid decompressing every unsampled response.
 	const maxCompressedErrorBytes = 4 << 10
-	isDecoded := r.IsEventStream() || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
+	isDecoded := r.Declares(bodyparse.Events) || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
 	mayHideError := r.IsCompressed() && r.Size <= maxCompressedErrorBytes
 	return r.Complete && !r.hasErrorStatus() && !isDecoded && !mayHideError && !payload.MayReportError(r.Data)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 )
 
@@ -38,13 +39,13 @@ func (r *Response) TakeGRPCError(contentType string) []byte {
 }
 
 func isGRPC(contentType string) bool {
-	mediaType := parseMediaType(contentType)
+	mediaType := bodyparse.MediaType(contentType)
 	return mediaType == "application/grpc" || strings.HasPrefix(mediaType, "application/grpc+")
 }
 
 // grpcMessageContentType returns the content type of a single message of a gRPC body.
 func grpcMessageContentType(bodyContentType string) string {
-	if strings.HasSuffix(parseMediaType(bodyContentType), "+json") {
+	if strings.HasSuffix(bodyparse.MediaType(bodyContentType), "+json") {
 		return contentTypeJSON
 	}
 	return contentTypeProtobuf

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -95,7 +96,7 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 
 // mayBeStream reports whether the body may consist of several frames. It is false for a single JSON object.
 func (c *content) mayBeStream() bool {
-	isObject := bytes.HasPrefix(c.data, []byte("{")) && parseMediaType(c.contentType) == contentTypeJSON
+	isObject := bytes.HasPrefix(c.data, []byte("{")) && bodyparse.MediaType(c.contentType) == contentTypeJSON
 	return !isObject || bytes.Contains(c.data, []byte("\n{"))
 }
 
@@ -167,8 +168,7 @@ func (b *Builder) applyStreamFormat(response *Response, c *content) {
 	}
 
 	// Some servers label server-sent events as JSON, or send no content type.
-	isJSON := bytes.HasPrefix(c.data, []byte("{")) || bytes.HasPrefix(c.data, []byte("["))
-	if !isJSON && parseMediaType(c.contentType) != contentTypeEventStream {
+	if bodyparse.Sniff("", c.data) != bodyparse.JSON && bodyparse.Declared(c.contentType) != bodyparse.Events {
 		c.contentType = contentTypeEventStream
 	}
 }

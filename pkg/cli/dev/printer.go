@@ -28,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -104,8 +105,7 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 // JSON are in the data field. Only binary data and malformed JSON are in data_base64.
 // Python's NaN and Infinity are malformed JSON, and so is JSON that is nested too deeply for the encoder.
 func marshalReadable(event *cloudevents.Event) ([]byte, error) {
-	mediaType, _, _ := strings.Cut(strings.ToLower(event.DataContentType()), ";")
-	mediaType = strings.TrimSpace(mediaType)
+	mediaType := bodyparse.MediaType(event.DataContentType())
 	isLabeledJSON := mediaType == "" || strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
 	isReadable := utf8.Valid(event.Data()) && (!isLabeledJSON || json.Valid(event.Data()))
 

@@ -120,3 +120,41 @@ func parseLine(line string) (kind lineKind, data string) {
 	}
 	return lineOther, ""
 }
+
+// startsWithEvent reports whether a text begins with a field or a comment of server-sent events.
+func startsWithEvent(text string) bool {
+	const maxHeadBytes = 32
+	head, _, _ := strings.Cut(text[:min(len(text), maxHeadBytes)], "\n")
+	kind, _ := parseLine(head)
+	return kind != lineOther && strings.Contains(head, ":")
+}
+
+// EventLine is a line of server-sent events, without its line break.
+type EventLine struct {
+	Span
+	// Data is the value of a data line, without the one space that may follow the colon.
+	Data Span
+	// IsData is false for any other line. IsFraming marks those of them that say nothing, such as pings and IDs.
+	IsData, IsFraming bool
+}
+
+// EventLines yields all lines of server-sent events. Unlike [Frames], it includes data that is no JSON object.
+func EventLines(text string) iter.Seq[EventLine] {
+	return func(yield func(EventLine) bool) {
+		start := 0
+		for raw := range strings.Lines(text) {
+			content := strings.TrimRight(raw, "\r\n")
+			end := start + len(content)
+			kind, _ := parseLine(content)
+			name, value, _ := strings.Cut(content, ":")
+			if !yield(EventLine{
+				Span: Span{start, end}, Data: Span{end - len(strings.TrimPrefix(value, " ")), end},
+				IsData:    kind == lineData || name == "error",
+				IsFraming: kind == lineRetry || (kind == lineIgnored && name != "event"),
+			}) {
+				return
+			}
+			start += len(raw)
+		}
+	}
+}

@@ -7,11 +7,9 @@ SPDX-License-Identifier: Apache-2.0
 package jsonview
 
 import (
-	"bytes"
 	"encoding/json"
 	"iter"
 	"strings"
-	"unicode/utf8"
 	"unsafe"
 
 	"github.com/tidwall/gjson"
@@ -78,17 +76,6 @@ func IsValid(text string) bool {
 func StartsWithContainer(text string) bool {
 	text = strings.TrimLeft(text, LeadingSpace)
 	return strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
-}
-
-// IsText reports whether data is UTF-8 without NUL bytes. The last character may be truncated.
-func IsText(data []byte) bool {
-	for i := len(data) - 1; i >= max(0, len(data)-utf8.UTFMax+1); i-- {
-		if utf8.RuneStart(data[i]) && !utf8.FullRune(data[i:]) {
-			data = data[:i]
-			break
-		}
-	}
-	return utf8.Valid(data) && bytes.IndexByte(data, 0) < 0
 }
 
 // ReplaceNonFinite returns JSON with null in place of the NaN and the infinities that Python writes.

@@ -8,8 +8,10 @@ package media
 import (
 	"bytes"
 	"encoding/binary"
-	"strconv"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (
@@ -101,20 +103,11 @@ func continuesEscape(escape []byte, next byte) bool {
 	}
 }
 
-// decodeEscape returns the character of an escape sequence. It may return 0 for a character outside base64.
+// decodeEscape returns the character of an escape sequence, or 0 if it is outside ASCII.
 func decodeEscape(escape []byte) byte {
-	name := bytes.TrimLeft(escape, `\`)
-	switch {
-	case string(name) == "/":
-		return '/'
-	case string(name) == "n":
-		return '\n'
-	case string(name) == "r":
-		return '\r'
-	case len(name) == len("u0000") && string(name[:3]) == "u00":
-		char, _ := strconv.ParseUint(string(name[3:]), 16, 8) // continuesEscape has checked the digits.
+	lastBackslash := len(escape) - len(bytes.TrimLeft(escape, `\`)) - 1
+	if char, _, _ := jsonview.ReadEscape(jsonview.View(escape), lastBackslash, 0); char < utf8.RuneSelf {
 		return byte(char)
-	default:
-		return 0
 	}
+	return 0
 }

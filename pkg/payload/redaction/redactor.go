@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction/internal/values"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
 )
@@ -89,6 +90,10 @@ func (r *Redactor) Body(path string, source rewrite.Source, maxBytes int) (paylo
 	}
 	if payload.ExchangesCredentials(path) {
 		return payload.Body{}, rewrite.ErrUnsafe
+	}
+	text, isDecoded := bodyparse.Decode(source.Body.ContentType, source.Body.Data)
+	if isDecoded && !source.Body.HasBinaryTensors() {
+		return r.inCharset(path, source, text, maxBytes)
 	}
 	source.Body = maskCredentials(source.Body)
 	if !r.hasRules {

@@ -10,15 +10,16 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // findInURLEncoded returns the edits for a form of the type application/x-www-form-urlencoded.
 func (p *pass) findInURLEncoded(text string, nesting int) []edit {
 	e := editor{pass: p, text: text}
-	for field := range payload.URLEncodedFields(text) {
+	for field := range bodyparse.URLEncodedFields(text) {
 		e.rewriteEscaped(field.Name, nesting)
-		if p.isSensitive("", payload.UnescapeForm(text[field.Name.Start:field.Name.End])) {
+		if p.isSensitive("", bodyparse.UnescapeForm(field.Name.In(text))) {
 			e.replace(field.Value.Start, field.Value.End, payload.Mask)
 		} else {
 			e.rewriteEscaped(field.Value, nesting)
@@ -28,40 +29,47 @@ func (p *pass) findInURLEncoded(text string, nesting int) []edit {
 }
 
 func (e *editor) rewriteEscaped(span payload.Span, nesting int) {
-	text := payload.UnescapeForm(e.text[span.Start:span.End]) // findInText decodes any valid escapes that are left.
+	text := bodyparse.UnescapeForm(e.text[span.Start:span.End]) // findInText decodes any valid escapes that are left.
 	if edits := e.findInText(text, nesting); len(edits) > 0 {
 		e.replace(span.Start, span.End, url.QueryEscape(applyToText(text, edits)))
 	}
 }
 
-// isMultipart tells a form from a text that begins with a dash, such as a PEM key.
-func isMultipart(data []byte) bool {
-	for first := range payload.FormParts(data) {
-		return first.Name != ""
-	}
-	return false
-}
-
 // findInMultipart returns the edits for a multipart form. For a binary file, only the file name is redacted.
-func (p *pass) findInMultipart(data []byte) []edit {
-	e := editor{pass: p, text: jsonview.View(data)}
-	for part := range payload.FormParts(data) {
-		header := e.text[part.Header.Start:part.Header.End]
-		_, fileName, isFile := strings.Cut(header, "filename")
-		e.addAt(part.Header.End-len(fileName), p.findInText(fileName, 0))
+func (p *pass) findInMultipart(form string) []edit {
+	e := editor{pass: p, text: form}
+	for part := range bodyparse.FormParts(form) {
+		// Spare the header of a field up to its file name, or a rule for "name" would mask the name of every field.
+		header := part.Header.In(form)
+		if part.Name != "" {
+			_, header, _ = strings.Cut(header, "filename")
+		}
+		e.addAt(part.Header.End-len(header), p.findInText(header, 0))
 
-		content := e.text[part.Content.Start:part.Content.End]
-		switch {
+		switch kind, text := part.Classify(form); {
 		case p.isSensitive("", part.Name):
 			e.replace(part.Content.Start, part.Content.End, payload.Mask)
-		case !jsonview.IsText(jsonview.Bytes(content)) && !isFile:
-			p.fail()
-		case !jsonview.IsText(jsonview.Bytes(content)):
-		case isFile && !isJSON(content):
-			e.addAt(part.Content.Start, p.findInFile(content, strings.Contains(header, "text/csv"), maxNesting))
+		case kind == bodyparse.Binary, kind == bodyparse.Multipart && !bodyparse.IsText(jsonview.Bytes(text)):
+			// Only a file can stay unread, and not one that is a text in an unknown charset.
+			isText := strings.HasPrefix(bodyparse.MediaType(part.ContentType), "text/")
+			if !part.IsFile || isText || (!bodyparse.LooksBinary(jsonview.Bytes(text)) && !isMedia(part.ContentType, text)) {
+				p.fail()
+			}
 		default:
-			e.addAt(part.Content.Start, p.findInText(content, maxNesting))
+			edits := p.findInPart(part, kind, text)
+			if isEncoded := text != part.Content.In(form); isEncoded && len(edits) > 0 {
+				p.fail()
+				return nil
+			}
+			e.addAt(part.Content.Start, edits)
 		}
 	}
 	return e.edits
+}
+
+func (p *pass) findInPart(part bodyparse.FormPart, kind bodyparse.Kind, text string) []edit {
+	if part.IsFile && !bodyparse.IsJSON(text) {
+		return p.findInFile(kind, text)
+	}
+	return p.findInText(text, maxNesting)
 }

@@ -6,62 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package rewrite
 
 import (
-	"encoding/json"
-	"errors"
-	"iter"
 	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
-
-// documents yields the ranges of the objects and arrays that follow each other in a text. It validates nothing.
-func documents(text string) iter.Seq[payload.Span] {
-	return func(yield func(payload.Span) bool) {
-		for rest := text; ; {
-			if rest = strings.TrimLeft(rest, jsonview.LeadingSpace); rest == "" {
-				return
-			}
-			size := len(rest)
-			if jsonview.StartsWithContainer(rest) {
-				var scanner jsonview.ValueScanner
-				size, _ = scanner.Scan(rest)
-			}
-			start := len(text) - len(rest)
-			if !yield(payload.Span{Start: start, End: start + size}) {
-				return
-			}
-			rest = rest[size:]
-		}
-	}
-}
-
-// isJSON reports whether text is a JSON string, or a sequence of JSON objects and arrays, of which the last may be
-// truncated. It checks the syntax strictly, because gjson silently skips invalid input.
-func isJSON(text string) bool {
-	if !jsonview.StartsWithContainer(text) {
-		return strings.HasPrefix(text, `"`) && jsonview.IsValid(text)
-	}
-	for span := range documents(text) {
-		if document := text[span.Start:span.End]; !jsonview.StartsWithContainer(document) || !isJSONPrefix(document) {
-			return false
-		}
-	}
-	return true
-}
-
-func isJSONPrefix(text string) bool {
-	if jsonview.IsValid(text) {
-		return true
-	}
-	// NUL is invalid anywhere in JSON, so the error's offset shows whether the text before it is a valid prefix.
-	finite := jsonview.ReplaceNonFinite(text) + "\x00"
-	invalid, isInvalid := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(finite), new(json.RawMessage)))
-	return isInvalid && invalid.Offset == int64(len(finite))
-}
 
 // looksLikeJSON tells malformed JSON from a text such as "[INFO] Ready".
 func looksLikeJSON(text string) bool {
@@ -70,18 +23,9 @@ func looksLikeJSON(text string) bool {
 	return jsonview.StartsWithContainer(rest) || isListOfStrings
 }
 
-func isEventStream(text string) bool {
-	field, _, isField := strings.Cut(strings.TrimLeft(text, jsonview.LeadingSpace), ":")
-	switch field {
-	case "", "data", "event", "id", "retry", "error":
-		return isField
-	}
-	return false
-}
-
-// walkDocuments returns the edits for a text for which isJSON is true.
+// walkDocuments returns the edits for a text for which bodyparse.IsJSON is true.
 func (w *walker) walkDocuments() []edit {
-	for span := range documents(w.text) {
+	for span := range bodyparse.Documents(w.text) {
 		w.walkFrame(span)
 	}
 	return w.finish()
@@ -89,25 +33,17 @@ func (w *walker) walkDocuments() []edit {
 
 // walkEvents returns the edits for server-sent events. Data that is not JSON forms one text.
 func (w *walker) walkEvents() []edit {
-	end := 0
-	for line := range strings.Lines(w.text) {
-		start := end
-		end += len(line)
-		line = strings.TrimRight(line, "\r\n")
-		field, data, _ := strings.Cut(line, ":")
-		data = strings.TrimPrefix(data, " ")
-		span := payload.Span{Start: start + len(line) - len(data), End: start + len(line)}
-		isData := strings.TrimPrefix(field, jsonview.ByteOrderMark) == "data" || field == "error"
+	for line := range bodyparse.EventLines(w.text) {
 		// Only the last frame can be truncated JSON. In an earlier frame, an unclosed "{" is plain text.
-		isLast := end == len(w.text)
-		switch {
-		case !isData:
-			w.addAt(start, w.findInText(line, w.nesting))
+		isLast := !strings.Contains(w.text[line.End:], "\n")
+		switch data := line.Data.In(w.text); {
+		case !line.IsData:
+			w.addAt(line.Start, w.findInText(line.In(w.text), w.nesting))
 		case data == "[DONE]":
-		case isJSON(data) && (isLast || jsonview.IsValid(jsonview.ReplaceNonFinite(data))):
-			w.walkFrame(span)
+		case bodyparse.IsJSON(data) && (isLast || jsonview.IsValid(jsonview.ReplaceNonFinite(data))):
+			w.walkFrame(line.Data)
 		default:
-			w.addPiece(place{}, piece{Span: span}, data)
+			w.addPiece(place{}, piece{Span: line.Data}, data)
 		}
 	}
 	return w.finish()

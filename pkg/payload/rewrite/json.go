@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
@@ -64,7 +65,7 @@ func (p *pass) newBodyWalker(text string) *walker {
 	w.structure = sync.OnceValue(func() []payload.Span { return decoder.Structure(data) })
 	w.splitTexts = map[place]*splitText{}
 	w.parts = map[int]place{}
-	hasFrames := !isJSON(text) || (!p.source.IsRequest && hasSeveralFrames(decoder, text))
+	hasFrames := !bodyparse.IsJSON(text) || (!p.source.IsRequest && hasSeveralFrames(decoder, text))
 	w.isStream = hasFrames && !decoder.Protocol().HasWholeFrames()
 	for i, split := range payload.SplitTexts(data) {
 		// Decide whether to redact these strings as one text. A stream's strings are normally joined across frames instead.
@@ -81,7 +82,7 @@ func (p *pass) newBodyWalker(text string) *walker {
 
 // hasSeveralFrames reports whether JSON is a stream: several documents, or the array in which Gemini sends its frames.
 func hasSeveralFrames(decoder payload.Decoder, text string) bool {
-	for first := range documents(text) {
+	for first := range bodyparse.Documents(text) {
 		isFollowed := strings.TrimSpace(text[first.End:]) != ""
 		isArrayOfFrames := text[first.Start] == '[' && decoder.Family() == payload.FamilyLLM
 		return isFollowed || isArrayOfFrames

@@ -6,8 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 // Package rewrite replaces values in a body of any format, and keeps its shape. Its main type is [Rewriter]. It knows
 // where a format has its names and texts, and the caller decides which of them are sensitive.
 //
-// The shape of a body decides how it is read: as JSON, a stream, tensors, a form, CSV or text. Everything is pure, and
-// takes time and memory in proportion to the body.
+// Package bodyparse decides how a body is read. Everything is pure, and takes time and memory in proportion to the body.
 package rewrite
 
 import (
@@ -17,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -72,23 +72,23 @@ type Source struct {
 func (r Rewriter) Rewrite(source Source) (payload.Body, error) {
 	p := r.newPass(source)
 	body := source.Body
-	text := jsonview.View(body.Data)
+	kind, text := bodyparse.Classify(body.ContentType, body.Data)
 	isGRPC := source.Decoder.IsGRPCInfer() && !isProse(body)
 	switch header, binary, hasTensors := splitTensors(body); {
 	case isGRPC:
 		body.Data = p.rewriteGRPC(body.Data)
 	case hasTensors:
 		header, binary = p.rewriteBinaryTensors(header, binary)
-		header = apply(header, p.findInBody(jsonview.View(header)))
+		header = apply(header, p.findInBody(bodyparse.JSON, jsonview.View(header)))
 		body.Data = append(header[:len(header):len(header)], binary...)
 		if body.JSONBytes > 0 {
 			body.JSONBytes = int64(len(header))
 		}
-	case isMultipart(body.Data):
-		body.Data = apply(body.Data, p.findInMultipart(body.Data))
-	case jsonview.IsText(body.Data) && !body.IsProtobuf():
-		body.Data = apply(body.Data, p.findInBody(text))
-	case !isMedia(body):
+	case kind == bodyparse.Multipart:
+		body.Data = apply(body.Data, p.findInMultipart(text))
+	case kind != bodyparse.Binary:
+		body.Data = apply(jsonview.Bytes(text), p.findInBody(kind, text))
+	case !isMedia(body.ContentType, text):
 		p.fail()
 	}
 	if p.err != nil {
@@ -110,8 +110,8 @@ func isProse(body payload.Body) bool {
 }
 
 // isMedia reports whether a binary body is an image, audio or video. Any other binary format may have named values.
-func isMedia(body payload.Body) bool {
-	for _, contentType := range [...]string{body.ContentType, http.DetectContentType(body.Data)} {
+func isMedia(declaredType, data string) bool {
+	for _, contentType := range [...]string{bodyparse.MediaType(declaredType), http.DetectContentType(jsonview.Bytes(data))} {
 		if kind, _, _ := strings.Cut(contentType, "/"); kind == "image" || kind == "audio" || kind == "video" {
 			return true
 		}
@@ -194,29 +194,28 @@ func clipName(name string) string {
 }
 
 // findInBody returns the edits for a body that is text.
-func (p *pass) findInBody(text string) []edit {
-	isCSV := p.source.Body.IsCSV()
+func (p *pass) findInBody(kind bodyparse.Kind, text string) []edit {
 	switch {
-	case isJSON(text):
+	case bodyparse.IsJSON(text):
 		return p.newBodyWalker(text).walkDocuments()
-	case isEventStream(text) && !isCSV:
+	case kind == bodyparse.Events:
 		return p.newBodyWalker(text).walkEvents()
-	case looksLikeJSON(text) && !isCSV:
+	case kind == bodyparse.JSON && looksLikeJSON(text):
 		p.refuseIfSensitive(text)
 		return nil
 	}
-	return p.findInFile(text, isCSV, maxNesting)
+	return p.findInFile(kind, text)
 }
 
 // findInFile returns the edits for a whole body or file that is not JSON.
-func (p *pass) findInFile(text string, isCSV bool, nesting int) []edit {
-	if !isCSV && payload.IsURLEncoded(text) {
-		return p.findInURLEncoded(text, nesting)
+func (p *pass) findInFile(kind bodyparse.Kind, text string) []edit {
+	if kind == bodyparse.URLEncoded {
+		return p.findInURLEncoded(text, maxNesting)
 	}
-	if edits, isTable := p.findInCSV(text, isCSV, nesting); isTable {
+	if edits, isTable := p.findInCSV(text, kind == bodyparse.CSV, maxNesting); isTable {
 		return edits
 	}
-	return p.findInText(text, nesting)
+	return p.findInText(text, maxNesting)
 }
 
 // refuseIfSensitive makes Rewrite fail if raw may contain a sensitive name or value. raw is JSON that cannot be

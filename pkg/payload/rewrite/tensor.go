@@ -17,6 +17,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
@@ -30,7 +31,7 @@ func splitTensors(body payload.Body) (header, data []byte, hasTensors bool) {
 		return nil, nil, false
 	}
 	header, data = tensor.SplitBinary(body.Data, body.JSONBytes)
-	return header, data, len(data) > 0 && bytes.Contains(header, []byte(sizeField)) && isJSON(jsonview.View(header))
+	return header, data, len(data) > 0 && bytes.Contains(header, []byte(sizeField)) && bodyparse.IsJSON(jsonview.View(header))
 }
 
 // rewriteBinaryTensors rewrites the binary data, and updates its types and sizes in the header.

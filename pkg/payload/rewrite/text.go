@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
@@ -31,7 +32,7 @@ func (p *pass) findInText(text string, nesting int) []edit {
 	if text == "" {
 		return nil
 	}
-	if nesting > 0 && isJSON(text) {
+	if nesting > 0 && bodyparse.IsJSON(text) {
 		return p.newWalker(text, nesting-1).walkDocuments()
 	}
 	e := editor{pass: p, text: text}
@@ -102,7 +103,7 @@ func (p *pass) rewritePieces(pieces []string, nesting int) {
 	edits := p.findInText(whole, nesting)
 	// Also check each piece alone, because joining can hide a sensitive word by attaching it to the next one. Skip this
 	// if the pieces are cumulative, or are fragments of JSON.
-	mayStandAlone := !isCumulative && !isJSON(whole)
+	mayStandAlone := !isCumulative && !bodyparse.IsJSON(whole)
 
 	start := 0
 	for i, piece := range pieces {

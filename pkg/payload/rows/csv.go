@@ -6,48 +6,38 @@ SPDX-License-Identifier: Apache-2.0
 package rows
 
 import (
-	"bytes"
-	"encoding/csv"
-	"errors"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
-// maxCSVCommas limits the separators of a body that is parsed, because each field takes about 50 bytes.
-const maxCSVCommas = 1 << 20
-
-func (p *parser) parseCSV(data []byte) layouts {
-	if bytes.Count(data, []byte(",")) > maxCSVCommas {
-		return noLayout(ProblemTooLarge)
-	}
-	reader := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(data, []byte(jsonview.ByteOrderMark))))
-	reader.ReuseRecord = true
-
-	var firstLine []string
-	for !p.hasFailed() {
-		line, err := reader.Read()
-		switch {
-		case errors.Is(err, io.EOF):
-			return csvLayouts(firstLine, p.cells)
-		case errors.Is(err, csv.ErrFieldCount):
-			return noLayout(ProblemRagged)
-		case err != nil:
-			return noLayout(ProblemMalformed)
-		case len(line) > MaxColumns:
-			return noLayout(ProblemTooLarge)
-		case firstLine == nil:
-			firstLine = slices.Clone(line)
-		}
-		for _, field := range line {
+func (p *parser) parseCSV(text string) layouts {
+	var firstLine, line []string
+	for scanner := bodyparse.NewCSVScanner(text); scanner.More() && !p.hasFailed(); line = line[:0] {
+		for span := range scanner.Record() {
+			field, isValid := bodyparse.UnquoteCSV(span.In(text))
+			switch {
+			case !isValid:
+				return noLayout(ProblemMalformed)
+			case len(line) == MaxColumns:
+				return noLayout(ProblemTooLarge)
+			}
+			line = append(line, field)
 			p.addCell(p.csvCell(field))
 		}
+		if firstLine == nil {
+			firstLine = slices.Clone(line)
+		} else if len(line) != len(firstLine) {
+			return noLayout(ProblemRagged)
+		}
 	}
-	return noLayout(p.problem)
+	if p.hasFailed() {
+		return noLayout(p.problem)
+	}
+	return csvLayouts(firstLine, p.cells)
 }
 
 // csvLayouts decides whether the first line is a header. cells has all lines, including the first. The first of several
@@ -70,7 +60,7 @@ func csvLayouts(firstLine []string, cells []Cell) layouts {
 
 	names := make([]string, width)
 	for i, name := range firstLine {
-		names[i] = strings.TrimSpace(name)
+		names[i] = strings.Clone(strings.TrimSpace(name))
 	}
 	withHeader := table{columns: withoutHeader.columns, cells: rest}.withHeader(names)
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
@@ -47,7 +48,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	p.records.reset(p.maxCells)
 
 	var result layouts
-	text := jsonview.View(body.Data)
+	kind, text := body.Kind(), jsonview.View(body.Data)
 	firstLine, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	switch {
 	case decoder.Family() == payload.FamilyLLM && !decoder.Predicts(), decoder.Family() == payload.FamilyAgent:
@@ -58,11 +59,11 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 		result = p.parseStreamResponses(body.Data)
 	case decoder.IsGRPCInfer():
 		result = p.parseProtobuf(body.Data, role)
-	case body.IsCSV():
-		result = p.parseCSV(body.Data)
-	case jsonview.StartsWithContainer(text), role == roleResponse && jsonview.IsValid(firstLine):
+	case kind == bodyparse.CSV:
+		result = p.parseCSV(text)
+	case kind == bodyparse.JSON, role == roleResponse && jsonview.IsValid(firstLine):
 		result = p.parseJSON(decoder, body, role, batchRows)
-	case body.IsForm(), !jsonview.IsText(body.Data):
+	case kind == bodyparse.Multipart, kind == bodyparse.Binary, !bodyparse.IsText(body.Data):
 		p.fail(ProblemBinary)
 	default:
 		p.fail(ProblemFormat)

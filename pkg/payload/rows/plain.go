@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -173,7 +174,5 @@ func batchClassification(request, response payload.Body) (_, _ payload.Body) {
 // isStreamOrTokens reports whether a response is a stream of events, or comes from a tokenizer. The requests for both
 // can look like a record: {"content":"Hi"}.
 func isStreamOrTokens(response payload.Body) bool {
-	text := jsonview.View(response.Data)
-	isStream := strings.HasPrefix(response.ContentType, "text/event-stream")
-	return isStream || startsWith(text, `{"tokens":[`)
+	return response.Kind() == bodyparse.Events || startsWith(jsonview.View(response.Data), `{"tokens":[`)
 }

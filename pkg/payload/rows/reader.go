@@ -47,6 +47,7 @@ func (r *Reader) Read(source Source) *Batch {
 	r.request.maxCells = cmp.Or(r.MaxCells, MaxCells)
 	r.response.maxCells = r.request.maxCells
 
+	source.Request, source.Response = source.Request.InUTF8(), source.Response.InUTF8()
 	if isStreamOrTokens(source.Response) {
 		return r.noRows(ProblemLLM)
 	}

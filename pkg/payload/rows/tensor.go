@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
 )
@@ -184,7 +185,7 @@ func (p *parser) binaryCell(value tensor.Value) Cell {
 	case tensor.Float64:
 		return NumberCell(value.Float)
 	}
-	if !jsonview.IsText(value.Bytes) {
+	if !bodyparse.IsText(value.Bytes) {
 		return oddCell(ProblemBinary)
 	}
 	return p.textCell(jsonview.View(value.Bytes))

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package unescape
 
 import (
-	"bytes"
 	"encoding/base64"
 	"iter"
 	"regexp"
@@ -14,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
@@ -158,13 +158,12 @@ func decodeText(encoded string) (text string, isText bool) {
 	encoded = strings.TrimRight(encoded, "=\r\n")
 	if len(encoded) > sniffedChars {
 		var buffer [sniffedChars]byte
-		if head, _ := appendDecoded(buffer[:0], encoded[:sniffedChars]); bytes.ContainsFunc(head, isBinaryControl) {
+		if head, _ := appendDecoded(buffer[:0], encoded[:sniffedChars]); bodyparse.LooksBinary(head) {
 			return "", false
 		}
 	}
 	data, err := appendDecoded(make([]byte, 0, sniffedChars), encoded)
-	isPDF := bytes.HasPrefix(data, []byte("%PDF-"))
-	if err != nil || isPDF || !utf8.Valid(data) || bytes.ContainsFunc(data, isBinaryControl) {
+	if err != nil || !utf8.Valid(data) || bodyparse.LooksBinary(data) {
 		return "", false
 	}
 	return string(data), true
@@ -175,9 +174,4 @@ func appendDecoded(buffer []byte, unpadded string) ([]byte, error) {
 		return base64.RawURLEncoding.AppendDecode(buffer, []byte(unpadded))
 	}
 	return base64.RawStdEncoding.AppendDecode(buffer, []byte(unpadded))
-}
-
-// isBinaryControl reports whether r is a control character other than white space and ESC, which colored logs contain.
-func isBinaryControl(r rune) bool {
-	return r < ' ' && !unicode.IsSpace(r) && r != '\x1b'
 }

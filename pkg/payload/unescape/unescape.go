@@ -17,6 +17,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/charmap"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (
@@ -173,12 +175,14 @@ func readBackslash(text string) (char string, size int) {
 		code, size := readHex(text, prefix, len("0001f4de"))
 		return string(code), size
 	case 'u':
-		code, size := readHex(text, prefix, len("00e9"))
-		low, lowSize := readHex(text[size:], prefix, len("00e9"))
-		if pair := utf16.DecodeRune(code, low); pair != utf8.RuneError {
-			return string(pair), size + lowSize
+		code, end, _ := jsonview.ReadEscape(text, size-1, 0)
+		if utf16.IsSurrogate(code) && strings.HasPrefix(text[end:], prefix) {
+			low, pairEnd, _ := jsonview.ReadEscape(text, end+size-1, 0)
+			if pair := utf16.DecodeRune(code, low); pair != utf8.RuneError {
+				return string(pair), pairEnd
+			}
 		}
-		return string(code), size
+		return string(code), end
 	default:
 		return "", 0
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -27,8 +28,8 @@ func (x *exchange) startTokenWatcherLocked(head []byte) {
 	body, decoder := &x.responseBody, x.info.Decoder()
 	// A JSON content type does not rule out a stream, because some servers use it for server-sent events or JSON lines.
 	isSizedObject := body.contentLength >= 0 && head[0] == '{'
-	isDocument := body.IsJSON() && (isSizedObject || body.IsCompressed())
-	mayBeStream := body.IsEventStream() || (!isDocument && decoder.MayDecode(head))
+	isDocument := body.Declares(bodyparse.JSON) && (isSizedObject || body.IsCompressed())
+	mayBeStream := body.Declares(bodyparse.Events) || (!isDocument && decoder.MayDecode(head))
 	if !mayBeStream || x.config.Mode == agentconfig.ModeRequest {
 		return
 	}

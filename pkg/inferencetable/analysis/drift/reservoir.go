@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
@@ -79,7 +80,7 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 	// Keep one column more than a Sample holds, so that the Sample reports the omission.
 	r.featureNames = r.shareNames(r.featureNames, batch.Features.Names, MaxColumns+1)
 	r.outputNames = r.shareNames(r.outputNames, batch.Outputs.Names, maxOutputs+1)
-	r.hasCSV = r.hasCSV || x.RequestBody().IsCSV() || x.ResponseBody().IsCSV()
+	r.hasCSV = r.hasCSV || x.RequestBody().Kind() == bodyparse.CSV || x.ResponseBody().Kind() == bodyparse.CSV
 	for _, column := range batch.Features.Omitted {
 		if len(r.omittedFeatures) < MaxColumns && !slices.Contains(r.omittedFeatures, column.Name) {
 			r.omittedFeatures = append(r.omittedFeatures, column.Name)

@@ -13,10 +13,11 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // The tolerances of [DefaultComparer].
@@ -138,8 +139,7 @@ func (b binaryBody) String() string {
 func responseValue(x *table.Exchange) any {
 	value := x.Decoder().ResponseValue(x.ResponseBody())
 	data, isString := value.(string)
-	// Treat a body with NUL bytes as binary too, because silence in raw audio is valid UTF-8.
-	if isString && (!utf8.ValidString(data) || strings.ContainsRune(data, 0)) {
+	if isString && !bodyparse.IsText(jsonview.Bytes(data)) {
 		return binaryBody{contentType: x.ResponseType, data: data}
 	}
 	return value

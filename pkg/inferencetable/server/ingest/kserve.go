@@ -17,6 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -117,10 +119,10 @@ func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy strin
 // body is empty if the response is binary.
 func correctResponseType(requestType, body string) string {
 	body = strings.TrimSpace(body)
-	switch {
-	case strings.HasPrefix(body, "{"), strings.HasPrefix(body, "["):
+	switch kind := bodyparse.Sniff("", jsonview.Bytes(body)); {
+	case kind == bodyparse.JSON:
 		return "application/json"
-	case strings.HasPrefix(body, "data:"), strings.HasPrefix(body, "event:"), strings.HasPrefix(body, ":"):
+	case kind == bodyparse.Events:
 		return "text/event-stream"
 	case endsInNumericCell(body):
 		return "text/csv"

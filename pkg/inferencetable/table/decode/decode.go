@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package decode
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -158,6 +159,10 @@ func addSearchText(x *table.Exchange, body payload.Body, embedded, readable stri
 		// Make the JSON before the binary tensors searchable too. It can contain parameters and further tensors.
 		header := string(body.Data[:body.JSONBytes])
 		lines = append(append(lines, header), search.Reveal(header)...)
+	}
+	if text := body.InUTF8().Data; !bytes.Equal(text, body.Data) {
+		// A search reads a column without its content type, so it cannot know the charset.
+		lines = append(append(lines, string(text)), search.Supplement(text, readable)...)
 	}
 	addSearchLines(x, append(lines, search.Supplement(body.Data, readable)...))
 }

@@ -13,9 +13,13 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	utf16 "golang.org/x/text/encoding/unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// singleByteEncoding is assumed for text that is neither UTF-8 nor UTF-16. It has all letters of Latin-1.
+// singleByteEncoding is assumed for text that is neither UTF-8 nor UTF-16. It has all letters of Latin-1. Only a search
+// assumes a charset, because it reads a column without its content type, and an erasure must rather find too much.
 var singleByteEncoding = charmap.Windows1252
 
 func (t *Term) occursInDecoded(value string) bool {
@@ -36,16 +40,14 @@ func (t *Term) CannotRead(body string) bool {
 
 // readText converts a text body to UTF-8. isText is false for binary data, including a PDF that is all ASCII.
 func readText(body string) (text string, isText bool) {
-	const pdfHeader = "%PDF-"
 	if wide := detectUTF16(body); wide != nil {
 		text := decode(wide, body)
-		return text, !strings.ContainsFunc(text, isBinaryControl) && !strings.ContainsRune(text, unicode.ReplacementChar)
+		return text, !bodyparse.LooksBinary(jsonview.Bytes(text)) && !strings.ContainsRune(text, unicode.ReplacementChar)
 	}
-	if utf8.ValidString(body) {
-		// Treat NUL bytes as a sign of binary data, because UTF-32 and embedded UTF-16 can pass as valid UTF-8.
-		return body, !strings.Contains(body, "\x00") && !strings.HasPrefix(body, pdfHeader)
+	if data := jsonview.Bytes(body); bodyparse.IsText(data) && utf8.Valid(data) {
+		return body, !strings.HasPrefix(body, bodyparse.PDFHeader)
 	}
-	if strings.ContainsFunc(body, isBinaryControl) || strings.Contains(body, pdfHeader) {
+	if bodyparse.LooksBinary(jsonview.Bytes(body)) || strings.Contains(body, bodyparse.PDFHeader) {
 		return "", false
 	}
 	return decode(singleByteEncoding, body), true
@@ -60,11 +62,6 @@ func Decode(value string) (text string, isDecoded bool) {
 		return decode(singleByteEncoding, value), true
 	}
 	return "", false
-}
-
-// isBinaryControl reports whether r is an ASCII control character other than white space, a sign of binary data.
-func isBinaryControl(r rune) bool {
-	return r < ' ' && !unicode.IsSpace(r)
 }
 
 // detectUTF16 returns a value's UTF-16 encoding, based on a byte order mark or two Latin characters, or else nil.
@@ -84,6 +81,5 @@ func detectUTF16(value string) encoding.Encoding {
 }
 
 func decode(from encoding.Encoding, value string) string {
-	text, _ := from.NewDecoder().String(value) // These decoders replace what is invalid.
-	return text
+	return jsonview.View(bodyparse.Transcode(from, jsonview.Bytes(value)))
 }

@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (
@@ -206,7 +208,7 @@ func (s *phraseSearch) run(start, end int) (position int, isFound bool) {
 
 		// Try the character literally, then as a JSON escape, then as a double escape, for as long as it is a backslash.
 		for depth := 0; depth <= maxEscapeDepth; depth++ {
-			r, next, isValid := readChar(s.text, position, depth)
+			r, next, isValid := jsonview.ReadChar(s.text, position, depth)
 			if isValid && s.step(active, r, next) {
 				return next, true
 			}

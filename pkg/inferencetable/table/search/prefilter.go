@@ -13,6 +13,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // maxPatternBytes bounds the length of a pattern, so that all patterns of a prefilter fit into 64 bits.
@@ -80,8 +82,8 @@ func encodeVariants(variants []rune) (shortest, longer bytePattern) {
 
 // shortEscape returns the character after the backslash in r's JSON escape, such as "n" for a newline, or else "".
 func shortEscape(r rune) string {
-	if i := strings.IndexRune(shortEscaped, r); i >= 0 {
-		return shortEscapes[i : i+1]
+	if i := strings.IndexRune(jsonview.ShortEscaped, r); i >= 0 {
+		return jsonview.ShortEscapes[i : i+1]
 	}
 	return ""
 }

@@ -11,7 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
@@ -36,7 +37,6 @@ const (
 var (
 	quotedAmpersand = regexp.MustCompile(`\\+u0026`)
 	formStart       = regexp.MustCompile(`^[\w.%\[\]-]+=`)
-	multipartStart  = regexp.MustCompile(`^(\r\n)*--.+\r\n(?i:content-)`)
 )
 
 // Reveal decodes the parts of a text that a search cannot match directly: percent escapes, HTML character references,
@@ -152,9 +152,9 @@ func visitFormField(field string, depth int, visit func(unescape.Blob)) {
 
 // visitBlobs calls visitValue for the values in a form, in JSON or in another text.
 func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
-	if multipartStart.MatchString(text) {
-		for part := range payload.FormParts([]byte(text)) {
-			content := text[part.Content.Start:part.Content.End]
+	if bodyparse.Sniff("", jsonview.Bytes(text)) == bodyparse.Multipart {
+		for part := range bodyparse.FormParts(text) {
+			content := part.Content.In(text)
 			visitFile(content, visit)
 			visitStrings(part.Name, content, depth, visit)
 		}
@@ -193,7 +193,7 @@ func visitStrings(name, text string, depth int, visit func(unescape.Blob)) {
 		}
 		// Undo JSON escapes first, because some encoders escape base64's /, + and =, or wrap its lines.
 		for level := 0; level <= maxEscapeDepth && strings.Contains(value, `\`); level++ {
-			value = unescapeJSON(value)
+			value = jsonview.Unescape(value)
 		}
 		visitValue(key, value, depth, visit)
 	}

@@ -8,9 +8,9 @@ package search
 import (
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (
@@ -36,8 +36,8 @@ func (t *Term) Snippet(text string) (line string, isFound bool) {
 
 	// Decode escapes only if the text looks like JSON. In prose and in code, a backslash is literal.
 	isJSON := strings.Contains(text, `":`) || strings.HasPrefix(text, `["`) || strings.Contains(matched, `\`)
-	for depth := 0; isJSON && depth < maxEscapeDepth && t.OccursIn(unescapeJSON(matched)); depth++ {
-		before, matched, after = unescapeJSON(before), unescapeJSON(matched), unescapeJSON(after)
+	for depth := 0; isJSON && depth < maxEscapeDepth && t.OccursIn(jsonview.Unescape(matched)); depth++ {
+		before, matched, after = jsonview.Unescape(before), jsonview.Unescape(matched), jsonview.Unescape(after)
 	}
 
 	head, tail := singleLine(before), []rune(singleLine(after))
@@ -50,23 +50,6 @@ func (t *Term) Snippet(text string) (line string, isFound bool) {
 		tail = append(tail[:min(len(tail), runesAfter)], '…')
 	}
 	return strings.TrimSpace(head + singleLine(matched) + string(tail)), true
-}
-
-// unescapeJSON decodes one level of JSON escapes, and keeps invalid escapes unchanged.
-func unescapeJSON(text string) string {
-	decoded := make([]byte, 0, len(text))
-	for {
-		start := strings.IndexByte(text, '\\')
-		if start < 0 {
-			return string(append(decoded, text...))
-		}
-		r, next, isValid := readChar(text, start, 1)
-		if !isValid {
-			r, next = '\\', start+1
-		}
-		decoded = utf8.AppendRune(append(decoded, text[:start]...), r)
-		text = text[next:]
-	}
 }
 
 // singleLine replaces each run of white space, control characters and invalid bytes with a space.

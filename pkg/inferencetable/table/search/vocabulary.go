@@ -13,6 +13,8 @@ import (
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // VocabularyVersion identifies the rules by which a text becomes words. A [Vocabulary] of another version says nothing
@@ -213,10 +215,10 @@ func (v *Vocabulary) addWord(word []byte, maxBytes int) bool {
 // other character it returns 0. If that character is escaped, only the backslash is skipped. So `\nfoo` is indexed as
 // NFOO, which a search for either "foo" or "nfoo" finds.
 func readWordChar(text string, position int) (char rune, next int) {
-	char, afterLiteral, _ := readChar(text, position, 0)
+	char, afterLiteral, _ := jsonview.ReadChar(text, position, 0)
 	next = afterLiteral
 	for depth := 1; char == '\\' && depth <= maxEscapeDepth; depth++ {
-		char, next, _ = readChar(text, position, depth)
+		char, next, _ = jsonview.ReadChar(text, position, depth)
 	}
 	if folded := foldedChars(); int(char) < len(folded) && folded[char] != 0 {
 		return rune(folded[char]), next

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // collectWords returns nil if a value cannot be indexed.
@@ -109,7 +111,7 @@ func TestVocabularyRulesOutNoMatch(t *testing.T) {
 		// The phrase begins at any byte, and reads each backslash in any way.
 		var phrase []byte
 		for position, count := random.IntN(len(text)), 1+random.IntN(12); count > 0; count-- {
-			r, next, isValid := readChar(text, position, random.IntN(maxEscapeDepth+1))
+			r, next, isValid := jsonview.ReadChar(text, position, random.IntN(maxEscapeDepth+1))
 			if !isValid {
 				break
 			}

@@ -1,0 +1,104 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package bodyparse
+
+import (
+	"iter"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+)
+
+// CSVScanner finds the fields of RFC 4180. Unlike encoding/csv, it gives their positions, and accepts any text.
+type CSVScanner struct {
+	// Separator is a comma, a semicolon or a tab.
+	Separator byte
+
+	text     string
+	position int
+}
+
+// NewCSVScanner returns a scanner for the separator that divides the first two records alike, or else divides both at
+// all. Of several, the first in the text wins. A single record is no evidence against a comma, so there the comma wins.
+func NewCSVScanner(text string) CSVScanner {
+	start := len(text) - len(strings.TrimPrefix(text, jsonview.ByteOrderMark))
+	best := CSVScanner{Separator: ',', text: text, position: start}
+	var bestFit, bestEnd int
+	for _, separator := range []byte(",;\t") {
+		trial := CSVScanner{Separator: separator, text: text, position: start}
+		width, firstEnd := trial.skipRecord()
+		if width < 2 {
+			continue
+		}
+		if !trial.More() {
+			best.Separator = separator
+			break
+		}
+		fit := 1
+		if nextWidth, _ := trial.skipRecord(); nextWidth == width {
+			fit = 2
+		} else if nextWidth < 2 && separator != ',' {
+			continue // The separator is punctuation in a single column.
+		}
+		if fit > bestFit || (fit == bestFit && firstEnd < bestEnd) {
+			best.Separator, bestFit, bestEnd = separator, fit, firstEnd
+		}
+	}
+	return best
+}
+
+// skipRecord returns the number of fields in the next record, and the end of the first one.
+func (s *CSVScanner) skipRecord() (width, firstEnd int) {
+	for field := range s.Record() {
+		if width++; width == 1 {
+			firstEnd = field.End
+		}
+	}
+	return width, firstEnd
+}
+
+// More reports whether a record is left. Empty lines are no records.
+func (s *CSVScanner) More() bool {
+	for s.position < len(s.text) && (s.text[s.position] == '\n' || s.text[s.position] == '\r') {
+		s.position++
+	}
+	return s.position < len(s.text)
+}
+
+// Record yields the fields of the next record, with their quotes.
+func (s *CSVScanner) Record() iter.Seq[Span] {
+	return func(yield func(Span) bool) {
+		for s.More(); yield(s.scanField()) && s.position < len(s.text) && s.text[s.position] == s.Separator; {
+			s.position++
+		}
+	}
+}
+
+func (s *CSVScanner) scanField() Span {
+	field := Span{Start: s.position, End: s.position}
+	isQuoted := strings.HasPrefix(strings.TrimLeft(s.text[field.Start:], " "), `"`)
+	for isInQuotes := false; field.End < len(s.text); field.End++ {
+		c := s.text[field.End]
+		if !isInQuotes && (c == s.Separator || c == '\n' || c == '\r') {
+			break
+		}
+		if isQuoted && c == '"' {
+			isInQuotes = !isInQuotes
+		}
+	}
+	s.position = field.End
+	return field
+}
+
+// UnquoteCSV returns the text of a field. isValid is false if the field begins with a quote but does not end with one.
+func UnquoteCSV(field string) (text string, isValid bool) {
+	inner, isQuoted := strings.CutPrefix(strings.TrimSpace(field), `"`)
+	if !isQuoted {
+		return field, true
+	}
+	inner, isValid = strings.CutSuffix(inner, `"`)
+	return strings.ReplaceAll(inner, `""`, `"`), isValid
+}

@@ -1,0 +1,60 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package bodyparse
+
+import (
+	"encoding/json"
+	"errors"
+	"iter"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+)
+
+// Documents yields the ranges of the objects and arrays that follow each other in a text. It validates nothing.
+func Documents(text string) iter.Seq[Span] {
+	return func(yield func(Span) bool) {
+		for rest := text; ; {
+			if rest = strings.TrimLeft(rest, jsonview.LeadingSpace); rest == "" {
+				return
+			}
+			size := len(rest)
+			if jsonview.StartsWithContainer(rest) {
+				var scanner jsonview.ValueScanner
+				size, _ = scanner.Scan(rest)
+			}
+			start := len(text) - len(rest)
+			if !yield(Span{Start: start, End: start + size}) {
+				return
+			}
+			rest = rest[size:]
+		}
+	}
+}
+
+// IsJSON reports whether text is a JSON string, or a sequence of JSON objects and arrays, of which the last may be
+// truncated. It checks the syntax strictly, because gjson silently skips invalid input.
+func IsJSON(text string) bool {
+	if !jsonview.StartsWithContainer(text) {
+		return strings.HasPrefix(text, `"`) && jsonview.IsValid(text)
+	}
+	for span := range Documents(text) {
+		if document := text[span.Start:span.End]; !jsonview.StartsWithContainer(document) || !isJSONPrefix(document) {
+			return false
+		}
+	}
+	return true
+}
+
+func isJSONPrefix(text string) bool {
+	if jsonview.IsValid(text) {
+		return true
+	}
+	// NUL is invalid anywhere in JSON, so the error's offset shows whether the text before it is a valid prefix.
+	finite := jsonview.ReplaceNonFinite(text) + "\x00"
+	invalid, isInvalid := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(finite), new(json.RawMessage)))
+	return isInvalid && invalid.Offset == int64(len(finite))
+}
