@@ -10,7 +10,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
-	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
 )
 
@@ -20,8 +19,9 @@ func (r *Redactor) inCharset(path string, source rewrite.Source, text []byte, ma
 	if reserve := source.Reserve; reserve != nil {
 		source.Reserve = func(bytes int) bool { return reserve(bytes + len(text) + len(body.Data)) }
 	}
-	source.Body.Data = text
-	redacted, err := r.Body(path, source, maxBytes)
+	decoded := source
+	decoded.Body.Data = text
+	redacted, err := r.Body(path, decoded, maxBytes)
 	if err != nil {
 		return payload.Body{}, err
 	}
@@ -29,8 +29,8 @@ func (r *Redactor) inCharset(path string, source rewrite.Source, text []byte, ma
 	if !bytes.Equal(redacted.Data, text) {
 		body.Data, isEncoded = bodyparse.Encode(body.ContentType, body.Data, redacted.Data)
 	}
-	// A false charset can garble a value that is still plain in the bytes.
-	if raw := jsonview.View(body.Data); !isEncoded || len(raw) > max(len(text), maxBytes) || r.Values(raw) != raw {
+	isMisread := r.hasRules && rewrite.Rewriter{Rules: r.matcher}.HasMisreadValue(body.Data)
+	if !isEncoded || isMisread || len(body.Data) > max(len(source.Body.Data), maxBytes) {
 		return payload.Body{}, rewrite.ErrUnsafe
 	}
 	return body, nil

@@ -57,7 +57,8 @@ func (p *pass) findInMultipart(form string) []edit {
 			}
 		default:
 			edits := p.findInPart(part, kind, text)
-			if isEncoded := text != part.Content.In(form); isEncoded && len(edits) > 0 {
+			// The positions in a decoded text are not those in the form.
+			if raw := part.Content.In(form); text != raw && (len(edits) > 0 || p.hasMisreadValue(jsonview.Bytes(raw))) {
 				p.fail()
 				return nil
 			}

@@ -208,21 +208,27 @@ func (p *pass) findInBody(kind bodyparse.Kind, text string) []edit {
 }
 
 // findInFile returns the edits for a whole body or file that is not JSON.
-func (p *pass) findInFile(kind bodyparse.Kind, text string) []edit {
+func (p *pass) findInFile(kind bodyparse.Kind, text string) (edits []edit) {
 	if kind == bodyparse.URLEncoded {
-		return p.findInURLEncoded(text, maxNesting)
+		edits = p.findInURLEncoded(text, maxNesting)
+	} else if inTable, isTable := p.findInCSV(text, kind == bodyparse.CSV, maxNesting); isTable {
+		edits = inTable
+	} else {
+		return p.findInText(text, maxNesting)
 	}
-	if edits, isTable := p.findInCSV(text, kind == bodyparse.CSV, maxNesting); isTable {
-		return edits
+	// If a client does not escape its fields, a separator can cut through a character reference or a data URL.
+	mayCutValue := strings.Contains(text, ";base64,") || (strings.Contains(text, "&") && strings.Contains(text, ";"))
+	if mayCutValue && p.hasValue(applyToText(text, edits)) {
+		p.fail()
 	}
-	return p.findInText(text, maxNesting)
+	return edits
 }
 
 // refuseIfSensitive makes Rewrite fail if raw may contain a sensitive name or value. raw is JSON that cannot be
 // redacted, because it is malformed or too deeply nested.
 func (p *pass) refuseIfSensitive(raw string) {
 	mayHaveEscapedName := strings.Contains(raw, `\u`)
-	hasValue := p.features != nil || len(p.findInText(raw, 0)) > 0
+	hasValue := p.features != nil || len(p.findInPlainText(raw, 1)) > 0
 	if hasValue || mayHaveEscapedName || p.rules.HasName(raw) || mayHaveTokens(raw) {
 		p.fail()
 	}

@@ -11,8 +11,11 @@ import (
 	"strings"
 	"unicode"
 
+	"golang.org/x/text/encoding/charmap"
+
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
@@ -35,6 +38,11 @@ func (p *pass) findInText(text string, nesting int) []edit {
 	if nesting > 0 && bodyparse.IsJSON(text) {
 		return p.newWalker(text, nesting-1).walkDocuments()
 	}
+	return p.findInPlainText(text, nesting)
+}
+
+// findInPlainText is findInText without parsing the text as JSON.
+func (p *pass) findInPlainText(text string, nesting int) []edit {
 	e := editor{pass: p, text: text}
 	searched := 0
 	for blob := range unescape.Blobs("", text) {
@@ -133,4 +141,22 @@ func clipEdits(edits []edit, start, end int) []edit {
 		clipped = append(clipped, change)
 	}
 	return clipped
+}
+
+// hasValue reports whether a text has a sensitive value, apart from those that only a name marks.
+func (p *pass) hasValue(text string) bool {
+	defer func(sparesNames bool) { p.sparesNames = sparesNames }(p.sparesNames)
+	p.sparesNames = true
+	return len(p.findInPlainText(text, 1)) > 0
+}
+
+// HasMisreadValue reports whether the bytes of a text in another charset show a sensitive value if they are read as
+// UTF-8 or Latin-1, as a search reads them. That happens if the declared charset is false.
+func (r Rewriter) HasMisreadValue(data []byte) bool {
+	p := r.newPass(Source{Decoder: payload.ForPath(""), Body: payload.Body{Data: data}})
+	return p.hasMisreadValue(data) || p.err != nil
+}
+
+func (p *pass) hasMisreadValue(data []byte) bool {
+	return p.hasValue(jsonview.View(data)) || p.hasValue(jsonview.View(bodyparse.Transcode(charmap.Windows1252, data)))
 }
