@@ -20,7 +20,6 @@ import (
 
 var (
 	contentTypes = mergeMaps(func(t *traits) map[string]contentType { return t.contentTypes })
-	hiddenInputs = mergeMaps(func(t *traits) map[string]llm.Inexactness { return t.hiddenInputs })
 	naturalEnds  = concatLists(chatProtocols, func(t *traits) []string { return t.naturalEnds })
 )
 
@@ -44,7 +43,7 @@ func (d Decoder) DecodeChat(body Body) Payload {
 		return Payload{Messages: placeholder(llm.Unreadable)}
 	}
 	for name, value := range jsonview.Fields(request) {
-		if inexact, isHidden := hiddenInputs[name]; isHidden && !jsonview.IsEmpty(value) {
+		if inexact, isHidden := HiddenInputs[name]; isHidden && !jsonview.IsEmpty(value) {
 			p.Messages = append(p.Messages, placeholder(inexact)...)
 			break
 		}
@@ -102,18 +101,6 @@ func (d Decoder) DecodeAnswers(body Body) []llm.Answer {
 func IsCutOff(finishReason string) bool {
 	const stopWord = "word" // The native API of llama.cpp, which has no chats.
 	return finishReason != "" && finishReason != stopWord && !slices.Contains(naturalEnds, strings.ToLower(finishReason))
-}
-
-// IsModelLoad reports whether a finish reason says that a request only loaded or unloaded the model, as a request to
-// Ollama without a prompt does.
-func IsModelLoad(finishReason string) bool {
-	return finishReason == "load" || finishReason == "unload"
-}
-
-// IsTokenLimit reports whether a finish reason says that an answer reached its token limit.
-func IsTokenLimit(finishReason string) bool {
-	limits := []string{"length", "limit", "max_tokens", "max_output_tokens", "model_context_window_exceeded"}
-	return slices.Contains(limits, strings.ToLower(finishReason))
 }
 
 // parseWhole parses a copy of a body that must not be truncated.

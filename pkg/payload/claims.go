@@ -47,7 +47,7 @@ func (d Decoder) RequestClaims(body Body) Claims {
 
 // isImageRequest recognises OpenAI's Images API by path. The body is ambiguous, because "model" is optional.
 func (d Decoder) isImageRequest() bool {
-	return hasAnySuffix(d.path, "/images/generations", "/images/edits")
+	return hasAnySuffix(d.Path, "/images/generations", "/images/edits")
 }
 
 // lettaDefaultUser is the user that Letta 0.16 sends for everybody, unless its caller names one.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -67,8 +68,8 @@ func TestUnknownFieldsAreNoContent(t *testing.T) {
 		if diff := cmp.Diff(want.Messages, got.Messages); diff != "" {
 			t.Errorf("%s: messages (-want, +got):\n%s", s.name, diff)
 		}
-		if got.Output() != want.Output() {
-			t.Errorf("%s: got output %q, want %q", s.name, got.Output(), want.Output())
+		if llmtext.Output(got) != llmtext.Output(want) {
+			t.Errorf("%s: got output %q, want %q", s.name, llmtext.Output(got), llmtext.Output(want))
 		}
 	}
 	if changed < 100 {
@@ -82,7 +83,7 @@ func TestKnownFieldsAreContent(t *testing.T) {
 	groq := decoder.DecodeResponse(textBody(`{"error":{"message":"Bad call","failed_generation":"f(1"}}`))
 	records := decoder.DecodeRequest(textBody(`{"messages":[{"role":"tool","content":[{"name":"A","left":4}]}]}`))
 
-	got := []string{copilot.Reasoning(), groq.ErrorMessage, records.Messages[0].Text()}
+	got := []string{llmtext.Reasoning(copilot), groq.ErrorMessage, records.Messages[0].Text()}
 	if diff := cmp.Diff([]string{"2+2", "Bad call\nf(1", `[{"name":"A","left":4}]`}, got); diff != "" {
 		t.Errorf("texts (-want, +got):\n%s", diff)
 	}

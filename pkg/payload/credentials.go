@@ -30,11 +30,11 @@ func findCredentials(data []byte) []Span {
 	if len(spans) > 0 && !hasFlatPushConfig(jsonview.Parse(data)) {
 		spans = findPatterns(data, credentialPatterns())
 	}
-	inTools, _ := findRemoteTools(data)
+	inTools, _ := FindRemoteTools(data)
 	spans = append(spans, inTools...)
 	// A form part can contain JSON, such as a realtime call's session or a batch's input file.
 	for part := range bodyparse.FormParts(jsonview.View(data)) {
-		inPart, _ := findRemoteTools(data[part.Content.Start:part.Content.End])
+		inPart, _ := FindRemoteTools(data[part.Content.Start:part.Content.End])
 		for _, span := range inPart {
 			spans = append(spans, Span{Start: part.Content.Start + span.Start, End: part.Content.Start + span.End})
 		}

@@ -15,13 +15,9 @@ import (
 
 // ReportsError guesses whether a JSON response with status 200 is an error. The field "error" must be non-empty, but
 // could also be a prediction, so a second sign is required: "status" is failed or error, "success" is false, or all
-// other fields are empty. If "error" is a number, such as the error of an estimate, only "status" counts.
-func ReportsError(object gjson.Result) bool {
-	return reportsError(object, false)
-}
-
-// reportsError implements ReportsError. If isAbridged is set, an empty list may be a long list that was dropped.
-func reportsError(object gjson.Result, isAbridged bool) bool {
+// other fields are empty. If "error" is a number, such as the error of an estimate, only "status" counts. If isAbridged
+// is set, an empty list may be a long list that was dropped.
+func ReportsError(object gjson.Result, isAbridged bool) bool {
 	if !MayReportError(jsonview.Bytes(object.Raw)) {
 		return false
 	}
@@ -39,7 +35,7 @@ func reportsError(object gjson.Result, isAbridged bool) bool {
 		}
 		isBlank := jsonview.IsEmpty(value)
 		if value.Type == gjson.JSON {
-			isBlank = !isAbridged && isEmptyContainer(value)
+			isBlank = !isAbridged && IsEmptyContainer(value)
 		}
 		hasResult = hasResult || !isBlank
 	}
@@ -48,7 +44,8 @@ func reportsError(object gjson.Result, isAbridged bool) bool {
 	return isErrorValue(details) && (isFailedStatus(status.Raw) || explainsFailure)
 }
 
-func isEmptyContainer(value gjson.Result) bool {
+// IsEmptyContainer reports whether a value has nothing but brackets.
+func IsEmptyContainer(value gjson.Result) bool {
 	return strings.Trim(value.Raw, "{}[] \t\r\n") == ""
 }
 
@@ -86,7 +83,7 @@ func isFailedStatus(text string) bool {
 func isErrorValue(value gjson.Result) bool {
 	switch value.Type {
 	case gjson.JSON:
-		return !isEmptyContainer(value)
+		return !IsEmptyContainer(value)
 	case gjson.Number:
 		return value.Num != 0
 	default:

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 func TestEventsAndRowsAgreeOnErrors(t *testing.T) {

@@ -14,6 +14,10 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -51,23 +55,23 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 		s := samples[int(sampleIndex)%len(samples)]
 		decoder, body := s.decoder(), s.body
 		body.Data = data
-		payload.Detect(payload.Request{Body: body}).ReplayBlocker(body)
-		decoder.ReplayBlocker(body)
-		decoder.ResponseValue(body)
-		decoder.Generated(body)
-		payload.HasOnlyTextTensors(data, s.isRequest, utf8.ValidString)
-		payload.WithModel(s.request.Path, data, "m")
+		replayable.FindBlocker(payload.Detect(payload.Request{Body: body}), body)
+		replayable.FindBlocker(decoder, body)
+		valuetree.ResponseValue(decoder, body)
+		valuetree.Generated(decoder, body)
+		search.HasOnlyTextTensors(data, s.isRequest, utf8.ValidString)
+		replayable.WithModel(s.request.Path, data, "m")
 		checkSpans(t, decoder, data)
 		checkChat(t, decoder, body)
 
 		response := decoder.DecodeResponse(body)
 		for _, p := range []payload.Payload{decoder.DecodeRequest(body), response} {
-			if text := p.Input() + p.Output() + p.Reasoning() + p.SearchText; !utf8.ValidString(text) {
+			if text := llmtext.Input(p) + llmtext.Output(p) + llmtext.Reasoning(p) + p.SearchText; !utf8.ValidString(text) {
 				t.Errorf("invalid UTF-8: %q", text)
 			}
 		}
 		checkBrief(t, decoder.Brief().DecodeRequest(body), decoder.DecodeRequest(body))
-		_ = decoder.WithoutAnswers().DecodeRequest(body).Input()
+		_ = llmtext.Input(decoder.WithoutAnswers().DecodeRequest(body))
 		usage := response.Usage
 		if usage.InputTokens < usage.CachedTokens || usage.OutputTokens < usage.ReasoningTokens {
 			t.Errorf("a part exceeds the whole: %+v", usage)

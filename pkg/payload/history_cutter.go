@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -58,19 +59,19 @@ func (d Decoder) MayCutField(path string) bool {
 	return isInHistory && !hasAnyPrefix(rest, "0.", "1.") // Every opening has these two.
 }
 
-// InputAfterOpening is [Payload.Input] for a request that a HistoryCutter has shortened. It ignores the opening, because
-// a newer question may have been removed. It returns "" if the user wrote nothing after the opening.
-func (d Decoder) InputAfterOpening(body Body) string {
+// MessagesAfterOpening decodes a request that a HistoryCutter has shortened. It leaves out the opening, because a
+// newer question may have been removed.
+func (d Decoder) MessagesAfterOpening(body Body) []llm.Message {
 	cutter := d.NewHistoryCutter(0)
 	if cutter == nil {
-		return ""
+		return nil
 	}
 	start, end := cutter.findOpening(jsonview.View(body.Data))
 	if end == 0 {
-		return ""
+		return nil
 	}
 	body.Data = slices.Concat(body.Data[:start], body.Data[end:])
-	return Payload{Messages: d.DecodeRequest(body).Messages}.Input()
+	return d.DecodeRequest(body).Messages
 }
 
 // SlackBytes returns by how much the request should be allowed to exceed the limit before Cut is called again.
@@ -172,4 +173,19 @@ func (c *HistoryCutter) skipMessage(text string) (rest string) {
 	c.isInMessage = text == ""
 	c.hasFailed = !c.isInMessage && !hasComma
 	return rest
+}
+
+// ModelField matches a field that identifies a turn as the model's. It begins with one of ModelFieldNames, in quotes.
+var ModelField, ModelFieldNames = compileModelMarkers()
+
+func compileModelMarkers() (field *regexp.Regexp, names []string) {
+	var alternatives []string
+	for _, marker := range concatLists(chatProtocols, func(t *traits) []string { return t.modelMarkers }) {
+		name, value, _ := strings.Cut(marker, ":")
+		alternatives = append(alternatives, regexp.QuoteMeta(name)+`\s*:\s*`+regexp.QuoteMeta(value))
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return regexp.MustCompile(`^(?:` + strings.Join(alternatives, "|") + `)`), names
 }

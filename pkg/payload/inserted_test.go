@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -128,7 +129,7 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 			decoder, body := payload.ForPath(test.path), textBody(test.body)
 			full := decoder.DecodeRequest(body)
 			checkBrief(t, decoder.WithoutAnswers().DecodeRequest(body), full)
-			if got := full.Input(); got != test.want {
+			if got := llmtext.Input(full); got != test.want {
 				t.Errorf("Input() = %q, want %q", got, test.want)
 			}
 		})

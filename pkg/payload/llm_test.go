@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -327,8 +328,8 @@ func TestOutput(t *testing.T) {
 		if test.want == "" {
 			response.Text = ""
 		}
-		got := response.Output()
-		if reasoning := response.Reasoning(); reasoning != "" {
+		got := llmtext.Output(response)
+		if reasoning := llmtext.Reasoning(response); reasoning != "" {
 			got += " (" + reasoning + ")"
 		}
 		if got = oneLine(got); got != test.want {
@@ -467,7 +468,7 @@ func TestWarmUpHasNoOutput(t *testing.T) {
 	response := textBody(events(
 		`{"type":"response.created","response":{"id":"resp_1","status":"in_progress","output":[]}}`,
 		`{"type":"response.completed","response":{"id":"resp_1","status":"completed","output":[]}}`))
-	if got := payload.ForPath("/v1/responses").DecodeResponse(response); got.Output() != "" || got.Failure() != "" {
-		t.Errorf("got output %q and failure %q, want neither", got.Output(), got.Failure())
+	if got := payload.ForPath("/v1/responses").DecodeResponse(response); llmtext.Output(got) != "" || got.Failure() != "" {
+		t.Errorf("got output %q and failure %q, want neither", llmtext.Output(got), got.Failure())
 	}
 }

@@ -6,14 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"cmp"
 	"iter"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -27,7 +24,7 @@ type Family int
 const (
 	FamilyGeneric Family = iota
 	FamilyLLM
-	FamilyAgent
+	FamilyAIAgent
 	FamilyPredictive
 )
 
@@ -189,7 +186,7 @@ type Payload struct {
 	HasMedia bool
 	// TokenIDs counts the token IDs that a response has before any text. They are not in Messages either.
 	TokenIDs int64
-	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAgent, or among gRPC messages.
+	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAIAgent, or among gRPC messages.
 	ErrorMessage string
 	// Tools are the tools that a request offers, and Parameters its other settings, sorted by name.
 	Tools      []llm.Tool
@@ -204,97 +201,4 @@ type Payload struct {
 	SearchText string
 	// Truncated reports whether messages or Text were cut to a limit of this package.
 	Truncated bool
-}
-
-// Input returns the latest text that the user wrote in a request, and the user's other texts since the answer before it:
-// see [llm.Message.OwnWords]. If there is none, it falls back to the last user message, then to the last system message
-// of a request without turns, and then to Text. A request that continues a stored response falls back directly to Text.
-func (p Payload) Input() string {
-	var lastMessage string
-	for i, message := range slices.Backward(p.Messages) {
-		if message.Role != llm.RoleUser {
-			continue
-		}
-		if message.OwnWords() != "" {
-			return wordsSinceAnswer(p.Messages[:i+1])
-		}
-		if lastMessage == "" && p.PreviousResponseID == "" {
-			lastMessage = message.Text()
-		}
-	}
-	// Without a user message, use the system prompt as the input. Do not do so for a request that only preloads messages
-	// (IsWarmUp) or continues a stored response, because these requests need no user message.
-	if lastMessage == "" && !p.IsWarmUp && p.PreviousResponseID == "" {
-		lastMessage = loneInstruction(p.Messages)
-	}
-	return cmp.Or(lastMessage, p.Text)
-}
-
-// loneInstruction returns the last system message of a request without any turns. Tools and documents are not turns.
-func loneInstruction(messages []llm.Message) string {
-	var last llm.Message
-	for _, message := range messages {
-		switch message.Role {
-		case llm.RoleSystem, "developer":
-			last = message
-		case llm.RoleUser, llm.RoleAssistant, llm.RoleTool:
-			return ""
-		}
-	}
-	return last.Text()
-}
-
-// wordsSinceAnswer joins the user's own words after the last answer in messages. The last message alone may lack the
-// question: Genkit 1.42.0 sends retrieved documents after it, as another user message.
-func wordsSinceAnswer(messages []llm.Message) string {
-	var texts []string
-	for _, message := range slices.Backward(messages) {
-		if words := message.OwnWords(); words != "" && message.Role == llm.RoleUser {
-			texts = append(texts, words)
-		}
-		if message.Role == llm.RoleAssistant || message.FollowsEmptyAnswer {
-			break
-		}
-	}
-	slices.Reverse(texts)
-	return strings.Join(texts, "\n")
-}
-
-// Output returns the texts and the tool calls of a response, or else Text, and then its error message, one per
-// line.
-func (p Payload) Output() string {
-	// Join adjacent texts, because citations can split a sentence. The Responses API never splits its texts that way.
-	joinsTexts := p.Operation == OperationChat && p.Protocol != ProtocolOpenAIResponses
-	var generated strings.Builder
-	for _, message := range p.Messages {
-		followsText := false
-		for _, part := range message.Parts {
-			if part.Kind != llm.PartText && part.Kind != llm.PartToolCall {
-				// A citation may interrupt a sentence, but a tool result always ends the preceding text.
-				followsText = followsText && part.Kind != llm.PartToolResult
-				continue
-			}
-			isText := part.Kind == llm.PartText && part.Inexact == llm.Exact
-			continuesText := joinsTexts && followsText && isText
-			if generated.Len() > 0 && !continuesText {
-				generated.WriteByte('\n')
-			}
-			generated.WriteString(part.String())
-			followsText = isText
-		}
-	}
-	return strutil.JoinLines(cmp.Or(generated.String(), p.Text), p.ErrorMessage)
-}
-
-// Reasoning returns how the model arrived at a response: its thoughts, sources, and results of server-side tools.
-func (p Payload) Reasoning() string {
-	var lines []string
-	for _, message := range p.Messages {
-		for _, part := range message.Parts {
-			if part.Kind == llm.PartReasoning || part.Kind == llm.PartToolResult {
-				lines = append(lines, part.String())
-			}
-		}
-	}
-	return strings.Join(lines, "\n")
 }

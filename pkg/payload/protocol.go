@@ -53,14 +53,10 @@ type protocol interface {
 
 	readRequestMetadata(d Decoder, body Body, metadata *Metadata)
 	readClaims(request gjson.Result) Claims
-	readSettings(d Decoder, request gjson.Result, s *Settings)
 	// observe adds the metadata of a response, or of a frame of one, to the summary.
 	observe(frame gjson.Result, s *summary)
 	decodeRequest(d Decoder, body Body, p *Payload)
 	decodeResponse(d Decoder, body Body, p *Payload)
-
-	// replayBlocker returns why a request must not be sent again, or ReplaySafe.
-	replayBlocker(d Decoder, request gjson.Result) ReplayBlocker
 }
 
 // nonLLMProtocol is a protocol outside FamilyLLM.
@@ -134,14 +130,12 @@ func (p Protocol) HasWholeFrames() bool {
 // baseProtocol provides default methods, mostly no-ops, for the decoders of non-LLM protocols to embed.
 type baseProtocol struct{}
 
-func (baseProtocol) matchPath(string) (Operation, bool)                { return OperationNone, false }
-func (baseProtocol) matchResponse(gjson.Result) bool                   { return false }
-func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata)      {}
-func (baseProtocol) readClaims(gjson.Result) Claims                    { return Claims{} }
-func (baseProtocol) readSettings(Decoder, gjson.Result, *Settings)     {}
-func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
-func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
-func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
+func (baseProtocol) matchPath(string) (Operation, bool)           { return OperationNone, false }
+func (baseProtocol) matchResponse(gjson.Result) bool              { return false }
+func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata) {}
+func (baseProtocol) readClaims(gjson.Result) Claims               { return Claims{} }
+func (baseProtocol) decodeRequest(Decoder, Body, *Payload)        {}
+func (baseProtocol) decodeResponse(Decoder, Body, *Payload)       {}
 
 // observeLLMFrame adds a frame to the summary if it is shaped like any LLM API's, and reports whether it was.
 func observeLLMFrame(frame gjson.Result, s *summary) bool {

@@ -38,7 +38,7 @@ func (anthropic) describe() traits {
 		partLists:      map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts},
 		volatileFields: []string{"content.*.signature"},
 		settingAliases: map[string]string{
-			"output_config": settingGroup,
+			"output_config": SettingGroup,
 			"effort":        "reasoning_effort", "stop_sequences": "stop", "output_format": "response_format",
 		},
 		historyField: "messages",
@@ -231,16 +231,6 @@ func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 		})
 	})
 	p.SearchText = strutil.JoinLines(p.SearchText, strings.Join(withdrawn, "\n"))
-}
-
-func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	container := request.Get("container")
-	reusesContainer := container.Str != "" || container.Get("id").Str != ""
-	resumesTurn := !jsonview.IsEmpty(request.Get("resumption.token"))
-	if reusesContainer || resumesTurn || previousMessageID(request.Get("thread")) != "" {
-		return ReplayServerState
-	}
-	return ReplaySafe
 }
 
 // previousMessageID returns the response that the field "thread" of a request continues, or "". The server keeps the

@@ -6,10 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"encoding/json"
-	"strconv"
-	"strings"
-
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
@@ -30,25 +26,4 @@ func (csvTable) describe() traits {
 
 func (csvTable) matchRequest(request Request) bool {
 	return request.Body.Kind() == bodyparse.CSV
-}
-
-// csvValue parses CSV into a list of rows for ResponseValue. ok is false if the data is invalid or too large.
-func (p *ValueParser) csvValue(text string) (rows []any, ok bool) {
-	for scanner := bodyparse.NewCSVScanner(text); scanner.More(); {
-		var cells []any
-		for field := range scanner.Record() {
-			cell, isValid := bodyparse.UnquoteCSV(field.In(text))
-			if !isValid || !p.reserve(2*elementBytes) { // A growing list has spare room.
-				return nil, false
-			}
-			cell = strings.TrimSpace(cell)
-			if _, err := strconv.ParseFloat(cell, 64); err == nil {
-				cells = append(cells, json.Number(cell))
-			} else {
-				cells = append(cells, cell)
-			}
-		}
-		rows = append(rows, cells)
-	}
-	return rows, true
 }

@@ -48,8 +48,8 @@ func (gemini) describe() traits {
 		},
 		streamsAsArray: true,
 		settingAliases: map[string]string{
-			"generationConfig": settingGroup, "generation_config": settingGroup,
-			"thinkingConfig": settingGroup, "thinking_config": settingGroup,
+			"generationConfig": SettingGroup, "generation_config": SettingGroup,
+			"thinkingConfig": SettingGroup, "thinking_config": SettingGroup,
 			"thinkingLevel": "reasoning_effort", "thinking_level": "reasoning_effort",
 			"responseMimeType": "response_format", "response_mime_type": "response_format",
 			"responseSchema": "response_schema", "responseJsonSchema": "response_schema",
@@ -85,12 +85,7 @@ func (gemini) matchResponse(frame gjson.Result) bool {
 }
 
 func (gemini) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
-	metadata.RequestModel = modelFromPath(d.rawPath)
-}
-
-func (gemini) readSettings(d Decoder, request gjson.Result, s *Settings) {
-	s.Stream = strings.HasSuffix(d.path, ":streamGenerateContent")
-	walkSettings(request, maxSettingDepth, s.readField)
+	metadata.RequestModel = modelFromPath(d.RawPath)
 }
 
 func (gemini) observe(frame gjson.Result, s *summary) {
@@ -291,16 +286,6 @@ func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 		}
 		c.readError(frame.Get("error.message"))
 	})
-}
-
-func (g gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	hidden := g.name().traits().hiddenInputs
-	for name, value := range jsonview.Fields(request) {
-		if hidden[name] == llm.ServerState && !jsonview.IsEmpty(value) {
-			return ReplayServerState
-		}
-	}
-	return ReplaySafe
 }
 
 // joinGeminiTurns appends the texts that span consecutive model turns. The SDK resends each streamed chunk as a turn.

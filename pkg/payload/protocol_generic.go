@@ -76,7 +76,7 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 		}
 	}
 	if kind == bodyparse.Binary {
-		p.SearchText = embeddedStrings(body.Data)
+		p.SearchText = EmbeddedStrings(body.Data)
 		return
 	}
 	p.Truncated = p.Truncated || len(text) > maxTextBytes
@@ -260,8 +260,8 @@ func (j *frameJoiner) addString(pathHash int, text string) {
 	j.join(fragment{position: position{item: pathHash}}, maxFragments).appendPiece(text)
 }
 
-// embeddedStrings returns the runs of printable characters in binary data, one per line, as strings(1) does.
-func embeddedStrings(data []byte) string {
+// EmbeddedStrings returns the runs of printable characters in binary data, one per line, as strings(1) does.
+func EmbeddedStrings(data []byte) string {
 	var result strings.Builder
 	isSeparator := func(r rune) bool { return r == utf8.RuneError || !unicode.IsGraphic(r) }
 	for run := range bytes.FieldsFuncSeq(data, isSeparator) {
@@ -281,7 +281,7 @@ func formText(form string) string {
 	var lines []string
 	for part := range bodyparse.FormParts(form) {
 		if len(lines) >= maxFormFields {
-			lines = append(lines, embeddedStrings(jsonview.Bytes(form[part.Header.Start:])))
+			lines = append(lines, EmbeddedStrings(jsonview.Bytes(form[part.Header.Start:])))
 			break
 		}
 		if isEnd := part.Name == "" && part.Content.Start == part.Content.End; isEnd {
@@ -302,26 +302,7 @@ func fieldText(form string, part bodyparse.FormPart) string {
 	}
 	kind, text := part.Classify(form)
 	if kind == bodyparse.Binary {
-		return embeddedStrings(jsonview.Bytes(text))
+		return EmbeddedStrings(jsonview.Bytes(text))
 	}
 	return strutil.ValidUTF8(strings.Clone(text))
-}
-
-// decodeValue parses a body as binary tensors, JSON or CSV for ResponseValue. Any other body is returned as a string.
-func (p *ValueParser) decodeValue(d Decoder, body Body) any {
-	if body.JSONBytes > 0 || d.Protocol() == ProtocolOpenInference {
-		if value, ok := p.binaryTensorsValue(body); ok {
-			return value
-		}
-	}
-	text := string(body.Data)
-	if value, ok := p.ParseJSON(text); ok {
-		return value
-	}
-	if body.Kind() == bodyparse.CSV {
-		if value, ok := p.csvValue(text); ok {
-			return value
-		}
-	}
-	return text
 }

@@ -24,7 +24,7 @@ type jsonRPC struct {
 }
 
 func (jsonRPC) name() Protocol { return ProtocolJSONRPC }
-func (jsonRPC) family() Family { return FamilyAgent }
+func (jsonRPC) family() Family { return FamilyAIAgent }
 
 func (jsonRPC) describe() traits {
 	return traits{credentials: noCredentials, volatileFields: []string{"id"}}

@@ -45,5 +45,5 @@ func (kserveV1) matchResponse(frame gjson.Result) bool {
 }
 
 func (kserveV1) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
-	metadata.RequestModel = modelFromPath(d.rawPath)
+	metadata.RequestModel = modelFromPath(d.RawPath)
 }

@@ -117,5 +117,3 @@ func (llamaCpp) merge(frame gjson.Result, m *merger) {
 	}
 	m.mergeFrame(frame)
 }
-
-func (llamaCpp) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }

@@ -7,8 +7,6 @@ package payload
 
 import (
 	"net/http"
-	"strings"
-	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -70,24 +68,6 @@ func (mcp) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
 	// params.name is a tool's name only in tools/call. In prompts/get, for example, it names a prompt.
 	if metadata.MCPMethod == "tools/call" {
 		metadata.ToolName = jsonview.Label(request.Get("params.name"))
-	}
-}
-
-func (mcp) readSettings(_ Decoder, request gjson.Result, s *Settings) {
-	id := request.Get("id")
-	s.CallNumber, s.Content.CallID = wholeNumber(id), jsonview.Label(id)
-
-	params := request.Get("params")
-	version := jsonview.Label(
-		jsonview.FirstField(params, `_meta.io\.modelcontextprotocol/protocolVersion`, "protocolVersion"))
-	if _, err := time.Parse(time.DateOnly, version); err == nil {
-		s.MCPVersion = version
-	}
-	switch method := request.Get("method").Str; {
-	case method == "prompts/get":
-		s.PromptName = jsonview.Label(params.Get("name"))
-	case strings.HasPrefix(method, "resources/"):
-		s.Content.ResourceURI = jsonview.Label(params.Get("uri"))
 	}
 }
 

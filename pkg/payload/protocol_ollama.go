@@ -48,7 +48,7 @@ func (ollama) describe() traits {
 			"prompt_eval_cached_count", "eval_count",
 		},
 		settingAliases: map[string]string{
-			"options":     settingGroup,
+			"options":     SettingGroup,
 			"num_predict": "max_tokens", "think": "reasoning_effort", "format": "response_format",
 		},
 		historyField: "messages",
@@ -108,15 +108,6 @@ func (o ollama) mergeRule(name string) mergeRule {
 
 func (ollama) merge(frame gjson.Result, m *merger) {
 	m.mergeFrame(frame)
-}
-
-// replayBlocker blocks a request without input, because Ollama treats it as a command to load or unload the model.
-func (ollama) replayBlocker(d Decoder, request gjson.Result) ReplayBlocker {
-	hasInput := jsonview.FirstField(request, "prompt", "messages", "input", "images", "suffix").Exists()
-	if !hasInput && d.operation != OperationEmbeddings && request.Get("model").Exists() {
-		return ReplayManagement
-	}
-	return ReplaySafe
 }
 
 func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {

@@ -7,8 +7,6 @@ package payload
 
 import (
 	"cmp"
-	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"math"
@@ -16,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
 
@@ -67,35 +64,23 @@ const (
 
 // IsGRPCInfer reports whether the bodies are the protobuf messages of the Open Inference Protocol.
 func (d Decoder) IsGRPCInfer() bool {
-	return hasAnySuffix(d.path, grpcInferMethod, grpcStreamInferMethod)
+	return hasAnySuffix(d.Path, grpcInferMethod, grpcStreamInferMethod)
 }
 
 // IsGRPCStreamInfer reports whether the exchange is one request of a ModelStreamInfer call, with its responses.
 func (d Decoder) IsGRPCStreamInfer() bool {
-	return strings.HasSuffix(d.path, grpcStreamInferMethod)
+	return strings.HasSuffix(d.Path, grpcStreamInferMethod)
 }
 
 // isGenerate reports whether the request goes to Triton's /generate or /generate_stream endpoint.
 func (d Decoder) isGenerate() bool {
-	return d.Protocol() == ProtocolOpenInference && hasAnySuffix(d.path, "/generate", "/generate_stream")
+	return d.Protocol() == ProtocolOpenInference && hasAnySuffix(d.Path, "/generate", "/generate_stream")
 }
 
 func (openInference) matchPath(path string) (Operation, bool) {
 	isHTTP := strings.Contains(path, "/v2/models/") &&
 		hasAnySuffix(path, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream")
 	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, grpcStreamInferMethod)
-}
-
-// replayBlocker blocks a request whose tensors are in Triton's shared memory instead of the body.
-func (openInference) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	for _, list := range [...]string{"inputs", "outputs"} {
-		for _, tensor := range jsonview.Elements(request.Get(list)) {
-			if tensor.Get("parameters.shared_memory_region").Exists() {
-				return ReplaySharedMemory
-			}
-		}
-	}
-	return ReplaySafe
 }
 
 func (openInference) matchRequest(request Request) bool {
@@ -110,7 +95,7 @@ func (openInference) matchResponse(frame gjson.Result) bool {
 }
 
 func (openInference) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
-	metadata.RequestModel = modelFromPath(d.rawPath)
+	metadata.RequestModel = modelFromPath(d.RawPath)
 }
 
 // modelFromPath returns the name in a path such as /v1/models/NAME:predict or /v2/models/NAME/infer.
@@ -275,7 +260,7 @@ func (m *inferenceMessage) describe(body Body, p *Payload) {
 	p.Truncated = p.Truncated || m.isTruncated
 	p.SearchText = tensorStrings(m.tensors)
 	if len(m.tensors) == maxTensors {
-		p.SearchText += "\n" + embeddedStrings(body.Data) // The body may have more tensors.
+		p.SearchText += "\n" + EmbeddedStrings(body.Data) // The body may have more tensors.
 	}
 }
 
@@ -349,116 +334,8 @@ func writeTensorStrings(lines *strings.Builder, t tensor.Tensor) {
 		}
 		if bodyparse.IsText(value.Bytes) {
 			lines.WriteString(strutil.ValidUTF8(jsonview.View(value.Bytes)) + "\n")
-		} else if embedded := embeddedStrings(value.Bytes); embedded != "" {
+		} else if embedded := EmbeddedStrings(value.Bytes); embedded != "" {
 			lines.WriteString(embedded + "\n")
 		}
 	}
-}
-
-// binaryTensorsValue parses a response's JSON header, and decodes each binary tensor into its output's "data" field.
-func (p *ValueParser) binaryTensorsValue(body Body) (value any, ok bool) {
-	header, data := tensor.SplitBinary(body.Data, body.JSONBytes)
-	value, ok = p.ParseJSON(string(header))
-	document, _ := value.(map[string]any)
-	outputs, _ := document["outputs"].([]any)
-	for _, output := range outputs {
-		object, _ := output.(map[string]any)
-		parameters, _ := object["parameters"].(map[string]any)
-		sizeText, isBinary := parameters["binary_data_size"].(json.Number)
-		if !isBinary {
-			continue
-		}
-		size, err := sizeText.Int64()
-		datatype, _ := object["datatype"].(string)
-		if err != nil || size < 0 || size > int64(len(data)) || !tensor.IsDatatype(datatype) {
-			return nil, false
-		}
-		object["data"] = p.binaryValues(datatype, data[:size])
-		delete(parameters, "binary_data_size")
-		data = data[size:]
-	}
-	return value, ok && len(strings.TrimSpace(jsonview.View(data))) == 0
-}
-
-func (p *ValueParser) binaryValues(datatype string, data []byte) any {
-	length := 0
-	for range tensor.Decode(datatype, data) {
-		length++
-	}
-	if !p.reserve(length * elementBytes) {
-		return base64.StdEncoding.EncodeToString(data)
-	}
-	values := make([]any, 0, length)
-	for value := range tensor.Decode(datatype, data) {
-		element := value.Any()
-		switch number := element.(type) {
-		case float32:
-			element = float64(number)
-		case int64, uint64:
-			element = json.Number(fmt.Sprint(number))
-		}
-		values = append(values, element)
-	}
-	return values
-}
-
-// parseTensorTexts replaces the JSON objects and lists in the BYTES outputs of a response with their trees.
-func (p *ValueParser) parseTensorTexts(response any) {
-	document, _ := response.(map[string]any)
-	outputs, _ := document["outputs"].([]any)
-	for _, output := range outputs {
-		if object, _ := output.(map[string]any); object["datatype"] == "BYTES" {
-			p.parseTexts(object["data"])
-		}
-	}
-}
-
-// parseTexts parses the JSON strings in one tensor's data in place. The data is flat or nested by dimension.
-func (p *ValueParser) parseTexts(data any) {
-	list, _ := data.([]any)
-	for i, element := range list {
-		if text, _ := element.(string); !jsonview.StartsWithContainer(text) {
-			p.parseTexts(element)
-		} else if value, isJSON := p.ParseJSON(text); isJSON {
-			list[i] = value
-		}
-	}
-}
-
-// HasOnlyTextTensors reports whether an Open Inference body contains binary tensors, and all of them hold UTF-8 text.
-// isReadable must accept each element, and the rest of the body. Numeric tensors do not qualify, because they may
-// encode tokens or pixels.
-func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string) bool) bool {
-	if jsonview.FirstKey(body) == "" {
-		message := tensor.ParseProtobuf(body, isRequest)
-		if message.IsMalformed || !message.HasTensors() || message.HasUnknownData() {
-			return false
-		}
-		_, areTexts := measureTexts(message.Tensors(), isReadable)
-		return areTexts && isReadable(embeddedStrings(body))
-	}
-
-	field := tensor.ListField(isRequest)
-	header, binary := tensor.SplitBinary(body, 0)
-	size, areTexts := measureTexts(tensor.FromJSON(jsonview.Parse(header).Get(field), binary), isReadable)
-	return areTexts && size > 0 && size == len(binary) && isReadable(jsonview.View(header))
-}
-
-// measureTexts reports whether every value in the tensors is UTF-8 text that isReadable accepts. If so, size is their
-// total size in bytes, including each value's 4-byte length prefix.
-func measureTexts(tensors iter.Seq[tensor.Tensor], isReadable func(string) bool) (size int, areTexts bool) {
-	const lengthBytes = 4
-	for t := range tensors {
-		if t.IsMalformed() {
-			return 0, false
-		}
-		for value := range t.Values() {
-			isUTF8 := value.Kind == tensor.Bytes && bodyparse.IsText(value.Bytes) && utf8.Valid(value.Bytes)
-			if !isUTF8 || !isReadable(jsonview.View(value.Bytes)) {
-				return 0, false
-			}
-			size += lengthBytes + len(value.Bytes)
-		}
-	}
-	return size, true
 }

@@ -92,5 +92,3 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 		p.addMessage(llm.RoleAssistant, llm.Part{Text: strutil.ValidUTF8(string(body.Data))})
 	}
 }
-
-func (openAIAudio) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }

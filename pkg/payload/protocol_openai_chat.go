@@ -260,8 +260,6 @@ func collectToolCall(c *collector, at cursor, call gjson.Result) {
 	c.readValue(at, call)
 }
 
-func (openAIChat) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
-
 func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, choice := range jsonview.Elements(response.Get("choices")) {

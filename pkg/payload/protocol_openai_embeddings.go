@@ -55,8 +55,6 @@ func (openAIEmbeddings) observe(frame gjson.Result, s *summary) {
 	}
 }
 
-func (openAIEmbeddings) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
-
 // returnedDocuments are the patterns of the fields in which a reranker repeats its input. The last is TEI's.
 var returnedDocuments = []string{"results.*.document", "data.*.document", "text"}
 

@@ -21,9 +21,9 @@ import (
 // ProtocolOpenAIResponses is OpenAI's Responses API.
 const ProtocolOpenAIResponses Protocol = "openai-responses"
 
-// responseCreate is the type of a request on a WebSocket. Such a message has the fields of an HTTP request, and is
+// ResponseCreate is the type of a request on a WebSocket. Such a message has the fields of an HTTP request, and is
 // always answered with a stream.
-const responseCreate = "response.create"
+const ResponseCreate = "response.create"
 
 // openAIResponses decodes OpenAI's Responses API.
 type openAIResponses struct {
@@ -47,7 +47,7 @@ func (openAIResponses) describe() traits {
 		partLists:      map[string]partListReader{"content": joinNestedParts, "output": joinNestedParts},
 		volatileFields: []string{"created_at", "completed_at", "output.*.id", "output.*.encrypted_content"},
 		settingAliases: map[string]string{
-			"reasoning": settingGroup, "text": settingGroup,
+			"reasoning": SettingGroup, "text": SettingGroup,
 			"max_output_tokens": "max_tokens", "effort": "reasoning_effort", "format": "response_format",
 		},
 		historyField: "input",
@@ -191,14 +191,9 @@ func (openAIResponses) finishMerge(m *merger, s *summary) {
 	output.sortedObjects()
 }
 
-func (r openAIResponses) readSettings(d Decoder, request gjson.Result, s *Settings) {
-	r.openAIStyle.readSettings(d, request, s)
-	s.Stream = s.Stream || request.Get("type").Str == responseCreate
-}
-
 func (r openAIResponses) decodeRequest(d Decoder, body Body, p *Payload) {
 	r.openAIStyle.decodeRequest(d, body, p)
-	if !slices.Contains(p.Parameters, llm.Parameter{Name: "type", Value: responseCreate}) {
+	if !slices.Contains(p.Parameters, llm.Parameter{Name: "type", Value: ResponseCreate}) {
 		return
 	}
 	// "generate": false marks a warm-up. Keep that parameter, because it explains why the response is empty.
@@ -262,29 +257,6 @@ func collectResponseDelta(c *collector, eventType string, at cursor, delta gjson
 	}
 }
 
-func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	if request.Get("generate").Raw == "false" && request.Get("type").Str == responseCreate {
-		return ReplayWarmUp
-	}
-	hasStoredHistory := RefersToResponses(Body{Data: jsonview.Bytes(request.Raw)}) ||
-		!jsonview.IsEmpty(request.Get("conversation"))
-	// Block background requests too: a replay would return only an ID, and leave a job running on the server.
-	if hasStoredHistory || request.Get("background").Bool() {
-		return ReplayServerState
-	}
-	return ReplaySafe
-}
-
-// HTTPBody returns the body with which a request is sent over HTTP. A WebSocket message loses the fields that
-// only a WebSocket has, and asks for a stream. Any other body is returned as it is.
-func HTTPBody(body []byte) []byte {
-	request := jsonview.Parse(body)
-	if request.Get("type").Str != responseCreate || !jsonview.IsValid(jsonview.View(body)) {
-		return body
-	}
-	return append(openObject(request, "type", "stream_id", "generate", "stream"), `"stream":true}`...)
-}
-
 func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	status := response.Get("status").Str
 	for _, item := range jsonview.Elements(response.Get("output")) {
@@ -294,4 +266,13 @@ func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Pa
 		}
 	}
 	return slices.Values([]string{status})
+}
+
+// IsItemReference recognises an item that only refers to a stored item by ID. Its "type" field is optional.
+func IsItemReference(item gjson.Result) bool {
+	itemType := item.Get("type").Str
+	if itemType != "" {
+		return itemType == "item_reference"
+	}
+	return item.Get("id").Exists() && !item.Get("role").Exists()
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -53,9 +54,9 @@ func TestMCPServerIsFoundAnywhere(t *testing.T) {
 			if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEY", "***"); got != want {
 				t.Errorf("%s in %s: got %s, want %s", name, place.path, got, want)
 			}
-			blocker := payload.ForPath(place.path).ReplayBlocker(textBody(body))
-			if place.isRequest && blocker != payload.ReplayAgentCall {
-				t.Errorf("%s in %s: got blocker %q, want %q", name, place.path, blocker, payload.ReplayAgentCall)
+			blocker := replayable.FindBlocker(payload.ForPath(place.path), textBody(body))
+			if place.isRequest && blocker != replayable.AgentCall {
+				t.Errorf("%s in %s: got blocker %q, want %q", name, place.path, blocker, replayable.AgentCall)
 			}
 			for end := range len(body) {
 				if got := redactCredentials(body[:end]); strings.Contains(got, `"K`) {
@@ -98,7 +99,7 @@ func TestOtherObjectsAreNoMCPServer(t *testing.T) {
 		if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEY", "***"); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
-		if blocker := payload.ForPath("/v1/responses").ReplayBlocker(textBody(body)); blocker != payload.ReplaySafe {
+		if blocker := replayable.FindBlocker(payload.ForPath("/v1/responses"), textBody(body)); blocker != replayable.Safe {
 			t.Errorf("%s: got blocker %q", body, blocker)
 		}
 	}

@@ -11,6 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -66,7 +70,7 @@ func TestEscapedPaths(t *testing.T) {
 }
 
 func TestWithModel(t *testing.T) {
-	path, body := payload.WithModel("/v1/models/a:predict", []byte(` {"x":{"model":"a"}, "model": "a"}`), "b$1")
+	path, body := replayable.WithModel("/v1/models/a:predict", []byte(` {"x":{"model":"a"}, "model": "a"}`), "b$1")
 	if path != "/v1/models/b$1:predict" || string(body) != ` {"x":{"model":"a"}, "model": "b$1"}` {
 		t.Errorf("got %s and %s", path, body)
 	}
@@ -82,7 +86,7 @@ func TestHTTPBody(t *testing.T) {
 		{`{"type": "other", "stream_id": "a"}`, `{"type": "other", "stream_id": "a"}`},
 		{`{"type":"response.create","input":"a`, `{"type":"response.create","input":"a`},
 	} {
-		if got := payload.HTTPBody([]byte(test.body)); string(got) != test.want {
+		if got := llmrequest.HTTPBody([]byte(test.body)); string(got) != test.want {
 			t.Errorf("%s: got %s, want %s", test.body, got, test.want)
 		}
 	}
@@ -93,7 +97,7 @@ func TestWithModelInAForm(t *testing.T) {
 		return "--b\r\nContent-Disposition: form-data; name=\"prompt\"\r\n\r\nmodel\r\n" +
 			"--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\n" + model + "\r\n--b--\r\n"
 	}
-	_, body := payload.WithModel("/v1/audio/transcriptions", []byte(form("tiny")), "large")
+	_, body := replayable.WithModel("/v1/audio/transcriptions", []byte(form("tiny")), "large")
 	if string(body) != form("large") {
 		t.Errorf("got %q, want %q", body, form("large"))
 	}
@@ -123,7 +127,7 @@ func TestResponseValue(t *testing.T) {
 			object{"outputs": []any{object{"datatype": "FP32", "parameters": object{}, "data": []any{0.5}}}},
 		},
 	} {
-		if got := payload.ForPath(test.path).ResponseValue(test.body); !reflect.DeepEqual(got, test.want) {
+		if got := valuetree.ResponseValue(payload.ForPath(test.path), test.body); !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%q: got %#v, want %#v", test.body.Data, got, test.want)
 		}
 	}
@@ -135,7 +139,7 @@ func TestErrorMessage(t *testing.T) {
 		`{"predictions":[1]}`:    "",
 		"upstream connect error": "upstream connect error",
 	} {
-		if got := payload.ErrorMessage([]byte(body)); got != want {
+		if got := llmtext.ErrorMessage([]byte(body)); got != want {
 			t.Errorf("%s: got %q, want %q", body, got, want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -25,10 +26,10 @@ func TestResultsOfAllServersLackBookkeeping(t *testing.T) {
 	const minChecked = 60
 
 	result := func(decoder payload.Decoder, body payload.Body) any {
-		if parts := decoder.Generated(body); len(parts) > 0 {
+		if parts := valuetree.Generated(decoder, body); len(parts) > 0 {
 			return parts
 		}
-		return decoder.ResponseValue(body)
+		return valuetree.ResponseValue(decoder, body)
 	}
 	checked := 0
 	for _, s := range loadSamples(t, "*") {
@@ -67,7 +68,7 @@ func TestResponseValuesOfPredictiveModels(t *testing.T) {
 		"another forecast":   {forecast, `{"outputs":[{"content":[1]}]}`, `{"outputs":[{"content":[2]}]}`, false},
 	} {
 		decoder := payload.ForPath(test.path)
-		first, second := decoder.ResponseValue(textBody(test.first)), decoder.ResponseValue(textBody(test.second))
+		first, second := valuetree.ResponseValue(decoder, textBody(test.first)), valuetree.ResponseValue(decoder, textBody(test.second))
 		if reflect.DeepEqual(first, second) != test.wantEqual {
 			t.Errorf("%s: got %v and %v, want equal: %t", name, first, second, test.wantEqual)
 		}

@@ -154,8 +154,8 @@ func hasLongSegment(requestPath string) bool {
 // object's usage is not new. At the paths of inference, a client may choose both the ID and a segment, so they never count.
 // Neither does a POST with a prompt, because an application may answer under the ID of its chat.
 func (d Decoder) ReturnsStoredObject(responseID string) bool {
-	isInPath := len(responseID) >= minStoredIDBytes && slices.Contains(strings.Split(d.path, "/"), responseID)
-	return isInPath && !d.mayPostPrompt && !isInferencePath(d.path)
+	isInPath := len(responseID) >= minStoredIDBytes && slices.Contains(strings.Split(d.Path, "/"), responseID)
+	return isInPath && !d.mayPostPrompt && !isInferencePath(d.Path)
 }
 
 // credentialRoute matches the vaults and the realtime keys of OpenAI and Anthropic, after any prefix of a gateway.
@@ -202,4 +202,17 @@ func matchRoute(pattern, requestPath string) bool {
 	}
 	matches, _ := path.Match(pattern, requestPath) // The patterns are constant and valid.
 	return matches
+}
+
+// openAIBasePaths precede the endpoints of OpenAI's API. The last two are KServe's and Azure's.
+var openAIBasePaths = []string{"", "/v1", "/openai/v1", "/openai/deployments/*"}
+
+func joinPaths(bases []string, suffixes ...string) []string {
+	var paths []string
+	for _, base := range bases {
+		for _, suffix := range suffixes {
+			paths = append(paths, base+suffix)
+		}
+	}
+	return paths
 }

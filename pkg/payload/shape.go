@@ -111,7 +111,7 @@ func (s shape) first(name string) gjson.Result {
 }
 
 func (s shape) isResponseCreate() bool {
-	return s["type"].Str == responseCreate && s.has("input", "model")
+	return s["type"].Str == ResponseCreate && s.has("input", "model")
 }
 
 // requestAPI returns the LLM API whose shape a request has, or nil. A model and an input are not enough, because
@@ -227,40 +227,4 @@ func mayHavePrompt(request []byte) bool {
 		}
 	}
 	return len(request) > 0 && !jsonview.IsValid(jsonview.View(request))
-}
-
-// HasNestedTokenCounts reports whether a response has a positive token count below its top level.
-func (b Body) HasNestedTokenCounts() bool {
-	text := jsonview.View(b.Data)
-	// Three searches spare most bodies one search for each key, and the parsing.
-	mayMention := strings.Contains(text, `okens"`) || strings.Contains(text, "kenCount") ||
-		strings.Contains(text, "val_count")
-	if !mayMention || !mentionsTokenCount(text) {
-		return false
-	}
-	for frame := range bodyparse.Frames(text) {
-		for _, value := range jsonview.Fields(frame) {
-			if mentionsTokenCount(value.Raw) {
-				return true
-			}
-		}
-	}
-	return jsonview.Parse(b.Data).IsArray()
-}
-
-// tokenCountKeys include their quotes, so they cannot match inside a JSON string.
-var tokenCountKeys = []string{
-	`"prompt_tokens"`, `"completion_tokens"`, `"input_tokens"`, `"output_tokens"`, `"total_tokens"`,
-	`"total_output_tokens"`, `"outputTokens"`, `"completionTokens"`, `"promptTokenCount"`, `"eval_count"`,
-}
-
-func mentionsTokenCount(text string) bool {
-	for _, key := range tokenCountKeys {
-		for _, rest, found := strings.Cut(text, key); found; _, rest, found = strings.Cut(rest, key) {
-			if value := strings.TrimLeft(rest, ": \t\r\n"); value != "" && '1' <= value[0] && value[0] <= '9' {
-				return true
-			}
-		}
-	}
-	return false
 }

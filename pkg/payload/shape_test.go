@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -124,7 +126,7 @@ func TestShapes(t *testing.T) {
 			decoder := byRequest.ForResponse(response)
 			answer := decoder.DecodeResponse(response)
 			got := fmt.Sprintf("%s %s %d %s %s", decoder.Protocol(), decoder.Operation(), answer.Usage.InputTokens,
-				starIfJSON(decoder.DecodeRequest(request).Input()), starIfJSON(answer.Output()))
+				starIfJSON(llmtext.Input(decoder.DecodeRequest(request))), starIfJSON(llmtext.Output(answer)))
 			if got != test.want {
 				t.Errorf("got %q, want %q", got, test.want)
 			}
@@ -161,16 +163,16 @@ func TestShapeAddsReplayBlockers(t *testing.T) {
 	)
 	for _, test := range []struct {
 		path, request, response string
-		want                    payload.ReplayBlocker
+		want                    replayable.Blocker
 	}{
-		{"/invocations", chat + `}`, answer, payload.ReplaySafe},
-		{"/x", chat + `,"mcp_servers":[{}]}`, answer, payload.ReplayAgentCall},
-		{"/v1/messages", `{"type":"response.create","model":"m","mcp_servers":[{}]}`, ``, payload.ReplayAgentCall},
-		{"/x", `{"input":"Hi","background":true}`, `{"object":"response"}`, payload.ReplayServerState},
+		{"/invocations", chat + `}`, answer, replayable.Safe},
+		{"/x", chat + `,"mcp_servers":[{}]}`, answer, replayable.AgentCall},
+		{"/v1/messages", `{"type":"response.create","model":"m","mcp_servers":[{}]}`, ``, replayable.AgentCall},
+		{"/x", `{"input":"Hi","background":true}`, `{"object":"response"}`, replayable.ServerState},
 	} {
 		request := payload.Request{Method: http.MethodPost, Path: test.path, Body: textBody(test.request)}
 		decoder := payload.Detect(request).ForResponse(textBody(test.response))
-		if got := decoder.ReplayBlocker(request.Body); got != test.want {
+		if got := replayable.FindBlocker(decoder, request.Body); got != test.want {
 			t.Errorf("%s %s: got %q, want %q", test.path, test.request, got, test.want)
 		}
 	}

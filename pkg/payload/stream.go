@@ -74,7 +74,7 @@ type Stream struct {
 // NewStream returns a Stream for the response. It is cheap for any protocol, and for a body that is not a stream.
 func (d Decoder) NewStream(options StreamOptions) *Stream {
 	s := &Stream{decoder: d, contentType: options.ContentType}
-	s.summary.isVertexAI = isVertexAIPath(d.path)
+	s.summary.isVertexAI = isVertexAIPath(d.Path)
 	s.setProtocol(d.protocol)
 	s.merger.maxBytes = min(options.MaxMergedBytes, math.MaxInt32/8)
 	s.splitter.Consume = s.consumeFrame
@@ -206,7 +206,7 @@ func (s *Stream) Metadata() Metadata {
 func (s *Stream) createsResponse() bool {
 	// Only a background response can be cancelled, and KServe's logger does not say which request it has logged.
 	isBackgroundWithoutPath := s.hasUnknownPath() && s.summary.backgroundID != ""
-	mayCancel := strings.HasSuffix(s.decoder.path, "/cancel") || isBackgroundWithoutPath
+	mayCancel := strings.HasSuffix(s.decoder.Path, "/cancel") || isBackgroundWithoutPath
 	return s.decoder.isPost() && !s.repeatsResponse() && !mayCancel
 }
 
@@ -214,22 +214,22 @@ func (s *Stream) createsResponse() bool {
 func (s *Stream) repeatsResponse() bool {
 	d := s.decoder
 	requested, isLLM := d.protocol.(llmProtocol)
-	isFetched := isLLM && requested.fetchesResponse(d.path)
-	return isFetched || slices.Contains(derenderPaths, d.path) || d.ReturnsStoredObject(s.summary.responseID)
+	isFetched := isLLM && requested.fetchesResponse(d.Path)
+	return isFetched || slices.Contains(derenderPaths, d.Path) || d.ReturnsStoredObject(s.summary.responseID)
 }
 
 // lacksChoice reports whether a response from OpenAI's /chat/completions has had no entry in "choices" so far. It
 // applies only to a POST, because a GET lists stored completions instead.
 func (s *Stream) lacksChoice() bool {
 	d := s.decoder
-	isChat := d.isPost() && s.protocol.name() == ProtocolOpenAIChat && strings.HasSuffix(d.path, "/chat/completions")
+	isChat := d.isPost() && s.protocol.name() == ProtocolOpenAIChat && strings.HasSuffix(d.Path, "/chat/completions")
 	return isChat && len(s.summary.finishReasons) == 0 && !s.mayHideChoice
 }
 
 // hasDefinedEnd reports whether the protocol says how a response ends.
 func (s *Stream) hasDefinedEnd() bool {
 	family := s.protocol.family()
-	return family == FamilyLLM || family == FamilyAgent
+	return family == FamilyLLM || family == FamilyAIAgent
 }
 
 // isUnknownAPI reports whether an LLM answers in a form that no decoder knows, at a path that none knows either.
@@ -238,7 +238,7 @@ func (s *Stream) isUnknownAPI() bool {
 }
 
 func (s *Stream) hasUnknownPath() bool {
-	return s.decoder.path == ""
+	return s.decoder.Path == ""
 }
 
 // readsOnlyEvents reports whether this response yields metadata only if it consists of server-sent events. If so, a
@@ -284,8 +284,8 @@ func (s *Stream) completion(isStream bool) Completion {
 	}
 
 	// In MCP and A2A, a stream may end without a result: the client listens with GET, or is told to reconnect.
-	isOpenEnded := s.decoder.method == http.MethodGet || s.splitter.HasRetry || s.summary.isSubscription
-	if isOpenEnded && s.protocol.family() == FamilyAgent {
+	isOpenEnded := s.decoder.Method == http.MethodGet || s.splitter.HasRetry || s.summary.isSubscription
+	if isOpenEnded && s.protocol.family() == FamilyAIAgent {
 		return CompletionUnknown
 	}
 	// Do not call a stream of unknown format incomplete: applications use their own at paths such as /api/chat.
@@ -327,7 +327,7 @@ func (s *Stream) consumeFrame(data string, state bodyparse.FrameState) {
 		s.recognize(frame)
 	}
 	// Ignore errors in array elements, because each concerns one input of a batch and not the whole response.
-	if !s.hasDefinedEnd() && !s.splitter.IsArray && reportsError(frame, state == bodyparse.Abridged) {
+	if !s.hasDefinedEnd() && !s.splitter.IsArray && ReportsError(frame, state == bodyparse.Abridged) {
 		s.summary.observeError(frame.Get("error"))
 	}
 	if !s.splitter.HasEvents && s.readsOnlyEvents() {

@@ -20,6 +20,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -164,8 +166,8 @@ func TestServers(t *testing.T) {
 				r.add("complete", "no")
 			}
 			response.Text = ""
-			r.add("output", response.Output())
-			r.add("reasoning", response.Reasoning())
+			r.add("output", llmtext.Output(response))
+			r.add("reasoning", llmtext.Reasoning(response))
 			if response.IsStream {
 				r.addMerged(t, s)
 			}
@@ -200,7 +202,7 @@ func TestProtocols(t *testing.T) {
 				r.addSpans("split part", s.body.Data, text.Spans)
 			}
 			if s.isRequest {
-				r.add("replay", string(decoder.ReplayBlocker(s.body)))
+				r.add("replay", string(replayable.FindBlocker(decoder, s.body)))
 				return r.String()
 			}
 			r.addSpans("repeats output", s.body.Data, payload.OutputRepeats(s.body.Data))
@@ -312,7 +314,7 @@ func (c recordedCase) check(t *testing.T, protocol string) {
 	}
 	request, response := decoder.DecodeRequest(c.request.Body), decoder.DecodeResponse(c.response)
 	row := map[string]any{
-		"input": request.Input(), "output": response.Output(), "failed": response.Failure() != "",
+		"input": llmtext.Input(request), "output": llmtext.Output(response), "failed": response.Failure() != "",
 		"model":         cmp.Or(response.ResponseModel, request.RequestModel),
 		"finish_reason": strings.Join(response.FinishReasons, ","),
 		"user_id":       request.User, "session_id": request.Session, "trace_id": request.TraceID,
@@ -334,7 +336,7 @@ func (c recordedCase) check(t *testing.T, protocol string) {
 		}
 	}
 	for _, phrase := range c.Expect.Found {
-		if texts := request.Input() + "\n" + response.Output(); !strings.Contains(texts, phrase) {
+		if texts := llmtext.Input(request) + "\n" + llmtext.Output(response); !strings.Contains(texts, phrase) {
 			t.Errorf("%q lacks %q", texts, phrase)
 		}
 	}
@@ -352,7 +354,7 @@ func (c recordedCase) check(t *testing.T, protocol string) {
 	if want := c.Expect.Rows == nil; isRecorded != want {
 		t.Errorf("recorded: got %t, want %t", isRecorded, want)
 	}
-	if c.Expect.NotReplayed && decoder.ReplayBlocker(c.request.Body) == payload.ReplaySafe {
+	if c.Expect.NotReplayed && replayable.FindBlocker(decoder, c.request.Body) == replayable.Safe {
 		t.Error("the request would be replayed")
 	}
 }

@@ -23,7 +23,7 @@ type traits struct {
 	// routes are the requests that are not inference.
 	routes []Route
 	// credentials are the patterns of the fields that the API defines as secrets, or noCredentials. An MCP server's
-	// secrets can occur anywhere: see findRemoteTools.
+	// secrets can occur anywhere: see FindRemoteTools.
 	credentials []string
 	// structure lists the patterns of the fields that redaction by name must keep, because the protocol needs them.
 	// Examples are roles, token counts and tool definitions.
@@ -40,7 +40,7 @@ type traits struct {
 
 	// streamsAsArray reports whether an LLM's response that is a JSON array is a stream.
 	streamsAsArray bool
-	// settingAliases maps the names of an LLM's settings to OpenAI's (see Settings.readField), or to settingGroup.
+	// settingAliases maps the names of an LLM's settings to OpenAI's, or to SettingGroup.
 	settingAliases map[string]string
 
 	// historyField names the request's list of turns. Only a chatProtocol sets this field and the following ones.
@@ -91,3 +91,24 @@ func mergeMaps[V any](entries func(*traits) map[string]V) map[string]V {
 	}
 	return all
 }
+
+// SettingGroup marks, in SettingAliases, an object that contains more settings.
+const SettingGroup = "{}"
+
+// These facts of all protocols are for readers in other packages, which must not modify them. See the fields of traits.
+var (
+	SettingAliases = mergeMaps(func(t *traits) map[string]string { return t.settingAliases })
+	HiddenInputs   = mergeMaps(func(t *traits) map[string]llm.Inexactness { return t.hiddenInputs })
+	InferencePaths = concatLists(append([]protocol{generic{}}, protocols...),
+		func(t *traits) []string { return t.inferencePaths })
+	// VolatileFields has those of all LLM APIs for each of them, because servers mix them.
+	VolatileFields = func() map[Protocol][]string {
+		all := map[Protocol][]string{}
+		for name, t := range traitsByProtocol {
+			if all[name] = t.volatileFields; name.Family() == FamilyLLM {
+				all[name] = concatLists(llmProtocols, func(t *traits) []string { return t.volatileFields })
+			}
+		}
+		return all
+	}()
+)

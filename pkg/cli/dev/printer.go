@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -180,10 +181,10 @@ func (p *eventPrinter) printExchange(x exchange) {
 		if x.response != nil {
 			decoder = decoder.ForResponse(eventBody(x.response))
 		}
-		addRow("input", p.formatBody(x.request, decoder.DecodeRequest, payload.Payload.Input))
+		addRow("input", p.formatBody(x.request, decoder.DecodeRequest, llmtext.Input))
 	}
 	if x.response != nil {
-		addRow("output", p.formatBody(x.response, decoder.DecodeResponse, payload.Payload.Output))
+		addRow("output", p.formatBody(x.response, decoder.DecodeResponse, llmtext.Output))
 		addRow("model", formatTokenUsage(x.response))
 	}
 	// Warn if a connection's messages were not logged one by one. Both events carry the reason, so the last one will do.

@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/flatparquet"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // formatColumns returns a line for each column after the fixed ones, or with all for each but the time. Strings are

@@ -9,18 +9,19 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// inputsAsOutputs gives a request's fields the names of response fields, so that payload.Prediction can summarize them.
+// inputsAsOutputs gives a request's fields the names of response fields, so that rows.Prediction can summarize them.
 var inputsAsOutputs = strings.NewReplacer(`"instances":`, `"predictions":`, `"inputs":`, `"outputs":`)
 
 // Excerpts returns an [Excerpt] each of the whole input and output. For a predictive model, it extracts the first
 // values, which the surrounding JSON would push out of sight. The results are copies, so the texts can be freed.
 func (x *Exchange) Excerpts() (input, output string) {
 	family := payload.ForPath(x.Path).Family()
-	isLLM := family == payload.FamilyLLM || family == payload.FamilyAgent || x.FinishReason != ""
+	isLLM := family == payload.FamilyLLM || family == payload.FamilyAIAgent || x.FinishReason != ""
 	if !isLLM {
 		input = firstValues(inputsAsOutputs.Replace(x.Input))
 	}
@@ -32,7 +33,7 @@ func (x *Exchange) Excerpts() (input, output string) {
 
 // firstValues ends a long prediction between two numbers, because Excerpt would show the tail of one.
 func firstValues(text string) string {
-	values := payload.Prediction(text)
+	values := rows.Prediction(text)
 	if len(values) <= maxExcerptRunes {
 		return values
 	}

@@ -45,7 +45,7 @@ func SeparateThoughts(parts []Part) []Part {
 	for _, part := range parts {
 		var thoughts string
 		if part.Kind == PartText && part.Inexact == Exact {
-			thoughts, part.Text = splitThoughts(part.Text)
+			thoughts, part.Text = SplitThoughts(part.Text)
 		}
 		if thoughts != "" {
 			separated = append(separated, Part{Kind: PartReasoning, Text: thoughts})
@@ -57,9 +57,9 @@ func SeparateThoughts(parts []Part) []Part {
 	return separated
 }
 
-// splitThoughts splits a text into its leading reasoning, such as <think>...</think>, and the answer. The closing tag
+// SplitThoughts splits a text into its leading reasoning, such as <think>...</think>, and the answer. The closing tag
 // may be missing if the output was cut off, and the opening tag if the chat template put it into the prompt.
-func splitThoughts(text string) (thoughts, answer string) {
+func SplitThoughts(text string) (thoughts, answer string) {
 	var blocks []string
 	answer = text
 	for {

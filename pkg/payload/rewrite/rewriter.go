@@ -145,7 +145,7 @@ func (r Rewriter) newPass(source Source) *pass {
 
 func (p *pass) isConversation() bool {
 	family := p.source.Decoder.Family()
-	return family == payload.FamilyLLM || family == payload.FamilyAgent
+	return family == payload.FamilyLLM || family == payload.FamilyAIAgent
 }
 
 func (p *pass) fail() {

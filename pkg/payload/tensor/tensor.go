@@ -86,14 +86,6 @@ func FromJSON(list gjson.Result, binary []byte) iter.Seq[Tensor] {
 	}
 }
 
-// Unclaimed returns the end of binary that no tensor of the list declares as its data.
-func Unclaimed(list gjson.Result, binary []byte) []byte {
-	for t := range FromJSON(list, binary) {
-		binary = binary[len(t.raw):]
-	}
-	return binary
-}
-
 // FromJSONObject reads one tensor. If the tensor is binary, its data is at the start of binary.
 func FromJSONObject(object gjson.Result, binary []byte) Tensor {
 	var t Tensor

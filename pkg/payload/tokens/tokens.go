@@ -13,7 +13,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -67,60 +66,4 @@ func StartsWithInteger(value gjson.Result) bool {
 func IsPrompt(name string, isLLM bool) bool {
 	isLLMInput := isLLM && (name == "input" || name == "context")
 	return name == "prompt" || isLLMInput
-}
-
-// HasIDs reports whether JSON or an event stream contains a list or a tensor of token IDs. Log probabilities and the
-// strings of tokens do not count. isLLM is as for [IsPrompt], and is assumed for an object that names its model.
-func HasIDs(body string, isLLM bool) bool {
-	if !hasIntegerList(body) {
-		return false
-	}
-	if strings.HasPrefix(body, "[") { // Only objects are frames.
-		return hasIDs(gjson.Parse(body), isLLM, jsonview.MaxDepth)
-	}
-	for frame := range bodyparse.Frames(body) {
-		if hasIDs(frame, isLLM, jsonview.MaxDepth) {
-			return true
-		}
-	}
-	return false
-}
-
-func hasIDs(parent gjson.Result, isLLM bool, depth int) bool {
-	for key, value := range parent.ForEach {
-		if value.Type != gjson.JSON || depth == 0 || !hasIntegerList(value.Raw) {
-			continue
-		}
-		name := key.Str
-		isTensor := (name == "data" || name == "contents") && strings.Contains(parent.Get("datatype").Str, "INT")
-		hasOnlyIntegers := strings.Trim(value.Raw, "[]-0123456789,"+jsonview.LeadingSpace) == ""
-
-		var isFound bool
-		switch {
-		case isTensor:
-			isFound = IsField(parent.Get("name").Str)
-		case name == "prompt" && StartsWithInteger(value): // llama.cpp also accepts IDs mixed with strings.
-			isFound = true
-		case !hasOnlyIntegers:
-			isFound = hasIDs(value, isLLM, depth-1)
-		case IsPrompt(name, true):
-			isFound = IsPrompt(name, isLLM || parent.Get("model").Exists())
-		default:
-			isFound = (IsField(name) || IsIDList(name, value)) && !IsLogProbability(name)
-		}
-		if isFound {
-			return true
-		}
-	}
-	return false
-}
-
-// hasIntegerList is a fast check for a list that begins with an integer, which spares most bodies from being parsed.
-func hasIntegerList(raw string) bool {
-	for afterBracket := range strings.SplitSeq(raw, "[") {
-		if StartsWithInteger(gjson.Result{Raw: strings.TrimPrefix(afterBracket, "-")}) {
-			return true
-		}
-	}
-	return false
 }

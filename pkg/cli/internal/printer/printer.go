@@ -19,10 +19,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // NewJSON returns a function that prints each hit as a line of JSON.
@@ -102,12 +102,12 @@ var longFraction = regexp.MustCompile(`[\[,:]\s*-?\d+\.\d{5,}([eE][-+]?\d+)?`)
 
 // roundPredictions returns the output of an exchange, with the numbers of a predictive model rounded as in the web UI.
 func roundPredictions(x *table.Exchange) string {
-	if x.FinishReason != "" || payload.Prediction(x.Output) == "" {
+	if x.FinishReason != "" || rows.Prediction(x.Output) == "" {
 		return x.Output
 	}
 	return longFraction.ReplaceAllStringFunc(x.Output, func(match string) string {
 		number, _ := strconv.ParseFloat(strings.TrimSpace(match[1:]), 64) // An overflow gives an infinity.
-		return match[:1] + payload.RoundPrediction(number)
+		return match[:1] + rows.RoundPrediction(number)
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // Dataset is a fixed reference, such as a training set. Up to MaxRows of its rows are compared. An export of rows is

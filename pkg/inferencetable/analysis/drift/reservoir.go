@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // reservoir is a bottom-k sample: it keeps the MaxRows rows with the lowest hashes, whatever their order of arrival.

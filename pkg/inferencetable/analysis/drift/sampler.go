@@ -13,8 +13,8 @@ import (
 	"strconv"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // These constants bound the exchanges that are read from a period. Rows of one request tend to be correlated, so a

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 const (
@@ -312,7 +312,7 @@ func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (boo
 		decoder := payload.ForPath(endpoint[0])
 		isGenerationEndpoint := namesModel && generates[endpoint]
 		isLLM := decoder.Family() == payload.FamilyLLM || hasFinished || isGenerationEndpoint
-		isConversational := isLLM || decoder.Family() == payload.FamilyAgent
+		isConversational := isLLM || decoder.Family() == payload.FamilyAIAgent
 		if decoder.Predicts() || !isConversational {
 			return false, nil
 		}

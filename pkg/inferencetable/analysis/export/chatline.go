@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -30,7 +31,7 @@ type chatLine struct {
 	// ResponseFormat and ToolChoice are the request's settings: a word such as "auto", a JSON object, or "" if unset.
 	ResponseFormat string `json:"response_format"`
 	ToolChoice     string `json:"tool_choice"`
-	// Settings holds the request's [payload.TaskSettings] other than response_format and tool_choice, as a JSON object in
+	// Settings holds the request's [llmrequest.TaskSettings] other than response_format and tool_choice, as a JSON object in
 	// a string.
 	Settings string `json:"settings"`
 	// Scores is a JSON list in a string, with the scores of the last exchange.
@@ -170,7 +171,7 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 	return text + "\n", weightOffsets, err
 }
 
-// pairResults gives each tool result the name and the ID of its tool call: see [llm.Part.Fit]. Calls with equal
+// pairResults gives each tool result the name and the ID of its tool call: see [llmtext.Fit]. Calls with equal
 // or missing IDs get unique IDs, because templates such as Gemma's match results by ID alone, and NeMo requires one.
 func pairResults(messages []lineMessage) {
 	type pendingCall struct {
@@ -200,7 +201,7 @@ func pairResults(messages []lineMessage) {
 			result := llm.Part{ToolCallID: message.ToolCallID, ToolName: message.Name}
 			best, bestFit := 0, 0
 			for j, call := range pending {
-				if fit := result.Fit(call.sent); fit > bestFit {
+				if fit := llmtext.Fit(result, call.sent); fit > bestFit {
 					best, bestFit = j, fit
 				}
 			}

@@ -16,7 +16,10 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -34,7 +37,7 @@ const (
 	reasonChatUnfinished = "unfinished answer"
 	reasonChatEmpty      = "empty answer"
 	reasonChatDuplicate  = "duplicate"
-	reasonChatWarmUp     = string(payload.ReplayWarmUp)
+	reasonChatWarmUp     = string(replayable.WarmUp)
 	reasonMissingHistory = "previous response not available"
 )
 
@@ -170,7 +173,7 @@ func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d 
 	if d.chat, reason = newChat(decoder.DecodeChat(request)); reason != "" {
 		return d, reason
 	}
-	d.settings = payload.TaskSettings(request)
+	d.settings = llmrequest.TaskSettings(request)
 	for _, choice := range decoder.DecodeAnswers(response) {
 		d.answers = append(d.answers, newAnswer(choice))
 	}
@@ -323,6 +326,6 @@ func (h *historyDigest) next(message lineMessage) table.Digest {
 		name, arguments := call.Function.Name, string(call.Function.Arguments)
 		parts = append(parts, llm.Part{Kind: llm.PartToolCall, ToolName: name, Text: arguments})
 	}
-	digest := llm.Message{Role: message.Role, Parts: parts}.Digest()
+	digest := llmtext.Digest(llm.Message{Role: message.Role, Parts: parts})
 	return table.NewDigest(string(h.whole[:]), message.Role, message.Reasoning, string(digest[:]))
 }

@@ -15,9 +15,9 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // RowOptions are the options of [Exporter.WriteRows].

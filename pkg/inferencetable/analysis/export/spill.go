@@ -15,7 +15,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // batch is the rows of one exchange.

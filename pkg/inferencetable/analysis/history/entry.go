@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -33,7 +34,7 @@ type reference struct {
 }
 
 type item struct {
-	payload.Item
+	llmrequest.Item
 	isRedacted bool
 }
 
@@ -79,7 +80,7 @@ func (o *origin) follows(other *origin) bool {
 
 // newInputEntry returns an entry with the input items of an exchange's request, under the ID of its response.
 func newInputEntry(x *table.Exchange) *entry {
-	input, previousID, isWhole := payload.InputItems(x.RequestBody())
+	input, previousID, isWhole := llmrequest.InputItems(x.RequestBody())
 	return &entry{
 		reference:  reference{id: x.ResponseID},
 		origin:     newOrigin(x),
@@ -95,7 +96,7 @@ func newEntries(x *table.Exchange, ofItems bool) []*entry {
 	if x.Method == http.MethodGet || x.Decoder().Protocol() != payload.ProtocolOpenAIResponses {
 		return nil
 	}
-	stored, isWhole := payload.OutputItems(x.ResponseBody())
+	stored, isWhole := llmrequest.OutputItems(x.ResponseBody())
 	output := newItems(stored, x.Redacted)
 	if !ofItems {
 		response := newInputEntry(x)
@@ -113,7 +114,7 @@ func newEntries(x *table.Exchange, ofItems bool) []*entry {
 	return entries
 }
 
-func newItems(stored []payload.Item, isRedacted bool) []item {
+func newItems(stored []llmrequest.Item, isRedacted bool) []item {
 	items := make([]item, len(stored))
 	for i, current := range stored {
 		items[i] = item{Item: current, isRedacted: isRedacted && table.HasPlaceholder(current.JSON)}

@@ -16,6 +16,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -57,7 +58,7 @@ func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Excha
 	}
 
 	resolved := *x
-	var items []payload.Item
+	var items []llmrequest.Item
 	var size int64
 	// One missing item already makes a request unusable, so stop searching after the first miss.
 	maySearch := true
@@ -86,12 +87,12 @@ func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Excha
 	if err := r.bodyMemory.ReserveAtLeast(ctx, (1+membudget.RowCopies)*size); err != nil {
 		return nil, err
 	}
-	resolved.SetRequestBody(payload.WithInput(x.RequestBody(), items))
+	resolved.SetRequestBody(llmrequest.WithInput(x.RequestBody(), items))
 	return &resolved, nil
 }
 
 func refersToResponses(x *table.Exchange) bool {
-	return x.Decoder().Protocol() == payload.ProtocolOpenAIResponses && payload.RefersToResponses(x.RequestBody())
+	return x.Decoder().Protocol() == payload.ProtocolOpenAIResponses && llmrequest.RefersToResponses(x.RequestBody())
 }
 
 // findChain returns a turn and all its previous responses, newest first, or nil if one is missing.

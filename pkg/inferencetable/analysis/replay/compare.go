@@ -14,7 +14,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -107,10 +109,10 @@ func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 // compareResponses compares what an LLM has generated, or else the bodies without the server's bookkeeping. The
 // result of a scoring request is its log probabilities, which only the body has.
 func (c *comparison) compareResponses(a, b *table.Exchange) {
-	partsA := a.Decoder().Generated(a.ResponseBody())
-	partsB := b.Decoder().Generated(b.ResponseBody())
+	partsA := valuetree.Generated(a.Decoder(), a.ResponseBody())
+	partsB := valuetree.Generated(b.Decoder(), b.ResponseBody())
 	hasGenerated := len(partsA) > 0 || len(partsB) > 0
-	if hasGenerated && !a.Decoder().RequestSettings(a.RequestBody()).IsScoring() {
+	if hasGenerated && !llmrequest.ReadSettings(a.Decoder(), a.RequestBody()).IsScoring() {
 		recorded := newGeneration(partsA, len(a.Response))
 		c.compareGenerations(recorded, newGeneration(partsB, len(b.Response)))
 		if c.hasIgnoredField && len(recorded.calls) == 0 {
@@ -137,7 +139,7 @@ func (b binaryBody) String() string {
 
 // responseValue returns the response as a tree for comparison, or as a binaryBody.
 func responseValue(x *table.Exchange) any {
-	value := x.Decoder().ResponseValue(x.ResponseBody())
+	value := valuetree.ResponseValue(x.Decoder(), x.ResponseBody())
 	data, isString := value.(string)
 	if isString && !bodyparse.IsText(jsonview.Bytes(data)) {
 		return binaryBody{contentType: x.ResponseType, data: data}

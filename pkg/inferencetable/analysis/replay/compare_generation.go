@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -34,7 +34,7 @@ type toolCall struct {
 }
 
 func newGeneration(parts []llm.Part, bodyBytes int) generation {
-	parser := payload.NewValueParser(bodyBytes)
+	parser := valuetree.NewParser(bodyBytes)
 	var texts []string
 	var calls []toolCall
 	for _, part := range parts {

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // PlaceholderURL stands for a model whose URL is unknown.
@@ -66,7 +66,7 @@ func RenamesModel(x *table.Exchange, name string) bool {
 		return false
 	}
 	body := x.RequestBody().Data
-	renamedPath, renamedBody := payload.WithModel(x.Path, body, name)
+	renamedPath, renamedBody := replayable.WithModel(x.Path, body, name)
 	return renamedPath != x.Path || !bytes.Equal(renamedBody, body)
 }
 

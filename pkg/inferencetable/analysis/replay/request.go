@@ -16,9 +16,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -40,9 +41,9 @@ type Request struct {
 // that an erasure finds the copy that a logged endpoint stores.
 func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 	path := recorded.Path
-	body := payload.HTTPBody(recorded.RequestBody().Data)
+	body := llmrequest.HTTPBody(recorded.RequestBody().Data)
 	if endpoint.Model != "" {
-		path, body = payload.WithModel(path, body, endpoint.Model)
+		path, body = replayable.WithModel(path, body, endpoint.Model)
 	}
 	if recorded.Query != "" {
 		path += "?" + recorded.Query

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // ReasonUnknownPath is the [SkipReason] of a request that would be replayed if its path were allowed.
@@ -58,9 +58,9 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 		return "not a POST request"
 	case x.Metadata[cloudevent.MCPMethod] != "":
 		// Skip calls that the sidecar marked as MCP. It may have recognized them by headers, which are not recorded.
-		return string(payload.ReplayAgentCall)
+		return string(replayable.AgentCall)
 	}
-	if blocker := x.Decoder().ReplayBlocker(x.RequestBody()); blocker != payload.ReplaySafe {
+	if blocker := replayable.FindBlocker(x.Decoder(), x.RequestBody()); blocker != replayable.Safe {
 		return string(blocker)
 	}
 	if x.QueryPartial {
@@ -75,7 +75,7 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 // isInference reports whether the request went to a known inference path. A path with an unknown prefix counts only if
 // the recorded status was 2xx. The absence of an error is not enough, because a client can hang up early.
 func isInference(x *table.Exchange) bool {
-	isListed, hasPrefix := payload.MatchInferencePath(x.Path)
+	isListed, hasPrefix := replayable.MatchInferencePath(x.Path)
 	return isListed && (!hasPrefix || x.Status/100 == 2)
 }
 

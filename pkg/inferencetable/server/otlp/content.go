@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -186,7 +187,7 @@ func (c *content) addOutputMessages(x *table.Exchange, response payload.Payload)
 // standardFinishReason maps an API's finish reason to OpenTelemetry's value, such as Anthropic's end_turn to stop. It
 // returns other reasons unchanged.
 func standardFinishReason(reason string) string {
-	if payload.IsTokenLimit(reason) {
+	if llmtext.IsTokenLimit(reason) {
 		return "length"
 	}
 	switch strings.ToLower(reason) {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -43,7 +44,7 @@ type record struct {
 
 	// The fields below are extracted before queueing, because the request body is dropped unless hasContent is set.
 	decoder             payload.Decoder
-	settings            payload.Settings
+	settings            llmrequest.Settings
 	mcpMethod, toolName string
 }
 
@@ -57,7 +58,7 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 		mcpMethod:  x.Metadata[mcpMethodKey],
 		toolName:   x.Metadata[toolNameKey],
 	}
-	r.settings = r.decoder.RequestSettings(x.RequestBody())
+	r.settings = llmrequest.ReadSettings(r.decoder, x.RequestBody())
 
 	row.Reasoning, row.SearchText = "", ""
 	if includeContent {
@@ -70,7 +71,7 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 	if row.UserID != x.Metadata[cloudevent.UserID] {
 		row.UserID = ""
 	}
-	r.settings.Content = payload.SettingsContent{}
+	r.settings.Content = llmrequest.SettingsContent{}
 	return r
 }
 

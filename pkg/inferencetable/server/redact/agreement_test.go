@@ -20,12 +20,13 @@ import (
 	"golang.org/x/text/encoding/japanese"
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // formats is a corpus of bodies with the fields "who", whose value is %s, and "age".
@@ -105,7 +106,7 @@ func TestReadersAgree(t *testing.T) {
 				if !isFound(t, x, charset.word) {
 					t.Error("a search does not find the word")
 				}
-				compared := fmt.Sprint(x.Decoder().ResponseValue(x.ResponseBody()))
+				compared := fmt.Sprint(valuetree.ResponseValue(x.Decoder(), x.ResponseBody()))
 				for reader, text := range map[string]string{"input": x.Input, "output": x.Output, "replay": compared} {
 					if !strings.Contains(text, charset.word) {
 						t.Errorf("%s lacks the word: %q", reader, text)

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 func TestRedactedElementIsNotMissing(t *testing.T) {

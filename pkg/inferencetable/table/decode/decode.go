@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -32,9 +33,9 @@ func Request(x *table.Exchange) payload.Payload {
 	body := x.RequestBody()
 	request := decoder.DecodeRequest(body)
 
-	x.Input = request.Input()
+	x.Input = llmtext.Input(request)
 	if x.RequestOmitted == table.OmittedHistory {
-		x.Input = decoder.InputAfterOpening(body)
+		x.Input = llmtext.Input(payload.Payload{Messages: decoder.MessagesAfterOpening(body)})
 	}
 	x.CalledTools = joinCalledTools(nil, cmp.Or(x.Metadata[cloudevent.GenAITool], request.ToolName))
 	fillIdentity(x, request.Identity)
@@ -54,8 +55,8 @@ func Response(x *table.Exchange) payload.Payload {
 		response = x.Decoder().DecodeResponse(body)
 	}
 
-	x.Output = response.Output()
-	x.Reasoning = response.Reasoning()
+	x.Output = llmtext.Output(response)
+	x.Reasoning = llmtext.Reasoning(response)
 	x.CalledTools = cmp.Or(joinCalledTools(response.Messages, x.Metadata[cloudevent.GenAITool]), x.CalledTools)
 	x.ResponseID = cmp.Or(response.ResponseID, x.ResponseID)
 	if x.Redacted && table.HasPlaceholder(response.Session) {

@@ -10,7 +10,11 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -26,7 +30,7 @@ const (
 func InferenceStatus(x *table.Exchange) string {
 	hasOutputTokens := x.OutputTokens != nil && *x.OutputTokens > 0
 	// Clients choose the path, so an auxiliary path must not exclude generated tokens from usage reports.
-	isAuxiliary := (payload.IsAuxiliary(x.Path) || payload.IsModelLoad(x.FinishReason)) && !hasOutputTokens
+	isAuxiliary := (payload.IsAuxiliary(x.Path) || llmtext.IsModelLoad(x.FinishReason)) && !hasOutputTokens
 	if x.IsRedirect() || isAuxiliary {
 		return table.InferenceAuxiliary
 	}
@@ -51,7 +55,7 @@ func InferenceStatus(x *table.Exchange) string {
 	isPost := x.Method == "POST" || x.Method == ""
 	usesTokens := namesLLM || operation != payload.OperationNone
 	if !usesTokens && !x.HasTokenCounts() {
-		usesTokens = x.ResponseBody().HasNestedTokenCounts()
+		usesTokens = hasNestedTokenCounts(x.ResponseBody())
 	}
 	isGeneration := usesTokens && isPost && !returnsStoredObject(x, byPath)
 	switch {
@@ -67,7 +71,7 @@ func InferenceStatus(x *table.Exchange) string {
 		return table.InferenceFinished
 	case isCutOff(x):
 		return table.InferenceCutOff
-	case isEmptyAnswer(x) && !x.Decoder().RequestSettings(x.RequestBody()).IsScoring():
+	case isEmptyAnswer(x) && !llmrequest.ReadSettings(x.Decoder(), x.RequestBody()).IsScoring():
 		return table.InferenceEmpty
 	default:
 		return table.InferenceFinished
@@ -94,7 +98,7 @@ func isRejected(x *table.Exchange) bool {
 // that it asked for, even if that token is white space or reasoning.
 func isOneTokenAnswer(x *table.Exchange) bool {
 	cutOffs := slices.DeleteFunc(strings.Split(x.FinishReason, ","), func(s string) bool { return !payload.IsCutOff(s) })
-	if len(cutOffs) == 0 || slices.ContainsFunc(cutOffs, func(s string) bool { return !payload.IsTokenLimit(s) }) {
+	if len(cutOffs) == 0 || slices.ContainsFunc(cutOffs, func(s string) bool { return !llmtext.IsTokenLimit(s) }) {
 		return false
 	}
 	request := x.RequestBody()
@@ -102,7 +106,7 @@ func isOneTokenAnswer(x *table.Exchange) bool {
 		// Without the request body, the token limit must be inferred from the number of output tokens.
 		return x.OutputTokens != nil && *x.OutputTokens <= 1
 	}
-	return x.Decoder().RequestSettings(request).WantsOneToken()
+	return llmrequest.ReadSettings(x.Decoder(), request).WantsOneToken()
 }
 
 // isCutOff reports whether the answer ended early, by the same rule by which exports skip unfinished answers.
@@ -128,4 +132,40 @@ func isEmptyAnswer(x *table.Exchange) bool {
 	mayHaveLostIDs := x.Redacted && len(response.Messages) == 0 && x.OutputTokens != nil && *x.OutputTokens > 1
 	hasTokenIDs := response.TokenIDs > 1 || mayHaveLostIDs
 	return !response.HasMedia && !hasTokenIDs && response.BackgroundID == ""
+}
+
+// hasNestedTokenCounts reports whether a response has a positive token count below its top level.
+func hasNestedTokenCounts(b payload.Body) bool {
+	text := jsonview.View(b.Data)
+	// Three searches spare most bodies one search for each key, and the parsing.
+	mayMention := strings.Contains(text, `okens"`) || strings.Contains(text, "kenCount") ||
+		strings.Contains(text, "val_count")
+	if !mayMention || !mentionsTokenCount(text) {
+		return false
+	}
+	for frame := range bodyparse.Frames(text) {
+		for _, value := range jsonview.Fields(frame) {
+			if mentionsTokenCount(value.Raw) {
+				return true
+			}
+		}
+	}
+	return jsonview.Parse(b.Data).IsArray()
+}
+
+// tokenCountKeys include their quotes, so they cannot match inside a JSON string.
+var tokenCountKeys = []string{
+	`"prompt_tokens"`, `"completion_tokens"`, `"input_tokens"`, `"output_tokens"`, `"total_tokens"`,
+	`"total_output_tokens"`, `"outputTokens"`, `"completionTokens"`, `"promptTokenCount"`, `"eval_count"`,
+}
+
+func mentionsTokenCount(text string) bool {
+	for _, key := range tokenCountKeys {
+		for _, rest, found := strings.Cut(text, key); found; _, rest, found = strings.Cut(rest, key) {
+			if value := strings.TrimLeft(rest, ": \t\r\n"); value != "" && '1' <= value[0] && value[0] <= '9' {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -9,9 +9,9 @@ import (
 	"context"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 var (
@@ -60,7 +60,7 @@ func (m *Matcher) SelectResent(ctx context.Context, set rowset.RowSet, rows rows
 
 	var resent rowset.Selection
 	err := set.Scan(ctx, requestColumn, rows, func(row int, value table.Value) {
-		messages, hasHistory := payload.NewMessages(value.Text)
+		messages, hasHistory := llmtext.NewMessages(value.Text)
 		if hasHistory && m.search.AddRevealed(m.search.AddOccurring(found[row], messages), messages) != m.search.All() {
 			resent = append(resent, row)
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
 
 var (
@@ -113,8 +112,8 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 		for _, column := range bodyColumns {
 			isRequest := strings.HasPrefix(column.Name, "request")
 			isOpaque := func(v table.Value) bool {
-				isBinary := !isReadable(v.Text) && !payload.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
-				return isBinary || tokens.HasIDs(v.Text, isLLM)
+				isBinary := !isReadable(v.Text) && !search.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
+				return isBinary || search.HasTokenIDs(v.Text, isLLM)
 			}
 			opaque, err := set.Match(ctx, column, rows, isOpaque)
 			if err != nil {

@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -84,7 +84,7 @@ func (s *Search) searchedTexts(x *table.Exchange) iter.Seq2[string, string] {
 			return nil
 		})
 		// A long history is decoded only if the words are not found otherwise.
-		raw, hasHistory := payload.NewMessages(x.Request)
+		raw, hasHistory := llmtext.NewMessages(x.Request)
 		if !hasHistory || s.OccursIn(raw) {
 			added := latestMessages(messages())
 			if !yieldMessages(added, inputColumn.Name, yield) {

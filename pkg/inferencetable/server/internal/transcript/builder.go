@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -227,7 +228,7 @@ func (t *Turn) setOutput(x *table.Exchange, decoder payload.Decoder) {
 	switch {
 	case len(t.Output) > 0 || t.Error != "":
 	case x.LacksOutput():
-		t.Error = cmp.Or(payload.ErrorMessage(body.Data), response.Text)
+		t.Error = cmp.Or(llmtext.ErrorMessage(body.Data), response.Text)
 	default:
 		t.Output = textMessages(llm.RoleAssistant, response.Text)
 	}

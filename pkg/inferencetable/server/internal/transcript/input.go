@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -67,7 +68,7 @@ func (b *inputBuilder) build(items []item) {
 }
 
 // separateInserted splits each user message into what the user wrote, and the context and tool results that the client
-// inserted. See [llm.SplitInserted].
+// inserted. See [llmtext.SplitInserted].
 func separateInserted(input []Message) []Message {
 	var separated []Message
 	add := func(role string, kind Kind, text string) {
@@ -101,7 +102,7 @@ func separateInserted(input []Message) []Message {
 	return separated
 }
 
-// splitInserted applies [llm.SplitInserted] to a text-only user or client message. Otherwise it returns empty strings.
+// splitInserted applies [llmtext.SplitInserted] to a text-only user or client message. Otherwise it returns empty strings.
 func (m Message) splitInserted() (own, results, context string) {
 	isInput := m.Role == llm.RoleUser || m.Role == RoleClient
 	var texts []string
@@ -111,7 +112,7 @@ func (m Message) splitInserted() (own, results, context string) {
 		}
 		texts = append(texts, part.Text)
 	}
-	return llm.SplitInserted(texts...)
+	return llmtext.SplitInserted(texts...)
 }
 
 func (b *inputBuilder) resolve(result *Part, index int) bool {
@@ -186,7 +187,7 @@ func (c pendingCalls) rename(part *Part, id string) {
 	}
 }
 
-// resolve attaches a tool result to its call (see [llm.Part.Fit]), and returns false if no call matches. Further parts
+// resolve attaches a tool result to its call (see [llmtext.Fit]), and returns false if no call matches. Further parts
 // with the same call ID are appended.
 func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 	best, bestFit := 0, 0
@@ -221,5 +222,5 @@ func (c pendingCall) setResult(text string, current *Turn) {
 
 func (c pendingCall) fit(result *Part) int {
 	call := llm.Part{ToolCallID: c.id, ToolName: c.part.ToolName}
-	return llm.Part{ToolCallID: result.ToolCallID, ToolName: result.ToolName}.Fit(call)
+	return llmtext.Fit(llm.Part{ToolCallID: result.ToolCallID, ToolName: result.ToolName}, call)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
@@ -74,7 +75,7 @@ func (i item) isResentAs(later item) bool {
 // stableKey omits what can change between two requests: media, and call IDs that a client counts.
 func (i item) stableKey() itemKey {
 	part := withoutMedia(i.part)
-	if !part.HasRandomID() {
+	if !llmtext.HasRandomID(part) {
 		part.ToolCallID = ""
 	}
 	return itemKey{i.role, part}
@@ -86,7 +87,7 @@ func withoutMedia(part llm.Part) llm.Part {
 	return part
 }
 
-// answerPart is a part of a response in its [llm.NormalForm].
+// answerPart is a part of a response in its [llmtext.NormalForm].
 type answerPart struct {
 	text string
 	// call is the tool call that this part represents, or nil for a text.
@@ -174,7 +175,7 @@ func (t *thread) addAnswer(turn *Turn) {
 }
 
 func (t *thread) addAnswerPart(part llm.Part, call *Part) {
-	t.answer = append(t.answer, answerPart{text: llm.NormalForm(llm.RoleAssistant, withoutMedia(part)), call: call})
+	t.answer = append(t.answer, answerPart{text: llmtext.NormalForm(llm.RoleAssistant, withoutMedia(part)), call: call})
 }
 
 func (t *thread) awaitsResults(turn *Turn) bool {
@@ -352,7 +353,7 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 		if _, isKept := d.repeated[i]; isKept || items[i].role != llm.RoleAssistant {
 			continue
 		}
-		form := llm.NormalForm(llm.RoleAssistant, withoutMedia(part))
+		form := llmtext.NormalForm(llm.RoleAssistant, withoutMedia(part))
 		if part.Kind != llm.PartToolCall {
 			if _, rest, isFound := strings.Cut(unmatched, form); isFound {
 				unmatched = rest
@@ -370,7 +371,7 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 	}
 }
 
-// cutNormalPrefix is like [strings.CutPrefix], but skips white space in text, since [llm.NormalForm] has removed it
+// cutNormalPrefix is like [strings.CutPrefix], but skips white space in text, since [llmtext.NormalForm] has removed it
 // from prefix. It returns false if nothing follows the prefix.
 func cutNormalPrefix(text, prefix string) (rest string, isFound bool) {
 	for i, r := range text {
@@ -395,7 +396,7 @@ func (d *difference) findTextResults(old *thread, items []item) {
 		return
 	}
 	for i := len(items) - 1; i >= first && len(calls) > 0; i-- {
-		result, rest, isResult := llm.CutResult(items[i].part.Text)
+		result, rest, isResult := llmtext.CutResult(items[i].part.Text)
 		for c := len(calls) - 1; c >= 0 && isResult; c-- {
 			if calls[c].fit(newPart(result)) > 0 {
 				d.textResults = append(d.textResults, textResult{call: calls[c], text: result.Text})

@@ -12,10 +12,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -120,7 +121,7 @@ type toolCall struct {
 // splitOutput separates the tool calls of a response from the rest of its output.
 func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
 	response := x.Decoder().DecodeResponse(x.ResponseBody())
-	parser := payload.NewValueParser(len(x.Response))
+	parser := valuetree.NewParser(len(x.Response))
 	var lines []string
 	for _, message := range response.Messages {
 		for _, part := range message.Parts {
@@ -139,7 +140,7 @@ func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
 	return strings.TrimSpace(strings.Join(append(lines, response.ErrorMessage), "\n")), calls
 }
 
-func newToolCall(part llm.Part, parser *payload.ValueParser) *toolCall {
+func newToolCall(part llm.Part, parser *valuetree.Parser) *toolCall {
 	call := &toolCall{name: part.ToolName, arguments: map[string]string{"": part.Text}}
 	value, _ := parser.ParseJSON(part.Text)
 	fields, isObject := value.(map[string]any)
@@ -229,7 +230,7 @@ func newInputSteps(x *table.Exchange, d *markup.Differ) []inputStep {
 			}
 			steps = append(steps, inputStep{Label: label, Text: d.Take(part.String(), maxStepBytes)})
 		}
-		if message.Role == llm.RoleUser && message.OwnWords() != "" {
+		if message.Role == llm.RoleUser && llmtext.OwnWords(message) != "" {
 			break
 		}
 	}

@@ -18,10 +18,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 func exchangePath(key table.Key) string {
@@ -283,7 +284,7 @@ func errorMessage(x *table.Exchange) string {
 	if !x.HasFailed() {
 		return ""
 	}
-	text := payload.ErrorMessage([]byte(x.Response))
+	text := llmtext.ErrorMessage([]byte(x.Response))
 	if body := x.ResponseBody(); body.IsProtobuf() {
 		text = x.Decoder().DecodeResponse(body).ErrorMessage
 	}

@@ -15,10 +15,9 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 const (
@@ -142,7 +141,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	for _, match := range matches.Matches {
 		x, value := match.Exchange, match.FirstValue.String()
 		if view.Line.Output && match.FirstValue.Kind == rows.CellNumber {
-			value = payload.RoundPrediction(match.FirstValue.Number)
+			value = rows.RoundPrediction(match.FirstValue.Number)
 		}
 		view.Requests = append(view.Requests, featureRequest{
 			URL: r.filter.withoutConditions().url(exchangePath(x.Key())),

@@ -21,9 +21,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 const (
@@ -400,7 +400,7 @@ func serviceLabel(x *table.Exchange) string {
 func finishWarning(x *table.Exchange) string {
 	for reason := range strings.SplitSeq(strings.ToLower(x.FinishReason), ",") {
 		switch {
-		case payload.IsTokenLimit(reason) && x.InferenceStatus != table.InferenceFinished:
+		case llmtext.IsTokenLimit(reason) && x.InferenceStatus != table.InferenceFinished:
 			return "cut off"
 		case reason == "content_filter", reason == "refusal", reason == "safety":
 			return "refused"

@@ -13,9 +13,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // The bounds of the table on the page of an exchange.
@@ -108,7 +107,7 @@ func predictionViews(cells []rows.Cell) []cellView {
 	views := cellViews(cells, maxTableOutputs)
 	for i := range views {
 		if cells[i].Kind == rows.CellNumber {
-			views[i].Text = payload.RoundPrediction(cells[i].Number)
+			views[i].Text = rows.RoundPrediction(cells[i].Number)
 		}
 	}
 	return views

@@ -190,3 +190,11 @@ func (p *parser) binaryCell(value tensor.Value) Cell {
 	}
 	return p.textCell(jsonview.View(value.Bytes))
 }
+
+// unclaimed returns the end of binary that no tensor of the list declares as its data.
+func unclaimed(list gjson.Result, binary []byte) []byte {
+	for t := range tensor.FromJSON(list, binary) {
+		binary = binary[len(t.Raw()):]
+	}
+	return binary
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // parseTaskRequest parses the request to a model that predicts through an LLM API. A row is a document to rank, a text
@@ -51,7 +52,7 @@ func (p *parser) parseTaskResponse(decoder payload.Decoder, response gjson.Resul
 
 // parseDocuments parses a reranker's request. Each row repeats the query.
 func (p *parser) parseDocuments(request gjson.Result) layouts {
-	query, documents := payload.RerankInputs(request)
+	query, documents := rerankInputs(request)
 	if !documents.Exists() {
 		return noLayout(ProblemFormat)
 	}
@@ -95,4 +96,19 @@ func firstList(value gjson.Result, paths ...string) gjson.Result {
 		}
 	}
 	return gjson.Result{}
+}
+
+// rerankInputs returns the query and the documents of a request to a reranker, under any of their names. Either is zero
+// if the request lacks it.
+func rerankInputs(request gjson.Result) (query, documents gjson.Result) {
+	for _, field := range payload.PromptFields {
+		switch value := request.Get(field.Name); {
+		case value.Type == gjson.Null:
+		case field.Role == llm.RoleUser:
+			query = value
+		case field.Role == "documents":
+			documents = value
+		}
+	}
+	return query, documents
 }

@@ -3,12 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package llm
+package llmtext
 
 import (
 	"cmp"
 	"regexp"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // insertion is a block of text that a client sends with the role user, although no user wrote it.
@@ -133,8 +135,8 @@ func (f *blockFinder) find(rest string, followsWords bool) (_ insertion, length 
 }
 
 // CutResult splits a user message's text into the tool result at its start, if there is one, and the rest.
-func CutResult(text string) (result Part, rest string, isFound bool) {
-	result.Kind = PartToolResult
+func CutResult(text string) (result llm.Part, rest string, isFound bool) {
+	result.Kind = llm.PartToolResult
 	if match := quotedResult.FindStringSubmatch(text); match != nil {
 		result.ToolName = match[1]
 		result.Text, rest, _ = strings.Cut(text[len(match[0]):], "<<<END_QUOTED_AGENT_CONTENT>>>")
@@ -142,14 +144,14 @@ func CutResult(text string) (result Part, rest string, isFound bool) {
 		result.Text = strings.TrimSuffix(strings.TrimPrefix(text[:length], "Observation:"), "New task:\n")
 		rest = text[length:]
 	} else {
-		return Part{}, text, false
+		return llm.Part{}, text, false
 	}
 	result.Text = strings.TrimSpace(result.Text)
 	return result, rest, true
 }
 
 // OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted] and [Message.IsToolMedia].
-func (m Message) OwnWords() string {
+func OwnWords(m llm.Message) string {
 	if m.IsToolMedia {
 		return ""
 	}

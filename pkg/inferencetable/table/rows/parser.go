@@ -51,7 +51,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	kind, text := body.Kind(), jsonview.View(body.Data)
 	firstLine, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	switch {
-	case decoder.Family() == payload.FamilyLLM && !decoder.Predicts(), decoder.Family() == payload.FamilyAgent:
+	case decoder.Family() == payload.FamilyLLM && !decoder.Predicts(), decoder.Family() == payload.FamilyAIAgent:
 		p.fail(ProblemLLM)
 	case len(body.Data) == 0:
 		p.fail(ProblemNoBody)

@@ -97,7 +97,7 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 		result.isScalar = !document.IsArray()
 		return result
 	}
-	if payload.ReportsError(document) {
+	if payload.ReportsError(document, false) {
 		return noLayout(ProblemFailed)
 	}
 	for name, value := range jsonview.Fields(document) {
@@ -337,7 +337,7 @@ func validDocument(body payload.Body, role bodyRole) (document gjson.Result, bin
 		return gjson.Result{}, nil, false
 	}
 	document = gjson.Parse(text)
-	unclaimed := tensor.Unclaimed(document.Get(tensor.ListField(role == roleRequest)), binary)
+	unclaimed := unclaimed(document.Get(tensor.ListField(role == roleRequest)), binary)
 	return document, binary, len(bytes.TrimSpace(unclaimed)) == 0
 }
 

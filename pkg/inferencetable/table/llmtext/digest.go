@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package llm
+package llmtext
 
 import (
 	"crypto/sha256"
@@ -11,19 +11,21 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // Digest returns a hash for comparing messages of the same role. It hashes the [NormalForm] of the parts, and ignores
 // other things that clients change when they resend a message: how the text is split into parts, and the order and the
 // IDs of the tool calls. In an assistant's message, only texts and tool calls are hashed.
-func (m Message) Digest() [sha256.Size]byte {
+func Digest(m llm.Message) [sha256.Size]byte {
 	var text strings.Builder
 	var calls []string
 	for _, part := range m.Parts {
 		switch {
-		case part.Kind == PartToolCall:
+		case part.Kind == llm.PartToolCall:
 			calls = append(calls, NormalForm(m.Role, part))
-		case part.Kind == PartText, m.Role != RoleAssistant:
+		case part.Kind == llm.PartText, m.Role != llm.RoleAssistant:
 			text.WriteString(NormalForm(m.Role, part))
 		}
 	}
@@ -37,12 +39,12 @@ func (m Message) Digest() [sha256.Size]byte {
 // A text loses its white space, and an assistant's text also its reasoning: "<think>Easy.</think> An eel." becomes
 // "Aneel.". A tool call becomes name(arguments), with normalized key order, escapes and number notation. Numbers are
 // not rounded, so 1.0 equals 1, but 1234567890123456789 differs from its neighbours.
-func NormalForm(role string, part Part) string {
+func NormalForm(role string, part llm.Part) string {
 	switch {
-	case part.Kind == PartToolCall:
+	case part.Kind == llm.PartToolCall:
 		return part.ToolName + "(" + normalArguments(part.Text) + ")"
-	case part.Kind == PartText && role == RoleAssistant:
-		_, answer := splitThoughts(part.Text)
+	case part.Kind == llm.PartText && role == llm.RoleAssistant:
+		_, answer := llm.SplitThoughts(part.Text)
 		return withoutSpace(answer)
 	default:
 		return withoutSpace(part.Text)

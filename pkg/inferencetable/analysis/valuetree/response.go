@@ -3,24 +3,22 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+// Package valuetree turns a response into what a replay compares: the generated parts of an LLM, or a tree of values.
+package valuetree
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// llmVolatileFields are the patterns of the fields of an LLM response that differ between equal answers.
-var llmVolatileFields = concatLists(llmProtocols, func(t *traits) []string { return t.volatileFields })
-
 // Generated returns the texts and the tool calls that an LLM has generated, without the IDs of the calls. It is empty
 // for any other response, and if the LLM generated neither.
-func (d Decoder) Generated(body Body) []llm.Part {
+func Generated(d payload.Decoder, body payload.Body) []llm.Part {
 	response := d.DecodeResponse(body)
 	if !response.Operation.GeneratesText() && !(response.IsLLM() && response.IsStream) {
 		return nil
@@ -44,34 +42,34 @@ func (d Decoder) Generated(body Body) []llm.Part {
 // JSON object or list in a BYTES tensor becomes a tree too. CSV becomes a list of rows. The stream of an LLM is merged,
 // and another stream of JSON objects becomes a list of frames. Anything else is one string.
 //
-// Unlike a Payload, the tree is not truncated. See [ValueParser] for its memory.
-func (d Decoder) ResponseValue(body Body) any {
+// Unlike a Payload, the tree is not truncated. See [Parser] for its memory.
+func ResponseValue(d payload.Decoder, body payload.Body) any {
 	body = body.InUTF8()
 	d = d.ForResponse(body)
-	if d.Family() == FamilyLLM {
+	if d.Family() == payload.FamilyLLM {
 		if merged, err := d.Merge(body); err == nil {
 			body.Data = merged
 		}
 	}
 
-	parser := NewValueParser(len(body.Data))
+	parser := NewParser(len(body.Data))
 	value := parser.decodeValue(d, body)
 	if text, isText := value.(string); isText {
 		if frames, isStream := parser.frameValues(body.Kind(), text); isStream {
 			for _, frame := range frames {
-				d.deleteVolatileFields(frame)
+				deleteVolatileFields(d, frame)
 			}
 			return frames
 		}
 	}
-	d.deleteVolatileFields(value)
+	deleteVolatileFields(d, value)
 	parser.parseTensorTexts(value)
 	return value
 }
 
 // frameValues parses JSON lines or server-sent events, of which at least one must be a JSON object. Comments, such as
 // pings, and the fields id and retry are left out. A line that is not JSON stays a string.
-func (p *ValueParser) frameValues(kind bodyparse.Kind, text string) (frames []any, isStream bool) {
+func (p *Parser) frameValues(kind bodyparse.Kind, text string) (frames []any, isStream bool) {
 	if (kind != bodyparse.Events && kind != bodyparse.JSON) || !p.reserve(elementBytes*strings.Count(text, "\n")) {
 		return nil, false
 	}
@@ -90,12 +88,8 @@ func (p *ValueParser) frameValues(kind bodyparse.Kind, text string) (frames []an
 	return frames, isStream
 }
 
-func (d Decoder) deleteVolatileFields(response any) {
-	patterns := d.Protocol().traits().volatileFields
-	if d.Family() == FamilyLLM {
-		patterns = slices.Concat(patterns, llmVolatileFields)
-	}
-	for _, pattern := range patterns {
+func deleteVolatileFields(d payload.Decoder, response any) {
+	for _, pattern := range payload.VolatileFields[d.Protocol()] {
 		deleteFields(response, pattern)
 	}
 }

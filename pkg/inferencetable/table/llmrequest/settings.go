@@ -3,7 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+// Package llmrequest reads the settings of a request to an LLM, and the items of the Responses API, from which a
+// request can be rebuilt.
+package llmrequest
 
 import (
 	"cmp"
@@ -12,21 +14,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (
 	maxStopSequences = 64
-	// settingGroup marks, in settingAliases, an object that contains more settings. maxSettingDepth limits nesting.
-	settingGroup    = "{}"
+	// maxSettingDepth limits the nesting of groups of settings.
 	maxSettingDepth = 2
 )
-
-var settingAliases = mergeMaps(func(t *traits) map[string]string { return t.settingAliases })
 
 // Settings are the parameters of a request that have the same meaning in every API. A field is zero if the request
 // lacks it, or has a value of another type.
@@ -76,10 +77,20 @@ type SettingsContent struct {
 	CallID, ResourceURI string
 }
 
-// RequestSettings returns the settings of an LLM or MCP request. It does not copy or retain the body.
-func (d Decoder) RequestSettings(body Body) Settings {
-	var s Settings
-	d.protocol.readSettings(d, jsonview.Parse(body.Data), &s)
+// ReadSettings returns the settings of an LLM or MCP request. It does not copy or retain the body.
+func ReadSettings(d payload.Decoder, body payload.Body) (s Settings) {
+	request := jsonview.Parse(body.InUTF8().Data)
+	switch d.Protocol() {
+	case payload.ProtocolMCP:
+		s.readMCP(request)
+	case payload.ProtocolGemini:
+		s.Stream = strings.HasSuffix(d.Path, ":streamGenerateContent")
+	case payload.ProtocolOpenAIResponses:
+		s.Stream = request.Get("type").Str == payload.ResponseCreate
+	}
+	if d.Family() == payload.FamilyLLM {
+		walkSettings(request, maxSettingDepth, s.readField)
+	}
 	return s
 }
 
@@ -94,7 +105,7 @@ var taskSettings = []string{
 
 // TaskSettings returns the settings of an LLM request that change what the model is asked for, such as response_format
 // and tool_choice. Keys are OpenAI's names where they exist. A value is compact JSON, in the form of the request's API.
-func TaskSettings(body Body) map[string]json.RawMessage {
+func TaskSettings(body payload.Body) map[string]json.RawMessage {
 	settings := map[string]json.RawMessage{}
 	walkSettings(jsonview.Parse(body.Data), maxSettingDepth, func(name string, value gjson.Result) {
 		if slices.Contains(taskSettings, name) && !jsonview.IsEmpty(value) && json.Valid([]byte(value.Raw)) {
@@ -107,8 +118,8 @@ func TaskSettings(body Body) map[string]json.RawMessage {
 // walkSettings calls visit for each field of an LLM request, under OpenAI's name. It descends into setting groups.
 func walkSettings(object gjson.Result, depth int, visit func(name string, value gjson.Result)) {
 	for name, value := range jsonview.Fields(object) {
-		name = cmp.Or(settingAliases[name], name)
-		if name == settingGroup && depth > 0 {
+		name = cmp.Or(payload.SettingAliases[name], name)
+		if name == payload.SettingGroup && depth > 0 {
 			walkSettings(value, depth-1, visit)
 		} else {
 			visit(name, value)
@@ -208,4 +219,22 @@ func stopSequences(value gjson.Result) []string {
 		}
 	}
 	return sequences
+}
+
+func (s *Settings) readMCP(request gjson.Result) {
+	id := request.Get("id")
+	s.CallNumber, s.Content.CallID = wholeNumber(id), jsonview.Label(id)
+
+	params := request.Get("params")
+	version := jsonview.Label(
+		jsonview.FirstField(params, `_meta.io\.modelcontextprotocol/protocolVersion`, "protocolVersion"))
+	if _, err := time.Parse(time.DateOnly, version); err == nil {
+		s.MCPVersion = version
+	}
+	switch method := request.Get("method").Str; {
+	case method == "prompts/get":
+		s.PromptName = jsonview.Label(params.Get("name"))
+	case strings.HasPrefix(method, "resources/"):
+		s.Content.ResourceURI = jsonview.Label(params.Get("uri"))
+	}
 }

@@ -19,8 +19,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 func textBody(text string) payload.Body { return payload.Body{Data: []byte(text)} }

@@ -3,30 +3,15 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package llmtext
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
-
-// modelField matches a field that identifies a turn as the model's. It begins with one of modelFieldNames, in quotes.
-var modelField, modelFieldNames = compileModelMarkers()
-
-func compileModelMarkers() (field *regexp.Regexp, names []string) {
-	var alternatives []string
-	for _, marker := range concatLists(chatProtocols, func(t *traits) []string { return t.modelMarkers }) {
-		name, value, _ := strings.Cut(marker, ":")
-		alternatives = append(alternatives, regexp.QuoteMeta(name)+`\s*:\s*`+regexp.QuoteMeta(value))
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return regexp.MustCompile(`^(?:` + strings.Join(alternatives, "|") + `)`), names
-}
 
 // NewMessages returns the part of a chat request that has the messages after the model's last one, such as the user's
 // reply or the results of tools. It is raw JSON, but not a whole value. hasHistory is false if no message is the
@@ -42,7 +27,8 @@ func NewMessages(request string) (raw string, hasHistory bool) {
 			return "", false
 		}
 		rest := request[position:]
-		if !hasAnyPrefix(rest, modelFieldNames...) || !modelField.MatchString(rest) {
+		beginsRest := func(name string) bool { return strings.HasPrefix(rest, name) }
+		if !slices.ContainsFunc(payload.ModelFieldNames, beginsRest) || !payload.ModelField.MatchString(rest) {
 			continue
 		}
 

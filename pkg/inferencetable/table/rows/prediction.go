@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package rows
 
 import (
 	"strconv"
@@ -52,14 +52,14 @@ func formatTensorRows(data gjson.Result, width int, flat string) string {
 	if width > maxPredictionValues || len(values) < width || values[0].IsArray() {
 		return flat
 	}
-	var rows []string
+	var lines []string
 	for ; len(values) >= width; values = values[width:] {
-		rows = append(rows, "["+joinValues(values[:width], false, 0)+"]")
+		lines = append(lines, "["+joinValues(values[:width], false, 0)+"]")
 	}
 	if isCut || len(values) > 0 {
-		rows = append(rows, "…")
+		lines = append(lines, "…")
 	}
-	return strings.Join(rows, ", ")
+	return strings.Join(lines, ", ")
 }
 
 // leadingValues returns the first limit elements of array, and whether any are missing. If the JSON is truncated, the

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package llmrequest
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
@@ -28,7 +29,7 @@ type Item struct {
 }
 
 func newItem(value gjson.Result) Item {
-	item := Item{ID: jsonview.Label(value.Get("id")), IsReference: isItemReference(value)}
+	item := Item{ID: jsonview.Label(value.Get("id")), IsReference: payload.IsItemReference(value)}
 	// The items of built-in tools are not valid without their ID.
 	hasOptionalID := jsonview.HasAnyField(value, "role", "call_id") || value.Get("type").Str == "reasoning"
 	if item.ID == "" || item.IsReference || !hasOptionalID {
@@ -51,35 +52,26 @@ func openObject(object gjson.Result, omitted ...string) []byte {
 }
 
 // RefersToResponses reports whether a request to the Responses API has a previous_response_id or an item reference.
-func RefersToResponses(request Body) bool {
+func RefersToResponses(request payload.Body) bool {
 	previous := jsonview.Parse(request.Data).Get("previous_response_id")
 	return !jsonview.IsEmpty(previous) || len(ItemReferences(request)) > 0
 }
 
 // ItemReferences returns the IDs of the stored items to which a request to the Responses API refers.
-func ItemReferences(request Body) []string {
+func ItemReferences(request payload.Body) []string {
 	var ids []string
 	for _, item := range jsonview.Elements(jsonview.Parse(request.Data).Get("input")) {
-		if isItemReference(item) {
+		if payload.IsItemReference(item) {
 			ids = append(ids, jsonview.Label(item.Get("id")))
 		}
 	}
 	return ids
 }
 
-// isItemReference recognises an item that only refers to a stored item by ID. Its "type" field is optional.
-func isItemReference(item gjson.Result) bool {
-	itemType := item.Get("type").Str
-	if itemType != "" {
-		return itemType == "item_reference"
-	}
-	return item.Get("id").Exists() && !item.Get("role").Exists()
-}
-
 // InputItems returns the input of a request to the Responses API, and the ID of the response that precedes it, if any.
 // These are all that a later request inherits: instructions and tools do not carry over. isWhole is false if the body
 // is not valid, or continues a conversation that the server keeps.
-func InputItems(request Body) (items []Item, previousID string, isWhole bool) {
+func InputItems(request payload.Body) (items []Item, previousID string, isWhole bool) {
 	value := jsonview.Parse(request.Data)
 	if !value.IsObject() || !jsonview.IsValid(value.Raw) {
 		return nil, "", false
@@ -106,7 +98,7 @@ func InputItems(request Body) (items []Item, previousID string, isWhole bool) {
 
 // OutputItems returns the output of a response of the Responses API, which may be a stream. isWhole is false unless the
 // server has finished the response. If the request asked for no output, the response is whole and has no items.
-func OutputItems(response Body) (items []Item, isWhole bool) {
+func OutputItems(response payload.Body) (items []Item, isWhole bool) {
 	var output []gjson.Result
 	for frame := range bodyparse.Frames(jsonview.View(response.Data)) {
 		switch frame.Get("type").Str {
@@ -136,7 +128,7 @@ func OutputItems(response Body) (items []Item, isWhole bool) {
 }
 
 // WithInput returns a valid request to the Responses API with another input, and without its previous_response_id.
-func WithInput(request Body, items []Item) []byte {
+func WithInput(request payload.Body, items []Item) []byte {
 	body := openObject(jsonview.Parse(request.Data), "input", "previous_response_id")
 	body = append(body, `"input":[`...)
 	for i, item := range items {
@@ -146,4 +138,14 @@ func WithInput(request Body, items []Item) []byte {
 		body = append(body, item.JSON...)
 	}
 	return append(body, "]}"...)
+}
+
+// HTTPBody returns the body with which a request is sent over HTTP. A WebSocket message loses the fields that
+// only a WebSocket has, and asks for a stream. Any other body is returned as it is.
+func HTTPBody(body []byte) []byte {
+	request := jsonview.Parse(body)
+	if request.Get("type").Str != payload.ResponseCreate || !jsonview.IsValid(jsonview.View(body)) {
+		return body
+	}
+	return append(openObject(request, "type", "stream_id", "generate", "stream"), `"stream":true}`...)
 }

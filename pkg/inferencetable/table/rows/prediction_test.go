@@ -3,13 +3,13 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload_test
+package rows_test
 
 import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 const tensorsPrefix = `{"model_name":"m","id":"1","parameters":null,"outputs":[{"name":"p","datatype":"FP32",`
@@ -33,7 +33,7 @@ var predictions = []struct{ text, want string }{
 
 func TestPrediction(t *testing.T) {
 	for _, test := range predictions {
-		if got := payload.Prediction(test.text); got != test.want {
+		if got := rows.Prediction(test.text); got != test.want {
 			t.Errorf("Prediction(%s) = %q, want %q", test.text, got, test.want)
 		}
 	}
@@ -44,7 +44,7 @@ func FuzzPrediction(f *testing.F) {
 		f.Add(test.text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if got := payload.Prediction(text); !utf8.ValidString(got) {
+		if got := rows.Prediction(text); !utf8.ValidString(got) {
 			t.Errorf("got invalid UTF-8: %q", got)
 		}
 	})
