@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	contentTypes = mergeMaps(func(t *traits) map[string]contentType { return t.contentTypes })
-	naturalEnds  = concatLists(chatProtocols, func(t *traits) []string { return t.naturalEnds })
+	partTypes   = mergeMaps(func(t *traits) map[string]partType { return t.partTypes })
+	naturalEnds = concatLists(chatProtocols, func(t *traits) []string { return t.naturalEnds })
 )
 
 // DecodeChat decodes a request into exactly what the model was given. It keeps what DecodeRequest drops or changes for

@@ -28,7 +28,7 @@ type anthropic struct {
 func (anthropic) name() Protocol { return ProtocolAnthropic }
 
 func (anthropic) describe() traits {
-	thinking := contentType{content: [][]string{{"thinking"}}}
+	thinking := partType{content: [][]string{{"thinking"}}}
 	return traits{
 		inferencePaths: []string{"/v1/messages"},
 		credentials:    noCredentials,
@@ -47,7 +47,7 @@ func (anthropic) describe() traits {
 		textFields: []string{
 			"cited_text", "document_title", "source", "lines", "tool_references", "tool_name", "error_code", "error_message",
 		},
-		contentTypes: map[string]contentType{
+		partTypes: map[string]partType{
 			"message": messageType,
 			"text":    textType, "text_delta": textType,
 			"thinking": thinking, "thinking_delta": thinking, "redacted_thinking": {},

@@ -52,7 +52,7 @@ func (openAIChat) describe() traits {
 		modelMarkers: []string{`"role":"assistant"`},
 		naturalEnds:  []string{"stop", "tool_calls", "function_call", "eos", "eos_token"},
 		textFields:   []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"},
-		contentTypes: map[string]contentType{
+		partTypes: map[string]partType{
 			"text": textType, "refusal": textType,
 			"image_url": mediaType, "input_audio": mediaType, "file": mediaType,
 			"audio_url": mediaType, "video_url": mediaType, "input_video": mediaType, "audio": mediaType, "video": mediaType,

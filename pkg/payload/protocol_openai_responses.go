@@ -33,10 +33,10 @@ type openAIResponses struct {
 func (openAIResponses) name() Protocol { return ProtocolOpenAIResponses }
 
 func (openAIResponses) describe() traits {
-	clientTool := contentType{inexact: llm.Unsupported, action: []string{"action", "actions", "operation"}}
-	result := contentType{inexact: llm.Unsupported, isResult: true, annotations: []string{"output"}}
-	output := contentType{isItem: true, isResult: true, content: [][]string{{"output"}}}
-	program := contentType{inexact: llm.Unsupported, annotations: []string{"code", "outputs"}}
+	clientTool := partType{inexact: llm.Unsupported, action: []string{"action", "actions", "operation"}}
+	result := partType{inexact: llm.Unsupported, isResult: true, annotations: []string{"output"}}
+	output := partType{isItem: true, isResult: true, content: [][]string{{"output"}}}
+	program := partType{inexact: llm.Unsupported, annotations: []string{"code", "outputs"}}
 	return traits{
 		inferencePaths: joinPaths(openAIBasePaths, "/responses", "/responses/compact"),
 		credentials:    noCredentials,
@@ -62,7 +62,7 @@ func (openAIResponses) describe() traits {
 			"action", "query", "queries", "pattern", "sources", "results", "snippet", "caption", // Searches
 			"output", "result", "logs", "stdout", "stderr",
 		},
-		contentTypes: map[string]contentType{
+		partTypes: map[string]partType{
 			"message":    messageType,
 			"input_text": textType, "output_text": textType, "summary_text": textType, "reasoning_text": textType,
 			"input_image": mediaType, "input_file": mediaType,

@@ -42,7 +42,7 @@ func TestEachProtocolStatesItsTraits(t *testing.T) {
 func TestProtocolsAgreeOnSharedNames(t *testing.T) {
 	checkAgreement(t, func(t *traits) map[string]partListReader { return t.partLists })
 	checkAgreement(t, func(t *traits) map[string]string { return t.settingAliases })
-	checkAgreement(t, func(t *traits) map[string]contentType { return t.contentTypes })
+	checkAgreement(t, func(t *traits) map[string]partType { return t.partTypes })
 	checkAgreement(t, func(t *traits) map[string]llm.Inexactness { return t.hiddenInputs })
 }
 

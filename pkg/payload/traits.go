@@ -49,9 +49,9 @@ type traits struct {
 	modelMarkers []string
 	// naturalEnds are the finish reasons, in lower case, with which the model itself ends an answer.
 	naturalEnds []string
-	// contentTypes describes the objects in a message, by their field "type".
-	contentTypes map[string]contentType
-	// textFields names the fields to display for objects whose type is not in contentTypes.
+	// partTypes describes the objects in a message, by their field "type".
+	partTypes map[string]partType
+	// textFields names the fields to display for objects whose type is not in partTypes.
 	textFields []string
 	// hiddenInputs lists the request fields that give the model input beyond the messages and tools, such as Gemini's
 	// "cachedContent". Each value says why the decoded request is then incomplete.

@@ -14,8 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// contentType describes how to read a message, or an object within a message. Its lists contain JSON field names.
-type contentType struct {
+// partType describes how to read a message, or an object within a message. Its lists contain JSON field names.
+type partType struct {
 	// inexact says how the decoded text differs from what the model receives, such as llm.Media for an image. It is
 	// llm.Exact if nothing is missing.
 	inexact llm.Inexactness
@@ -42,18 +42,18 @@ var (
 )
 
 var (
-	textType = contentType{
+	textType = partType{
 		content:     [][]string{{"text", "refusal"}},
 		annotations: []string{"annotations", "citations", "citation", "explanation", "data"},
 	}
-	mediaType = contentType{inexact: llm.Media, annotations: []string{
+	mediaType = partType{inexact: llm.Media, annotations: []string{
 		"image_url", "audio_url", "video_url", "file_url", "document_url", "file", "filename", "source", "title", "context",
 	}}
-	toolMessageType = contentType{content: [][]string{{"content"}}, media: messageType.media}
-	compactionType  = contentType{inexact: llm.ServerState, annotations: []string{"content"}}
+	toolMessageType = partType{content: [][]string{{"content"}}, media: messageType.media}
+	compactionType  = partType{inexact: llm.ServerState, annotations: []string{"content"}}
 )
 
-// textFields names the fields to display for an object whose type is not in contentTypes, such as a citation or the
+// textFields names the fields to display for an object whose type is not in partTypes, such as a citation or the
 // result of a built-in tool. "resource" and "uri" belong to MCP.
 var textFields = slices.Concat(concatLists(chatProtocols, func(t *traits) []string { return t.textFields }),
 	[]string{"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri"},
@@ -62,18 +62,18 @@ var textFields = slices.Concat(concatLists(chatProtocols, func(t *traits) []stri
 // schemaFields are the names of a tool's JSON schema in all APIs.
 var schemaFields = []string{"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema"}
 
-func lookupContentType(name string) contentType {
-	if known, isKnown := contentTypes[name]; isKnown {
+func lookupPartType(name string) partType {
+	if known, isKnown := partTypes[name]; isKnown {
 		return known
 	}
-	return contentType{inexact: llm.Unsupported, annotations: textFields}
+	return partType{inexact: llm.Unsupported, annotations: textFields}
 }
 
-// typedObject is a JSON object with its "type" field and the contentType for that type.
+// typedObject is a JSON object with its "type" field and the partType for that type.
 type typedObject struct {
 	value    gjson.Result
 	typeName string
-	contentType
+	partType
 }
 
 func (o *typedObject) isContent(field string) bool {
