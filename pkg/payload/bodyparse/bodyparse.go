@@ -69,6 +69,10 @@ func Classify(contentType string, data []byte) (kind Kind, text string) {
 //
 // The bytes overrule the content type: curl calls any body a form, and servers send streams as JSON.
 func Sniff(contentType string, head []byte) Kind {
+	// Readers ask several times for each body, so the usual case comes first.
+	if len(head) > 0 && head[0] == '{' && (contentType == "application/json" || contentType == "") {
+		return JSON
+	}
 	text := strings.TrimLeft(jsonview.View(head), jsonview.LeadingSpace)
 	isContainer := jsonview.StartsWithContainer(text)
 	switch declared := Declared(contentType); {
@@ -112,6 +116,9 @@ func Declared(contentType string) Kind {
 
 // MediaType returns the media type of a Content-Type in lower case, without parameters. It does not validate it.
 func MediaType(contentType string) string {
+	if contentType == "application/json" {
+		return contentType
+	}
 	mediaType, _, _ := strings.Cut(contentType, ";")
 	return strings.ToLower(strings.TrimSpace(mediaType))
 }

@@ -47,7 +47,7 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	// A picture can have a charset too, because Spring adds one to every type. Its head spares us the rest.
 	const headBytes = 512
 
-	hasMark := bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
+	hasMark := len(data) > 1 && (string(data[:2]) == "\xff\xfe" || string(data[:2]) == "\xfe\xff")
 	charset := declaredCharset(contentType)
 	if (charset == nil && !hasMark) || (IsText(data) && utf8.Valid(data)) || Declared(contentType) == Binary ||
 		isMultipart(jsonview.View(data)) || LooksBinary(Transcode(charset, data[:min(len(data), headBytes)])) {
@@ -87,7 +87,7 @@ func Encode(contentType string, original, edited []byte) (data []byte, ok bool) 
 
 // declaredCharset returns the charset of a content type, or nil if it is UTF-8, unknown or missing.
 func declaredCharset(contentType string) encoding.Encoding {
-	if _, value, hasParameter := strings.Cut(contentType, "="); !hasParameter || strings.EqualFold(value, "utf-8") {
+	if i := strings.IndexByte(contentType, '='); i < 0 || strings.EqualFold(contentType[i+1:], "utf-8") {
 		return nil
 	}
 	_, parameters, _ := mime.ParseMediaType(contentType) // An invalid type has no parameters.

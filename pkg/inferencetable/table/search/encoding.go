@@ -44,7 +44,9 @@ func readText(body string) (text string, isText bool) {
 		text := decode(wide, body)
 		return text, !bodyparse.LooksBinary(jsonview.Bytes(text)) && !strings.ContainsRune(text, unicode.ReplacementChar)
 	}
-	if data := jsonview.Bytes(body); bodyparse.IsText(data) && utf8.Valid(data) {
+	// IsText allows a truncated character, but here that is more likely a letter of Latin-1.
+	if last, _ := utf8.DecodeLastRuneInString(body); bodyparse.IsText(jsonview.Bytes(body)) &&
+		(last != utf8.RuneError || utf8.ValidString(body)) {
 		return body, !strings.HasPrefix(body, bodyparse.PDFHeader)
 	}
 	if bodyparse.LooksBinary(jsonview.Bytes(body)) || strings.Contains(body, bodyparse.PDFHeader) {
