@@ -55,7 +55,8 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	}
 	text = Transcode(charset, data)
 	// Almost any bytes are valid UTF-16, but if they are in another charset or byte order, no ASCII comes out.
-	isFalseUTF16 := !hasMark && isUTF16(charset) && !bytes.ContainsFunc(text, func(r rune) bool { return r < utf8.RuneSelf })
+	isASCII := func(r rune) bool { return r < utf8.RuneSelf }
+	isFalseUTF16 := !hasMark && isUTF16(charset) && !bytes.ContainsFunc(text, isASCII)
 	if isFalseUTF16 || LooksBinary(text) || bytes.ContainsRune(text, utf8.RuneError) {
 		return data, false
 	}

@@ -111,7 +111,8 @@ func isProse(body payload.Body) bool {
 
 // isMedia reports whether a binary body is an image, audio or video. Any other binary format may have named values.
 func isMedia(declaredType, data string) bool {
-	for _, contentType := range [...]string{bodyparse.MediaType(declaredType), http.DetectContentType(jsonview.Bytes(data))} {
+	detectedType := http.DetectContentType(jsonview.Bytes(data))
+	for _, contentType := range [...]string{bodyparse.MediaType(declaredType), detectedType} {
 		if kind, _, _ := strings.Cut(contentType, "/"); kind == "image" || kind == "audio" || kind == "video" {
 			return true
 		}

@@ -96,7 +96,8 @@ func protocolBlocker(d payload.Decoder, request gjson.Result) Blocker {
 	}
 	var needsServer bool
 	switch d.Protocol() {
-	case payload.ProtocolOpenAIChat, payload.ProtocolOpenAIEmbeddings, payload.ProtocolOpenAIAudio, payload.ProtocolLlamaCpp, payload.ProtocolKServeForecast:
+	case payload.ProtocolOpenAIChat, payload.ProtocolOpenAIEmbeddings, payload.ProtocolOpenAIAudio,
+		payload.ProtocolLlamaCpp, payload.ProtocolKServeForecast:
 	case payload.ProtocolOpenAIResponses:
 		if request.Get("generate").Raw == "false" && request.Get("type").Str == payload.ResponseCreate {
 			return WarmUp
@@ -159,5 +160,6 @@ func WithModel(path string, body []byte, model string) (string, []byte) {
 	if !field.Exists() || !jsonview.IsValid(jsonview.View(body)) {
 		return path, body
 	}
-	return path, payload.Replace(body, []payload.Span{{Start: field.Index, End: field.Index + len(field.Raw)}}, string(jsonview.AppendQuoted(nil, model)))
+	span := payload.Span{Start: field.Index, End: field.Index + len(field.Raw)}
+	return path, payload.Replace(body, []payload.Span{span}, string(jsonview.AppendQuoted(nil, model)))
 }

@@ -21,7 +21,8 @@ var extraVariants = []string{
 	"iIİı", "αΑάΆ", "εΕϵέΈ", "ηΗήΉ", "ιΙ\u0345\u1fbeίΊ", "οΟόΌ", "υΥύΎ", "ωΩ\u2126ώΏ", "'’",
 }
 
-// caseVariants returns r in all its cases. Changing it, jsonview.ReadChar or expansions requires a new [VocabularyVersion].
+// caseVariants returns r in all its cases. Changing it, jsonview.ReadChar or expansions requires a new
+// [VocabularyVersion].
 func caseVariants(r rune) []rune {
 	for _, variants := range extraVariants {
 		if strings.ContainsRune(variants, r) {
