@@ -100,11 +100,18 @@ linters:
             github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
+        sink:
+          list-mode: lax
+          files: ["**/pkg/inferencetable/sink/**", "!$test"]
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
+          deny: *other-folders
         analysis:
           list-mode: lax
           files: ["**/pkg/inferencetable/analysis/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/sink,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
         server:
@@ -113,6 +120,7 @@ linters:
           allow: [*cloudevent, *internal, *network, *payload, *settings,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/server,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable/sink,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders

@@ -20,10 +20,10 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/modelmetrics"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )

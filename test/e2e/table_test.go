@@ -21,8 +21,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 	"github.com/sidenote-dev/sidenote/test/lib/drifttest"

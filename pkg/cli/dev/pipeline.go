@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )

@@ -18,7 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )

@@ -30,7 +30,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
@@ -41,6 +40,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/modelmetrics"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/otlp"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )

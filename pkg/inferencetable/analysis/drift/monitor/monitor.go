@@ -26,7 +26,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/internal/paniclog"
