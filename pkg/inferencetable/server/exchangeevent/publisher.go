@@ -12,14 +12,17 @@ package exchangeevent
 
 import (
 	"context"
-	"sync"
+	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"go.uber.org/zap"
+	"golang.org/x/time/rate"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink/outbox"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -28,15 +31,13 @@ const (
 	// slow Broker leaves room for the others.
 	maxPendingBytes   = 64 << 20
 	maxNamespaceBytes = maxPendingBytes / 4
-	// rowOverheadBytes estimates the memory of the goroutine that delivers a row.
+	// rowOverheadBytes is added to the size of each row, which bounds the number of small ones.
 	rowOverheadBytes = 8 << 10
 	// maxSends bounds the requests in flight, each with its encoded event. Requests can be slow: by default, the
 	// in-memory Broker waits for its subscribers, and a subscriber may call an LLM to score the exchange.
 	maxSends          = 64
 	maxNamespaceSends = maxSends / 4
 	sendTimeout       = time.Minute
-	// closeTimeout is how long Close waits for the sink.
-	closeTimeout = 5 * time.Second
 )
 
 // The values of the "reason" label on the metric that counts lost events.
@@ -70,37 +71,24 @@ type Publisher struct {
 	options Options
 	sent    prometheus.Counter
 	lost    *prometheus.CounterVec
-	// sends is a semaphore for the requests in flight.
-	sends chan struct{}
-	// Canceling ctx drops all pending rows.
-	ctx   context.Context
-	abort context.CancelFunc
-	// deliveries tracks one goroutine per pending row.
-	deliveries sync.WaitGroup
-
-	// mu guards the fields below, and the pendingBytes of each lane.
-	mu sync.Mutex
-	// lanes is keyed by namespace. An entry exists only while rows are pending.
-	lanes        map[string]*lane
-	pendingBytes int64
-	stats        Stats
-	loggedAt     time.Time
-	isClosed     bool
+	queue   *outbox.Queue[pendingRow]
+	numLost atomic.Uint64
+	// failureLog limits the log lines about a failing sink.
+	failureLog rate.Sometimes
 }
 
-// lane tracks one namespace's pending bytes and concurrent sends, so that each namespace has its own limits.
-type lane struct {
-	pendingBytes int64
-	sends        chan struct{}
+type pendingRow struct {
+	*row
+	// erasures is the result of Options.Erasures when the row was queued.
+	erasures uint64
 }
 
 // New returns a Publisher, which the caller must close.
 func New(options Options) *Publisher {
 	metrics := promauto.With(options.Registerer)
 	p := &Publisher{
-		options: options,
-		sends:   make(chan struct{}, maxSends),
-		lanes:   make(map[string]*lane),
+		options:    options,
+		failureLog: rate.Sometimes{Interval: time.Minute},
 		sent: metrics.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_exchange_events_sent_total",
 			Help: "Total number of exchange events that the sink has accepted. Exported only with --exchange-events.",
@@ -114,7 +102,9 @@ func New(options Options) *Publisher {
 	for _, reason := range []string{reasonMemory, reasonSink, reasonErasure, reasonShutdown} {
 		p.lost.WithLabelValues(reason)
 	}
-	p.ctx, p.abort = context.WithCancel(context.Background())
+	p.queue = outbox.New(outbox.Limits{
+		Weight: maxPendingBytes, LaneWeight: maxNamespaceBytes, Sends: maxSends, LaneSends: maxNamespaceSends,
+	}, func(ctx context.Context, batch []pendingRow) { p.deliver(ctx, batch[0]) })
 	return p
 }
 
@@ -123,115 +113,63 @@ func New(options Options) *Publisher {
 func (p *Publisher) Publish(x *table.Exchange) {
 	erasures := p.options.Erasures()
 	r := newRow(x)
-	weight := r.SizeBytes() + rowOverheadBytes
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	l, exists := p.lanes[r.Namespace]
-	if !exists {
-		l = &lane{sends: make(chan struct{}, maxNamespaceSends)}
-	}
-	if p.isClosed {
-		p.countLossLocked(reasonShutdown)
-		return
-	}
-	if p.pendingBytes+weight > maxPendingBytes || l.pendingBytes+weight > maxNamespaceBytes {
-		p.countLossLocked(reasonMemory)
-		return
-	}
-
-	p.lanes[r.Namespace] = l
-	p.addPendingLocked(r.Namespace, weight)
-	p.stats.Pending++
-	p.deliveries.Go(func() {
-		p.deliver(l, r, erasures)
-
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.addPendingLocked(r.Namespace, -weight)
-		p.stats.Pending--
-	})
-}
-
-func (p *Publisher) addPendingLocked(namespace string, weight int64) {
-	p.pendingBytes += weight
-	l := p.lanes[namespace]
-	l.pendingBytes += weight
-	if l.pendingBytes == 0 {
-		delete(p.lanes, namespace)
+	switch err := p.queue.Add(r.Namespace, pendingRow{r, erasures}, r.SizeBytes()+rowOverheadBytes); {
+	case errors.Is(err, outbox.ErrClosed):
+		p.countLoss(reasonShutdown)
+	case err != nil:
+		p.countLoss(reasonMemory)
 	}
 }
 
-// deliver waits for a free send slot, sends a row, and counts it as sent or lost. The wait need not watch p.ctx,
-// because canceling it ends the sends that hold the slots.
-func (p *Publisher) deliver(l *lane, r *row, erasures uint64) {
-	l.sends <- struct{}{}
-	defer func() { <-l.sends }()
-	p.sends <- struct{}{}
-	defer func() { <-p.sends }()
-
-	var err error
-	isErased := p.options.Erasures() != erasures
-	if !isErased {
-		err = p.send(r)
+// deliver sends a row, and counts it as sent or lost.
+func (p *Publisher) deliver(ctx context.Context, r pendingRow) {
+	if p.options.Erasures() != r.erasures {
+		p.countLoss(reasonErasure)
+		return
 	}
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case isErased:
-		p.countLossLocked(reasonErasure)
+	switch err := p.send(ctx, r.row); {
 	case err == nil:
 		p.sent.Inc()
-	case p.ctx.Err() != nil:
-		p.countLossLocked(reasonShutdown)
+	case ctx.Err() != nil:
+		p.countLoss(reasonShutdown)
 	default:
-		p.countLossLocked(reasonSink)
-		if time.Since(p.loggedAt) >= time.Minute {
-			p.loggedAt = time.Now()
+		p.countLoss(reasonSink)
+		p.failureLog.Do(func() {
 			p.options.Logger.Error("failed to send an exchange event; more losses are only counted for a minute",
 				zap.String("namespace", r.Namespace), zap.Error(err))
-		}
+		})
 	}
 }
 
-func (p *Publisher) send(r *row) error {
-	if err := p.ctx.Err(); err != nil {
+func (p *Publisher) send(ctx context.Context, r *row) error {
+	if err := ctx.Err(); err != nil {
 		return err
 	}
 	event, err := r.newEvent(p.options.TeamBy)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, sendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	return p.options.Sink.Send(ctx, event)
 }
 
-func (p *Publisher) countLossLocked(reason string) {
-	p.stats.Lost++
+func (p *Publisher) countLoss(reason string) {
+	p.numLost.Add(1)
 	p.lost.WithLabelValues(reason).Inc()
 }
 
 // Stats returns the current counts.
 func (p *Publisher) Stats() Stats {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.stats
+	return Stats{Pending: uint64(p.queue.Len()), Lost: p.numLost.Load()}
 }
 
 // Close sends the pending events for at most 5 seconds, and counts the rest as lost. It may be called more than once.
 func (p *Publisher) Close() {
-	p.mu.Lock()
-	p.isClosed = true
-	lostBefore := p.stats.Lost
-	p.mu.Unlock()
-
-	defer time.AfterFunc(closeTimeout, p.abort).Stop()
-	p.deliveries.Wait()
-	p.abort()
+	lostBefore := p.numLost.Load()
+	p.queue.Close()
 	// Log the loss, because the metrics are not scraped again after shutdown.
-	if lost := p.Stats().Lost - lostBefore; lost > 0 {
+	if lost := p.numLost.Load() - lostBefore; lost > 0 {
 		p.options.Logger.Error("lost exchange events at shutdown", zap.Uint64("count", lost))
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,6 +28,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink/outbox"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
@@ -49,8 +50,6 @@ const (
 	maxBatchWeight = 4 << 20
 	// maxRequestBytes bounds the body of a request. It is nginx's default limit.
 	maxRequestBytes = 1 << 20
-	// closeTimeout is how long Close waits for the backend.
-	closeTimeout = 5 * time.Second
 )
 
 // Options configure an [Exporter].
@@ -79,20 +78,13 @@ func (s Stats) Pending() uint64 {
 
 // Exporter sends exchanges to a tracing backend. It is safe for concurrent use.
 type Exporter struct {
-	client         *client
-	includeContent bool
-	logger         *zap.Logger
-
-	// abort makes run drop the remaining spans. done is closed when run returns.
-	abort context.CancelFunc
-	done  chan struct{}
-
-	// mu guards the fields below, and sending on the queue.
-	mu           sync.Mutex
-	queue        chan *record
-	pendingBytes int
-	isClosed     bool
-	stats        Stats
+	client                *client
+	includeContent        bool
+	logger                *zap.Logger
+	queue                 *outbox.Queue[*record]
+	total, exported, lost atomic.Uint64
+	// isFailing means that the last request failed. Only the first failure of an outage is logged.
+	isFailing bool
 }
 
 // New starts an Exporter, which the caller must close. It does not connect yet. Its errors contain no credentials.
@@ -110,23 +102,16 @@ func newExporter(options Options, transport http.RoundTripper) (*Exporter, error
 	if err != nil {
 		return nil, err
 	}
-	e := &Exporter{
-		client:         client,
-		includeContent: options.IncludeContent,
-		logger:         logger,
-		done:           make(chan struct{}),
-		// The queue has a slot for every row that fits maxPendingBytes, so sending on it never blocks.
-		queue: make(chan *record, maxPendingBytes/minRowBytes),
-	}
+	e := &Exporter{client: client, includeContent: options.IncludeContent, logger: logger}
+	// The rows that arrive during one request form the next batch.
+	e.queue = outbox.New(outbox.Limits{
+		Weight: maxPendingBytes, LaneWeight: maxPendingBytes, Sends: 1, LaneSends: 1, BatchWeight: maxBatchWeight,
+	}, e.sendRows)
 	promauto.With(options.Registerer).NewCounterFunc(prometheus.CounterOpts{
 		Name: "sidenote_table_spans_lost_total",
 		Help: "Total number of spans that were dropped because the queue was full " +
 			"or the OTLP endpoint did not accept them. Exported only with --otlp.",
 	}, func() float64 { return float64(e.Stats().Lost) })
-
-	ctx, abort := context.WithCancel(context.Background())
-	e.abort = abort
-	go e.run(ctx)
 	return e, nil
 }
 
@@ -139,96 +124,53 @@ func (e *Exporter) Export(x *table.Exchange) {
 		return
 	}
 	row := newRecord(x, e.includeContent)
-	weight := row.weight()
-
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.stats.Total++
-	if e.isClosed || e.pendingBytes+weight > maxPendingBytes {
-		e.stats.Lost++
-		return
+	e.total.Add(1)
+	if e.queue.Add("", row, int64(row.weight())) != nil {
+		e.lost.Add(1)
 	}
-	e.pendingBytes += weight
-	e.queue <- row
 }
 
 // Stats returns the current counts.
 func (e *Exporter) Stats() Stats {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.stats
+	// The total is read last, so that it is never less than the others.
+	return Stats{Exported: e.exported.Load(), Lost: e.lost.Load(), Total: e.total.Load()}
 }
 
 // Close sends the queued spans for at most 5 seconds, and counts the rest as lost. It may be called more than once.
 func (e *Exporter) Close() {
-	e.mu.Lock()
-	if !e.isClosed {
-		e.isClosed = true
-		close(e.queue)
-	}
-	e.mu.Unlock()
-
-	select {
-	case <-e.done:
-	case <-time.After(closeTimeout):
+	if !e.queue.Close() {
 		e.logger.Error("timed out exporting spans at shutdown; the remaining spans are lost")
 	}
-	e.abort()
-	<-e.done
 	e.client.retrying.HTTPClient.CloseIdleConnections()
 }
 
-// batch holds the spans that are sent to the backend in one HTTP request.
-type batch struct {
-	spans []*tracepb.ResourceSpans
-	// weight is the estimated memory of the batch's rows, which counts against maxPendingBytes.
-	weight int
-	// encodedBytes is the size of the request. It can exceed weight, because a span repeats its input and output.
-	encodedBytes int
-}
-
-// run sends the queue until it is closed and empty. The rows that arrive during one request form the next batch.
-func (e *Exporter) run(ctx context.Context) {
-	defer close(e.done)
-
-	var next batch
-	isFailing := false
-	sendBatch := func() {
-		accepted, err := e.client.send(ctx, next.spans)
-		// Log only the first failure of an outage.
-		if err != nil && !isFailing && ctx.Err() == nil {
-			e.logger.Error("failed to export spans; they are lost until the OTLP endpoint recovers", zap.Error(err))
-		}
-		isFailing = err != nil
-		e.finishBatch(next, accepted)
-		next = batch{}
+// sendRows may need several requests, because a span repeats its input and output, and so can be larger than its row.
+func (e *Exporter) sendRows(ctx context.Context, rows []*record) {
+	if ctx.Err() != nil {
+		e.lost.Add(uint64(len(rows)))
+		return
 	}
-	for row := range e.queue {
-		if ctx.Err() != nil {
-			break
-		}
+	var spans []*tracepb.ResourceSpans
+	requestBytes := 0
+	for _, row := range rows {
 		span := newSpan(row)
 		spanBytes := protowire.SizeTag(1) + protowire.SizeBytes(proto.Size(span))
-		if len(next.spans) > 0 && next.encodedBytes+spanBytes > maxRequestBytes {
-			sendBatch()
+		if len(spans) > 0 && requestBytes+spanBytes > maxRequestBytes {
+			e.sendSpans(ctx, spans)
+			spans, requestBytes = nil, 0
 		}
-		next.spans = append(next.spans, span)
-		next.weight += row.weight()
-		next.encodedBytes += spanBytes
-		if len(e.queue) == 0 || next.weight >= maxBatchWeight {
-			sendBatch()
-		}
+		spans = append(spans, span)
+		requestBytes += spanBytes
 	}
-
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.stats.Lost += e.stats.Pending()
+	e.sendSpans(ctx, spans)
 }
 
-func (e *Exporter) finishBatch(sent batch, accepted int) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.pendingBytes -= sent.weight
-	e.stats.Exported += uint64(accepted)
-	e.stats.Lost += uint64(len(sent.spans) - accepted)
+func (e *Exporter) sendSpans(ctx context.Context, spans []*tracepb.ResourceSpans) {
+	accepted, err := e.client.send(ctx, spans)
+	if err != nil && !e.isFailing && ctx.Err() == nil {
+		e.logger.Error("failed to export spans; they are lost until the OTLP endpoint recovers", zap.Error(err))
+	}
+	e.isFailing = err != nil
+	e.exported.Add(uint64(accepted))
+	e.lost.Add(uint64(len(spans) - accepted))
 }

@@ -23,6 +23,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink/outbox"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
@@ -167,7 +168,7 @@ func TestQueueIsBoundedWhileTheBackendHangs(t *testing.T) {
 			}
 
 			exporter.Close()
-			if got := exporter.Stats(); time.Since(start) != closeTimeout || got.Lost != test.exports {
+			if got := exporter.Stats(); time.Since(start) != outbox.CloseTimeout || got.Lost != test.exports {
 				t.Errorf("%s: got %+v after Close took %v, want all lost", name, got, time.Since(start))
 			}
 		})
@@ -193,8 +194,8 @@ func TestRowsAreBatchedAndFreeTheirRoom(t *testing.T) {
 		}
 		exporter.Close()
 
-		if want := []int{1, 4, 2}; !slices.Equal(batchSizes, want) || exporter.pendingBytes != 0 {
-			t.Errorf("got batches of %v and %d pending bytes, want %v and none", batchSizes, exporter.pendingBytes, want)
+		if want := []int{1, 4, 2}; !slices.Equal(batchSizes, want) || exporter.queue.Len() != 0 {
+			t.Errorf("got batches of %v and %d pending rows, want %v and none", batchSizes, exporter.queue.Len(), want)
 		}
 		exporter.Export(row)
 		if got := exporter.Stats(); got != (Stats{Total: 8, Exported: 7, Lost: 1}) {

@@ -10,7 +10,7 @@ SPDX-License-Identifier: Apache-2.0
 //	metrics.go      one series per service, from the last round only
 //	attributes.go   which attributes belong to the model
 //	event.go        the event, as docs/reference/events.md specifies it
-//	outbox.go       repeats, retries and limits
+//	delivery.go     repeats, retries and limits
 package monitor
 
 import (
@@ -27,6 +27,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink/outbox"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/internal/paniclog"
@@ -40,8 +41,6 @@ const (
 	pauseFactor = 3
 	maxPause    = time.Minute
 
-	// sendTimeout bounds one attempt to deliver an event. A name lookup alone can take 20 s if a name server is silent.
-	sendTimeout = time.Minute
 	// deliveryInterval is how often Run looks for events whose retry is due.
 	deliveryInterval = time.Second
 )
@@ -78,10 +77,14 @@ type Monitor struct {
 	detector *drift.Detector
 	metrics  *metrics
 	panics   *paniclog.Logger
+	// outbox has a lane for each namespace, because namespaces may use different Brokers.
+	outbox *outbox.Queue[*cloudevents.Event]
 
 	// mu guards the fields below.
-	mu     sync.Mutex
-	outbox outbox
+	mu sync.Mutex
+	// known holds the IDs of each namespace's events of the UTC day, both pending and delivered.
+	known map[string]map[string]bool
+	day   time.Time
 	// erasures is the last seen result of Options.Erasures. When it changes, the events in the outbox are dropped.
 	erasures uint64
 }
@@ -100,7 +103,7 @@ func New(options Options) *Monitor {
 		detector: &drift.Detector{Querier: options.Querier, TeamBy: options.TeamBy},
 		metrics:  newMetrics(options.Registerer),
 		panics:   paniclog.New(options.Logger),
-		outbox:   outbox{queues: make(map[string]*queue)},
+		outbox:   outbox.New[*cloudevents.Event](outboxLimits, nil),
 	}
 }
 
@@ -124,9 +127,9 @@ func (m *Monitor) Run(ctx context.Context, startDelay time.Duration) {
 	}
 	delivery.Wait()
 
-	if m.outbox.pending > 0 {
+	if m.outbox.Len() > 0 {
 		m.options.Logger.Warn("stopping with undelivered drift events; the next start sends those that still apply",
-			zap.Int("events", m.outbox.pending))
+			zap.Int("events", m.outbox.Len()))
 	}
 }
 
@@ -139,7 +142,7 @@ func (m *Monitor) Check(ctx context.Context) {
 func (m *Monitor) checkAll(ctx context.Context, pause func(worked time.Duration)) {
 	startedAt := m.options.Now()
 	today := drift.Today(startedAt.Add(-m.options.Lag).UTC())
-	m.updateOutbox(func() { m.outbox.startDay(today.Since) })
+	m.updateOutbox(func() { m.startDay(today.Since) })
 
 	results := &round{startedAt: startedAt, services: make(map[serviceLabels]*serviceResults)}
 	list := new(drift.ServiceList)
@@ -222,7 +225,7 @@ func (m *Monitor) checkService(ctx context.Context, service drift.Service, today
 	var started []drift.Finding
 	m.updateOutbox(func() {
 		for _, finding := range result.Drifted() {
-			if !m.outbox.isKnown(service.Namespace, eventID(result, finding.Column)) {
+			if !m.known[service.Namespace][eventID(result, finding.Column)] {
 				started = append(started, finding)
 			}
 		}
@@ -245,54 +248,10 @@ func (m *Monitor) checkService(ctx context.Context, service drift.Service, today
 		for _, event := range events {
 			if erasures != m.erasures {
 				m.metrics.droppedByErasure.Inc()
-			} else if !m.outbox.add(service.Namespace, event) {
+			} else if !m.add(service.Namespace, event) {
 				m.metrics.droppedByLimit.Inc()
 			}
 		}
 	})
 	return result, nil
-}
-
-// Deliver sends the events that are due. After a failure, it leaves that namespace's other events to a later call.
-func (m *Monitor) Deliver(ctx context.Context) {
-	var namespaces []string
-	m.updateOutbox(func() { namespaces = m.outbox.namespaces() })
-	for _, namespace := range namespaces {
-		for ctx.Err() == nil && m.deliverNext(ctx, namespace) {
-		}
-	}
-}
-
-// deliverNext sends the namespace's next due event, and reports whether the sink accepted one.
-func (m *Monitor) deliverNext(ctx context.Context, namespace string) bool {
-	var event *cloudevents.Event
-	m.updateOutbox(func() { event = m.outbox.next(namespace, m.options.Now()) })
-	if event == nil {
-		return false
-	}
-
-	sendCtx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
-	err := m.options.Sink.Send(sendCtx, event)
-	m.updateOutbox(func() { m.outbox.finish(namespace, event, err == nil, m.options.Now()) })
-	if err == nil {
-		m.metrics.sent.Inc()
-	} else if ctx.Err() == nil {
-		m.metrics.sendFailures.Inc()
-		m.options.Logger.Warn("cannot deliver a drift event; will retry", zap.String("namespace", namespace), zap.Error(err))
-	}
-	return err == nil
-}
-
-// updateOutbox calls update with the lock held. It first discards the pending events if an erasure has ended, because
-// an event contains a feature's name, which may come from an erased payload.
-func (m *Monitor) updateOutbox(update func()) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if erasures := m.options.Erasures(); erasures != m.erasures {
-		m.erasures = erasures
-		m.metrics.droppedByErasure.Add(float64(m.outbox.discard()))
-	}
-	update()
-	m.metrics.pending.Set(float64(m.outbox.pending))
 }
