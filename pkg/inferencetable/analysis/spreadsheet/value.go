@@ -1,0 +1,239 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package spreadsheet
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/width"
+)
+
+// habit is a set of spellings that the unambiguous cells of a column use. They decide how its other cells are read.
+type habit uint8
+
+const (
+	decimalPoint habit = 1 << iota
+	decimalComma
+	dayFirst
+	monthFirst
+
+	decimalMarks = decimalPoint | decimalComma
+	dateOrders   = dayFirst | monthFirst
+)
+
+// habitOf returns the habit of a column. The first call reads all rows.
+func (s *Sheet) habitOf(column int) habit {
+	if s.habits == nil {
+		s.habits = make([]habit, len(s.Header))
+		for row, err := range s.Rows() {
+			if err != nil {
+				break // The caller meets it too.
+			}
+			for i, cell := range row.Cells {
+				if fits := numberSpellings(cell); fits != decimalMarks {
+					s.habits[i] |= fits
+				}
+				if fits := dateSpellings(cell); fits != dateOrders {
+					s.habits[i] |= fits
+				}
+			}
+		}
+	}
+	return s.habits[column]
+}
+
+var (
+	pointNumber = regexp.MustCompile(`^[-+−]?([1-9]\d{0,2}([,'’\p{Zs}]\d{3})+|\d*)(\.\d+)?([eE][-+]?\d+)?$`)
+	commaNumber = regexp.MustCompile(`^[-+−]?([1-9]\d{0,2}([.'’\p{Zs}]\d{3})+|\d*)(,\d+)?([eE][-+]?\d+)?$`)
+	// amount matches a number with a percent or currency sign.
+	amount = regexp.MustCompile(`^[-+−(]?(\p{Sc}\p{Zs}?-?\d[\d.,\p{Zs}]*|\d[\d.,\p{Zs}]*[%\p{Sc}])\)?$`)
+)
+
+// numberSpellings returns the decimal marks with which a cell is a number.
+func numberSpellings(cell string) (fits habit) {
+	if cell == "" || !isDigit(cell[len(cell)-1]) || cell[0] == 'e' || cell[0] == 'E' {
+		return 0
+	}
+	if pointNumber.MatchString(cell) {
+		fits |= decimalPoint
+	}
+	if commaNumber.MatchString(cell) {
+		fits |= decimalComma
+	}
+	return fits
+}
+
+func isDigit(char byte) bool {
+	return char >= '0' && char <= '9'
+}
+
+// IsNumber reports whether a cell is a number in some spelling.
+func IsNumber(cell string) bool {
+	return numberSpellings(cell) != 0
+}
+
+// Number returns a cell with a decimal point and without grouped digits, if it is a number, and otherwise unchanged. It
+// fails if the number can be read in two ways.
+func (s *Sheet) Number(cell string, column int) (string, error) {
+	isPointCertain := s.separator == 0 || s.separator == ','
+	if strings.Trim(cell, "-0123456789") == "" || isPointCertain && strings.Trim(cell, "-.0123456789") == "" {
+		return cell, nil
+	}
+	if narrow := width.Fold.String(cell); narrow != cell && IsNumber(narrow) {
+		return s.Number(narrow, column)
+	}
+	mark := numberSpellings(cell)
+	if mark == 0 {
+		if amount.MatchString(cell) {
+			return "", fmt.Errorf("%.100q has a unit: write a plain number, such as 0.5", cell)
+		}
+		return cell, nil
+	}
+	if mark == decimalMarks && strings.ContainsAny(cell, ".,") {
+		if mark = s.decideMark(cell, column); mark == 0 {
+			return "", fmt.Errorf("%q can be %s or a fraction: write it without a separator of thousands, or as %s0",
+				cell, strings.NewReplacer(".", "", ",", "").Replace(cell), cell)
+		}
+	}
+	return strings.Map(func(char rune) rune {
+		switch {
+		case char == '.' && mark == decimalPoint, char == ',' && mark == decimalComma:
+			return '.'
+		case char == '−':
+			return '-'
+		case strings.ContainsRune("0123456789-+eE", char):
+			return char
+		default:
+			return -1
+		}
+	}, cell), nil
+}
+
+// decideMark returns the decimal mark for a cell such as 1,234 or 1.234, or 0 if the file does not tell.
+func (s *Sheet) decideMark(cell string, column int) habit {
+	if s.separator == 0 || s.separator == ',' {
+		return 0
+	}
+	if marks := s.habitOf(column) & decimalMarks; marks != 0 {
+		if marks == decimalMarks {
+			return 0
+		}
+		return marks
+	}
+	// The other columns and the separator are weaker evidence. They suffice to take the cell's mark for a decimal one.
+	var marks habit
+	for _, other := range s.habits {
+		marks |= other & decimalMarks
+	}
+	own, usual := decimalPoint, s.separator == '\t'
+	if strings.Contains(cell, ",") {
+		own, usual = decimalComma, s.separator == ';'
+	}
+	if marks == own || usual && marks != decimalMarks&^own {
+		return own
+	}
+	return 0
+}
+
+// Category returns a text without the differences that a spreadsheet does not show: the spaces around it, and whether its
+// accents are composed.
+func Category(text string) string {
+	return norm.NFC.String(strings.TrimSpace(text))
+}
+
+// Bool reads a boolean in any case, also as Excel writes it in the most common languages.
+func Bool(cell string) (value, isBool bool) {
+	switch strings.ToLower(cell) {
+	case "true", "yes", "y", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar":
+		return true, true
+	case "false", "no", "n", "falsch", "faux", "falso", "onwaar":
+		return false, true
+	default:
+		return false, false
+	}
+}
+
+var (
+	// yearLast matches the start of a date in which either the day or the month comes first.
+	yearLast = regexp.MustCompile(`^(\d\d?)[-/](\d\d?)[-/](\d{4}|\d\d)\b`)
+	// dateAndClock splits a time into the date, the time of day, AM or PM, and the zone.
+	dateAndClock = regexp.MustCompile(
+		`^(.+?)(?:[T, ]+(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?\p{Zs}?([AP]M)? ?(?:Z|UTC|GMT)?([-+]\d\d(?::?\d\d)?)?(?: UTC)?)?$`)
+	dateLayouts = []string{
+		"2006-1-2", "2006/1/2", "2006.1.2", "2.1.2006", "2 Jan 2006", "2 January 2006", "2-Jan-2006", "2-Jan-06",
+		"Jan 2, 2006", "January 2, 2006", "Jan 2 2006", "Mon, 2 Jan 2006", "Monday, January 2, 2006",
+	}
+)
+
+// dateSpellings returns the orders in which a cell can start with a day and a month.
+func dateSpellings(cell string) (fits habit) {
+	if len(cell) < len("1/1/27") || !isDigit(cell[0]) || !strings.ContainsAny(cell[1:3], "-/") {
+		return 0
+	}
+	if match := yearLast.FindStringSubmatch(cell); match != nil && len(match[3]) == 4 {
+		for i, order := range []habit{monthFirst, dayFirst} {
+			if month, _ := strconv.Atoi(match[1+i]); month <= 12 {
+				fits |= order
+			}
+		}
+	}
+	return fits
+}
+
+// Time reads a date, with or without a time of day. Without a zone, it is in UTC. It fails if the order of day and month
+// follows neither from the cell nor from its column.
+func (s *Sheet) Time(cell string, column int) (t time.Time, isTime bool, err error) {
+	if t, err := time.Parse(time.RFC3339, cell); err == nil {
+		return t, true, nil
+	}
+	parts := dateAndClock.FindStringSubmatch(strings.ToUpper(cell))
+	if parts == nil {
+		return time.Time{}, false, nil
+	}
+	date, clock, seconds, half, zone := parts[1], parts[2], parts[3], parts[4], strings.ReplaceAll(parts[5], ":", "")
+
+	layouts := dateLayouts
+	if match := yearLast.FindStringSubmatch(strings.ReplaceAll(date, ".", "/")); match != nil && len(match[3]) == 2 {
+		return time.Time{}, false, fmt.Errorf("%.100q has a year of two digits: write the date as YYYY-MM-DD", cell)
+	}
+	if order := dateSpellings(date); order != 0 {
+		date = strings.ReplaceAll(date, "-", "/")
+		numbers := strings.Split(date, "/")
+		if order == dateOrders && strings.TrimLeft(numbers[0], "0") != strings.TrimLeft(numbers[1], "0") {
+			if order = s.habitOf(column) & dateOrders; order == 0 || order == dateOrders {
+				return time.Time{}, false,
+					fmt.Errorf("%.100q is ambiguous, because the day or the month can be first: write it as YYYY-MM-DD", cell)
+			}
+		}
+		layouts = []string{"1/2/2006"}
+		if order == dayFirst {
+			layouts = []string{"2/1/2006"}
+		}
+	}
+
+	var clockLayout string
+	switch {
+	case half != "":
+		clockLayout = "3:04"
+	case clock != "":
+		clockLayout = "15:04"
+	}
+	if seconds != "" {
+		clockLayout += ":05"
+	}
+	clockLayout += "PM"[:len(half)] + "-0700"[:len(zone)]
+	for _, layout := range layouts {
+		if t, err := time.Parse(layout+"|"+clockLayout, date+"|"+clock+seconds+half+zone); err == nil {
+			return t, true, nil
+		}
+	}
+	return time.Time{}, false, nil
+}
