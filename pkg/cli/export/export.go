@@ -92,7 +92,7 @@ The exit status is 1 if files of the table were unreadable, or if nothing in the
 		"`format` of the file: rows, chats or evals. The default is chats for a name such as NAME.jsonl, and otherwise rows")
 	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
 	command.Flags().StringVar(&options.labelsPath, "labels", "",
-		"CSV `file` of ground truth to add to the rows. It needs one or more label columns and key columns (request_id, "+
+		"CSV or .xlsx `file` of ground truth to add to the rows. It needs one or more label columns and key columns (request_id, "+
 			"response_id, correlation_id or features). For batch requests, add the column row")
 	command.Flags().StringVar(&options.featureNames, "feature-names", "",
 		"comma-separated `names` for features that the request does not name. "+

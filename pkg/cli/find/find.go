@@ -8,6 +8,7 @@ package find
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
@@ -71,7 +73,7 @@ toward the total in the last line, but not toward --limit.`,
   sidenote find --from my-table invoice
 
   # Open the failures in a spreadsheet:
-  sidenote find failed=true -o csv > failures.csv
+  sidenote find failed=true -o xlsx > failures.xlsx
 
   # Print complete requests as JSON lines:
   sidenote find --where service=my-model -o json | jq .output`,
@@ -86,12 +88,12 @@ toward the total in the last line, but not toward --limit.`,
 		"`column` to sort by, or total_tokens. A minus sign puts the largest first: -duration_ms is the slowest first, "+
 			"and -total_tokens the most tokens first. Requests without a value come last")
 	command.Flags().BoolVar(&options.includesResent, "include-resent", false, filterflag.IncludeResentUsage)
-	options.output.AllowsCSV = true
+	options.output.AllowsWorkbook = true
 	options.output.AddTo(command,
 		"each request is printed as one line with all its columns, "+
 			"and for a search with the field snippets. "+
-			"With csv, each match is a line with the columns of the web UI's list. "+
-			"Both include resent turns, and --limit defaults to 0")
+			"With xlsx or csv, each match is a row with the columns of the web UI's list. "+
+			"All three include resent turns, and --limit defaults to 0")
 	return command
 }
 
@@ -99,7 +101,11 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	if o.limit < 0 {
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", o.limit)
 	}
-	isText := !o.output.IsJSON() && !o.output.IsCSV()
+	if o.output.IsWorkbook() && terminal.IsTerminal(command.OutOrStdout()) {
+		return errors.New("a terminal cannot show a workbook: add > requests.xlsx to the command")
+	}
+	isSpreadsheet := o.output.IsCSV() || o.output.IsWorkbook()
+	isText := !o.output.IsJSON() && !isSpreadsheet
 	if !isText && !command.Flags().Changed("limit") {
 		o.limit = 0
 	}
@@ -121,8 +127,8 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	defer source.Close()
 
 	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies, WithScores: true}
-	if o.output.IsCSV() {
-		return printCSV(command, source, query)
+	if isSpreadsheet {
+		return o.printSpreadsheet(command, source, query)
 	}
 	printHit := printer.NewText(command.OutOrStdout(), sort)
 	if o.output.IsJSON() {
@@ -152,8 +158,8 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	return tableclient.WarnOfUnsearched(ctx, command.ErrOrStderr(), source, filter)
 }
 
-// printCSV prints the file that the web UI downloads.
-func printCSV(command *cobra.Command, source *tableclient.Table, query table.Query) error {
+// printSpreadsheet prints the file that the web UI downloads.
+func (o *findOptions) printSpreadsheet(command *cobra.Command, source *tableclient.Table, query table.Query) error {
 	ctx := command.Context()
 	prices, err := source.Prices(ctx)
 	if err != nil {
@@ -164,9 +170,16 @@ func printCSV(command *cobra.Command, source *tableclient.Table, query table.Que
 		columns.Sort, columns.Limit = query.Sort, query.Limit
 		return source.Select(ctx, columns)
 	}
-	summary, err := exporter.WriteCSV(ctx, command.OutOrStdout())
+	write := exporter.WriteCSV
+	if o.output.IsWorkbook() {
+		write = exporter.WriteWorkbook
+	}
+	summary, err := write(ctx, command.OutOrStdout())
 	if err != nil {
 		return err
+	}
+	for _, note := range summary.Notes {
+		fmt.Fprintln(command.ErrOrStderr(), note)
 	}
 	if len(summary.Unreadable) > 0 {
 		return tableclient.UnreadableFilesError(summary.Unreadable)

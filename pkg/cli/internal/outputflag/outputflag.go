@@ -19,12 +19,15 @@ const (
 	textFormat = "text"
 	jsonFormat = "json"
 	csvFormat  = "csv"
+	xlsxFormat = "xlsx"
 )
 
 // Format is the value of the flag. The zero value is text.
 type Format struct {
 	// AllowsCSV makes csv a valid format. It must be set before AddTo.
 	AllowsCSV bool
+	// AllowsWorkbook makes xlsx and csv valid formats. It must be set before AddTo.
+	AllowsWorkbook bool
 
 	name string
 }
@@ -38,6 +41,9 @@ func (f *Format) AddTo(command *cobra.Command, jsonHelp string) {
 }
 
 func (f *Format) choices() []string {
+	if f.AllowsWorkbook {
+		return []string{textFormat, xlsxFormat, csvFormat, jsonFormat}
+	}
 	if f.AllowsCSV {
 		return []string{textFormat, csvFormat, jsonFormat}
 	}
@@ -52,6 +58,11 @@ func (f *Format) describeChoices() string {
 // IsCSV reports whether the user has asked for CSV.
 func (f *Format) IsCSV() bool {
 	return f.name == csvFormat
+}
+
+// IsWorkbook reports whether the user has asked for an Excel workbook.
+func (f *Format) IsWorkbook() bool {
+	return f.name == xlsxFormat
 }
 
 // IsJSON reports whether the user has asked for JSON.

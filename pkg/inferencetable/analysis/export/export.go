@@ -26,17 +26,20 @@ type Exporter struct {
 	IsOnePerRequest bool
 	// Progress is called once for each exchange that has been read. It may be nil.
 	Progress func()
-	// Prices is the price list for the cost column of a CSV file. If it is nil, that column is omitted.
+	// Prices is the price list for the cost column of a spreadsheet. If it is nil, that column is omitted.
 	Prices *usage.Prices
 }
 
-// Write writes the export to out. format must be "chats", "csv", "evals" or "rows". options applies only to "rows".
+// Write writes the export to out. format must be "chats", "csv", "evals", "rows" or "xlsx". options applies
+// only to "rows".
 func (e *Exporter) Write(ctx context.Context, format string, out *os.File, options RowOptions) (*Summary, error) {
 	switch format {
 	case "chats":
 		return e.WriteChats(ctx, out)
 	case "csv":
 		return e.WriteCSV(ctx, out)
+	case "xlsx":
+		return e.WriteWorkbook(ctx, out)
 	case "evals":
 		return e.WriteEvals(ctx, out)
 	default:

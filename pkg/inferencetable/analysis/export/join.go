@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -109,8 +110,20 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 
 // assignColumns divides the header into the key and the labels.
 func (j *labelJoin) assignColumns(features []*column) error {
-	var names []string
-	for source, name := range j.labels.header {
+	var names, featureNames []string
+	for _, feature := range features {
+		featureNames = append(featureNames, feature.fieldName)
+	}
+	header, err := spreadsheet.Respell(j.labels.header, slices.DeleteFunc(slices.Clone(featureNames),
+		func(name string) bool { return !canBeLabel(name) }))
+	if err != nil {
+		return fmt.Errorf("match the labels with the features: %w", err)
+	}
+	isLabel := func(name string) bool { return canBeLabel(name) && !slices.Contains(featureNames, name) }
+	if !slices.ContainsFunc(header, isLabel) {
+		header = j.labels.header // A name that only resembles a feature's is the label.
+	}
+	for source, name := range header {
 		index := slices.IndexFunc(features, func(c *column) bool { return name == c.name || name == c.fieldName })
 		switch {
 		case slices.Contains(idNames, name):

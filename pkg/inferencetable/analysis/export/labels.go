@@ -6,25 +6,21 @@ SPDX-License-Identifier: Apache-2.0
 package export
 
 import (
-	"bufio"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
 
 // MaxLabelBytes bounds the size of a file of labels, which is held in memory.
 const MaxLabelBytes = 256 << 20
 
-const byteOrderMark = "\uFEFF"
-
-// Labels is a CSV file of ground truth. Its header names a key, optionally the column row, and the labels.
+// Labels is a spreadsheet of ground truth. Its header names a key, optionally the column row, and the labels.
 //
 // The key is all columns that are named correlation_id, request_id or response_id, or after a feature. Columns without
 // a name, such as the index of a pandas data frame, are ignored.
@@ -37,64 +33,83 @@ type Labels struct {
 	rows []int32
 }
 
-// ReadLabels reads a CSV file with a header. An error names the line, and contains no label.
+// ReadLabels reads a spreadsheet with a header. An error names the line.
 func ReadLabels(in io.Reader) (*Labels, error) {
 	return readLabels(in, MaxLabelBytes)
 }
 
 func readLabels(in io.Reader, maxBytes int64) (*Labels, error) {
-	limited := &io.LimitedReader{R: in, N: maxBytes + 1}
-	labels, err := parseLabels(bufio.NewReader(limited))
-	if limited.N == 0 {
+	file, err := spreadsheet.Rereadable(in, maxBytes)
+	if errors.Is(err, spreadsheet.ErrTooLarge) {
 		return nil, fmt.Errorf("the file is larger than %d MiB: export a shorter period, with only its labels",
 			maxBytes>>20)
 	}
-	return labels, err
-}
-
-func parseLabels(in *bufio.Reader) (*Labels, error) {
-	// Skip the byte order mark that Excel writes. A read error is reported by the CSV reader below.
-	if start, _ := in.Peek(len(byteOrderMark)); string(start) == byteOrderMark {
-		_, _ = in.Discard(len(byteOrderMark))
+	if err != nil {
+		return nil, err
 	}
-	reader := csv.NewReader(in)
-	reader.ReuseRecord = true
-	reader.TrimLeadingSpace = true
-
+	sheet, err := spreadsheet.Open(file, idNames...)
+	if errors.Is(err, spreadsheet.ErrEmpty) {
+		return nil, errNoLabels
+	}
+	if err != nil {
+		return nil, err
+	}
 	var labels Labels
+	if labels.header, err = spreadsheet.Respell(sheet.Header, append([]string{rowName}, idNames...)); err == nil {
+		err = checkHeader(labels.header)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
+	}
+	isNumeric, err := labels.findNumericColumns(sheet)
+	if err != nil {
+		return nil, err
+	}
+
 	var text strings.Builder
-	for {
-		record, err := reader.Read()
-		if errors.Is(err, io.EOF) {
-			break
-		}
+	for row, err := range sheet.Rows() {
 		if err != nil {
-			return nil, err // It names the line.
+			return nil, err
 		}
-		if err := labels.add(record, &text); err != nil {
-			line, _ := reader.FieldPos(0)
-			return nil, fmt.Errorf("line %d: %w", line, err)
+		for i, cell := range row.Cells {
+			if !isNumeric[i] {
+				continue
+			}
+			if row.Cells[i], err = sheet.Number(cell, i); err != nil {
+				return nil, fmt.Errorf("line %d, column %.100q: %w", row.Line, labels.header[i], err)
+			}
+		}
+		if err := labels.add(row.Cells, &text); err != nil {
+			return nil, fmt.Errorf("line %d: %w", row.Line, err)
 		}
 	}
 	if len(labels.ends) == 0 {
-		return nil, errors.New("the file has no labels: it needs a header such as request_id,label, and a line per label")
+		return nil, errNoLabels
 	}
 	labels.text = text.String()
 	return &labels, nil
 }
 
-func (l *Labels) add(record []string, text *strings.Builder) error {
-	for i, field := range record {
-		if !utf8.ValidString(field) {
-			return errors.New("the file must be in UTF-8")
-		}
-		record[i] = strings.TrimSpace(field)
-	}
-	if l.header == nil {
-		l.header = slices.Clone(record)
-		return checkHeader(l.header)
-	}
+var errNoLabels = errors.New("the file has no labels: it needs a header such as request_id,label, and a line per label")
 
+// findNumericColumns marks the columns without an ID or a text. Among texts, 1,2 can be a list.
+func (l *Labels) findNumericColumns(sheet *spreadsheet.Sheet) ([]bool, error) {
+	isNumeric := make([]bool, len(l.header))
+	for i, name := range l.header {
+		isNumeric[i] = name != "" && !slices.Contains(idNames, name)
+	}
+	for row, err := range sheet.Rows() {
+		if err != nil {
+			return nil, err
+		}
+		for i, cell := range row.Cells {
+			isNumeric[i] = isNumeric[i] && (rows.ParseCell(cell).Kind != rows.CellCategory || spreadsheet.IsNumber(cell))
+		}
+	}
+	return isNumeric, nil
+}
+
+func (l *Labels) add(record []string, text *strings.Builder) error {
 	for i, field := range record {
 		text.WriteString(field)
 		l.ends = append(l.ends, uint32(text.Len()))
@@ -122,7 +137,8 @@ func checkHeader(header []string) error {
 	ids := slices.DeleteFunc(slices.Clone(header), func(name string) bool { return !slices.Contains(idNames, name) })
 	others := slices.DeleteFunc(slices.Clone(header), func(name string) bool { return !canBeLabel(name) })
 	if len(others) == 0 || len(ids)+len(others) < 2 {
-		return errors.New("the header must name a key and a label, separated by a comma, such as request_id,label")
+		return errors.New("the header must name a key and a label, separated by a comma, a semicolon or a tab, " +
+			"such as request_id,label")
 	}
 	return nil
 }

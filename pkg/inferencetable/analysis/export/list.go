@@ -8,33 +8,46 @@ package export
 import (
 	"context"
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// csvColumn is a column of [Exporter.WriteCSV]. An empty value is NULL.
-type csvColumn struct {
-	name  string
-	value func(csvRow) string
+// listColumn is a column of the list, as a spreadsheet has it.
+type listColumn struct {
+	name string
+	// value returns nil for NULL, or else a string, a number, a bool or a time.
+	value func(listRow) any
 }
 
-// csvRow is an exchange with its scores by name, so that no column has to search them.
-type csvRow struct {
+// number is a decimal number. It is a text so that CSV gets all digits.
+type number string
+
+// listRow is an exchange with its scores by name, so that no column has to search them.
+type listRow struct {
 	*table.Exchange
 	values map[string]string
 	// explanations holds the comments of all who gave a score.
 	explanations map[string][]string
+	// isLabel has the name and the label of each score.
+	isLabel map[[2]string]bool
 }
 
-func newCSVRow(x *table.Exchange) csvRow {
-	row := csvRow{Exchange: x, values: scoring.Values(x.Scores), explanations: make(map[string][]string)}
+func newListRow(x *table.Exchange) listRow {
+	row := listRow{Exchange: x, values: scoring.Values(x.Scores), explanations: make(map[string][]string)}
+	row.isLabel = make(map[[2]string]bool)
 	for _, score := range x.Scores {
+		row.isLabel[[2]string{score.Name, score.Label}] = true
 		if score.Explanation != "" {
 			row.explanations[score.Name] = append(row.explanations[score.Name], score.Explanation)
 		}
@@ -42,15 +55,24 @@ func newCSVRow(x *table.Exchange) csvRow {
 	return row
 }
 
-// WriteCSV writes the columns of the web UI's list for a spreadsheet, with one line for each exchange. Unlike the other
-// formats, it skips no exchange. It holds one exchange in memory at a time.
+// score returns a label as a text, even if it has only digits.
+func (r listRow) score(name string) any {
+	value := r.values[name]
+	if value == "" || r.isLabel[[2]string{name, value}] {
+		return value
+	}
+	return number(value)
+}
+
+// WriteCSV writes the columns of the web UI's list, with one line for each exchange. Unlike the formats for training, it
+// skips no exchange. It holds one exchange in memory at a time.
 func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error) {
-	columns, err := e.csvColumns(ctx)
+	columns, err := e.listColumns(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// Without a byte order mark, Excel does not read the file as UTF-8.
-	if _, err := io.WriteString(out, byteOrderMark); err != nil {
+	if _, err := io.WriteString(out, "\uFEFF"); err != nil {
 		return nil, fmt.Errorf("write CSV: %w", err)
 	}
 	writer := csv.NewWriter(out)
@@ -60,18 +82,90 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 	}
 	_ = writer.Write(record) // The writer keeps its error.
 
+	summary, err := e.visitList(ctx, columns, func(cells []any) error {
+		for i, cell := range cells {
+			record[i] = usage.CSVCell(formatCell(cell))
+		}
+		return writer.Write(record)
+	})
+	if err == nil {
+		writer.Flush()
+	}
+	if err := writer.Error(); err != nil {
+		return nil, fmt.Errorf("write CSV: %w", err)
+	}
+	return summary, err
+}
+
+func formatCell(cell any) string {
+	switch value := cell.(type) {
+	case string:
+		return value
+	case number:
+		return string(value)
+	case bool:
+		return strconv.FormatBool(value)
+	case time.Time:
+		return value.Format("2006-01-02T15:04:05.000Z")
+	default:
+		return ""
+	}
+}
+
+// WriteWorkbook is like [Exporter.WriteCSV], but writes an Excel workbook, in which texts need no guard.
+func (e *Exporter) WriteWorkbook(ctx context.Context, out io.Writer) (*Summary, error) {
+	columns, err := e.listColumns(ctx)
+	if err != nil {
+		return nil, err
+	}
+	writer, err := spreadsheet.NewWriter(out, listNames(columns))
+	if err != nil {
+		return nil, explainWorkbookError(err)
+	}
+	summary, err := e.visitList(ctx, columns, func(cells []any) error {
+		for i, cell := range cells {
+			if digits, isNumber := cell.(number); isNumber {
+				cells[i], _ = strconv.ParseFloat(string(digits), 64) // It is valid.
+			}
+		}
+		return explainWorkbookError(writer.Write(cells))
+	})
+	if err != nil {
+		return nil, err
+	}
+	if writer.CutTexts > 0 {
+		summary.Notes = append(summary.Notes, fmt.Sprintf("Cut %s to Excel's limit of 32,767 characters, with the mark%s",
+			strutil.Count(writer.CutTexts, "text"), spreadsheet.CutMark))
+	}
+	return summary, explainWorkbookError(writer.Close())
+}
+
+func explainWorkbookError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, spreadsheet.ErrSheetFull):
+		return table.Invalidf("%v: select fewer requests, or choose CSV", err)
+	default:
+		return fmt.Errorf("write the workbook: %w", err)
+	}
+}
+
+// visitList passes the cells of each exchange to visit, which may change them.
+func (e *Exporter) visitList(ctx context.Context, columns []listColumn, visit func([]any) error) (*Summary, error) {
 	summary := new(Summary)
+	cells := make([]any, len(columns))
 	query := table.Query{Filter: e.Filter, Projection: table.WithoutBodies, WithScores: true}
 	for x, err := range table.SkipUnreadable(e.selectExchanges(ctx, query), &summary.Unreadable) {
 		if err != nil {
 			return nil, err
 		}
-		row := newCSVRow(x)
+		row := newListRow(x)
 		for i, column := range columns {
-			record[i] = usage.CSVCell(column.value(row))
+			cells[i] = column.value(row)
 		}
-		if writer.Write(record) != nil {
-			break
+		if err := visit(cells); err != nil {
+			return nil, err
 		}
 		if e.Progress != nil {
 			e.Progress()
@@ -79,15 +173,24 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 		summary.Records++
 		summary.Exchanges++
 	}
-	writer.Flush()
-	if err := writer.Error(); err != nil {
-		return nil, fmt.Errorf("write CSV: %w", err)
-	}
 	return summary, nil
 }
 
-// csvColumns returns the file's columns: the fixed ones, two per score, and one per metadata attribute in use.
-func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
+// IsListColumn reports whether the list can have a column of this name, if requests have the given attributes.
+func IsListColumn(name string, attributes []string) bool {
+	isScore := strings.HasPrefix(name, table.ScorePrefix)
+	return isScore || slices.Contains(listNames(newListColumns(new(usage.Prices), nil, attributes)), name)
+}
+
+func listNames(columns []listColumn) []string {
+	names := make([]string, len(columns))
+	for i, column := range columns {
+		names[i] = column.name
+	}
+	return names
+}
+
+func (e *Exporter) listColumns(ctx context.Context) ([]listColumn, error) {
 	scores, err := table.ScoreNames(ctx, e.Querier, e.Filter)
 	if err != nil {
 		return nil, err
@@ -96,55 +199,66 @@ func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the attributes: %w", err)
 	}
+	return newListColumns(e.Prices, scores, attributes), nil
+}
 
+// newListColumns returns the fixed columns, two for each score, and one for each metadata attribute.
+func newListColumns(prices *usage.Prices, scores, attributes []string) []listColumn {
 	columns := slices.Concat(
-		[]csvColumn{{"time", func(x csvRow) string { return x.Time.Time().Format("2006-01-02T15:04:05.000Z") }}},
+		[]listColumn{{"time", func(x listRow) any { return x.Time.Time() }}},
 		storedColumns("status", "failed", "cancelled"),
-		[]csvColumn{{"error_type", csvRow.NamedError}},
+		[]listColumn{{"error_type", func(x listRow) any { return x.NamedError() }}},
 		storedColumns("namespace", "service", "component", "model", "input", "output", "duration_ms"),
 		storedColumns("input_tokens", "output_tokens"),
-		costColumns(e.Prices),
+		costColumns(prices),
 		storedColumns("sampled_rate", "user_id", "session_id", "correlation_id"),
 	)
 	for _, name := range scores {
-		value := func(x csvRow) string { return x.values[name] }
-		explanation := func(x csvRow) string { return strings.Join(x.explanations[name], " | ") }
+		value := func(x listRow) any { return x.score(name) }
+		explanation := func(x listRow) any { return strings.Join(x.explanations[name], " | ") }
 		field := table.ScorePrefix + name
-		columns = append(columns, csvColumn{field, value}, csvColumn{field + "_explanation", explanation})
+		columns = append(columns, listColumn{field, value}, listColumn{field + "_explanation", explanation})
 	}
 	for _, name := range attributes {
 		hasColumn := slices.ContainsFunc(table.Columns, func(c *table.Column) bool { return c.Attribute == name })
 		if !hasColumn && name != table.FeatureNamesAttribute {
-			value := func(x csvRow) string { return x.Metadata[name] }
-			columns = append(columns, csvColumn{table.MetadataField(name), value})
+			value := func(x listRow) any { return x.Metadata[name] }
+			columns = append(columns, listColumn{table.MetadataField(name), value})
 		}
 	}
-	return columns, nil
+	return columns
 }
 
-func storedColumns(names ...string) []csvColumn {
-	columns := make([]csvColumn, len(names))
+func storedColumns(names ...string) []listColumn {
+	columns := make([]listColumn, len(names))
 	for i, name := range names {
 		column := table.MustColumn(name)
-		columns[i] = csvColumn{name, func(x csvRow) string {
-			if value, exists := column.Get(x.Exchange); exists {
+		columns[i] = listColumn{name, func(x listRow) any {
+			value, exists := column.Get(x.Exchange)
+			switch {
+			case !exists:
+				return nil
+			case column.Type == table.TypeInt:
+				return number(column.Format(value))
+			case column.Type == table.TypeBool:
+				return value.Int != 0
+			default:
 				return column.Format(value)
 			}
-			return ""
 		}}
 	}
 	return columns
 }
 
-func costColumns(prices *usage.Prices) []csvColumn {
+func costColumns(prices *usage.Prices) []listColumn {
 	if prices == nil {
 		return nil
 	}
-	amount := func(x csvRow) string {
+	amount := func(x listRow) any {
 		if cost := prices.Cost(x.Exchange); cost.Valid {
-			return cost.Decimal.String()
+			return number(cost.Decimal.String())
 		}
-		return ""
+		return nil
 	}
-	return []csvColumn{{"cost", amount}, {"currency", func(csvRow) string { return prices.Currency }}}
+	return []listColumn{{"cost", amount}, {"currency", func(listRow) any { return prices.Currency }}}
 }

@@ -40,7 +40,8 @@ type downloadFormat struct {
 }
 
 var downloadFormats = []downloadFormat{
-	{"csv", "requests", ".csv", "Spreadsheet", "Each request, with the columns of this list"},
+	{"xlsx", "requests", ".xlsx", "Spreadsheet", "Each request, with the columns of this list"},
+	{"csv", "requests", ".csv", "CSV", "The same columns, with each text on one line"},
 	{"evals", "evals", ".jsonl", "Test cases", "Each chat request with its answer and scores"},
 	{"chats", "chats", ".jsonl", "Chats", "Conversations for training, without failed or unfinished answers"},
 	{"rows", "rows", ".parquet", "Rows", "The features and outputs of one predictive model"},

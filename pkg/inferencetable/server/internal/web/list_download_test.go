@@ -191,7 +191,11 @@ func TestDefaultDownloadIsTheListAsCSV(t *testing.T) {
 	)
 	c := newPricedClient(t, store)
 
-	assertEqual(t, "lines", strings.Split(c.get(c.get("/").find(defaultDownload)).body, "\n"), []string{
+	workbook := c.get(c.get("/").find(defaultDownload))
+	if !strings.HasPrefix(workbook.body, "PK") || !strings.Contains(workbook.header.Get("Content-Disposition"), ".xlsx") {
+		t.Errorf("got a default download with the header %v, want a workbook", workbook.header)
+	}
+	assertEqual(t, "lines", strings.Split(c.get(c.get("/").downloadURL("CSV")).body, "\n"), []string{
 		"\ufefftime,status,failed,cancelled,error_type,namespace,service,component,model,input,output,duration_ms," +
 			"input_tokens,output_tokens,cost,currency,sampled_rate,user_id,session_id,correlation_id," +
 			"score.tone,score.tone_explanation,team",
