@@ -88,7 +88,8 @@ rows or no history, or because a column or a file could not be read.`,
 	since.Usage = strings.Replace(since.Usage, "there is no lower bound", "the last local midnight before --until", 1)
 	until.Usage = strings.Replace(until.Usage, "there is no upper bound", "now", 1)
 	flags.StringVar(&options.reference, "reference", "",
-		"Parquet or .csv `file` to compare with, such as the training set. Its columns are matched with features by name")
+		"Parquet, .xlsx, .csv, .tsv or .txt `file` to compare with, such as the training set. "+
+			"Its columns are matched with features by name")
 	flags.StringVar(&options.referenceSince, "reference-since", "",
 		"start `time` of a window to compare with, in the same formats as --since")
 	flags.StringVar(&options.referenceUntil, "reference-until", "",

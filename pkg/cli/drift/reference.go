@@ -7,18 +7,17 @@ package drift
 
 import (
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -33,8 +32,9 @@ type referenceFile struct {
 
 func openReference(path string) (*referenceFile, error) {
 	open := openParquet
-	if strings.EqualFold(filepath.Ext(path), ".csv") {
-		open = openCSV
+	switch strings.ToLower(filepath.Ext(path)) {
+	case ".csv", ".tsv", ".txt", ".xlsx", ".xlsm", ".xls", ".ods":
+		open = openSpreadsheet
 	}
 	f, err := open(path)
 	if err == nil && f.Rows == 0 {
@@ -71,29 +71,27 @@ func openParquet(path string) (*referenceFile, error) {
 	return f, nil
 }
 
-func openCSV(path string) (*referenceFile, error) {
+func openSpreadsheet(path string) (*referenceFile, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	dataset, err := newSampledDataset(readCSV(file))
+	dataset, err := readSpreadsheet(file)
 	if err != nil {
 		file.Close()
-		return nil, fmt.Errorf("read %s as CSV with a header: %w", path, err)
+		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
 	return &referenceFile{Dataset: dataset, Closer: file}, nil
 }
 
-// readCSV returns the records of a file, from its start each time that they are iterated.
-func readCSV(file io.ReaderAt) records {
-	return func(yield func([]string, error) bool) {
-		reader := csv.NewReader(io.NewSectionReader(file, 0, math.MaxInt64))
-		reader.ReuseRecord = true
-		for {
-			record, err := reader.Read()
-			if errors.Is(err, io.EOF) || !yield(record, err) || err != nil {
-				return
-			}
-		}
+func readSpreadsheet(file *os.File) (drift.Dataset, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return drift.Dataset{}, err
 	}
+	sheet, err := spreadsheet.Open(io.NewSectionReader(file, 0, info.Size()))
+	if err != nil {
+		return drift.Dataset{}, err
+	}
+	return newSampledDataset(sheet)
 }

@@ -146,6 +146,38 @@ func TestMarksForMissingNumbers(t *testing.T) {
 	}
 }
 
+func TestReferenceAsPeopleSaveIt(t *testing.T) {
+	// The traffic has spaces around a category too, and categories that only look like a number, a boolean and a date.
+	tt := newTraffic(t, "income,job,member,joined,code\n"+strings.Repeat(
+		"1234.5, Privé,true,2026-04-03,\"1,234\"\n2,State,false,2026-05-04,no\n"+
+			"2,State,false,2026-05-04,03/04/2026\n2,State,false,2026-05-04,no\n", 100))
+	file := func(separator, header, first string) string {
+		rest := "2|State|FALSE|4 May 2026|"
+		lines := first + "\n" + rest + "no\n" + rest + "03/04/2026\n" + rest + "no\n"
+		return strings.ReplaceAll(header+"\n"+strings.Repeat(lines, 100), "|", separator)
+	}
+	const header, row = "income|job|member|joined|code", `1234.5|Privé|true|2026-04-03|"1,234"`
+	with := func(old, replacement string) string {
+		return file(",", header, strings.Replace(row, old, replacement, 1))
+	}
+	for name, test := range map[string]struct{ content, want, wantOutput string }{
+		"spaces.csv":     {file(" , ", header, row), "0", ""},
+		"capitals.tsv":   {file("\t", "Title\n\n"+strings.ToUpper(header), row), "0", ""},
+		"german.txt":     {file(";", header, "1.234,5|Prive\u0301|WAHR|03.04.2026|1,234"), "0", ""},
+		"other case.csv": {with("Privé", "privé"), "1", ""},
+		"ansi.csv":       {with("é", "\xe9"), "2", "line 2: the file is not in UTF-8"},
+		"thousands.csv":  {with("1234.5", `"1,234"`), "2", `line 2, column "income": "1,234" can be`},
+		"date.csv":       {with("2026-04-03", "03/04/2026"), "2", `line 2, column "joined": "03/04/2026" is ambiguous`},
+		"serial.csv":     {with("2026-04-03", "46115"), "2", "the traffic has dates"},
+		"units.csv":      {file(",", header+"\nEUR|||date|", row), "2", "line 2 has texts"},
+	} {
+		got, output := compareWithFile(t, tt, strings.ReplaceAll(name, " ", "-"), test.content)
+		if !strings.HasPrefix(got, test.want) || !strings.Contains(output, test.wantOutput) {
+			t.Errorf("%s: got %s, want %s and %q:\n%s", name, got, test.want, test.wantOutput, output)
+		}
+	}
+}
+
 // exportRows returns the content of an export.
 func exportRows(t *testing.T, tt *clitest.Table) string {
 	t.Helper()

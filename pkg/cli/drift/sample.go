@@ -9,62 +9,55 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
+	"math"
 	"math/rand/v2"
-	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// records yields a header, and then rows of the same length. It can be iterated several times. A record is valid only
-// until the next one.
-type records = iter.Seq2[[]string, error]
-
-// recordSample reads up to [drift.MaxRows] rows of a file that is stored by row. It keeps only the columns that are
+// recordSample reads up to [drift.MaxRows] rows of a spreadsheet. It keeps only the columns that are
 // asked for, so its memory depends on neither the length nor the width of the file.
 type recordSample struct {
-	records records
-	// firstColumn is the number of leading columns that are not data.
-	firstColumn int
-	rowCount    int
-	columns     map[int][]rows.Cell
+	sheet *spreadsheet.Sheet
+	// positions has the index in the sheet of each column of the data set.
+	positions []int
+	rowCount  int
+	columns   map[int][]rows.Cell
 }
 
 // newSampledDataset reads all records once, to count and check them.
-func newSampledDataset(source records) (drift.Dataset, error) {
-	s := &recordSample{records: source}
-	var header []string
-	for record, err := range source {
-		switch {
-		case err != nil:
+func newSampledDataset(sheet *spreadsheet.Sheet) (drift.Dataset, error) {
+	s := &recordSample{sheet: sheet}
+	for _, err := range sheet.Rows() {
+		if err != nil {
 			return drift.Dataset{}, err
-		case header == nil:
-			for _, name := range record {
-				header = append(header, strings.TrimSpace(strings.TrimPrefix(name, "\uFEFF")))
-			}
-		default:
-			s.rowCount = min(s.rowCount+1, drift.MaxRows)
+		}
+		s.rowCount = min(s.rowCount+1, drift.MaxRows)
+	}
+	// Columns without a name are a margin, or the index of a pandas data frame.
+	var names []string
+	for i, name := range sheet.Header {
+		if name != "" {
+			names, s.positions = append(names, name), append(s.positions, i)
 		}
 	}
-	if header == nil {
-		return drift.Dataset{}, errors.New("the file is empty")
-	}
-	if header[0] == "" { // The index of a pandas data frame.
-		s.firstColumn = 1
-	}
 	return drift.Dataset{
-		Names: header[s.firstColumn:], Untyped: header, Rows: int64(s.rowCount), Cells: s.cells, Preload: s.load,
+		Names: names, Untyped: names, IsSpreadsheet: true, Rows: int64(s.rowCount), Cells: s.cells, Preload: s.load,
 	}, nil
 }
 
 func (s *recordSample) cells(ctx context.Context, column int) iter.Seq2[rows.Cell, error] {
 	return func(yield func(rows.Cell, error) bool) {
-		if err := s.load(ctx, []int{column}); err != nil {
-			yield(rows.Cell{}, err)
-			return
+		if s.columns[column] == nil {
+			if err := s.load(ctx, []drift.WantedColumn{{Index: column, IsNumeric: true}}); err != nil {
+				yield(rows.Cell{}, err)
+				return
+			}
 		}
 		for _, cell := range s.columns[column] {
 			if !yield(cell, nil) {
@@ -74,25 +67,20 @@ func (s *recordSample) cells(ctx context.Context, column int) iter.Seq2[rows.Cel
 	}
 }
 
-// load replaces the kept columns, unless it has these already. It samples with a reservoir, the same rows each time.
-func (s *recordSample) load(ctx context.Context, columns []int) error {
-	if !slices.ContainsFunc(columns, func(column int) bool { return s.columns[column] == nil }) {
-		return nil
-	}
+// load replaces the kept columns. It samples with a reservoir, the same rows each time.
+func (s *recordSample) load(ctx context.Context, columns []drift.WantedColumn) error {
 	s.columns = nil
 	loaded := make(map[int][]rows.Cell)
 	for _, column := range columns {
-		loaded[column] = make([]rows.Cell, s.rowCount)
+		loaded[column.Index] = make([]rows.Cell, s.rowCount)
 	}
 	random := rand.New(rand.NewPCG(0, 0))
-	count := -1
-	for record, err := range s.records {
+	count := 0
+	for record, err := range s.sheet.Rows() {
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if count++; count == 0 { // The header.
-			continue
-		}
+		count++
 		row := random.IntN(count)
 		if count <= s.rowCount {
 			row = count - 1
@@ -100,12 +88,15 @@ func (s *recordSample) load(ctx context.Context, columns []int) error {
 		if row >= s.rowCount {
 			continue
 		}
-		if s.firstColumn+slices.Max(columns) >= len(record) {
-			return errFileChanged
+		for _, column := range columns {
+			position := s.positions[column.Index]
+			if loaded[column.Index][row], err = s.parse(record.Cells[position], column); err != nil {
+				return fmt.Errorf("line %d, column %.100q: %w", record.Line, s.sheet.Header[position], err)
+			}
 		}
-		for column, cells := range loaded {
-			cells[row] = rows.ParseCell(strutil.ValidUTF8(record[s.firstColumn+column]))
-			cells[row].Category = strings.Clone(cells[row].Category) // It would keep the whole line in memory.
+		if count == 1 && isCaption(loaded, columns) {
+			return fmt.Errorf("line %d has texts where the traffic has numbers: if it holds units or a second header, "+
+				"remove it", record.Line)
 		}
 	}
 	if count < s.rowCount {
@@ -113,6 +104,46 @@ func (s *recordSample) load(ctx context.Context, columns []int) error {
 	}
 	s.columns = loaded
 	return nil
+}
+
+// isCaption reports whether the first row has no number in the numeric columns, and a text in several of them.
+func isCaption(loaded map[int][]rows.Cell, columns []drift.WantedColumn) bool {
+	texts := 0
+	for _, column := range columns {
+		switch cell := loaded[column.Index][0]; {
+		case !column.IsNumeric:
+		case cell.Kind == rows.CellNumber:
+			return false
+		case cell.Kind == rows.CellCategory && !drift.IsMissingMark(cell.Category) && !spreadsheet.IsNumber(cell.Category):
+			texts++
+		}
+	}
+	return texts > 1
+}
+
+// parse converts a cell. In a numeric column, it accepts all spellings of a number, a boolean and a time.
+func (s *recordSample) parse(text string, column drift.WantedColumn) (cell rows.Cell, err error) {
+	position := s.positions[column.Index]
+	if column.IsNumeric {
+		if text, err = s.sheet.Number(text, position); err != nil {
+			return rows.Cell{}, err
+		}
+	}
+	cell = rows.ParseCell(text)
+	// pandas writes milliseconds. These would be within months of 1970, and at no full second.
+	if column.IsTime && cell.Kind == rows.CellNumber && math.Abs(cell.Number) < 1e10 && math.Mod(cell.Number, 1000) != 0 {
+		return rows.Cell{}, fmt.Errorf("%s is a number, but the traffic has dates: write it as YYYY-MM-DD", text)
+	}
+	if cell.Kind == rows.CellCategory && column.IsNumeric {
+		if value, isBool := spreadsheet.Bool(text); isBool {
+			return rows.BoolCell(value), nil
+		}
+		if t, isTime, err := s.sheet.Time(text, position); isTime || err != nil {
+			return rows.NumberCell(float64(t.UnixMilli())), err
+		}
+	}
+	cell.Category = strings.Clone(spreadsheet.Category(cell.Category)) // It would keep the whole line in memory.
+	return cell, nil
 }
 
 var errFileChanged = errors.New("the file has changed while it was read: run the command again")

@@ -7,10 +7,12 @@ package drift
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 )
 
 func TestSampleKeepsOnlyTheWantedColumns(t *testing.T) {
@@ -19,12 +21,16 @@ func TestSampleKeepsOnlyTheWantedColumns(t *testing.T) {
 	for i := range 2 * drift.MaxRows {
 		fmt.Fprintf(&text, "%d,x,%[1]d\n", i)
 	}
-	s := &recordSample{records: readCSV(strings.NewReader(text.String())), rowCount: drift.MaxRows}
-	if err := s.load(t.Context(), []int{0}); err != nil {
+	sheet, err := spreadsheet.Open(io.NewSectionReader(strings.NewReader(text.String()), 0, int64(text.Len())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &recordSample{sheet: sheet, positions: []int{0, 1, 2}, rowCount: drift.MaxRows}
+	if err := s.load(t.Context(), []drift.WantedColumn{{Index: 0}}); err != nil {
 		t.Fatal(err)
 	}
 	first := s.columns[0]
-	if err := s.load(t.Context(), []int{2}); err != nil || len(s.columns) != 1 {
+	if err := s.load(t.Context(), []drift.WantedColumn{{Index: 2}}); err != nil || len(s.columns) != 1 {
 		t.Fatalf("got %d columns and error %v, want 1 column", len(s.columns), err)
 	}
 	late := 0

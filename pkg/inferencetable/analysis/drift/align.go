@@ -65,6 +65,30 @@ func align(reference *packedCells, traffic []cellRef, isUntyped bool) {
 	}
 }
 
+// classify reports whether align would turn most values of a column into numbers, and whether most are times.
+func classify(cells []cellRef) (isNumeric, isTime bool) {
+	var numbers, times, texts int
+	for _, ref := range cells {
+		switch value := ref.value(ref.index); {
+		case value.isMissing(), IsMissingMark(value.category):
+		case value.isNumber:
+			numbers++
+		case parseText(value.category, false).isNumber:
+			times++
+		case parseText(value.category, true).isNumber:
+			numbers++
+		default:
+			texts++
+		}
+	}
+	return numbers+times > texts, times > numbers+texts
+}
+
+// IsMissingMark reports whether a text stands for a missing value in a column of numbers.
+func IsMissingMark(text string) bool {
+	return slices.Contains(missingMarks, strings.TrimSpace(text))
+}
+
 // missingMarks are what R, pandas, Excel, SQL dumps, SAS and Weka write for a missing value, apart from the marks that
 // [rows.ParseCell] accepts in any column.
 var missingMarks = []string{"NA", "N/A", "n/a", "#N/A", "<NA>", "None", `\N`, ".", "?"}
@@ -78,7 +102,7 @@ func findMissingMarks(column *packedCells) map[string]bool {
 		switch value := column.value(i); {
 		case value.isNumber:
 			hasNumber = true
-		case slices.Contains(missingMarks, strings.TrimSpace(value.category)):
+		case IsMissingMark(value.category):
 			marks[value.category] = true
 		case !value.isMissing():
 			return nil

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/export"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 )
@@ -27,14 +28,26 @@ type Dataset struct {
 	// Unreadable lists the columns whose cells cannot be read. They are not in Names.
 	Unreadable []string
 	Rows       int64
+	// IsSpreadsheet means that the case of a name carries no meaning, and that Cells has applied
+	// [spreadsheet.Category].
+	IsSpreadsheet bool
 	// Cells yields one cell per row of the column Names[column]. It is called only for the columns that match.
 	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
 	// Preload, if set, is told which columns Cells will be asked for. A file that is stored by row can then be read once,
 	// without keeping its other columns.
-	Preload func(ctx context.Context, columns []int) error
+	Preload func(ctx context.Context, columns []WantedColumn) error
 
 	// isDropped marks the rows that thinning has removed, by their position in the result of readSample.
 	isDropped map[int]bool
+}
+
+// WantedColumn is a column of a [Dataset] that will be compared.
+type WantedColumn struct {
+	Index int
+	// IsNumeric means that the traffic has mostly numbers, booleans or times in it. Only then is 1,5 or yes no category.
+	IsNumeric bool
+	// IsTime means that these are mostly times.
+	IsTime bool
 }
 
 // MismatchError means that no column of a reference matches a feature by name.
@@ -60,6 +73,9 @@ func (d *Dataset) match(
 	if d, err = d.asTraffic(ctx, func(name string) bool { return !isUnknown(name) }); err != nil {
 		return sides{}, sides{}, err
 	}
+	if d, err = d.respelled(featureNames, outputNames); err != nil {
+		return sides{}, sides{}, err
+	}
 	if len(featureNames) > 0 && slices.ContainsFunc(d.Names, isUnknown) {
 		// Read earlier traffic too, to tell a vanished feature from a column that was never sent, such as the label.
 		var earlier reservoir
@@ -67,8 +83,11 @@ func (d *Dataset) match(
 		if _, _, err := s.visit(ctx, history, earlier.addExchange); err != nil {
 			return sides{}, sides{}, err
 		}
-		isIrrelevant := func(name string) bool { return !isUnknown(name) || !slices.Contains(d.Names, name) }
 		earlierFeatures, earlierOutputs := earlier.names()
+		if d, err = d.respelled(featureNames, outputNames, earlierFeatures, earlierOutputs); err != nil {
+			return sides{}, sides{}, err
+		}
+		isIrrelevant := func(name string) bool { return !isUnknown(name) || !slices.Contains(d.Names, name) }
 		featureNames = append(featureNames, slices.DeleteFunc(earlierFeatures, isIrrelevant)...)
 		outputNames = append(outputNames, slices.DeleteFunc(earlierOutputs, isIrrelevant)...)
 	}
@@ -97,7 +116,7 @@ func (d *Dataset) match(
 		}
 	}
 
-	if err := d.preload(ctx, isMatched); err != nil {
+	if err := d.preload(ctx, current, isMatched); err != nil {
 		return sides{}, sides{}, fmt.Errorf("read the reference: %w", err)
 	}
 	if features.reference, err = d.summarize(ctx, current, featureNames, false); err != nil {
@@ -108,14 +127,29 @@ func (d *Dataset) match(
 	return features, outputs, err
 }
 
-func (d *Dataset) preload(ctx context.Context, isMatched map[string]bool) error {
+// respelled returns d with the traffic's spelling of each name, if d is a spreadsheet.
+func (d *Dataset) respelled(names ...[]string) (*Dataset, error) {
+	if !d.IsSpreadsheet {
+		return d, nil
+	}
+	header, err := spreadsheet.Respell(d.Names, slices.Concat(names...))
+	if err != nil {
+		return nil, fmt.Errorf("read the reference: %w", err)
+	}
+	respelled := *d
+	respelled.Names, respelled.Untyped = header, header
+	return &respelled, nil
+}
+
+func (d *Dataset) preload(ctx context.Context, current *reservoir, isMatched map[string]bool) error {
 	if d.Preload == nil {
 		return nil
 	}
-	var columns []int
+	var columns []WantedColumn
 	for i, name := range d.Names {
 		if isMatched[name] {
-			columns = append(columns, i)
+			isNumeric, isTime := classify(current.column(name))
+			columns = append(columns, WantedColumn{Index: i, IsNumeric: isNumeric, IsTime: isTime})
 		}
 	}
 	return d.Preload(ctx, columns)
@@ -129,15 +163,15 @@ func (d *Dataset) asTraffic(ctx context.Context, isInTraffic func(name string) b
 		return d, nil
 	}
 	fixedColumns := len(d.Names) - len(names)
-	traffic := &Dataset{Names: names, Unreadable: d.Unreadable, Rows: d.Rows}
+	traffic := &Dataset{Names: names, Unreadable: d.Unreadable, Rows: d.Rows, IsSpreadsheet: d.IsSpreadsheet}
 	traffic.Cells = func(ctx context.Context, column int) iter.Seq2[rows.Cell, error] {
 		return d.Cells(ctx, fixedColumns+column)
 	}
 	if d.Preload != nil {
-		traffic.Preload = func(ctx context.Context, columns []int) error {
-			shifted := make([]int, len(columns))
-			for i, column := range columns {
-				shifted[i] = fixedColumns + column
+		traffic.Preload = func(ctx context.Context, columns []WantedColumn) error {
+			shifted := slices.Clone(columns)
+			for i := range shifted {
+				shifted[i].Index += fixedColumns
 			}
 			return d.Preload(ctx, shifted)
 		}

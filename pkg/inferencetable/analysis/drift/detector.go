@@ -83,7 +83,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	}
 
 	s := d.newSampler(query.Service)
-	current := new(reservoir)
+	current := &reservoir{normalizesCategories: query.Reference != nil && query.Reference.IsSpreadsheet}
 	total, sampled, err := s.visit(ctx, query.Current, current.addExchange)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/spreadsheet"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
@@ -31,6 +32,8 @@ type reservoir struct {
 	omittedFeatures []string
 	// hasCSV is true if a body was CSV, in which a number cannot be distinguished from a string of digits.
 	hasCSV bool
+	// normalizesCategories treats categories like those of a spreadsheet that they are compared with.
+	normalizesCategories bool
 	// sizes has an element for each exchange, even if none of its rows was kept.
 	sizes []requestSize
 }
@@ -106,8 +109,8 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 		}
 		row.hash, row.request, row.time = hash, request, x.Time
 		row.isOutputKnown = isOutputKnown(x, batch)
-		row.features.pack(r.featureNames, batch.Features.Row(i))
-		row.outputs.pack(r.outputNames, batch.Outputs.Row(i))
+		row.features.pack(r.featureNames, batch.Features.Row(i), r.normalizesCategories)
+		row.outputs.pack(r.outputNames, batch.Outputs.Row(i), r.normalizesCategories)
 		heap.Push(&r.rows, row)
 	}
 }
@@ -152,10 +155,13 @@ func (r *reservoir) intern(name string) string {
 }
 
 // pack replaces p's contents with the names and the first len(names) cells.
-func (p *namedCells) pack(names []string, cells []rows.Cell) {
+func (p *namedCells) pack(names []string, cells []rows.Cell, normalizesCategories bool) {
 	p.names = names
 	p.packedCells = packedCells{numbers: slices.Grow(p.numbers[:0], len(names))}
 	for _, cell := range cells[:len(names)] {
+		if normalizesCategories {
+			cell.Category = spreadsheet.Category(cell.Category)
+		}
 		p.append(cell)
 	}
 }
