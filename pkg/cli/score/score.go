@@ -25,9 +25,10 @@ import (
 )
 
 type scoreOptions struct {
-	from  tableclient.Flags
-	file  string
-	where []string
+	from    tableclient.Flags
+	file    string
+	columns []string
+	where   []string
 	// defaults holds the fields that the flags set.
 	defaults table.Score
 }
@@ -36,7 +37,7 @@ type scoreOptions struct {
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options scoreOptions
 	command := &cobra.Command{
-		Use:   "score {ID NAME=VALUE... | --file FILE}",
+		Use:   "score {ID NAME=VALUE... | --file FILE [--column NAME]...}",
 		Short: "Attach feedback or an evaluation score to a request",
 		Long: `Attach a score to a logged request, such as user feedback or an evaluation result.
 
@@ -45,10 +46,14 @@ response or request ID. VALUE is a number (helpful=0.5), true or false, which ar
 stored as 1 and 0, or a label (tone=rude). Scoring the same request and name again
 replaces the earlier score, unless you give another --id.
 
---file reads CSV with a header, or JSON lines. Its fields are exchange, name, and
-value or label. exchange is a correlation, response or request ID. The fields
-explanation, source, id and time are optional, and take precedence over the flags.
-Nothing is sent unless the whole file is valid. It may have up to 256 MiB.
+--file reads .xlsx or CSV with a header, or JSON lines. Its fields are exchange,
+name, and value or label. exchange is a correlation, response or request ID. The
+fields explanation, source, id and time are optional, and take precedence over the
+flags. A time without a zone is in UTC. Nothing is sent unless the whole file is
+valid. It may have up to 256 MiB, and a workbook up to 128 MiB.
+
+With --column, the file is a list of requests from find -o xlsx, find -o csv or the
+web UI, to which you have added that column. Each cell with a value becomes a score.
 
 The exit status is 1 if an ID matches no request, or several. The server keeps
 such a score hidden for up to 14 days, in case its request still arrives.
@@ -65,6 +70,9 @@ the servers' flush interval, which is one hour by default.`,
   # Load a file with the columns exchange, name and value:
   sidenote score --file reviews.csv
 
+  # Load the column quality, which a reviewer has added to a download:
+  sidenote score --file requests.xlsx --column quality
+
   # Find the bad answers:
   sidenote find --where 'score.helpful<1'`,
 		RunE: func(command *cobra.Command, args []string) error {
@@ -75,7 +83,10 @@ the servers' flush interval, which is one hour by default.`,
 	flags := command.Flags()
 	flags.Lookup("from").Usage = "`URL` of the table's web UI. If another user or machine runs the server, use the URL " +
 		"with the access token that the server printed at startup"
-	flags.StringVarP(&options.file, "file", "f", "", "CSV or JSON lines `file` with scores, or - for standard input")
+	flags.StringVarP(&options.file, "file", "f", "",
+		".xlsx, CSV or JSON lines `file` with scores, or - for standard input")
+	flags.StringArrayVar(&options.columns, "column", nil,
+		"`name` of a column of --file to import as the score of that name. Can be repeated")
 	flags.StringArrayVar(&options.where, "where", nil,
 		"score only a request with this `NAME=VALUE`, such as component=predictor, if several have the ID. "+
 			"Can be repeated")
@@ -97,7 +108,10 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	}
 	var scores source
 	var count int
+	ctx := command.Context()
 	switch {
+	case o.file == "" && len(o.columns) > 0:
+		return errors.New("--column needs --file")
 	case o.file != "" && len(args) == 0:
 		input := command.InOrStdin()
 		if o.file != "-" {
@@ -108,8 +122,16 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 			defer file.Close()
 			input = file
 		}
-		if scores, count, err = o.checkFile(input); err != nil {
+		var ignored []string
+		scores, count, ignored, err = o.checkFile(input)
+		if missing, isMissing := errors.AsType[*missingColumnError](err); isMissing {
+			missing.attributes = o.listAttributes(ctx, backends, where)
+		}
+		if err != nil {
 			return fmt.Errorf("invalid --file %s: %w", o.file, err)
+		}
+		if len(ignored) > 0 {
+			fmt.Fprintf(command.ErrOrStderr(), "Note: these columns are ignored: %s\n", listColumns(ignored))
 		}
 	case o.file == "" && len(args) >= 2:
 		if count, err = fromArguments(strings.TrimSpace(args[0]), args[1:]).withDefaults(o.defaults).check(); err != nil {
@@ -119,7 +141,6 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 		return errors.New("give either an ID and NAME=VALUE, such as chatcmpl-17 helpful=1, or --file")
 	}
 
-	ctx := command.Context()
 	target, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), new(table.ScoreFilter(where)))
 	if err != nil {
 		return err
@@ -140,19 +161,41 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	return report(command.OutOrStdout(), outcomes, count)
 }
 
-// checkFile returns the scores of --file and their number, if all are valid.
-func (o *scoreOptions) checkFile(input io.Reader) (scores source, count int, err error) {
+// checkFile returns the scores of --file and their number, if all are valid, and the columns that it ignores.
+func (o *scoreOptions) checkFile(input io.Reader) (scores source, count int, ignored []string, err error) {
 	content, err := makeRereadable(input)
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, nil, err
 	}
-	scores = fromFile(content).withDefaults(o.defaults)
 	stopSpinner := progress.StartSpinner("Checking scores")
 	defer stopSpinner()
-	if count, err = scores.check(); err == nil && count == 0 {
-		err = errors.New("it has no scores: add one score in each line, in CSV below a header")
+	if scores, ignored, err = fromFile(content, o.columns); err != nil {
+		return nil, 0, nil, err
 	}
-	return scores, count, err
+	scores = scores.withDefaults(o.defaults)
+	if count, err = scores.check(); err == nil && count == 0 {
+		err = errNoScores
+		if len(o.columns) > 0 {
+			err = fmt.Errorf("it has no scores: fill in some cells of %s", listColumns(o.columns))
+		}
+	}
+	return scores, count, ignored, err
+}
+
+// listAttributes returns the table's metadata attributes. They only shorten a message, so it ignores errors.
+func (o *scoreOptions) listAttributes(
+	ctx context.Context, backends tableclient.Backends, where map[string]string,
+) []string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	filter := table.ScoreFilter(where)
+	target, err := o.from.OpenFor(ctx, backends, io.Discard, &filter)
+	if err != nil {
+		return nil
+	}
+	defer target.Close()
+	attributes, _ := target.MetadataKeys(ctx, filter)
+	return attributes
 }
 
 func parseWhere(conditions []string) (map[string]string, error) {

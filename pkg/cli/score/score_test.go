@@ -165,7 +165,7 @@ func TestInvalidInputSendsNothing(t *testing.T) {
 		{csv + "exchange-1,b,1,today\n", "-f -", `line 3: invalid time "today"`},
 		{csv + "exchange-1,b,1,2999-01-01T00:00:00Z\n", "-f -", "in the future"},
 		{csv + "exchange-1,b\n", "-f -", "line 3: wrong number of fields"},
-		{"exchange,helpful\nexchange-1,1\n", "-f -", `column "helpful": the header can have exchange, name`},
+		{"exchange,helpful\nexchange-1,1\n", "-f -", `"helpful", but needs exchange, name`},
 		{`{"exchange":"exchange-1","name":"a","value":1}` + "\n{}", "-f -", "line 2: invalid exchange"},
 	} {
 		clitest.CheckResult(t, run(test.stdin, "score "+test.args), 2, test.want)

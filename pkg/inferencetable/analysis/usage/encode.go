@@ -227,3 +227,14 @@ func CSVCell(value string) string {
 	line := strings.Join(strings.FieldsFunc(strutil.Truncate(value, maxCellBytes), unicode.IsControl), " ")
 	return strutil.Truncate(formulaStart.ReplaceAllString(line, "$1'$2"), maxCellBytes)
 }
+
+// ParseCSVCell returns a cell without the apostrophes that [CSVCell] has added.
+func ParseCSVCell(cell string) string {
+	if !strings.Contains(cell, "'") {
+		return cell
+	}
+	if value := strings.ReplaceAll(strings.TrimPrefix(cell, "'"), ";'", ";"); CSVCell(value) == cell {
+		return value
+	}
+	return cell
+}
