@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package cli
 
 import (
+	"archive/zip"
 	"bytes"
 	"encoding/json"
 	"fmt"
@@ -90,6 +91,22 @@ func TestOutputEscapesControlCharacters(t *testing.T) {
 		if !strings.Contains(output, "hostile") || strings.ContainsFunc(output, isTerminalControl) {
 			t.Errorf("%s: got %q, want the hostile string with its control characters escaped", args, output)
 		}
+	}
+}
+
+func TestWorkbookIsNotEscaped(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "Where is it?", "In Bern.")
+	stdout, stderr := execute("find -o xlsx", source.URL)
+	if _, err := zip.NewReader(strings.NewReader(stdout), int64(len(stdout))); err != nil {
+		t.Errorf("got the error %v after %s, want a workbook", err, stderr)
+	}
+
+	var screen strings.Builder
+	cmd := NewCommand("test", clitest.Terminal{Writer: &screen}, io.Discard)
+	cmd.SetArgs([]string{"find", "-o", "xlsx", "--from", source.URL})
+	if err := cmd.Execute(); err == nil || screen.Len() > 0 {
+		t.Errorf("got the error %v and %d bytes on a terminal, want a refusal", err, screen.Len())
 	}
 }
 

@@ -101,9 +101,6 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	if o.limit < 0 {
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", o.limit)
 	}
-	if o.output.IsWorkbook() && terminal.IsTerminal(command.OutOrStdout()) {
-		return errors.New("a terminal cannot show a workbook: add > requests.xlsx to the command")
-	}
 	isSpreadsheet := o.output.IsCSV() || o.output.IsWorkbook()
 	isText := !o.output.IsJSON() && !isSpreadsheet
 	if !isText && !command.Flags().Changed("limit") {
@@ -170,11 +167,15 @@ func (o *findOptions) printSpreadsheet(command *cobra.Command, source *tableclie
 		columns.Sort, columns.Limit = query.Sort, query.Limit
 		return source.Select(ctx, columns)
 	}
-	write := exporter.WriteCSV
+	write, out := exporter.WriteCSV, command.OutOrStdout()
 	if o.output.IsWorkbook() {
-		write = exporter.WriteWorkbook
+		raw, isSafe := terminal.Binary(out)
+		if !isSafe {
+			return errors.New("a terminal cannot show a workbook: add > requests.xlsx to the command")
+		}
+		write, out = exporter.WriteWorkbook, raw
 	}
-	summary, err := write(ctx, command.OutOrStdout())
+	summary, err := write(ctx, out)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,15 @@ func NewWriter(out io.Writer) io.Writer {
 	return &escapingWriter{out: out, hasColor: IsTerminal(out) && allowsColor(runtime.GOOS, os.Getenv)}
 }
 
+// Binary returns the writer that [NewWriter] has wrapped, for a file that escapes would damage. isSafe is false if that
+// is a terminal.
+func Binary(out io.Writer) (raw io.Writer, isSafe bool) {
+	if w, isEscaping := out.(*escapingWriter); isEscaping {
+		out = w.out
+	}
+	return out, !IsTerminal(out)
+}
+
 type escapingWriter struct {
 	mu       sync.Mutex
 	out      io.Writer
