@@ -98,7 +98,8 @@ func TestRespell(t *testing.T) {
 // column returns a sheet whose second column has the cells, which are separated by "|", and the first of them.
 func column(t *testing.T, separator, cells string) (*Sheet, string) {
 	t.Helper()
-	sheet, err := open("a" + separator + "b\nx" + separator + `"` + strings.ReplaceAll(cells, "|", "\"\nx"+separator+`"`) + `"`)
+	start := "\nx" + separator + `"`
+	sheet, err := open("a" + separator + "b" + start + strings.ReplaceAll(cells, "|", `"`+start) + `"`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,6 +115,7 @@ func TestNumber(t *testing.T) {
 		{";", "1,234", "1.234"}, {";", "1.234", ""}, {";", "1.234|0,5", "1234"}, {";", "1.234|0.5", "1.234"},
 		{";", "1.234|0.5|0,5", ""}, {";", "-1.234,5", "-1234.5"}, {";", "1,5E-3", "1.5E-3"},
 		{"\t", "1.234", "1.234"}, {"\t", "1,234", ""}, {"\t", "1,234|0,5", "1.234"},
+		{",", "2.293|4.245,85", ""}, {",", "2.293|4,245.85", "2.293"},
 		{",", "50%", ""}, {",", "$5", ""}, {";", "1,2,3", "1,2,3"}, {";", "05.01.2027", "05.01.2027"},
 	} {
 		sheet, cell := column(t, test.separator, test.cells)

@@ -38,8 +38,10 @@ func (s *Sheet) habitOf(column int) habit {
 				break // The caller meets it too.
 			}
 			for i, cell := range row.Cells {
-				if fits := numberSpellings(cell); fits != decimalMarks {
-					s.habits[i] |= fits
+				if !s.assumesPoint() || strings.Contains(cell, ",") { // Other cells would not change decideMark's result.
+					if fits := numberSpellings(cell); fits != decimalMarks {
+						s.habits[i] |= fits
+					}
 				}
 				if fits := dateSpellings(cell); fits != dateOrders {
 					s.habits[i] |= fits
@@ -59,7 +61,7 @@ var (
 
 // numberSpellings returns the decimal marks with which a cell is a number.
 func numberSpellings(cell string) (fits habit) {
-	if cell == "" || !isDigit(cell[len(cell)-1]) || cell[0] == 'e' || cell[0] == 'E' {
+	if cell == "" || isNotDigit(rune(cell[len(cell)-1])) || cell[0] == 'e' || cell[0] == 'E' {
 		return 0
 	}
 	if pointNumber.MatchString(cell) {
@@ -71,8 +73,8 @@ func numberSpellings(cell string) (fits habit) {
 	return fits
 }
 
-func isDigit(char byte) bool {
-	return char >= '0' && char <= '9'
+func isNotDigit(char rune) bool {
+	return char < '0' || char > '9'
 }
 
 // IsNumber reports whether a cell is a number in some spelling.
@@ -83,8 +85,8 @@ func IsNumber(cell string) bool {
 // Number returns a cell with a decimal point and without grouped digits, if it is a number, and otherwise unchanged. It
 // fails if the number can be read in two ways.
 func (s *Sheet) Number(cell string, column int) (string, error) {
-	isPointCertain := s.separator == 0 || s.separator == ','
-	if strings.Trim(cell, "-0123456789") == "" || isPointCertain && strings.Trim(cell, "-.0123456789") == "" {
+	whole, fraction, _ := strings.Cut(strings.TrimPrefix(cell, "-"), ".")
+	if isPlain := !strings.ContainsFunc(whole+fraction, isNotDigit); isPlain && (len(fraction) != 3 || whole == "0") {
 		return cell, nil
 	}
 	if narrow := width.Fold.String(cell); narrow != cell && IsNumber(narrow) {
@@ -117,10 +119,18 @@ func (s *Sheet) Number(cell string, column int) (string, error) {
 	}, cell), nil
 }
 
+// assumesPoint is true for a workbook, whose numbers are read with a point, and for cells that commas separate.
+func (s *Sheet) assumesPoint() bool {
+	return s.separator == 0 || s.separator == ','
+}
+
 // decideMark returns the decimal mark for a cell such as 1,234 or 1.234, or 0 if the file does not tell.
 func (s *Sheet) decideMark(cell string, column int) habit {
-	if s.separator == 0 || s.separator == ',' {
-		return 0
+	if s.assumesPoint() {
+		if strings.Contains(cell, ",") || s.habitOf(column)&decimalComma != 0 {
+			return 0
+		}
+		return decimalPoint
 	}
 	if marks := s.habitOf(column) & decimalMarks; marks != 0 {
 		if marks == decimalMarks {
@@ -175,7 +185,7 @@ var (
 
 // dateSpellings returns the orders in which a cell can start with a day and a month.
 func dateSpellings(cell string) (fits habit) {
-	if len(cell) < len("1/1/27") || !isDigit(cell[0]) || !strings.ContainsAny(cell[1:3], "-/") {
+	if len(cell) < len("1/1/27") || isNotDigit(rune(cell[0])) || !strings.ContainsAny(cell[1:3], "-/") {
 		return 0
 	}
 	if match := yearLast.FindStringSubmatch(cell); match != nil && len(match[3]) == 4 {
