@@ -188,6 +188,11 @@ linters:
           files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/storage/block/**", "!**/flatparquet/**", "!$test"]
           deny:
             - {pkg: github.com/parquet-go/, desc: "only packages block and flatparquet know Parquet"}
+        owner-excelize:
+          list-mode: lax
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/analysis/spreadsheet/**", "!$test"]
+          deny:
+            - {pkg: github.com/xuri/, desc: only package spreadsheet knows workbooks}
         owner-bbolt:
           list-mode: lax
           files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/storage/internal/head/**", "!$test"]
