@@ -145,7 +145,7 @@ func TestFlagValuesAreCompleted(t *testing.T) {
 	// The last line is a directive for the shell: 0 completes files, 4 does not, and 6 also adds no space.
 	for args, want := range map[string]string{
 		"dev -o j":                  "text\njson\n:4\n",
-		"find -o j":                 "text\ncsv\njson\n:4\n",
+		"find -o j":                 "text\nxlsx\ncsv\njson\n:4\n",
 		"export -o r":               ":0\n",
 		"export --output j":         ":0\n",
 		"export --format r":         "rows\nchats\n:4\n",

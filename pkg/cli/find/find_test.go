@@ -57,7 +57,7 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: "--where duration_ms", wantStderr: "a comparison in quotes", wantStatus: 2},
 		{args: "--sort -duration", wantStderr: `--sort: cannot sort by "duration": use duration_ms`, wantStatus: 2},
 		{args: "--limit -1", wantStderr: "invalid --limit -1", wantStatus: 2},
-		{args: "-o yaml", wantStderr: "must be text, csv or json\n", wantStatus: 2},
+		{args: "-o yaml", wantStderr: "must be text, xlsx, csv or json\n", wantStatus: 2},
 	}
 	for _, from := range []string{source.URL, source.Dir} {
 		for _, test := range tests {

@@ -392,7 +392,7 @@ func TestReportReadsEachFileOnce(t *testing.T) {
 
 func TestParseCSVCellUndoesTheGuard(t *testing.T) {
 	for _, id := range []string{"007", "123456789012345", "-abc", "a;+b", "'quoted", "it's"} {
-		if got := ParseCSVCell(CSVCell(id)); got != id {
+		if got := usage.ParseCSVCell(usage.CSVCell(id)); got != id {
 			t.Errorf("got %q, want %q", got, id)
 		}
 	}
