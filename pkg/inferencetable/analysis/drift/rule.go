@@ -176,6 +176,9 @@ func (c *comparison) threshold(m measure) float64 {
 }
 
 func (c *comparison) drifted(m measure, found change) Finding {
+	if value, isCause := c.findStuckCause(m, found.condition); isCause {
+		m, found.condition = stuckMeasure, value
+	}
 	finding := Finding{Verdict: Drifted, Condition: &found.condition, Histogram: c.histogram()}
 	if m.explain != nil {
 		finding.Reason = m.reason
@@ -184,6 +187,26 @@ func (c *comparison) drifted(m measure, found change) Finding {
 		finding.Reason, finding.Sentence = c.describe(m, found)
 	}
 	return finding
+}
+
+// findStuckCause returns the stuck number that accounts for most of a shift into a range, if there is one. Such a value
+// can be too rare for stuckMeasure, and the range would then blame the healthy values too.
+func (c *comparison) findStuckCause(m measure, shifted Condition) (value Condition, isCause bool) {
+	if m.explain != nil || (m.reason != ReasonShifted && m.reason != ReasonOutOfRange) {
+		return Condition{}, false
+	}
+	growth := func(condition Condition) float64 { return stuckMeasure.difference(c.current, c.reference, condition) }
+	half := growth(shifted) / 2
+	for i, number := range c.current.points {
+		rows := c.current.countBefore(i+1) - c.current.countBefore(i)
+		if float64(rows) <= half*float64(c.current.present()) || !shifted.Matches(Number(number)) {
+			continue
+		}
+		if value := equalTo(number); growth(value) > half && c.isStuck(value) {
+			return value, true
+		}
+	}
+	return Condition{}, false
 }
 
 // measures returns the column's measures, the most specific first. The first that detects a change explains it.
