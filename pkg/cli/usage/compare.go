@@ -39,7 +39,8 @@ type compareFlags struct {
 func (f *compareFlags) addTo(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&f.values, "compare", "", "compare two Revisions, or two values of the last --by column, given as "+
-		"`OLD,NEW`. Without a value, the baseline is the oldest Revision, or else the group with the most requests")
+		"`OLD,NEW`. Without a value, the baseline is the oldest Revision that served at the same time, or else the "+
+		"previous one. For another column, it is the group with the most requests")
 	flags.Lookup("compare").NoOptDefVal = allValues
 	flags.BoolVar(&f.failIfWorse, "fail-if-worse", false,
 		"with --compare, exit with 1 if a candidate is worse, and with 2 if the result is inconclusive")
@@ -89,7 +90,7 @@ func (o *usageOptions) runComparison(command *cobra.Command, querier table.Queri
 	if err != nil {
 		return err
 	}
-	if err := checkNames(command.Context(), querier, comparison.Report); err != nil {
+	if err := comparison.Report.CheckFields(command.Context(), querier); err != nil {
 		return err
 	}
 	if err := comparisonWriters[o.output.String()](command.OutOrStdout(), comparison); err != nil {
@@ -128,8 +129,8 @@ func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 		fmt.Fprintf(w, "\n\t\t%.40q\t%.40q\t\n", pair.Baseline.Value, pair.Candidate.Value)
 		for _, m := range pair.Measures {
 			if m.Baseline != nil || m.Candidate != nil || m.Verdict != "" {
-				baseline, candidate := m.Unit.Format(m.Baseline, currency), m.Unit.Format(m.Candidate, currency)
-				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, baseline, candidate, m.Verdict)
+				values := m.Describe(currency)
+				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, values[0], values[1], m.Verdict)
 			}
 		}
 		fmt.Fprintln(w)

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -115,7 +114,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	if err != nil {
 		return err
 	}
-	if err := checkNames(ctx, source, report); err != nil {
+	if err := report.CheckFields(ctx, source); err != nil {
 		return err
 	}
 	switch {
@@ -187,19 +186,4 @@ func (o *usageOptions) completeQuery(ctx context.Context, source *tableclient.Ta
 	first, err := usage.FindFirstRequest(ctx, source, *filter)
 	filter.Since = cmp.Or(first, filter.Until)
 	return err
-}
-
-// checkNames fails for a misspelled attribute in --by, which would give a column without values.
-func checkNames(ctx context.Context, querier table.Querier, report *usage.Report) error {
-	if len(report.Rows) == 0 {
-		return nil
-	}
-	suspects := table.Filter{Engine: table.EngineAuto}
-	for i, name := range report.By {
-		isSet := func(row usage.Row) bool { return row.Values[i] != "" }
-		if !slices.ContainsFunc(report.Rows, isSet) && !slices.Contains(report.HopFields(), name) {
-			suspects = suspects.With(name, table.AnyValue)
-		}
-	}
-	return table.CheckFields(ctx, querier, suspects)
 }

@@ -7,12 +7,10 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -79,6 +77,8 @@ type Pair struct {
 	service string
 	// silence describes the side that has stopped logging requests. It is nil if neither has.
 	silence *silence
+	// mayBeChance is true if the verdict Worse would not survive a correction for the pairs of all services.
+	mayBeChance bool
 }
 
 // Side is the baseline or the candidate of a [Pair].
@@ -112,7 +112,8 @@ type match struct {
 
 // New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
 // namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
-// Revision with the oldest one, and each value of another field with the one that has the most requests.
+// Revision with the oldest one that served beside it, or else with its predecessor, and each value of another field
+// with the one that has the most requests.
 // Each pair is evaluated in its own [Period], without the requests that a replay or a judge has sent.
 // Requests with an empty body count only if the filter selects a method or a path.
 // The error matches [table.ErrInvalid] for a bad query.
@@ -146,22 +147,23 @@ func New(
 
 	var matches []match
 	for _, s := range c.scopes() {
-		reference, candidates := c.findNamed(s, baseline, candidate)
-		if !isNamed {
-			if reference, err = c.chooseBaseline(ctx, querier, s); err != nil {
-				return nil, err
-			}
-			candidates = slices.DeleteFunc(s.sides, func(other *Side) bool { return other == reference })
+		var found []match
+		if isNamed {
+			found = c.matchNamed(s, baseline, candidate)
+		} else if found, err = c.matchSides(ctx, querier, s); err != nil {
+			return nil, err
 		}
-		if len(candidates) == 0 {
+		if len(found) == 0 {
 			c.unpaired++
 		}
-		for _, other := range candidates {
-			matches = append(matches, match{s.values, reference, other})
-		}
+		matches = append(matches, found...)
+	}
+	pairsByService := map[string]int{}
+	for _, m := range matches {
+		pairsByService[c.serviceConditions(m.scope)]++
 	}
 	for _, m := range matches {
-		pair, err := c.newPair(ctx, querier, m, len(matches))
+		pair, err := c.newPair(ctx, querier, m, pairsByService[c.serviceConditions(m.scope)], len(matches))
 		if err != nil {
 			return nil, err
 		}
@@ -245,25 +247,9 @@ func (c *Comparison) newSide(row usage.Row) *Side {
 	return &Side{Value: row.Values[len(row.Values)-1], Filter: c.Report.RowFilter(row), whole: row.Totals}
 }
 
-// chooseBaseline returns the oldest Revision: by Knative's numbers, or else by the first request in the period. The
-// values of other fields have no age, so it returns the busiest.
-func (c *Comparison) chooseBaseline(ctx context.Context, querier table.Querier, s *scope) (*Side, error) {
-	if c.Field != revisionField || len(s.sides) == 1 {
-		return slices.MaxFunc(s.sides, func(a, b *Side) int { return cmp.Compare(a.whole.Requests, b.whole.Requests) }), nil
-	}
-	byNumber := func(a, b *Side) int { return cmp.Compare(revisionNumber(a.Value), revisionNumber(b.Value)) }
-	if oldest := slices.MinFunc(s.sides, byNumber); revisionNumber(oldest.Value) > 0 {
-		return oldest, nil
-	}
-	if err := c.findSpans(ctx, querier, s.sides...); err != nil {
-		return nil, err
-	}
-	return slices.MinFunc(s.sides, func(a, b *Side) int { return a.firstRequest.Compare(b.firstRequest) }), nil
-}
-
-// findNamed returns the baseline and the candidate. If only one of them has requests, the other is an empty side, so
+// matchNamed pairs the baseline with the candidate. If only one of them has requests, the other is an empty side, so
 // that a canary that logs nothing is not overlooked.
-func (c *Comparison) findNamed(s *scope, baseline, candidate string) (*Side, []*Side) {
+func (c *Comparison) matchNamed(s *scope, baseline, candidate string) []match {
 	find := func(value string) *Side {
 		if i := slices.IndexFunc(s.sides, func(side *Side) bool { return side.Value == value }); i >= 0 {
 			return s.sides[i]
@@ -272,13 +258,16 @@ func (c *Comparison) findNamed(s *scope, baseline, candidate string) (*Side, []*
 	}
 	before, after := find(baseline), find(candidate)
 	if before.whole.Logged+after.whole.Logged == 0 {
-		return nil, nil
+		return nil
 	}
-	return before, []*Side{after}
+	return []match{{s.values, before, after}}
 }
 
-// newPair compares the baseline and the candidate of m. pairs is the total number of pairs in the comparison.
-func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match, pairs int) (Pair, error) {
+// newPair compares the baseline and the candidate of m. The verdict is corrected only for the servicePairs of its own
+// service, so that it does not depend on which other services the filter selects.
+func (c *Comparison) newPair(
+	ctx context.Context, querier table.Querier, m match, servicePairs, allPairs int,
+) (Pair, error) {
 	if err := c.findSpans(ctx, querier, m.baseline, m.candidate); err != nil {
 		return Pair{}, err
 	}
@@ -295,7 +284,11 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 	if err != nil {
 		return Pair{}, err
 	}
-	pair.Verdict, pair.Measures = evaluate(baseline, candidate, pairs)
+	pair.Verdict, pair.Measures = evaluate(baseline, candidate, servicePairs)
+	if pair.Verdict == Worse && allPairs > servicePairs {
+		amongAll, _ := evaluate(baseline, candidate, allPairs)
+		pair.mayBeChance = amongAll != Worse
+	}
 	if pair.Verdict != Worse {
 		if pair.silence, err = c.findSilence(ctx, querier, m); err != nil {
 			return Pair{}, err
@@ -358,6 +351,9 @@ func evaluate(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
 	for _, m := range measures {
 		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit, noun: m.noun, tolerance: m.tolerance}
 		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
+		if m.isCount {
+			measure = measure.asCount(baseline.totals, candidate.totals)
+		}
 		if m.evaluate != nil {
 			measure.Verdict = m.evaluate(baseline, candidate, strictness)
 		}
@@ -385,20 +381,24 @@ func (c *Comparison) summarize(pair Pair) string {
 	if pair.Scope != "" {
 		subject += fmt.Sprintf(" of %q", pair.Scope)
 	}
-	switch pair.Verdict {
-	case Silent:
-		return fmt.Sprintf("The %s cannot be evaluated: %s.", subject, pair.silence)
-	case TooFewRequests:
-		return fmt.Sprintf("There are too few requests with a response to compare the %s with %q.",
-			subject, pair.Baseline.Value)
-	case NoDifference:
-		return fmt.Sprintf("The %s shows no difference from %q.", subject, pair.Baseline.Value)
-	}
 	var nouns []string
 	for _, m := range pair.Measures {
 		if m.Verdict == pair.Verdict {
 			nouns = append(nouns, m.noun)
 		}
+	}
+	switch pair.Verdict {
+	case Silent:
+		return fmt.Sprintf("The %s cannot be evaluated: %s.", subject, pair.silence)
+	case TooFewRequests:
+		summary := fmt.Sprintf("There are too few requests with a response to compare the %s with %q.",
+			subject, pair.Baseline.Value)
+		if len(nouns) > 0 {
+			summary += " A regression is neither shown nor ruled out in: " + strings.Join(nouns, ", ") + "."
+		}
+		return summary
+	case NoDifference:
+		return fmt.Sprintf("The %s shows no difference from %q.", subject, pair.Baseline.Value)
 	}
 	return fmt.Sprintf("The %s is %s than %q in: %s.",
 		subject, pair.Verdict, pair.Baseline.Value, strings.Join(nouns, ", "))
@@ -428,6 +428,12 @@ func (c *Comparison) Notes() []string {
 	}
 	notes = append(notes, "The verdicts treat requests as independent, "+
 		"so sticky routing or a batch that fails together can cause a false one.")
+	if slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.mayBeChance }) {
+		notes = append(notes, "Each service is evaluated on its own, so among several, one can look worse by chance.")
+	}
+	if c.Report.Total.Cancelled+c.Report.Total.WithoutResponse > 0 {
+		notes = append(notes, "The failure rate leaves out the requests that were cancelled or have no response.")
+	}
 	if c.hasUnknownAPI {
 		notes = append(notes, "Sidenote has no decoder for this API, so errors inside a 200 response may be uncounted.")
 	}
@@ -468,8 +474,11 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 	case c.isNamed && len(services) > 1:
 		return false, fmt.Errorf("the values match several services, so add one of these filters: %s",
 			strutil.JoinFirst(services, maxListedServices))
-	case c.Pairs[0].Verdict == Worse:
+	case slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.Verdict == Worse && !pair.mayBeChance }):
 		return true, nil
+	case c.Pairs[0].Verdict == Worse:
+		return false, fmt.Errorf("%q looks worse, which can be chance among %d services: gate it alone, with the filter %s",
+			c.Pairs[0].Candidate.Value, len(services), c.Pairs[0].service)
 	case c.Pairs[0].Verdict == Silent && !c.isNamed:
 		return false, fmt.Errorf("%w. If it was rolled back, name the old and the new value", c.Pairs[0].missingEvidence())
 	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
@@ -525,10 +534,4 @@ func (c *Comparison) hasLatestRevision(pair Pair) bool {
 	}
 	mayBeLater := func(other Pair) bool { return other.Scope == pair.Scope && !precedes(other.Candidate) }
 	return c.Field == revisionField && precedes(pair.Baseline) && !slices.ContainsFunc(c.Pairs, mayBeLater)
-}
-
-// revisionNumber returns the number at the end of a Revision's name, such as 2 for shop-00002, or else 0.
-func revisionNumber(name string) int {
-	number, _ := strconv.Atoi(name[strings.LastIndexByte(name, '-')+1:])
-	return number
 }

@@ -57,8 +57,8 @@ const (
 	Score        Unit = "score"
 )
 
-// Format writes a value for a user, such as "1.2 %", "135 ms", "0.25 EUR", or "unknown" for nil. currency may be empty.
-func (u Unit) Format(value *float64, currency string) string {
+// format writes a value for a user, such as "1.2 %", "135 ms", "0.25 EUR", or "unknown" for nil. currency may be empty.
+func (u Unit) format(value *float64, currency string) string {
 	switch {
 	case value == nil:
 		return "unknown"
@@ -94,6 +94,26 @@ type Measure struct {
 	// tolerance is the size of regression that must be ruled out for the candidate to pass. It is absolute for ratios,
 	// and otherwise relative to the baseline. It is 0 for the p95 latency, whose test uses slowTolerance instead.
 	tolerance float64
+	// These are true for a count that is extrapolated from sampling weights.
+	isBaselineEstimate, isCandidateEstimate bool
+}
+
+// Describe writes the values of the baseline and the candidate for a user. Like [usage.Measure.Describe], it marks a
+// count that sampling or shedding has made an estimate. currency may be empty.
+func (m Measure) Describe(currency string) [2]string {
+	describe := func(value *float64, isEstimate bool) string {
+		if isEstimate && *value > 0 {
+			return "~" + m.Unit.format(value, currency)
+		}
+		return m.Unit.format(value, currency)
+	}
+	return [2]string{describe(m.Baseline, m.isBaselineEstimate), describe(m.Candidate, m.isCandidateEstimate)}
+}
+
+// asCount returns m as a count of some of the requests in the totals. Both of its values must be known.
+func (m Measure) asCount(baseline, candidate usage.Totals) Measure {
+	m.isBaselineEstimate, m.isCandidateEstimate = baseline.IsEstimate(), candidate.IsEstimate()
+	return m
 }
 
 // describeTolerance returns a phrase such as "failure rate +2 points". The baseline must be known.
@@ -170,16 +190,17 @@ func (s *sample) cancellations() share {
 var measures = []struct {
 	name, label string
 	unit        Unit
+	isCount     bool
 	noun        string
 	tolerance   float64
 	value       func(*sample) *float64
 	evaluate    func(baseline, candidate *sample, strictness float64) Verdict
 }{
 	{
-		name: "requests", label: "Requests", unit: Number,
+		name: "requests", label: "Requests", unit: Number, isCount: true,
 		value: func(s *sample) *float64 { return new(s.requests()) },
 	}, {
-		name: "without_response", label: "Without a response", unit: Number,
+		name: "without_response", label: "Without a response", unit: Number, isCount: true,
 		value: func(s *sample) *float64 { return new(s.unanswered.weight) },
 	}, {
 		name: "failure_rate", label: "Failure rate", unit: Ratio,
@@ -261,7 +282,7 @@ func scoreMeasures(baseline, candidate usage.Totals) []Measure {
 		}, Measure{
 			Name: table.ScorePrefix + name + "_count", Label: "Score " + name + ", requests", Unit: Number,
 			Baseline: new(float64(before.Count)), Candidate: new(float64(after.Count)),
-		})
+		}.asCount(baseline, candidate))
 	}
 	return result
 }

@@ -331,6 +331,8 @@ type Match struct {
 	// FirstRow is the index of the first matching row, from 0, and FirstValue its value.
 	FirstRow   int
 	FirstValue rows.Cell
+	// Column is the index among the exchange's features or outputs, or -1 if it lacks the column.
+	Column int
 }
 
 // Matches returns the exchanges behind a finding. It searches only the sample that [Detector.Compare] reads.
@@ -373,11 +375,11 @@ func (q MatchQuery) match(x *table.Exchange, batch *rows.Batch) Match {
 		return match
 	}
 
-	column := slices.Index(frame.Names, q.Column.Name)
+	match.Column = slices.Index(frame.Names, q.Column.Name)
 	for i := range batch.Count {
 		var cell rows.Cell
-		if column >= 0 {
-			cell = frame.Row(i)[column]
+		if match.Column >= 0 {
+			cell = frame.Row(i)[match.Column]
 		}
 		if !q.Condition.Matches(cellValue(cell)) {
 			continue

@@ -69,6 +69,15 @@ func (r *Report) unweightedLosses() *completeness.Summary {
 	return &c
 }
 
+// LossWarning returns the one of [Report.Warnings] that counts missing events, or "".
+func (r *Report) LossWarning() string {
+	c := r.unweightedLosses()
+	if c == nil || len(c.Findings()) == 0 {
+		return ""
+	}
+	return "The report may be too low. Events on these days, of all teams: " + strings.Join(c.Findings(), ", ") + "."
+}
+
 func (r *Report) completenessWarnings() []string {
 	var warnings []string
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
@@ -80,9 +89,9 @@ func (r *Report) completenessWarnings() []string {
 		warn("The report may be too low. An erasure has removed rows, of any team, of %s.", describeDays(days))
 	}
 	c := r.unweightedLosses()
-	hasFindings := c != nil && len(c.Findings()) > 0
+	hasFindings := r.LossWarning() != ""
 	if hasFindings {
-		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
+		warn("%s", r.LossWarning())
 	}
 	if r.doubts.unsettled != completeness.LimitNone && r.doubts.uncounted == "" {
 		warn("Missing events are counted only up to %s: %s.", format.Time(r.CountedUntil()), r.doubts.unsettled)

@@ -104,6 +104,12 @@ func (r *Report) Currency() string {
 // WriteCSV writes a header and the rows, without their total. Each row ends with the period of the report. An
 // unknown value and a missing bound are empty cells.
 func (r *Report) WriteCSV(w io.Writer) error {
+	return r.WriteCSVWithWarning(w, "")
+}
+
+// WriteCSVWithWarning is like [Report.WriteCSV], for a file that nothing else accompanies. Unless the warning is empty,
+// each row has it in a last column, so that it survives sorting and filtering.
+func (r *Report) WriteCSVWithWarning(w io.Writer, warning string) error {
 	writer := csv.NewWriter(w)
 	write := func(start string, values []string, measures []measure, last ...string) {
 		var record []string
@@ -125,10 +131,14 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	for i := range header {
 		header[i].value = header[i].name
 	}
-	write("start", r.By, header, "currency", "since", "until")
-	since, until := r.formatBound(r.Filter.Since), r.formatBound(r.Filter.Until)
+	names := []string{"currency", "since", "until"}
+	cells := []string{CSVCell(r.Currency()), r.formatBound(r.Filter.Since), r.formatBound(r.Filter.Until)}
+	if warning != "" {
+		names, cells = append(names, "warning"), append(cells, CSVCell(warning))
+	}
+	write("start", r.By, header, names...)
 	for _, row := range r.Rows {
-		write(r.FormatStart(row), row.Values, row.measures(scores), CSVCell(r.Currency()), since, until)
+		write(r.FormatStart(row), row.Values, row.measures(scores), cells...)
 	}
 	writer.Flush()
 	return writer.Error()

@@ -22,6 +22,9 @@ type Measure struct {
 	IsSum bool
 
 	isEstimate func(Totals) bool
+	// base returns the denominator of a share, and baseName says which requests those are, such as "answered".
+	base     func(Totals) int64
+	baseName string
 	// isExpected reports whether these requests should have a value. If so, or if isExpected is nil, a missing value is
 	// shown as "unknown" instead of as a dash.
 	isExpected func(Totals) bool
@@ -43,6 +46,19 @@ func (m Measure) Describe(totals Totals) string {
 	default:
 		return m.Format(value)
 	}
+}
+
+// DescribeBase names the denominator of a share, as in "of 50 answered". It returns "" if that is all requests, or
+// makes no difference.
+func (m Measure) DescribeBase(totals Totals) string {
+	if value, _ := m.Value(totals); m.base == nil || value == 0 || m.base(totals) == totals.Requests {
+		return ""
+	}
+	count := format.Count(m.base(totals))
+	if totals.IsEstimate() {
+		count = "~" + count
+	}
+	return "of " + count + " " + m.baseName
 }
 
 func (m Measure) expectsValue(totals Totals) bool {
@@ -69,24 +85,10 @@ var (
 		// Sampling keeps all failures, so their count is an estimate only if an overloaded sidecar dropped some.
 		isEstimate: func(t Totals) bool { return t.Failures != int64(t.LoggedFailures) },
 	}
-	FailureRate = Measure{
-		Name:  "failure_rate",
-		Label: "Failure rate",
-		Value: func(t Totals) (float64, bool) {
-			return float64(t.Failures) / float64(max(t.Answered(), 1)), t.Answered() > 0
-		},
-		Format: format.Percent,
-		Unit:   "share",
-	}
-	CancelledShare = Measure{
-		Name:  "cancelled_share",
-		Label: "Cancelled",
-		Value: func(t Totals) (float64, bool) {
-			return float64(t.Cancelled) / float64(max(t.Ended(), 1)), t.Ended() > 0
-		},
-		Format: format.Percent,
-		Unit:   "share",
-	}
+	FailureRate = newShare("failure_rate", "Failure rate", "answered", Totals.Answered,
+		func(t Totals) int64 { return t.Failures })
+	CancelledShare = newShare("cancelled_share", "Cancelled", "ended", Totals.Ended,
+		func(t Totals) int64 { return t.Cancelled })
 
 	Tokens = newCount("tokens", "Tokens", func(t Totals) table.Sum {
 		t.InputTokens.Add(t.OutputTokens)
@@ -147,6 +149,14 @@ func newCount(name, label string, count func(Totals) table.Sum) Measure {
 		IsSum:      true,
 		isEstimate: func(t Totals) bool { return t.IsEstimate() && count(t).Total > 0 },
 		isExpected: lacksTokens,
+	}
+}
+
+// newShare returns a measure that divides part by base. It is unknown if base is 0.
+func newShare(name, label, baseName string, base, part func(Totals) int64) Measure {
+	value := func(t Totals) (float64, bool) { return float64(part(t)) / float64(max(base(t), 1)), base(t) > 0 }
+	return Measure{
+		Name: name, Label: label, Value: value, Format: format.Percent, Unit: "share", base: base, baseName: baseName,
 	}
 }
 

@@ -180,6 +180,22 @@ func (r *Report) Regroup(ctx context.Context, querier table.Querier, part table.
 	return regrouped.Report, nil
 }
 
+// CheckFields fails for a misspelled attribute in [Query.By], which would give a column without values. It accepts the
+// known fields even if no request has them.
+func (r *Report) CheckFields(ctx context.Context, querier table.Querier, known ...string) error {
+	if len(r.Rows) == 0 {
+		return nil
+	}
+	suspects := table.Filter{Engine: table.EngineAuto}
+	for i, name := range r.By {
+		isSet := func(row Row) bool { return row.Values[i] != "" }
+		if !slices.ContainsFunc(r.Rows, isSet) && !slices.Contains(r.hopFields, name) && !slices.Contains(known, name) {
+			suspects = suspects.With(name, table.AnyValue)
+		}
+	}
+	return table.CheckFields(ctx, querier, suspects)
+}
+
 // Zone returns the time zone of the query.
 func (r *Report) Zone() *time.Location {
 	return r.zone

@@ -24,6 +24,8 @@ const (
 	// MaxFailureRate is the share of failures from which a service is failing.
 	MaxFailureRate = 0.05
 
+	// minOutageRequests is how many logged requests an outage must affect. One client's bad request is no outage.
+	minOutageRequests = 2
 	// serviceSteps is the number of time steps into which [ListServices] divides a period. A period that does not start
 	// on a step boundary spans one more.
 	serviceSteps = 24
@@ -52,11 +54,13 @@ type Component struct {
 // Outage counts the requests that a component's problem affects.
 type Outage struct {
 	// Start is the start of the outage: in every time step with examined requests since then, most were affected. The
-	// problem itself can be older. Start is zero if there is no such outage, and the counts then cover the whole period.
+	// problem itself can be older. Start is zero if the counts cover the whole period.
 	Start time.Time
 	// Affected counts the bad requests among the Examined ones. Both include sampling weights if IsEstimate is set.
 	Affected, Examined int64
 	IsEstimate         bool
+	// Base says which requests were examined, such as "answered". It is empty if all were.
+	Base string
 }
 
 // Share returns the share of affected requests, from 0 to 1.
@@ -64,46 +68,55 @@ func (o Outage) Share() float64 {
 	return float64(o.Affected) / float64(max(o.Examined, 1))
 }
 
-// Failing reports whether a component is failing, and returns the request counts that show it. If most responses in the
-// latest time step are failures, it is failing, and the counts cover the time since that outage began. Otherwise they
-// cover the whole period, Start is zero, and it is failing if the failure rate reaches [MaxFailureRate].
-func (c Component) Failing() (outage Outage, isFailing bool) {
-	return c.findOutage(func(t Totals) (int64, int64) { return t.Failures, t.Answered() })
+// Failing returns the evidence that a component is failing, or nil. It lists an ongoing outage, if most responses in
+// the latest time steps are failures. It then lists the whole period, if its failure rate reaches [MaxFailureRate],
+// unless the ongoing outage has all its failures.
+func (c Component) Failing() []Outage {
+	return c.findOutages(FailureRate, func(t Totals) int64 { return t.Failures })
 }
 
 // Abandoned is like [Component.Failing], but counts the requests cancelled before any output, as when a model hangs.
-func (c Component) Abandoned() (outage Outage, isAbandoned bool) {
-	return c.findOutage(func(t Totals) (int64, int64) { return t.CancelledBeforeOutput, t.Ended() })
+func (c Component) Abandoned() []Outage {
+	return c.findOutages(CancelledShare, func(t Totals) int64 { return t.CancelledBeforeOutput })
 }
 
-func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Outage, isFound bool) {
-	var examined Totals
+// findOutages looks for affected requests among those that are the denominator of a share.
+func (c Component) findOutages(share Measure, affected func(Totals) int64) []Outage {
+	newOutage := func(start time.Time, t Totals) Outage {
+		outage := Outage{Start: start, Affected: affected(t), Examined: share.base(t), IsEstimate: t.IsEstimate()}
+		if outage.Examined != t.Requests {
+			outage.Base = share.baseName
+		}
+		return outage
+	}
+	var start time.Time
+	var recent Totals
 	for _, step := range slices.Backward(c.Steps) {
-		bad, all := count(step.Totals)
-		if all == 0 {
+		examined := share.base(step.Totals)
+		if examined == 0 {
 			continue
 		}
-		if bad <= all/2 {
+		if affected(step.Totals) <= examined/2 {
 			break
 		}
-		examined.Add(step.Totals)
-		outage.Start = step.Start
+		recent.Add(step.Totals)
+		start = step.Start
 	}
-	if outage.Start.IsZero() {
-		examined = c.Totals
+
+	var outages []Outage
+	ongoing, whole := newOutage(start, recent), newOutage(time.Time{}, c.Totals)
+	if min(ongoing.Affected, int64(recent.Logged)) >= minOutageRequests {
+		outages = append(outages, ongoing)
 	}
-	outage.Affected, outage.Examined = count(examined)
-	outage.IsEstimate = examined.IsEstimate()
-	return outage, outage.Share() >= MaxFailureRate
+	if whole.Share() >= MaxFailureRate && (outages == nil || whole.Affected > ongoing.Affected) {
+		outages = append(outages, whole)
+	}
+	return outages
 }
 
-// IsFailing reports whether [Component.Failing] or [Component.Abandoned] is true for any of the service's components.
+// IsFailing reports whether any of the service's components is [Component.Failing] or [Component.Abandoned].
 func (s *Service) IsFailing() bool {
-	return slices.ContainsFunc(s.Components, func(c Component) bool {
-		_, isFailing := c.Failing()
-		_, isAbandoned := c.Abandoned()
-		return isFailing || isAbandoned
-	})
+	return slices.ContainsFunc(s.Components, func(c Component) bool { return c.Failing() != nil || c.Abandoned() != nil })
 }
 
 // IsSilent reports whether the service logged no request in the period.
@@ -140,6 +153,10 @@ func (set serviceSet) add(namespace, name string, request table.Timestamp) *Serv
 func ListServices(
 	ctx context.Context, querier table.Querier, period table.Filter, prices *Prices,
 ) ([]*Service, *Report, error) {
+	if !period.Since.Before(period.Until) {
+		// Every service would look silent.
+		return nil, nil, table.Invalidf("the time range does not start before it ends: choose an earlier start")
+	}
 	bounded := period
 	if period.Since.IsZero() {
 		first, err := FindFirstRequest(ctx, querier, period)

@@ -104,7 +104,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 		return err
 	}
 
-	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
+	view := newExchangeView(x, r.filter, r.URL.Query())
 	view.Title = strutil.TruncateRunes(exchangeTitle(x), maxTitleRunes)
 	if cost := s.prices.Cost(x); cost.Valid {
 		view.Cost = s.formatCost(cost.Decimal.InexactFloat64())
@@ -174,7 +174,8 @@ func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
 	return table.First(r.Context(), r.querier, query)
 }
 
-func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exchangeView {
+func newExchangeView(x *table.Exchange, filter urlFilter, query url.Values) exchangeView {
+	formatName := query.Get(formatParameter)
 	request := x.Decoder().DecodeRequest(x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
 	batch := x.Rows(&rows.Reader{MaxCells: maxTableCells})
@@ -215,7 +216,9 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.Tools = request.Tools
 	}
 	if current == rowsFormat {
-		view.Rows = newRowsView(batch)
+		view.Rows = newRowsView(batch, query, func(pairs ...string) string {
+			return filter.url(exchangePath(x.Key()), append(pairs, formatParameter, formatName)...)
+		})
 	}
 	if x.Decoder().Family() == payload.FamilyPredictive && batch.Features.Problem != rows.ProblemNoBody {
 		view.RowsProblem = batch.Features.Problem

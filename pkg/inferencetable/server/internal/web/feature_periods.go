@@ -41,12 +41,10 @@ type periodChoice struct {
 	usual           string
 }
 
+// parsePeriodChoice returns the current period even with an error.
 func parsePeriodChoice(r *request) (periodChoice, error) {
 	query := r.URL.Query()
 	window, err := table.ParseBounds(query.Get(usualSinceParameter), query.Get(usualUntilParameter), r.now)
-	if err != nil {
-		return periodChoice{}, fmt.Errorf("the usual period: %w", err)
-	}
 	choice := periodChoice{
 		current: drift.Period{Since: r.filter.Since.UTC(), Until: r.filter.Until.UTC()},
 		window:  drift.Period{Since: window.Since.UTC(), Until: window.Until.UTC()},
@@ -56,6 +54,9 @@ func parsePeriodChoice(r *request) (periodChoice, error) {
 		// Round to whole seconds, which are easier to read in links and commands.
 		choice.current.Since = choice.current.Since.Truncate(time.Second)
 		choice.current.Until = r.now.UTC().Truncate(time.Second).Add(time.Second)
+	}
+	if err != nil {
+		return choice, fmt.Errorf("the usual period: %w", err)
 	}
 	if !slices.Contains([]string{"", usualDays, usualEarlier, usualSplit}, choice.usual) {
 		return choice, table.Invalidf("invalid parameter %s: must be %s, %s or %s",
@@ -101,6 +102,8 @@ func (c periodChoice) resolve(ctx context.Context, querier table.Querier, filter
 	withWindow := driftPeriods{Current: current, Window: window, HasWindow: true}
 
 	switch {
+	case !window.Since.Before(until):
+		return withWindow, table.Invalidf("the usual period does not start before it ends: choose an earlier start")
 	case until.After(current.Since) && window.Since.Before(current.Until):
 		return withWindow, table.Invalidf("the periods overlap: let the usual one end where the other begins")
 	case c.window != drift.Period{} || c.usual == usualEarlier:
@@ -224,7 +227,10 @@ type usualMenu struct {
 func newUsualMenu(r *request, page *driftPage) usualMenu {
 	query := r.URL.Query()
 	menu := usualMenu{Hidden: r.filter.query(usualParameter, "")}
-	if query.Get(usualSinceParameter)+query.Get(usualUntilParameter) != "" {
+	switch {
+	case page.invalid != nil:
+		menu.Since, menu.Until = query.Get(usualSinceParameter), query.Get(usualUntilParameter)
+	case query.Get(usualSinceParameter)+query.Get(usualUntilParameter) != "":
 		menu.Since = page.periods.Window.Since.In(r.now.Location()).Format(calendarLayout)
 		menu.Until = page.periods.Window.Until.In(r.now.Location()).Format(calendarLayout)
 	}
@@ -237,7 +243,7 @@ func newUsualMenu(r *request, page *driftPage) usualMenu {
 		menu.Presets = append(menu.Presets, link{
 			Label:     preset.label,
 			URL:       r.filter.url(featuresPath, usualParameter, preset.usual),
-			IsCurrent: menu.Since == "" && query.Get(usualParameter) == preset.usual,
+			IsCurrent: menu.Since+menu.Until == "" && query.Get(usualParameter) == preset.usual,
 		})
 	}
 	return menu

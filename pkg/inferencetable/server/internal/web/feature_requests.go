@@ -15,7 +15,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -67,9 +66,8 @@ type featureRequest struct {
 	Exchange           *table.Exchange
 	MatchingRows, Rows int
 	// Value is the feature's value in the first matching row, whose index is Row.
-	Value     string
-	IsMissing bool
-	Row       int
+	Value cellView
+	Row   int
 }
 
 func (s *Server) handleFeature(w http.ResponseWriter, r *request) error {
@@ -86,6 +84,9 @@ func (s *Server) handleFeature(w http.ResponseWriter, r *request) error {
 }
 
 func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureView, error) {
+	if page.invalid != nil {
+		return featureView{}, page.invalid
+	}
 	if !page.hasService {
 		return featureView{}, fmt.Errorf("service %w", table.ErrNotFound)
 	}
@@ -117,7 +118,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 		query.Condition = *finding.Condition
 	}
 	view.Values = describeCondition(query.Condition)
-	for i, bin := range finding.Histogram {
+	for i, bin := range labelBins(finding.Histogram) {
 		number := strconv.Itoa(i)
 		row := binRow{
 			Link:    link{Label: bin.Label, URL: view.Line.URL + "&" + binParameter + "=" + number},
@@ -139,20 +140,16 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	view.Total, view.Sampled, view.Exchanges = matches.Total, matches.SampledExchanges, matches.Exchanges
 	view.Unreadable = newUnreadableView(slices.Concat(page.result.Unreadable, matches.Unreadable))
 	for _, match := range matches.Matches {
-		x, value := match.Exchange, match.FirstValue.String()
-		if view.Line.Output && match.FirstValue.Kind == rows.CellNumber {
-			value = rows.RoundPrediction(match.FirstValue.Number)
-		}
+		x := match.Exchange
 		view.Requests = append(view.Requests, featureRequest{
-			URL: r.filter.withoutConditions().url(exchangePath(x.Key())),
+			URL: cellURL(r.filter.withoutConditions(), x.Key(), match.FirstRow, match.Column, finding.Output),
 			Exchange: &table.Exchange{
 				Time: x.Time, Status: x.Status, GRPCStatus: x.GRPCStatus, Failed: x.Failed,
 				Cancelled: strings.Clone(x.Cancelled),
 			},
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,
-			Value:        strutil.Truncate(value, maxValueBytes),
-			IsMissing:    match.FirstValue.Kind == rows.CellMissing,
+			Value:        newCellView(match.FirstValue, finding.Output),
 			Row:          match.FirstRow,
 		})
 	}
@@ -169,11 +166,11 @@ func describeCondition(condition drift.Condition) string {
 	case operator == drift.IsPresent:
 		return "any value"
 	case operator == drift.IsCategory:
-		return strutil.Truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
+		return listCategories(condition.Categories)
 	case operator == drift.IsOther && len(condition.Categories) == 0:
 		return "any text"
 	case operator == drift.IsOther:
-		return "other than " + strutil.Truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
+		return "other than " + listCategories(condition.Categories)
 	case low == nil && high == nil:
 		return "any number"
 	case operator == drift.OutOfRange && low == nil:
@@ -191,4 +188,12 @@ func describeCondition(condition drift.Condition) string {
 	default:
 		return format(low) + " to " + format(high)
 	}
+}
+
+func listCategories(categories []string) string {
+	texts := make([]string, len(categories))
+	for i, category := range categories {
+		texts[i] = formatCategory(category)
+	}
+	return strutil.Truncate(strings.Join(texts, ", "), maxValueBytes)
 }

@@ -41,6 +41,8 @@ type driftPage struct {
 	service    drift.Service
 	periods    driftPeriods
 	result     *drift.Result
+	// invalid says why the chosen periods cannot be compared. If it is set, periods and result are not.
+	invalid error
 }
 
 // withDrift runs the drift comparison that the request selects, and passes the result to use. Both share driftTimeout.
@@ -61,11 +63,7 @@ func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) err
 
 func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, error) {
 	choice, err := parsePeriodChoice(r)
-	if err != nil {
-		return nil, err
-	}
-
-	page := &driftPage{detector: &drift.Detector{Querier: r.querier, TeamBy: s.teamBy}}
+	page := &driftPage{detector: &drift.Detector{Querier: r.querier, TeamBy: s.teamBy}, invalid: err}
 	var listed drift.Period
 	if !choice.current.Since.IsZero() {
 		listed.Since = choice.current.Since.AddDate(0, 0, -drift.HistoryDays)
@@ -79,15 +77,31 @@ func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, err
 	}
 
 	r.filter.options = urlFilter{}.query(serviceParameter, serviceID(page.service), usualParameter, choice.usual)
-	if page.periods, err = choice.resolve(ctx, r.querier, page.service.Filter); err != nil {
-		return nil, fmt.Errorf("choose the periods: %w", err)
+	if page.invalid != nil {
+		return page, nil
 	}
-	query := drift.Query{Service: page.service, Current: page.periods.Current}
-	if page.periods.HasWindow {
-		query.Baseline = []drift.Period{page.periods.Window}
+	if err = page.compare(ctx, choice); errors.Is(err, table.ErrInvalid) {
+		page.invalid = err
+		return page, nil
 	}
-	page.result, err = page.detector.Compare(ctx, query)
 	return page, err
+}
+
+// compare sets periods and result.
+func (p *driftPage) compare(ctx context.Context, choice periodChoice) error {
+	periods, err := choice.resolve(ctx, p.detector.Querier, p.service.Filter)
+	if err != nil {
+		return err
+	}
+	query := drift.Query{Service: p.service, Current: periods.Current}
+	if periods.HasWindow {
+		query.Baseline = []drift.Period{periods.Window}
+	}
+	if p.result, err = p.detector.Compare(ctx, query); err != nil {
+		return err
+	}
+	p.periods = periods
+	return nil
 }
 
 // serviceID identifies a service in URLs. The name alone can repeat across namespaces, teams and components.
@@ -127,6 +141,8 @@ type featuresView struct {
 	Menu                 usualMenu
 	Periods              driftPeriods
 
+	// Error says why the periods cannot be compared. It is shown instead of the result, below the menus.
+	Error string
 	// Result omits its Findings, which are moved to Lines.
 	Result  *drift.Result
 	Verdict string
@@ -151,15 +167,29 @@ func newFeatureLine(finding drift.Finding) featureLine {
 		Sentence:  finding.Sentence,
 		IsDrifted: finding.Verdict == drift.Drifted,
 		IsUnknown: finding.Verdict == drift.TooFewRows,
-		Histogram: newHistogramView(finding.Histogram),
+		Histogram: newHistogramView(labelBins(finding.Histogram)),
 	}
+}
+
+// labelBins returns the bins with their categories written as in a table.
+func labelBins(bins []drift.Bin) []drift.Bin {
+	bins = slices.Clone(bins)
+	for i, bin := range bins {
+		if bin.Condition.Operator == drift.IsCategory {
+			bins[i].Label = formatCategory(bin.Label)
+		}
+	}
+	return bins
 }
 
 func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
 	var view featuresView
+	status := http.StatusOK
 	err := s.withDrift(r, func(_ context.Context, page *driftPage) error {
 		view = newFeaturesView(r, page)
-		if s.isOperator && page.hasService {
+		if page.invalid != nil {
+			status, view.Error = statusCode(page.invalid), page.invalid.Error()
+		} else if s.isOperator && page.hasService {
 			view.Command = driftCommand(r, page)
 		}
 		return nil
@@ -167,7 +197,7 @@ func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	s.renderPage(w, r, http.StatusOK, "Features", "features.html", view)
+	s.renderPage(w, r, status, "Features", "features.html", view)
 	return nil
 }
 
@@ -194,6 +224,9 @@ func newFeaturesView(r *request, page *driftPage) featuresView {
 	view.Service = page.service.String()
 	view.Periods = page.periods
 	view.Menu = newUsualMenu(r, page)
+	if page.invalid != nil {
+		return view
+	}
 	view.Unreadable = newUnreadableView(slices.Concat(page.services.Unreadable, page.result.Unreadable))
 	view.Verdict = describeVerdict(page.result, len(view.Unreadable.Files) > 0)
 

@@ -293,3 +293,13 @@ func TestFeatureViewersTakeTurns(t *testing.T) {
 		client{t: t, handler: handler}.get("/features")
 	})
 }
+
+func TestFeaturesKeepAnInvalidUsualPeriod(t *testing.T) {
+	c := newClient(t, newFirstTry())
+	for since, want := range map[string]string{"2026-12-20T10:00": "before", "soon": "invalid time"} {
+		p := c.do(http.MethodGet, "/features?_usual_until=2026-12-19T10:00&_usual_since="+since, nil)
+		p.assertStatus(http.StatusBadRequest)
+		p.assertContains(want, `name="_usual_since" value="`+since, `name="_usual_until" value="2026-12-19T10:00"`)
+		p.assertLacks("Bad Request")
+	}
+}

@@ -7,6 +7,7 @@ package web
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -27,6 +28,8 @@ const (
 )
 
 type modelsView struct {
+	// Error is shown instead of the rows.
+	Error       string
 	Rows        []modelRow
 	OmittedRows int
 	// Width is the number of steps in each sparkline.
@@ -57,12 +60,13 @@ type modelRow struct {
 type modelLine struct {
 	Component                             string
 	Requests                              link
-	FailureRate, Cancelled, Latency, Cost string
+	FailureRate, Cancelled, Latency, Cost measureCell
+	// FailuresURL lists the failures. It is empty without any.
+	FailuresURL string
 	// RequestBars and FailureBars are SVG paths.
 	RequestBars, FailureBars string
-	// Failing and Abandoned link to the failed and the cancelled requests. Each has a label only if such requests are
-	// frequent enough to count as an outage. See [usage.Component.Failing].
-	Failing, Abandoned link
+	// Failing and Abandoned link to the failed and the cancelled requests of each outage: see [usage.Component.Failing].
+	Failing, Abandoned []link
 }
 
 func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
@@ -74,6 +78,10 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	services, report, err := usage.ListServices(ctx, r.querier, period, s.prices)
+	if errors.Is(err, table.ErrInvalid) {
+		s.renderPage(w, r, statusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -147,6 +155,10 @@ func newModelRow(
 	for _, check := range analyses.drifted[key] {
 		row.Drift = append(row.Drift, newDriftLabel(check))
 	}
+	if len(row.Drift) > 0 {
+		// The page's time range is another comparison, which could contradict the label.
+		row.FeaturesURL = row.Drift[0].URL
+	}
 	switch {
 	case service.LastRequest == 0:
 		row.RequestsURL = row.Missing.URL
@@ -166,21 +178,25 @@ func newModelRow(
 		line := modelLine{
 			Component:   component.Name,
 			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
-			FailureRate: usage.FailureRate.Describe(component.Totals),
-			Cancelled:   usage.CancelledShare.Describe(component.Totals),
-			Latency:     usage.TailLatency.Describe(component.Totals),
-			Cost:        cost.Describe(component.Totals),
+			FailureRate: newMeasureCell(usage.FailureRate, component.Totals),
+			Cancelled:   newMeasureCell(usage.CancelledShare, component.Totals),
+			Latency:     newMeasureCell(usage.TailLatency, component.Totals),
+			Cost:        newMeasureCell(cost, component.Totals),
 		}
 		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)
-		if outage, isFailing := component.Failing(); isFailing {
-			failures := part.withGroup("failed", "true")
-			if component.Cancelled > 0 {
-				failures = failures.withGroup("cancelled", "")
-			}
-			line.Failing = newOutageLink(failures, outage, noun)
+		failures := part.withGroup("failed", "true")
+		if component.Cancelled > 0 {
+			failures = failures.withGroup("cancelled", "")
 		}
-		if outage, isAbandoned := component.Abandoned(); isAbandoned {
-			line.Abandoned = newOutageLink(part.withGroup("cancelled", cloudevent.BeforeOutput), outage, noun)
+		if component.Failures > 0 {
+			line.FailuresURL = failures.url("/")
+		}
+		for _, outage := range component.Failing() {
+			line.Failing = append(line.Failing, newOutageLink(failures, outage, noun))
+		}
+		abandoned := part.withGroup("cancelled", cloudevent.BeforeOutput)
+		for _, outage := range component.Abandoned() {
+			line.Abandoned = append(line.Abandoned, newOutageLink(abandoned, outage, noun))
 		}
 		row.Lines = append(row.Lines, line)
 	}
@@ -199,15 +215,16 @@ func (f urlFilter) withGroup(field, value string) urlFilter {
 // newOutageLink returns a link to the requests that an outage affected, labeled like "3 of the last 4 requests". The
 // label includes no time, because readers would mistake it for the start of the outage.
 func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
-	if !outage.Start.After(affected.period.Since) {
-		return link{Label: fmt.Sprintf("%s of %ss", format.Percent(outage.Share()), noun), URL: affected.url("/")}
+	examined := strutil.Count(outage.Examined, strings.TrimSpace(outage.Base+" "+noun))
+	if outage.IsEstimate {
+		examined = "~" + examined
 	}
-	label := fmt.Sprintf("%s of the last %s", format.Count(outage.Affected), strutil.Count(outage.Examined, noun))
-	switch {
-	case outage.IsEstimate:
+	if !outage.Start.After(affected.period.Since) {
+		return link{Label: format.Percent(outage.Share()) + " of " + examined, URL: affected.url("/")}
+	}
+	label := format.Count(outage.Affected) + " of the last " + examined
+	if outage.IsEstimate {
 		label = "About " + label
-	case outage.Examined == 1:
-		label = "The last " + noun
 	}
 	return link{Label: label, URL: affected.url("/", table.SinceParameter, formatInstant(outage.Start))}
 }

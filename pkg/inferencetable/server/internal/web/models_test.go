@@ -7,11 +7,13 @@ package web_test
 
 import (
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web"
@@ -76,7 +78,7 @@ func TestModelsHaveProblemsFirst(t *testing.T) {
 	const silent = " Silent No request in this time range | "
 
 	assertEqual(t, "rows", newClient(t, newModelsStore()).get("/models").modelRows(), []string{
-		"failing default Failing 5 % of requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 0 % | 40 ms | unknown | 0",
+		"failing default Failing 5 % of 20 requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 0 % | 40 ms | unknown | 0",
 		"just-broken default Failing 3 of the last 4 requests failed | 21 Dec 12:09 UTC | " +
 			"100 | 3 % | 0 % | 40 ms | unknown | 0",
 		"no-rows default Incomplete 76 events missing" + silent + "unknown | 0 | | | | | 76",
@@ -163,10 +165,11 @@ func TestModelsLeadToTheRequestsThatTheyCount(t *testing.T) {
 	p := c.get("/models")
 
 	for label, want := range map[string]int{
-		"Unknown service":                         7,
-		"2 of the last 3 requests failed":         2,
-		"The last transformer request failed":     1,
-		"About 10 of the last 10 requests failed": 1,
+		"Unknown service":                       7,
+		"2 of the last 3 requests failed":       2,
+		"100 % of 1 transformer request failed": 1,
+		"25 % of 12 requests failed":            3,
+		"100 % of ~10 requests failed":          1,
 	} {
 		assertEqual(t, label, len(c.get(p.find(`href="([^"]*)">`+label)).rowInputs()), want)
 	}
@@ -246,8 +249,45 @@ func TestModelsMarkDriftOnlyForTheTeamOfTheVerdict(t *testing.T) {
 	assertEqual(t, "order", p.findAll(`class="name"[^>]*>([^<]*)`)[:4],
 		[]string{"failing", "just-broken", "a-well", "no-rows"})
 	assertEqual(t, "labels", p.findAll(`Drifted</span>\s*<a[^>]*>([^<]*)`), []string{"2 features or outputs, as of "})
+	week := operator.get("/models?since=7d")
+	assertEqual(t, "link", week.find(`href="([^"]*)">Features</a> `), week.find(`Drifted</span>\s*<a href="([^"]*)"`))
 	operator.get("/models?since=2026-12-19&until=2026-12-20").assertLacks("Drifted")
 	newTeamClient(t, store, options, "risk").get("/models").assertContains("Drifted")
 	// This team uses the same service.
 	newTeamClient(t, store, options, "sales").get("/models").assertLacks("Drifted", "service=a-well\">Features")
+}
+
+func TestModelsCallNoSingleFailureAnOutage(t *testing.T) {
+	store := newStore()
+	store.addRequests("broken", 5*time.Hour, 200, 80)
+	store.addRequests("broken", time.Minute, 1, 1)
+	store.addRequests("healthy", 5*time.Hour, 200, 0)
+	store.addRequests("healthy", time.Minute, 1, 1)
+	c := newClient(t, store)
+
+	p := c.get("/models")
+	assertEqual(t, "labels", p.findAll(`Failing</span>\s*<a[^>]*>([^<]*)`), []string{"40 % of 201 requests failed"})
+	target := p.find(`href="([^"]*)">40 % of`)
+	assertEqual(t, "link of the rate", p.find(`href="([^"]*)">40 %<`), target)
+	c.get(strings.Replace(target, "/?", "/usage?", 1)).assertContains("Requests <b>81</b>")
+}
+
+func TestRatesNameTheirDenominator(t *testing.T) {
+	store := newStore()
+	for _, x := range store.addRequests("chat", time.Hour, 100, 10)[50:] {
+		x.Failed, x.Cancelled = new(true), cloudevent.BeforeOutput
+	}
+	c := newClient(t, store)
+
+	const rate = "20 % <small>of 50 answered</small>"
+	c.get("/models").assertContains(rate, "20 % of 50 answered requests failed", "50 % of 100 requests got cancelled")
+	c.get("/usage").assertContains("<td>"+rate+"</td><td>50 %</td>", "Failure rate <b>"+rate)
+}
+
+func TestModelsRefuseARangeThatEndsFirst(t *testing.T) {
+	for _, query := range []string{"since=1h&until=2h", "since=2030-01-01"} {
+		p := newClient(t, newModelsStore()).do(http.MethodGet, "/models?"+query, nil)
+		p.assertStatus(http.StatusBadRequest)
+		p.assertLacks("Silent", "Bad Request")
+	}
 }

@@ -8,7 +8,9 @@ package web
 import (
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
@@ -27,12 +29,51 @@ const (
 	maxTableCells = 100_000
 )
 
+// The URL parameters that select a cell of that table. Each index counts from 0, and the table shows the page of rows,
+// features and outputs that has them.
+const (
+	rowIndexParameter     = "_row"
+	featureIndexParameter = "_feature_index"
+	outputIndexParameter  = "_output_index"
+	// markParameter is the name of the column parameter whose cell is marked.
+	markParameter = "_mark"
+)
+
+// cellURL leads to a cell of an exchange. If column is negative, it leads to the row.
+func cellURL(filter urlFilter, key table.Key, row, column int, isOutput bool) string {
+	columnIndex := featureIndexParameter
+	if isOutput {
+		columnIndex = outputIndexParameter
+	}
+	return filter.url(exchangePath(key),
+		rowIndexParameter, strconv.Itoa(row), columnIndex, strconv.Itoa(column), markParameter, columnIndex) + "#cell"
+}
+
+// tableWindow is the part of the rows, the features or the outputs that is shown: from start up to end.
+type tableWindow struct {
+	parameter, noun         string
+	start, end, size, count int
+	// selected is the index in the URL, or -1 if there is no such element.
+	selected int
+}
+
+func newTableWindow(query url.Values, parameter, noun string, size, count int) tableWindow {
+	selected, err := strconv.Atoi(query.Get(parameter))
+	if err != nil || selected < 0 || selected >= count {
+		selected = -1
+	}
+	start := max(selected, 0) / size * size
+	return tableWindow{parameter, noun, start, min(start+size, count), size, count, selected}
+}
+
 // rowsView is an exchange with a predictive model, as a table.
 type rowsView struct {
 	// Summary states the size of the whole table, and says if only a part is shown.
 	Summary string
-	Header  rowView
-	Rows    []rowView
+	// Pages lead to the parts that are not shown.
+	Pages  []link
+	Header rowView
+	Rows   []rowView
 	// OutputsProblem says why the outputs cannot be shown, and NamesProblem why the feature names were not applied.
 	OutputsProblem, NamesProblem rows.Problem
 	// Omitted lists up to maxTableFeatures outputs and features that are not shown because they cannot be read.
@@ -43,74 +84,109 @@ type rowsView struct {
 
 // rowView is one row of the prediction table. Outputs come first, so that many features cannot push them out of view.
 type rowView struct {
+	Index int
+	// IsMarked is true for the selected row, if it lacks the selected column.
+	IsMarked          bool
 	Outputs, Features []cellView
 }
 
 type cellView struct {
-	Text      string
-	IsMissing bool
+	Text                string
+	IsMissing, IsMarked bool
 }
 
-func newRowsView(batch *rows.Batch) *rowsView {
+// newRowsView shows the part of a batch that query selects. pageURL links to the same page with other parameters.
+func newRowsView(batch *rows.Batch, query url.Values, pageURL func(pairs ...string) string) *rowsView {
 	features, outputs := &batch.Features, &batch.Outputs
+	rowWindow := newTableWindow(query, rowIndexParameter, "rows", maxTableRows, batch.Count)
+	featureWindow := newTableWindow(query, featureIndexParameter, "features", maxTableFeatures, len(features.Names))
+	outputWindow := newTableWindow(query, outputIndexParameter, "outputs", maxTableOutputs, len(outputs.Names))
 	view := &rowsView{
 		Summary:        strutil.Count(batch.Count, "row") + " of " + strutil.Count(len(features.Names), "feature"),
-		Header:         rowView{nameViews(outputs.Names, maxTableOutputs), nameViews(features.Names, maxTableFeatures)},
+		Header:         rowView{Outputs: outputWindow.names(outputs), Features: featureWindow.names(features)},
 		OutputsProblem: outputs.Problem,
 		NamesProblem:   batch.NamesProblem,
 		LacksNames:     features.Names[0] == "feature_0",
 	}
 	omitted := slices.Concat(outputs.Omitted, features.Omitted)
 	view.Omitted = omitted[:min(len(omitted), maxTableFeatures)]
-	for i := range min(batch.Count, maxTableRows) {
-		view.Rows = append(view.Rows, rowView{
-			Outputs:  predictionViews(outputs.Row(i)),
-			Features: cellViews(features.Row(i), maxTableFeatures),
-		})
+	for i := rowWindow.start; i < rowWindow.end; i++ {
+		row := rowView{Index: i, Outputs: outputWindow.cells(outputs, i), Features: featureWindow.cells(features, i)}
+		switch mark := query.Get(markParameter); {
+		case mark == "" || i != rowWindow.selected:
+		case mark == featureIndexParameter && featureWindow.selected >= 0:
+			row.Features[featureWindow.selected-featureWindow.start].IsMarked = true
+		case mark == outputIndexParameter && outputWindow.selected >= 0:
+			row.Outputs[outputWindow.selected-outputWindow.start].IsMarked = true
+		default:
+			row.IsMarked = true
+		}
+		view.Rows = append(view.Rows, row)
 	}
-
-	var limits []string
-	if batch.Count > maxTableRows {
-		limits = append(limits, strutil.Count(maxTableRows, "row"))
-	}
-	if len(features.Names) > maxTableFeatures {
-		limits = append(limits, strutil.Count(maxTableFeatures, "feature"))
-	}
-	if len(outputs.Names) > maxTableOutputs {
-		limits = append(limits, strutil.Count(maxTableOutputs, "output"))
-	}
-	if len(limits) > 0 {
-		view.Summary += fmt.Sprintf(". Only the first %s are shown.", strings.Join(limits, " and "))
-	}
+	view.addPages(pageURL, rowWindow, featureWindow, outputWindow)
 	return view
 }
 
-func nameViews(names []string, limit int) []cellView {
-	views := make([]cellView, min(len(names), limit))
-	for i := range views {
-		views[i].Text = strutil.Truncate(names[i], maxCellBytes)
+// addPages says which parts are shown, and links to their neighbours.
+func (v *rowsView) addPages(pageURL func(pairs ...string) string, windows ...tableWindow) {
+	windows = slices.DeleteFunc(windows, func(w tableWindow) bool { return w.count <= w.size })
+	var current, parts []string
+	for _, w := range windows {
+		current = append(current, w.parameter, strconv.Itoa(w.start))
 	}
-	return views
-}
-
-func cellViews(cells []rows.Cell, limit int) []cellView {
-	views := make([]cellView, min(len(cells), limit))
-	for i := range views {
-		views[i].Text = strutil.Truncate(cells[i].String(), maxCellBytes)
-		views[i].IsMissing = cells[i].Kind == rows.CellMissing
-	}
-	return views
-}
-
-// predictionViews formats output cells, with numbers rounded as in the request list.
-func predictionViews(cells []rows.Cell) []cellView {
-	views := cellViews(cells, maxTableOutputs)
-	for i := range views {
-		if cells[i].Kind == rows.CellNumber {
-			views[i].Text = rows.RoundPrediction(cells[i].Number)
+	for _, w := range windows {
+		addPage := func(direction string, start int) {
+			target := pageURL(slices.Concat(current, []string{w.parameter, strconv.Itoa(start)})...)
+			v.Pages = append(v.Pages, link{Label: direction + " " + w.noun, URL: target + "#rows"})
 		}
+		if w.start > 0 {
+			addPage("Previous", w.start-w.size)
+		}
+		if w.end < w.count {
+			addPage("Next", w.end)
+		}
+		parts = append(parts, fmt.Sprintf("%s %d to %d", w.noun, w.start, w.end-1))
+	}
+	if len(parts) > 0 {
+		v.Summary += fmt.Sprintf(". Only %s are shown.", strings.Join(parts, " and "))
+	}
+}
+
+func (w tableWindow) names(frame *rows.Frame) []cellView {
+	var views []cellView
+	for _, name := range frame.Names[w.start:w.end] {
+		views = append(views, cellView{Text: strutil.Truncate(name, maxCellBytes)})
 	}
 	return views
+}
+
+func (w tableWindow) cells(frame *rows.Frame, row int) []cellView {
+	var views []cellView
+	for _, cell := range frame.Row(row)[w.start:w.end] {
+		views = append(views, newCellView(cell, w.parameter == outputIndexParameter))
+	}
+	return views
+}
+
+// newCellView formats a cell. The numbers of an output are rounded as in the request list.
+func newCellView(cell rows.Cell, isOutput bool) cellView {
+	switch {
+	case cell.Kind != rows.CellNumber:
+		text := formatCategory(strutil.Truncate(cell.Category, maxCellBytes))
+		return cellView{Text: text, IsMissing: cell.Kind == rows.CellMissing}
+	case isOutput:
+		return cellView{Text: rows.RoundPrediction(cell.Number)}
+	default:
+		return cellView{Text: cell.String()}
+	}
+}
+
+// formatCategory quotes a string that would look like a number.
+func formatCategory(category string) string {
+	if _, err := strconv.ParseFloat(strings.TrimSpace(category), 64); err == nil {
+		return strconv.Quote(category)
+	}
+	return category
 }
 
 // listedAttributes returns the sorted names of the metadata attributes that are worth filtering and grouping by.

@@ -59,7 +59,7 @@ func TestTableNamesItsProblems(t *testing.T) {
 		{`{"instances":[[[1]]]}`, `{"predictions":[1]}`, "", "as rows: image or other tensor of high rank", 0},
 		{
 			`{"instances":[` + strings.Repeat(wideRow+",", 100) + wideRow + `]}`, "", "",
-			"101 rows of 51 features. Only the first 100 rows and 50 features are shown.", 101 * 51,
+			"101 rows of 51 features. Only rows 0 to 99 and features 0 to 49 are shown.", 101 * 51,
 		},
 	}
 	for _, test := range tests {
@@ -83,4 +83,19 @@ func TestListShowsPrediction(t *testing.T) {
 	assertEqual(t, "inputs", p.findAll(`class="row-input"[^>]*>([^<]*)`), []string{"Answer as JSON", "{}", "[1, 2]"})
 	p.assertContains("team=loans")
 	p.assertLacks("featurenames", "income")
+}
+
+func TestTablePagesThroughAllCells(t *testing.T) {
+	row := "[" + strings.Repeat("1,", 50) + "%s]"
+	request := `{"instances":[` + strings.Repeat(fmt.Sprintf(row, "1")+",", 100) + fmt.Sprintf(row, `"7"`) + `]}`
+	x := newPrediction(request, "", "")
+	c := newClient(t, newStore(x))
+	follow := func(p page, label string) page { return c.get(p.find(`href="([^"]*)#rows">` + label)) }
+
+	last := follow(follow(c.get(pathOf(x)), "Next rows"), "Next features")
+	assertEqual(t, "cells", last.tableCells(), []string{"Row", "feature_50", "100", `"7"`})
+	last.assertLacks("Next ", "<mark")
+	follow(last, "Previous rows").assertContains("rows 0 to 99 and features 50 to 50")
+	c.get(pathOf(x) + "?_row=101&_feature_index=-1&_mark=x").assertContains("rows 0 to 99 and features 0 to 49")
+	c.get(pathOf(x) + "?_row=100&_feature_index=-1&_mark=_feature_index").assertContains(`<mark id="cell">100<`)
 }

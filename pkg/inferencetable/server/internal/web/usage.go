@@ -7,6 +7,7 @@ package web
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -85,10 +86,13 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 		query.Filter.Since = axis.Since
 	}
 	report, err := usage.NewReport(r.Context(), r.querier, query)
+	if err == nil {
+		err = s.checkGrouping(r, report)
+	}
 	if err != nil {
 		return err
 	}
-	// Fail if files were unreadable, because a CSV cannot carry a warning.
+	// Fail if files were unreadable, because nobody can tell how much the report lacks.
 	if len(report.Unreadable) > 0 {
 		return report.Unreadable[0]
 	}
@@ -100,17 +104,18 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 		name += "-rows-removed"
 	}
 	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
-	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, WriteCSV fails too and is logged.
+	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, the next fails too and is logged.
 	_, _ = w.Write([]byte("\uFEFF"))
-	if err := report.WriteCSV(w); err != nil {
+	if err := report.WriteCSVWithWarning(w, report.LossWarning()); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
 	}
 	return nil
 }
 
 type usageView struct {
-	Form      filterForm
-	By        []string
+	Form filterForm
+	// By is the grouping, as the user would type it.
+	By        string
 	Groupings []link
 	// Parameters are preserved when the user submits another grouping or comparison.
 	Parameters url.Values
@@ -121,13 +126,15 @@ type usageView struct {
 	Chart      usageChart
 	Warnings   []string
 	EngineNote string
+	// LossesURL leads to the missing events that Warnings counts. It is empty without any.
+	LossesURL string
 	// WithoutOuterHopsURL filters out double counts if several components logged the same requests. It may be empty.
 	WithoutOuterHopsURL string
 	// Headers labels the group column, and then the cells of Rows and Total. OmittedRows counts the rows not shown.
 	// Total is empty if the rows are hops that must not be added up.
 	Headers     []sortHeader
 	Rows        []usageRow
-	Total       []string
+	Total       []measureCell
 	OmittedRows int
 
 	Comparison   *comparisonSummary
@@ -138,14 +145,14 @@ type usageView struct {
 // measureTab shows the total of a measure, and leads to its chart.
 type measureTab struct {
 	link
-	Total string
+	Total measureCell
 }
 
 type usageRow struct {
 	// Series gives the row's color in the chart.
 	Series chartSeries
 	Name   link
-	Cells  []string
+	Cells  []measureCell
 }
 
 // comparisonSummary shows a comparison of groups, such as Revisions. It keeps the baseline-candidate pairs with the
@@ -174,7 +181,7 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	attributes = attributes[:min(len(attributes), maxUsageAttributes)]
 	query := s.newUsageQuery(r, cmp.Or(r.filter.options.Get(byParameter), teamField))
 
-	view := usageView{Form: newFilterForm(r.filter, attributes), By: query.By}
+	view := usageView{Form: newFilterForm(r.filter, attributes), By: strings.Join(query.By, ",")}
 	view.Groupings = newGroupings(r.filter, query.By, teamField, attributes)
 	view.Parameters = r.URL.Query()
 	view.Parameters.Del(byParameter)
@@ -249,13 +256,19 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	timeline := axis.divide(query)
 	query.KeepsLargest, query.SamplesHops = true, true
 	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, timeline)
+	if err == nil {
+		err = s.checkGrouping(r, report)
+	}
 	if err != nil {
-		return err
+		return adviseOnTimeGrouping(err, query.By)
 	}
 	if report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.querier, query.Filter); err != nil {
 		return err
 	}
 	view.Warnings, view.EngineNote = report.Warnings(), report.EngineNote()
+	if report.LossWarning() != "" && s.isOperator {
+		view.LossesURL = usageLossesURL(r.filter)
+	}
 	if len(report.Rows) == 0 {
 		return nil
 	}
@@ -272,15 +285,12 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	for _, m := range measures {
 		tab := measureTab{link: r.filter.link(m.Label, measureParameter, m.Name)}
 		if !report.MixesHops() {
-			tab.Total = m.Describe(report.Total)
+			tab.Total = newMeasureCell(m, report.Total)
 		}
 		tab.IsCurrent = m.Name == measure.Name
 		view.Measures = append(view.Measures, tab)
 	}
-	slices.SortStableFunc(report.Rows, func(a, b usage.Row) int {
-		bySize := cmp.Compare(groupSize(measure, b.Totals), groupSize(measure, a.Totals))
-		return cmp.Or(bySize, cmp.Compare(b.Requests, a.Requests))
-	})
+	rankGroups(report.Rows, measure)
 	s.addUsageTable(view, report, r.filter)
 	if view.Chart, err = queryUsageChart(r, axis, report, measure); err != nil {
 		return err
@@ -329,15 +339,45 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	return nil
 }
 
+// checkGrouping fails for a misspelled attribute. The page itself offers the team's, even if no request has it.
+func (s *Server) checkGrouping(r *request, report *usage.Report) error {
+	return report.CheckFields(r.Context(), r.querier, attributeField(s.teamBy))
+}
+
+// adviseOnTimeGrouping replaces the error about a field such as day with the remedies that the page offers.
+func adviseOnTimeGrouping(err error, by []string) error {
+	name := table.TimeColumn.Name
+	if unknown, isUnknown := errors.AsType[*table.UnknownFieldError](err); isUnknown {
+		name = unknown.Name
+	}
+	isTime := slices.Contains([]string{"time", "date", "hour", "day", "week", "month", "year"}, strings.ToLower(name))
+	if !errors.Is(err, table.ErrInvalid) || !isTime || !slices.Contains(by, name) {
+		return err
+	}
+	return table.Invalidf(`cannot group by %q: group by a field such as model. "As a table" below the chart then lists `+
+		`each time step, and a range of more than two days has a CSV per day or month`, name)
+}
+
+// usageLossesURL leads to the missing events of a report, to which only the conditions on the service apply.
+func usageLossesURL(filter urlFilter) string {
+	losses := urlFilter{period: filter.period, parameters: url.Values{}}
+	for name, values := range filter.parameters {
+		if field := table.ParameterComparison(name, "").Field; field == "namespace" || field == "service" {
+			losses.parameters[name] = values
+		}
+	}
+	return losses.url(lossesPath)
+}
+
 // addUsageTable adds a table of up to maxUsageRows groups to view. report.Rows must be in the order of the chart's
 // series, because a row's index selects its color.
 func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter urlFilter) {
 	columns := s.usageColumns(report)
-	cells := func(totals usage.Totals) (texts []string) {
+	cells := func(totals usage.Totals) (row []measureCell) {
 		for _, column := range columns {
-			texts = append(texts, column.Describe(totals))
+			row = append(row, newMeasureCell(column, totals))
 		}
-		return texts
+		return row
 	}
 	groupLabel := strings.Join(report.By, ", ")
 	view.Headers = []sortHeader{newUsageHeader(filter, groupLabel, groupLabel)}
@@ -351,13 +391,16 @@ func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter url
 		if rank < maxUsageGroups {
 			series = newGroupSeries(rank, row.Values)
 		}
-		name := link{Label: formatGroup(row.Values), URL: requestsURL(report.RowFilter(row))}
-		view.Rows = append(view.Rows, usageRow{Series: series, Name: name, Cells: cells(row.Totals)})
+		view.Rows = append(view.Rows, usageRow{Series: series, Name: newGroupLink(report, row), Cells: cells(row.Totals)})
 	}
 	view.OmittedRows = report.OmittedRows + len(report.Rows) - len(view.Rows)
 	if !report.MixesHops() {
 		view.Total = cells(report.Total)
 	}
+}
+
+func newGroupLink(report *usage.Report, row usage.Row) link {
+	return link{Label: formatGroup(row.Values), URL: requestsURL(report.RowFilter(row))}
 }
 
 // requestsURL leads to the list of the requests that match a filter. It is empty if the filter is too long.

@@ -32,6 +32,17 @@ type usageChart struct {
 	Table chartTable
 	// UnmarkedRevisions counts the new Revisions if they are too many to mark.
 	UnmarkedRevisions int
+	// Omitted is set if some groups are in no series.
+	Omitted *omittedGroups
+	// NeedsPrice is true if the measure is the cost.
+	NeedsPrice bool
+}
+
+// omittedGroups counts the groups that a chart leaves out. Highest is the one with the highest Value, if that is known.
+type omittedGroups struct {
+	Count   int
+	Highest link
+	Value   string
 }
 
 // revisionMark is the first request of a Revision. Its link compares the Revisions of the service.
@@ -46,6 +57,7 @@ type revisionMark struct {
 // queryUsageChart charts a measure over time for the first groups of report, whose rows cover the whole period.
 func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
 	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
+	view.NeedsPrice = measure.Name == usage.Cost("").Name
 	view.Name = measure.Label + " by " + strings.Join(report.By, " and ")
 	if _, isKnown := measure.Value(report.Total); isKnown && len(axis.Bounds) > 0 {
 		if err := view.querySeries(r, report, measure); err != nil {
@@ -87,10 +99,18 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 		}
 		c.Series = append(c.Series, newGroupSeries(rank, row.Values).measured(measure, c.Axis.totals(steps, row.Values...)))
 	}
+	others := groups - len(c.Series)
 	if measure.IsSum && !report.MixesHops() {
 		c.Kind = asStack
-		if others := groups - len(c.Series); others > 0 {
+		if others > 0 {
 			c.addOthers(others, measure, c.Axis.totals(all))
+		}
+	} else if others > 0 {
+		c.Omitted = &omittedGroups{Count: others}
+		rest := report.Rows[len(c.Series):]
+		highest := rest[findHighest(rest, measure)]
+		if _, isKnown := measure.Value(highest.Totals); isKnown && report.OmittedRows == 0 {
+			c.Omitted.Highest, c.Omitted.Value = newGroupLink(report, highest), measure.Describe(highest.Totals)
 		}
 	}
 	return nil

@@ -6,10 +6,47 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 )
+
+// measureCell is a measure in a table. Base names the denominator of a share, unless that is obvious.
+type measureCell struct {
+	Value, Base string
+}
+
+func newMeasureCell(m usage.Measure, totals usage.Totals) measureCell {
+	return measureCell{Value: m.Describe(totals), Base: m.DescribeBase(totals)}
+}
+
+// rankGroups sorts rows in the order of the chart's series: by [groupSize]. If the chart has no series for the others,
+// the group with the highest value gets the last series, so that a small group's outage is not left out.
+func rankGroups(rows []usage.Row, m usage.Measure) {
+	slices.SortStableFunc(rows, func(a, b usage.Row) int {
+		return cmp.Or(cmp.Compare(groupSize(m, b.Totals), groupSize(m, a.Totals)), cmp.Compare(b.Requests, a.Requests))
+	})
+	if len(rows) <= maxUsageGroups {
+		return
+	}
+	if i := findHighest(rows, m); i >= maxUsageGroups {
+		highest := rows[i]
+		copy(rows[maxUsageGroups:], rows[maxUsageGroups-1:i])
+		rows[maxUsageGroups-1] = highest
+	}
+}
+
+// findHighest returns the index of the first row with the highest value. rows must not be empty.
+func findHighest(rows []usage.Row, m usage.Measure) (index int) {
+	var highest float64
+	for i, row := range rows {
+		if value, isKnown := m.Value(row.Totals); isKnown && value > highest {
+			index, highest = i, value
+		}
+	}
+	return index
+}
 
 // groupSize returns the number by which a group is ranked: the measure if it is a sum, such as tokens, or else the
 // request count. Ranking by a rate or a latency would favor tiny groups.

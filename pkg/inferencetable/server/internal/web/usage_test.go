@@ -330,3 +330,69 @@ func TestUsageDoesNotCallUnknownWhatDoesNotApply(t *testing.T) {
 	// Only the cost is unknown, because the model has no price.
 	assertEqual(t, "cells", row.findAll(`<td>([^<]*)`), []string{"1", "0 %", "–", "–", "5 ms", "–", "unknown", "1"})
 }
+
+func TestUsageChartShowsTheWorstGroup(t *testing.T) {
+	store := newStore()
+	for _, service := range []string{"a", "b", "c", "d", "e", "f"} {
+		store.addRequests(service, time.Hour, 20, 0)
+	}
+	c := newClient(t, store)
+	c.get("/usage?_by=service&_measure=failure_rate").assertLacks("omits")
+
+	store.addRequests("half", time.Hour, 4, 2)
+	store.addRequests("small", time.Hour, 2, 2)
+	p := c.get("/usage?_by=service&_measure=failure_rate")
+	assertEqual(t, "legend", p.findAll(legendPattern), []string{"a", "b", "c", "d", "e", "small"})
+	p.assertContains("The chart omits 2 groups.")
+	assertEqual(t, "highest", len(c.get(p.find(`omitted value is 50 %, of <a href="([^"]*)">half`)).rowInputs()), 4)
+
+	p = c.get("/usage?_by=service&_measure=requests")
+	assertEqual(t, "legend of a sum", p.findAll(legendPattern), []string{"a", "b", "c", "d", "e", "f", "2 others"})
+	p.assertLacks("omits")
+}
+
+func TestUsageRefusesAnUnknownGrouping(t *testing.T) {
+	store := newStore()
+	store.addUsage("risk", time.Hour).Metadata["week"] = "51"
+	c := newClient(t, store)
+
+	for by, want := range map[string]string{
+		"taem": "use team", "day": "CSV per day", "time": "CSV per day", "model,month": "CSV per day",
+	} {
+		p := c.do(http.MethodGet, "/usage?_by="+by, nil)
+		p.assertStatus(http.StatusBadRequest)
+		p.assertContains(want, `required value="`+by+`"`)
+		c.do(http.MethodGet, "/usage/download.csv?_by="+by, nil).assertLacks("requests,failures")
+	}
+	assertEqual(t, "an attribute", c.get("/usage?_by=week").findAll(usageRowPattern), []string{"51"})
+	c.get("/usage?_by=revision").assertContains("(none)")
+	client{t: t, handler: web.New(web.Options{Store: store, TeamBy: "tenant", Now: fixedClock})}.get("/usage")
+}
+
+func TestUsageAsksForAPriceOnlyForACost(t *testing.T) {
+	store := newStore()
+	store.addRequests("chat", time.Hour, 1, 0)
+	p := newClient(t, store).get("/usage?_measure=tokens")
+	p.assertContains("Unknown for these requests.")
+	p.assertLacks("needs a price")
+}
+
+func TestUsageCarriesItsMissingEventsAlong(t *testing.T) {
+	store := newStore()
+	store.addUsage("risk", time.Hour).SampledRate = new(int64(10))
+	store.addUsage("sales", time.Hour)
+	c := newClient(t, store)
+	c.get("/usage/download.csv").assertContains(",until\n")
+	c.get("/usage").assertLacks("Show the missing events")
+	c.get("/usage?_compare=true").assertContains("<td>Requests</td>\n          <td>~10</td>\n          <td>1</td>")
+
+	store.summaries = []completeness.Summary{
+		{Day: now.UTC().Truncate(oneDay), Service: "my-model", Missing: 77},
+		{Day: now.UTC().Truncate(oneDay), Service: "other", Missing: 88},
+	}
+	p := c.get("/usage?service=my-model&team=risk&since=7d")
+	losses := c.get(p.find(`href="([^"]*)">Show the missing events`))
+	losses.assertContains("77 missing", "Last 7 days")
+	losses.assertLacks("88 missing")
+	c.get(p.find(`href="([^"]*)">Download CSV`)).assertContains(",until,warning\n", "77 ")
+}
