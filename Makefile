@@ -110,7 +110,7 @@ client: ## Use the API types and the clientset from another Go module.
 	$(call go-test,test/integration/client) -count=1
 
 .PHONY: table
-table: ## Query the inference table with DuckDB, and test its web UI. Needs a C++ compiler, Chromium and npm.
+table: ## Query the inference table with DuckDB, and test its web UI. Needs a C++ compiler, Chromium, npm and micromamba.
 	CGO_ENABLED=1 $(call go-test,test/integration/table) -count=1 -timeout=20m -skip='^TestScreenshots$$'
 
 .PHONY: screenshots

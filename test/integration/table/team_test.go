@@ -24,26 +24,33 @@ import (
 
 const teamPath = "/ml/sidenote/"
 
-// serveTeamUI serves the team UI behind a proxy that has logged in a member of a group, and returns the UI's URL. Any
-// request outside teamPath fails the test, because it would reach another application of the host.
-func (s *testServer) serveTeamUI(group string) string {
-	listen := func() net.Listener {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		return listener
+// listen returns a listener on a free port of the loopback interface.
+func (s *testServer) listen() net.Listener {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		s.t.Fatal(err)
 	}
-	proxy := httptest.NewUnstartedServer(nil)
-	external := url.URL{Scheme: "http", Host: proxy.Listener.Addr().String(), Path: teamPath}
-	listeners := server.Listeners{
-		Events: listen(), UI: listen(), TeamUI: listen(),
-		TeamProxy: netip.MustParsePrefix("127.0.0.1/32"), TeamURL: external,
-		PlainGroups: true, TeamsByGroup: map[string][]string{"developers": {"default"}},
-	}
+	return listener
+}
+
+// serve serves until the test ends.
+func (s *testServer) serve(listeners server.Listeners) {
 	done := make(chan error, 1)
 	go func() { done <- s.server.Serve(s.t.Context(), listeners) }()
 	s.t.Cleanup(func() { <-done })
+}
+
+// serveTeamUI serves the team UI behind a proxy that has logged in a member of a group, and returns the UI's URL. Any
+// request outside teamPath fails the test, because it would reach another application of the host.
+func (s *testServer) serveTeamUI(group string) string {
+	proxy := httptest.NewUnstartedServer(nil)
+	external := url.URL{Scheme: "http", Host: proxy.Listener.Addr().String(), Path: teamPath}
+	listeners := server.Listeners{
+		Events: s.listen(), UI: s.listen(), TeamUI: s.listen(),
+		TeamProxy: netip.MustParsePrefix("127.0.0.1/32"), TeamURL: external,
+		PlainGroups: true, TeamsByGroup: map[string][]string{"developers": {"default"}},
+	}
+	s.serve(listeners)
 
 	// Like nginx by default, the proxy does not pass the Host header on.
 	proxy.Config.Handler = &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
