@@ -8,8 +8,10 @@ package web_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -302,4 +304,31 @@ func TestFeaturesKeepAnInvalidUsualPeriod(t *testing.T) {
 		p.assertContains(want, `name="_usual_since" value="`+since, `name="_usual_until" value="2026-12-19T10:00"`)
 		p.assertLacks("Bad Request")
 	}
+}
+
+func TestFeatureThatGetsStuckLateListsOnlyThoseRequests(t *testing.T) {
+	// With batches of this size, the zeros alone are within the sampling noise, but can tip the test for a shift.
+	const requests, stuck, size = 299, 12, 6
+	var findings []string
+	for seed := range uint64(5) {
+		random := rand.New(rand.NewPCG(seed, 2))
+		store := newStore()
+		for n := range requests {
+			instances := make([]string, size)
+			for i := range instances {
+				instances[i] = fmt.Sprintf(`{"x":%.3f}`, 5+random.NormFloat64())
+				if n >= requests-stuck {
+					instances[i] = `{"x":0}`
+				}
+			}
+			age := time.Duration(requests-n) * time.Second
+			store.rows = append(store.rows, newBatch(age, instances, slices.Repeat([]string{"1"}, size)))
+		}
+		c := newClient(t, store)
+		p := c.get(c.get("/features").featureURLs()[0])
+		if sentence := p.find(`lead unreadable">([^<]*)`); sentence != "as usual" {
+			findings = append(findings, sentence+": "+p.find(`Found in (\d+)`))
+		}
+	}
+	assertEqual(t, "findings", slices.Compact(findings), []string{"stuck at 0 in 8 % of rows, usually 0 %: 12"})
 }
