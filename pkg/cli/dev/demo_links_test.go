@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package dev_test
 
 import (
-	"cmp"
 	"encoding/csv"
 	"io"
 	"maps"
@@ -150,7 +149,7 @@ func (c *crawler) list(target string) requestList {
 	return list
 }
 
-var outagePattern = regexp.MustCompile(`^(?:(.* %) of|(\d+) of the last (\d+)|The last) requests? failed$`)
+var outagePattern = regexp.MustCompile(`^(?:(.* %) of \S+|(\d+) of the last (\d+))(?: answered)? requests? failed$`)
 
 func (c *crawler) checkServices(target string, services *html.Node) {
 	head, rows := readTable(services)
@@ -176,8 +175,8 @@ func (c *crawler) checkServices(target string, services *html.Node) {
 				maps.Copy(withListedFailures, c.list(href))
 				c.compare(target, "outage", "Failure rate", match[1], withListedFailures)
 			default:
-				c.compare(target, "outage", "Requests", cmp.Or(match[2], "1"), c.list(href))
-				c.compare(target, "outage", "Requests", cmp.Or(match[3], "1"), c.list(href+"&failed=false"))
+				c.compare(target, "outage", "Requests", match[2], c.list(href))
+				c.compare(target, "outage", "Requests", match[3], c.list(href+"&failed=false"))
 			}
 		}
 	}
@@ -227,7 +226,7 @@ func (c *crawler) checkUsage(target string, page, groupTable *html.Node) {
 	}
 }
 
-var numberPattern = regexp.MustCompile(`([\d,]+(?:\.(\d+))?)( s$| ms$| %$)?`)
+var numberPattern = regexp.MustCompile(`([\d,]+(?:\.(\d+))?)( s$| ms$| %)?`)
 
 // compare allows for the rounding of the number that is shown. A text without a number stands for 0, or for no value.
 func (c *crawler) compare(target, place, label, shown string, list requestList) {

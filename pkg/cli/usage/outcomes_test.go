@@ -104,7 +104,7 @@ func TestKnownMixGivesTheTrueRates(t *testing.T) {
 		sendOutcomes(t, sidecar, "hang", 20)
 	}
 
-	findGroups(t, getText(t, ui+"/models"), `Abandoned 10 % of requests got cancelled .* ~400 20 % 25 % `)
+	findGroups(t, getText(t, ui+"/models"), `Abandoned 10 % of ~400 requests got cancelled .* ~400 20 % of ~300 answered 25 % `)
 	findGroups(t, getText(t, ui+"/?cancelled=during_output"), ` cancelled .*zebra|zebra.* cancelled `)
 	findGroups(t, cli.Run(t, "usage --since 1h --from "+ui).Stdout, `PRICE\nchat +~400 +60 +25 % .*\n\n`)
 	for result, count := range map[string]int{"success": 240, "failure": 60, "cancelled": 100} {

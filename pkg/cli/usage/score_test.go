@@ -37,7 +37,7 @@ func TestScores(t *testing.T) {
 		},
 		"-o json":                  {`"score.helpful_count":6,"score.helpful_mean":-0.166667`, `"score.helpful_mean":null`},
 		"--by score.tone -o csv":   {"r-1,calm,1,"},
-		"--compare=r-1,r-2":        {"Score helpful, mean 0.50 -0.50 Score helpful, requests 2 4", "ignore scores"},
+		"--compare=r-1,r-2":        {"Score helpful, mean 0.50 -0.50 Score helpful, requests 2 ~4", "ignore scores"},
 		"--compare=r-1,r-3 -o csv": {"score.helpful_mean,0.5,,", "score.helpful_count,2,0,"},
 	} {
 		got := cli.Run(t, strings.TrimSpace("usage --by revision --from "+tt.URL+" "+flags))
