@@ -201,6 +201,11 @@ func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
+// renderFeaturesError shows an error that keeps the page from listing its services, as in the time range.
+func (s *Server) renderFeaturesError(w http.ResponseWriter, r *request, err error) {
+	s.renderPage(w, r, statusCode(err), "Features", "features.html", featuresView{Error: err.Error()})
+}
+
 func newFeaturesView(r *request, page *driftPage) featuresView {
 	view := featuresView{
 		Conditions:      r.filter.searchBox(),

@@ -304,6 +304,7 @@ func TestFeaturesKeepAnInvalidUsualPeriod(t *testing.T) {
 		p.assertContains(want, `name="_usual_since" value="`+since, `name="_usual_until" value="2026-12-19T10:00"`)
 		p.assertLacks("Bad Request")
 	}
+	c.do(http.MethodGet, "/features?since=soon", nil).assertContains("No comparison", "invalid time")
 }
 
 func TestFeatureThatGetsStuckLateListsOnlyThoseRequests(t *testing.T) {

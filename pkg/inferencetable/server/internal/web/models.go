@@ -7,7 +7,6 @@ package web
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -78,10 +77,6 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	services, report, err := usage.ListServices(ctx, r.querier, period, s.prices)
-	if errors.Is(err, table.ErrInvalid) {
-		s.renderPage(w, r, statusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
-		return nil
-	}
 	if err != nil {
 		return err
 	}
@@ -132,6 +127,10 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 	}
 	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)
 	return nil
+}
+
+func (s *Server) renderModelsError(w http.ResponseWriter, r *request, err error) {
+	s.renderPage(w, r, statusCode(err), "Models", "models.html", modelsView{Error: err.Error()})
 }
 
 func newModelRow(

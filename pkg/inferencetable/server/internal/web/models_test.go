@@ -285,7 +285,7 @@ func TestRatesNameTheirDenominator(t *testing.T) {
 }
 
 func TestModelsRefuseARangeThatEndsFirst(t *testing.T) {
-	for _, query := range []string{"since=1h&until=2h", "since=2030-01-01"} {
+	for _, query := range []string{"since=1h&until=2h", "since=2030-01-01", "since=soon"} {
 		p := newClient(t, newModelsStore()).do(http.MethodGet, "/models?"+query, nil)
 		p.assertStatus(http.StatusBadRequest)
 		p.assertLacks("Silent", "Bad Request")

@@ -120,7 +120,7 @@ func newServer(options Options) *Server {
 	s.templates = sync.OnceValue(s.parseTemplates)
 	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
-	s.handle("GET "+modelsPath, s.handleModels)
+	s.handleRoute("GET "+modelsPath, route{handler: s.handleModels, renderInvalid: s.renderModelsError})
 	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
 	s.handle("GET /total", s.handleTotal)
 	s.handle("GET /download/{format}", s.handleListDownload)
@@ -138,8 +138,8 @@ func newServer(options Options) *Server {
 	s.handleRoute("GET "+usagePath+"/values/{field}",
 		route{handler: withUsageFilter(s.handleValues), renderInvalid: s.renderMenuError})
 	s.handle("GET "+usagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
-	s.handle("GET "+featuresPath, s.handleFeatures)
-	s.handle("GET "+featurePath, s.handleFeature)
+	s.handleRoute("GET "+featuresPath, route{handler: s.handleFeatures, renderInvalid: s.renderFeaturesError})
+	s.handleRoute("GET "+featurePath, route{handler: s.handleFeature, renderInvalid: s.renderFeaturesError})
 
 	// Static files bypass the memory budget, because the "server busy" page needs its style sheet too.
 	s.mux.HandleFunc("GET /static/{name}", func(w http.ResponseWriter, r *http.Request) {
