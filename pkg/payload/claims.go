@@ -72,22 +72,37 @@ func NormalizeUser(value string) string {
 // userFields collects the top-level fields that can name the end user of an LLM.
 type userFields struct {
 	user, safetyIdentifier, inMetadata Claim
+	// number is the first of these fields that holds a number. Any string takes precedence.
+	number Claim
+	// request is the JSON that has the fields. It may be truncated.
+	request string
 }
 
 func (u *userFields) read(name string, value gjson.Result) {
 	switch name {
 	case "user":
 		// A gateway that translates to this API may copy metadata.user_id here.
-		u.user = newClaim("user", NormalizeUser(jsonview.Label(value)))
+		u.user = u.readValue("user", value)
 	case "safety_identifier":
-		u.safetyIdentifier = newClaim("safety_identifier", NormalizeUser(jsonview.Label(value)))
+		u.safetyIdentifier = u.readValue("safety_identifier", value)
 	case "metadata":
-		u.inMetadata = newClaim("metadata.user_id", NormalizeUser(jsonview.Label(value.Get("user_id"))))
+		u.inMetadata = u.readValue("metadata.user_id", value.Get("user_id"))
 	}
 }
 
+// readValue returns the claim of a string, and notes that of a number.
+func (u *userFields) readValue(field string, value gjson.Result) Claim {
+	// A number at the very end may have lost digits, and would then name another user.
+	if value.Type == gjson.Number && len(value.Raw) <= jsonview.MaxLabelBytes &&
+		!strings.HasSuffix(u.request, value.Raw) && gjson.Valid(value.Raw) {
+		// pandas turns the IDs of a column with gaps into floats.
+		u.number = cmp.Or(u.number, newClaim(field, strings.Clone(strings.TrimSuffix(value.Raw, ".0"))))
+	}
+	return newClaim(field, NormalizeUser(jsonview.Label(value)))
+}
+
 func (u *userFields) claim() Claim {
-	return cmp.Or(u.user, u.safetyIdentifier, u.inMetadata)
+	return cmp.Or(u.user, u.safetyIdentifier, u.inMetadata, u.number)
 }
 
 var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]([0-9a-f])`)

@@ -32,6 +32,10 @@ func TestScannerFindsTheClaimsOfTheWholeBody(t *testing.T) {
 		"only a session": {"/v1/messages", chat + structuredUser(`"session_id":"s"`), "m//"},
 		"via a gateway":  {chatPath, chat + `"user":"{\"device_id\":\"d\",\"session_id\":\"s\"}"}`, "m/d/"},
 		"Letta's nobody": {chatPath, chat + `"user":"user-00000000-0000-4000-8000-000000000000"}`, "m//"},
+		"number":         {chatPath, chat + `"user": 12345678901234567890 }`, "m/12345678901234567890/"},
+		"float":          {"/v1/messages", chat + `"metadata":{"user_id":12.0}}`, "m/12/"},
+		"number, string": {chatPath, chat + `"user":1,"safety_identifier":"bob"}`, "m/bob/"},
+		"boolean":        {chatPath, chat + `"user":true}`, "m//"},
 		"many zeros":     {chatPath, chat + `"user":"user-00000000"}`, "m/user-00000000/"},
 		"other object":   {"/v1/messages", chat + structuredUser(`"device_id":"d"`), `m/{"device_id":"d"}/`},
 		"too long":       {chatPath, chat + `"user":"` + text + `","safety_identifier":"bob"}`, "m/bob/"},
@@ -60,7 +64,7 @@ func TestScannerFindsTheClaimsOfTheWholeBody(t *testing.T) {
 }
 
 func TestTruncatedUserIsNoClaim(t *testing.T) {
-	for _, body := range []string{`{"user":"ad`, `{"metadata":{"user_id":"ad`} {
+	for _, body := range []string{`{"user":"ad`, `{"user":12`, `{"metadata":{"user_id":12`, `{"metadata":{"user_id":"ad`} {
 		if got := payload.ForPath(chatPath).RequestClaims(textBody(body)); got != (payload.Claims{}) {
 			t.Errorf("%s: got %+v", body, got)
 		}

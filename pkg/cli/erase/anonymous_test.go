@@ -396,3 +396,25 @@ func TestLettasDefaultUserIsAnonymous(t *testing.T) {
 	clitest.CheckResult(t, s.run("erase --yes user_id=42"), 1, `1 request of service "llm"`)
 	clitest.CheckResult(t, s.run("erase --yes user_id=(any)"), 2, "stands for every value")
 }
+
+// Earlier releases left user_id empty if the body had a number.
+func TestOlderRowWithANumericUserIsNotAccepted(t *testing.T) {
+	s, now := newShop(t, 1), time.Now()
+	x := table.Exchange{
+		Time: table.NewTimestamp(now), CorrelationID: "older", Service: "llm", Path: "/v1/chat/completions",
+		Request: `{"user":12345,"messages":[{"role":"user","content":"Order 777"}]}`,
+	}
+	event := table.Event{Kind: table.KindRequest, ID: table.NewDigest("older"), Time: now, ReceivedAt: now, Exchange: x}
+	if err := s.servers[0].Append(t.Context(), &event); err != nil {
+		t.Fatal(err)
+	}
+	s.gateway.send("request", "newer", now, x.Request, nil)
+	s.gateway.chat("other", now, time.Second, "777", "Hello", 1)
+
+	clitest.CheckResult(t, s.run("erase user_id=12345 --yes"), 1, "anonymous")
+	if remaining := s.count(table.Filter{Text: "12345"}); remaining != 1 {
+		t.Errorf("got %d rows of the user, want only the older one", remaining)
+	}
+	clitest.CheckResult(t, s.run("erase user_id=12345 --yes --allow-anonymous=all"), 1, "only as a number")
+	clitest.CheckResult(t, s.run("erase user_id=777 --yes --allow-anonymous=all"), 0)
+}
