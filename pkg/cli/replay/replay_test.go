@@ -141,7 +141,9 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 	unauthorized := clitest.ServeHTTP(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "key" {
 			http.Error(w, `{"error":{"message":"missing API key"}}`, http.StatusUnauthorized)
+			return
 		}
+		fmt.Fprint(w, "{}")
 	})
 	// Only root can listen on this port.
 	const unreachable = "http://127.0.0.1:1"
@@ -325,8 +327,9 @@ func TestReplaySelectsRequests(t *testing.T) {
 	} {
 		var paths atomic.Value
 		paths.Store("")
-		model := clitest.ServeHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
+		model := clitest.ServeHTTP(t, func(w http.ResponseWriter, r *http.Request) {
 			paths.Store(fmt.Sprint(paths.Load(), r.URL.Path, " "))
+			fmt.Fprint(w, "1")
 		})
 		got := cli.Run(t, fmt.Sprintf("replay --max-changed 1 --from %s --to %s %s", source.URL, model, test.flags))
 		output := fmt.Sprint(got.Stdout, got.Err)

@@ -87,6 +87,9 @@ func (c *client) send(parent context.Context, result *Result) {
 		}
 		if !isRefused || !c.awaitRetry(ctx, response.status, delay, waited, deadline.Sub(end)) {
 			result.Failure = setResponse(replayed, response, result.Sent)
+			if result.Failure == nil {
+				result.Failure = failIfUnusable(result.Recorded, replayed)
+			}
 			return
 		}
 		waited += delay
@@ -187,7 +190,7 @@ func setResponse(x *table.Exchange, response *response, start time.Time) *Failur
 	x.Failed = &hasFailed
 	x.InferenceStatus = decode.InferenceStatus(x)
 	if hasFailed {
-		return &Failure{Kind: strconv.Itoa(response.status), Message: table.Excerpt(x.Output)}
+		return &Failure{Kind: failureKind(x), Message: table.Excerpt(x.Output)}
 	}
 	return nil
 }

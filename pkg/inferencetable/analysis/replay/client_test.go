@@ -183,7 +183,7 @@ func TestUnusableResponsesAreFailures(t *testing.T) {
 		"upgrade":           {respondRaw("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: a\r\n\r\nbytes"), "101"},
 		"too large":         {endless, "response too large"},
 		"error status":      {respondRaw("HTTP/1.1 503 No\r\n\r\nnot  ready\n"), "503 not ready"},
-		"error in the body": {respondWith(`{"error":{"type":"overloaded","message":"busy"}}`), "200 busy"},
+		"error in the body": {respondWith(`{"error":{"type":"overloaded","message":"busy"}}`), "200 with an error in the body: busy"},
 	} {
 		replayer := New(Options{Target: serve(t, test.handler)})
 		result := replayer.Send(t.Context(), newExchange(chatPath, chatRequest, chatResponse("Paris")))
@@ -215,7 +215,7 @@ func TestRequestThatMayHaveBeenProcessedIsNotRepeated(t *testing.T) {
 					respondRaw("")(w, r)
 				}
 			})
-			x := newExchange("/", test.body, "1")
+			x := newExchange("/", test.body, "")
 			x.Method = test.method
 			first := replayer.Send(t.Context(), x)
 			synctest.Wait()

@@ -57,11 +57,12 @@ func TestLatencyOfAnIdenticalServer(t *testing.T) {
 				exchanges = append(exchanges, x)
 			}
 			slot := make(chan struct{}, 1)
-			replayer := newInMemoryReplayer(t, test.options, func(_ http.ResponseWriter, r *http.Request) {
+			replayer := newInMemoryReplayer(t, test.options, func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				slot <- struct{}{}
 				time.Sleep(300 * time.Millisecond)
 				<-slot
+				_, _ = io.WriteString(w, "1")
 			})
 
 			start := time.Now()

@@ -61,10 +61,23 @@ type Report struct {
 	Interrupted string `json:"interrupted,omitempty"`
 }
 
-// TokenChange holds the recorded and the new token usage.
+// TokenChange holds the recorded and the new token usage of the same requests: those that both models answered, and
+// for which both report counts. Otherwise a model that fails would look cheaper.
 type TokenChange struct {
 	Before Tokens `json:"before"`
 	Now    Tokens `json:"now"`
+	// Requests counts the requests in the sums, and Omitted the others. Both are 0 if no response has token counts.
+	Requests int `json:"requests,omitempty"`
+	Omitted  int `json:"omitted,omitempty"`
+}
+
+// Caveat returns a phrase that says which requests the sums leave out. It is empty if there are none.
+func (c TokenChange) Caveat() string {
+	if c.Omitted == 0 {
+		return ""
+	}
+	return fmt.Sprintf("compared for %s requests, without %s that failed or lacked counts on either side",
+		format.Part(c.Requests, c.Requests+c.Omitted), format.Count(c.Omitted))
 }
 
 // Quantiles describes a set of values by the nearest-rank method.
@@ -170,6 +183,10 @@ func (r *Report) DescribeEmbeddings() string {
 // Text formats the report for a terminal.
 func (r *Report) Text() string {
 	var text reportText
+	if r.Interrupted != "" {
+		fmt.Fprintf(&text, "The replay was interrupted after %s, so this report is incomplete.\n\n",
+			strutil.Count(r.Requests, "request"))
+	}
 	text.line("requests", "%s, %s (%s also failed before)", format.Count(r.Requests),
 		strutil.Count(r.Outcomes[OutcomeFailed], "new failure"), format.Count(r.Outcomes[OutcomeFailedBefore]))
 	text.reasons("failures", r.Failures)
@@ -221,8 +238,13 @@ func (r *Report) Text() string {
 			format.Milliseconds(now.P50), format.Milliseconds(before.P50),
 			format.Milliseconds(now.P99), format.Milliseconds(before.P99))
 	}
-	if before, now := r.Tokens.Before, r.Tokens.Now; before != now {
-		text.line("tokens", "%s in (%s before), %s out (%s before)",
+	tokensLabel := "tokens"
+	if caveat := r.Tokens.Caveat(); caveat != "" {
+		text.line(tokensLabel, "%s", caveat)
+		tokensLabel = ""
+	}
+	if before, now := r.Tokens.Before, r.Tokens.Now; before != now || (tokensLabel == "" && r.Tokens.Requests > 0) {
+		text.line(tokensLabel, "%s in (%s before), %s out (%s before)",
 			format.Count(now.Input), format.Count(before.Input), format.Count(now.Output), format.Count(before.Output))
 	}
 	text.findings(r.TopFindings)

@@ -52,6 +52,7 @@ type ReportBuilder struct {
 	cosineDistances []float64
 	latency         latencyBuilder
 	tokens          TokenChange
+	hasTokens       bool
 	findings        []Finding
 	interrupted     string
 }
@@ -95,8 +96,7 @@ func (b *ReportBuilder) Add(result Result) {
 	b.requests++
 	b.retries += result.Retries
 	b.outcomes.add(result.Replayed.Outcome)
-	b.tokens.Before.add(result.Recorded)
-	b.tokens.Now.add(result.Replayed)
+	b.addTokens(result)
 	if result.Failure != nil {
 		b.addFailure(result.Failure)
 	}
@@ -128,6 +128,17 @@ func (b *ReportBuilder) Add(result Result) {
 	}
 	if isChanged || result.Replayed.Outcome == OutcomeFailed {
 		b.addFinding(result)
+	}
+}
+
+func (b *ReportBuilder) addTokens(result Result) {
+	before, now := result.Recorded, result.Replayed
+	b.hasTokens = b.hasTokens || before.HasTokenCounts() || now.HasTokenCounts()
+	areAnswered := result.Failure == nil && !before.LacksOutput() && !before.IsCancelled()
+	if areAnswered && before.HasTokenCounts() && now.HasTokenCounts() {
+		b.tokens.Requests++
+		b.tokens.Before.add(before)
+		b.tokens.Now.add(now)
 	}
 }
 
@@ -235,6 +246,9 @@ func (b *ReportBuilder) summary() *Report {
 		LatencyMS:       b.latency.change(),
 		Tokens:          b.tokens,
 		Interrupted:     b.interrupted,
+	}
+	if b.hasTokens {
+		report.Tokens.Omitted = b.requests - b.tokens.Requests
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.routes)) {
 		if route := b.routes[id]; route.isConstant() {

@@ -122,14 +122,16 @@ func TestReportFormats(t *testing.T) {
 		figures = `"change_kinds":{"number":1},"relative_errors":{"count":1,"p50":0.025,"p99":0.025,"max":0.025},` +
 			`"latency_ms":{"before":{"count":1,"p50":10,"p99":10,"max":10},"now":{"count":1,"p50":20,"p99":20,"max":20},` +
 			`"concurrency_before":1,"concurrency_now":1},` +
-			`"tokens":{"before":{"input":5,"output":0},"now":{"input":0,"output":7}},`
+			`"tokens":{"before":{"input":5,"output":0},"now":{"input":0,"output":7},"requests":1,"omitted":2},`
 		wantSummary = counts + `"failures":{"500":2},"skipped":{"gRPC":1},` + figures + `"interrupted":"stopped"}`
 		wantReport  = counts + `"failures":{"500, for example: first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +
 			`"changed_fields":{"score":1},` + figures + `"web_url":"http://table",` +
 			`"top_findings":[{"correlation_id":"id","outcome":"changed","severity":"number","changed_share":0.5,` +
 			`"input":"in","before":"old","now":"new"}],` +
 			`"interrupted":"stopped"}`
-		wantText = `requests   3, 0 new failures (2 also failed before)
+		wantText = `The replay was interrupted after 3 requests, so this report is incomplete.
+
+requests   3, 0 new failures (2 also failed before)
 failures   2 × 500, for example: first
 skipped    1 × gRPC
 outputs    0 unchanged, 1 changed (0 %, excluding 1 attributed to baseline noise)
@@ -139,7 +141,8 @@ problems   1 × problem
 changed    score (1). Use --ignore to exclude IDs and timestamps
 numbers    median difference 2.5 %, maximum 2.5 %, in 1 output
 latency    p50 20 ms (10 ms before), p99 20 ms (10 ms before)
-tokens     0 in (5 before), 7 out (0 before)
+tokens     compared for 1 of 3 requests, without 2 that failed or lacked counts on either side
+           0 in (5 before), 7 out (0 before)
 
 Top differences:
 

@@ -56,7 +56,8 @@ type Result struct {
 
 // Failure is the reason why a request has no usable response.
 type Failure struct {
-	// Kind is the status code, or the cause of a connection error. It never quotes the response.
+	// Kind is the status code, with a reason if that is 2xx, or the cause of a connection error. It never quotes the
+	// response.
 	Kind string
 	// Message is an excerpt of the response. It is empty for a connection error.
 	Message string
@@ -64,5 +65,8 @@ type Failure struct {
 
 // Error implements error.
 func (f *Failure) Error() string {
+	if strings.Contains(f.Kind, " ") && f.Message != "" {
+		return f.Kind + ": " + f.Message
+	}
 	return strings.TrimSpace(f.Kind + " " + f.Message)
 }

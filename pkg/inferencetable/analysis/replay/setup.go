@@ -19,6 +19,8 @@ type Setup struct {
 	Host string `json:"host"`
 	// Model is the model name that replaced the recorded name in each request. It is empty if names were not replaced.
 	Model string `json:"model,omitempty"`
+	// IsEdited is true if the user changed the request before it was sent.
+	IsEdited bool `json:"edited,omitempty"`
 
 	Tolerance         float64  `json:"tolerance"`
 	AbsoluteTolerance float64  `json:"absolute_tolerance"`

@@ -1,0 +1,71 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// bodyForm is the rough form of a response body. Its value completes the phrase "200 with".
+type bodyForm string
+
+const (
+	formEmpty bodyForm = "an empty body"
+	formPage  bodyForm = "a web page"
+	formText  bodyForm = "text instead of JSON"
+	formJSON  bodyForm = "JSON"
+	// formOther is a binary body, a stream of events, or a body that was not stored.
+	formOther bodyForm = "other data"
+)
+
+func responseForm(x *table.Exchange) bodyForm {
+	data := bytes.TrimSpace(x.ResponseBody().Data)
+	switch {
+	case x.ResponseOmitted != "", len(x.ResponseBinary) > 0, strings.HasPrefix(x.ResponseType, "text/event-stream"):
+		return formOther
+	case len(data) == 0:
+		return formEmpty
+	case data[0] == '{', data[0] == '[', json.Valid(data): // Python writes NaN, which is not valid.
+		return formJSON
+	case strings.HasPrefix(http.DetectContentType(data), "text/html"):
+		return formPage
+	default:
+		return formText
+	}
+}
+
+// failIfUnusable marks a response with a status of 2xx as failed if it is no answer at all, such as a gateway's
+// maintenance page. A predictive API has no fixed format, so the recorded response shows what an answer looks like.
+func failIfUnusable(recorded, replayed *table.Exchange) *Failure {
+	before, now := responseForm(recorded), responseForm(replayed)
+	isUnknown := recorded.ResponseBytes == nil || before == formEmpty ||
+		(recorded.ResponseOmitted != "" && strings.HasPrefix(recorded.ResponseType, "text/html"))
+	lostJSON := before == formJSON && now == formText && replayed.Decoder().Family() != payload.FamilyLLM
+	if isUnknown || now == before || (now != formEmpty && now != formPage && !lostJSON) {
+		return nil
+	}
+	replayed.Failed, replayed.ErrorType = new(true), payload.ErrorTypeIncomplete
+	return &Failure{Kind: fmt.Sprint(replayed.Status, " with ", now), Message: table.Excerpt(replayed.Output)}
+}
+
+// failureKind names the status of a failed response. A status of 2xx says nothing by itself, so it gets the reason.
+func failureKind(x *table.Exchange) string {
+	switch {
+	case x.Status/100 != 2:
+		return fmt.Sprint(x.Status)
+	case x.ErrorType == payload.ErrorTypeIncomplete:
+		return fmt.Sprint(x.Status, " with an incomplete answer")
+	default:
+		return fmt.Sprint(x.Status, " with an error in the body")
+	}
+}

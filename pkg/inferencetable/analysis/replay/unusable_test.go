@@ -1,0 +1,65 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+func TestUnusableResponseFails(t *testing.T) {
+	const prediction, page = `{"predictions":[1]}`, "<!DOCTYPE html><h1>Maintenance</h1>"
+	newResponse := func(body string) *table.Exchange {
+		x := &table.Exchange{Path: "/v1/models/m:predict", Status: 200, ResponseBytes: new(int64(len(body)))}
+		x.SetResponseBody([]byte(body))
+		return x
+	}
+	for _, tc := range []struct{ before, now, want string }{
+		{prediction, page, "200 with a web page"},
+		{prediction, "\n", "200 with an empty body"},
+		{prediction, "Back soon", "200 with text instead of JSON"},
+		{"cat", page, "200 with a web page"},
+		{prediction, `{"predictions":[NaN]}`, ""},
+		{prediction, "0.5", ""},
+		{"cat", "dog", ""},
+		{page, page, ""},
+		{"", "", ""},
+	} {
+		got := ""
+		if failure := failIfUnusable(newResponse(tc.before), newResponse(tc.now)); failure != nil {
+			got = failure.Kind
+		}
+		if got != tc.want {
+			t.Errorf("from %q to %q: got the failure %q, want %q", tc.before, tc.now, got, tc.want)
+		}
+	}
+}
+
+func TestTokensCompareTheSameRequests(t *testing.T) {
+	counted := func() *table.Exchange {
+		return &table.Exchange{InputTokens: new(int64(10)), OutputTokens: new(int64(2))}
+	}
+	var builder ReportBuilder
+	builder.Add(Result{Recorded: counted(), Replayed: counted()})
+	builder.Add(Result{Recorded: counted(), Replayed: &table.Exchange{}, Failure: &Failure{Kind: "500"}})
+	builder.Add(Result{Recorded: counted(), Replayed: &table.Exchange{}})
+	builder.Add(Result{Recorded: &table.Exchange{Failed: new(true)}, Replayed: counted()})
+	builder.Interrupt(errors.New("canceled"))
+
+	report := builder.Report()
+	sum := Tokens{Input: 10, Output: 2}
+	if want := (TokenChange{Before: sum, Now: sum, Requests: 1, Omitted: 3}); report.Tokens != want {
+		t.Errorf("got %+v, want %+v", report.Tokens, want)
+	}
+	for _, want := range []string{"interrupted after 4 requests", "1 of 4 requests, without 3", "10 in (10 before)"} {
+		if !strings.Contains(report.Text(), want) {
+			t.Errorf("the report lacks %q:\n%s", want, report.Text())
+		}
+	}
+}
