@@ -58,6 +58,8 @@ type fragment struct {
 	inexact llm.Inexactness
 	// isEmptyResult marks a tool result without text. Such a result is kept, because it shows that the call has returned.
 	isEmptyResult bool
+	// isFailedResult marks the result of a tool that has failed.
+	isFailedResult bool
 }
 
 // appendPiece appends a frame's piece of the text, which must not be empty.

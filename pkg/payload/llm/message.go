@@ -92,6 +92,8 @@ const (
 type Part struct {
 	Kind    PartKind
 	Inexact Inexactness
+	// IsError marks the result of a tool that has failed.
+	IsError bool
 	// Text is the content. For a tool call it is the arguments, without spaces if they are JSON.
 	Text string
 	// ToolName is set for a tool call, and for a result that names its tool. ToolCallID is set for both if the API has

@@ -262,7 +262,8 @@ func (t *Turn) setStandaloneInput(request payload.Payload) {
 		for _, part := range t.Output[0].Parts {
 			lines = append(lines, part.Text)
 		}
-		call.Result = &Result{Text: strings.Join(lines, "\n"), Turn: t.Number}
+		call.Result = &Result{Text: strings.Join(lines, "\n"), Turn: t.Number, Key: t.Exchange.Key()}
+		call.Result.IsError = t.Exchange.HasFailed()
 		t.Output = nil
 	}
 }

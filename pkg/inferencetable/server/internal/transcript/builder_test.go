@@ -511,7 +511,7 @@ func TestTurnKeepsWhatAnExportNeeds(t *testing.T) {
 		},
 		Output: []transcript.Message{{Role: "assistant", Parts: []*transcript.Part{{
 			Kind: transcript.ToolCall, Text: "a", ToolName: "f", ToolCallID: "a",
-			Result: &transcript.Result{Text: "R", Turn: 12},
+			Result: &transcript.Result{Text: "R", Turn: 12, Key: table.Key{Time: 2_000_000}},
 		}}}},
 		ToolsMS: new(int64(700)),
 	}

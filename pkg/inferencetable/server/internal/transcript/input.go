@@ -198,6 +198,7 @@ func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 	}
 	if bestFit > 0 {
 		c[best].setResult(result.Text, current)
+		c[best].part.Result.IsError = result.IsError
 		return true
 	}
 	for i, call := range slices.Backward(c) {
@@ -213,7 +214,7 @@ func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 }
 
 func (c pendingCall) setResult(text string, current *Turn) {
-	c.part.Result = &Result{Text: text, Turn: current.Number}
+	c.part.Result = &Result{Text: text, Turn: current.Number, Key: current.Exchange.Key()}
 	if c.turn != current && c.turn.Exchange.DurationMS != nil && c.turn.Number == current.Parent {
 		gap := current.Exchange.Time.Time().Sub(c.turn.End())
 		c.turn.ToolsMS = new(max(gap.Milliseconds(), 0))

@@ -117,12 +117,16 @@ type Part struct {
 	// ToolName and ToolCallID are empty if the API does not have them.
 	ToolName   string `json:"tool_name,omitempty"`
 	ToolCallID string `json:"tool_call_id,omitempty"`
+	// IsError marks a part of the kind ToolResult whose tool has failed.
+	IsError bool `json:"is_error,omitempty"`
 	// Result is nil unless this is a call whose result was recorded.
 	Result *Result `json:"result,omitempty"`
 }
 
 func newPart(part llm.Part) *Part {
-	return &Part{Kind: kinds[part.Kind], Text: part.Text, ToolName: part.ToolName, ToolCallID: part.ToolCallID}
+	return &Part{
+		Kind: kinds[part.Kind], Text: part.Text, ToolName: part.ToolName, ToolCallID: part.ToolCallID, IsError: part.IsError,
+	}
 }
 
 // Result is what a tool returned. Its text is empty if that was nothing, or only an image.
@@ -130,6 +134,10 @@ type Result struct {
 	Text string `json:"text"`
 	// Turn is the number of the turn that delivered this result, which is usually later than the turn with the call.
 	Turn int `json:"turn"`
+	// Key identifies the exchange of that turn.
+	Key table.Key `json:"-"`
+	// IsError is true if the tool has failed.
+	IsError bool `json:"is_error,omitempty"`
 }
 
 // Tool describes a tool that the model may call. It is the subset of [llm.Tool] that a transcript shows.
