@@ -156,7 +156,7 @@ func TestLiveUpdates(t *testing.T) {
 // TestReplayForm replays a request to another model. It uses a real browser so that the browser's origin rules apply.
 func TestReplayForm(t *testing.T) {
 	replayTarget := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, "another answer")
+		_, _ = io.WriteString(w, `{"choices":[{"text":"another answer","finish_reason":"stop"}]}`)
 	}))
 	defer replayTarget.Close()
 

@@ -61,6 +61,7 @@ type Replay struct {
 	report     []byte
 	isFinished bool
 	isErased   bool
+	targetURL  string
 }
 
 // result is one replayed exchange. It is stored as CBOR, so that its size is exact and it retains no larger buffer.
@@ -252,6 +253,20 @@ func (c *Cache) Get(name string) (*Replay, error) {
 // Report returns the report as it was saved. The caller must not modify it.
 func (r *Replay) Report() []byte {
 	return r.report // It never changes once the replay is finished.
+}
+
+// SetTargetURL notes where the web UI sent the requests. It is no part of the report, because a path can contain a key.
+func (r *Replay) SetTargetURL(url string) {
+	r.cache.mu.Lock()
+	defer r.cache.mu.Unlock()
+	r.targetURL = url
+}
+
+// TargetURL returns the value of [Replay.SetTargetURL], or "".
+func (r *Replay) TargetURL() string {
+	r.cache.mu.Lock()
+	defer r.cache.mu.Unlock()
+	return r.targetURL
 }
 
 // Entry identifies a result of a [Replay].

@@ -7,6 +7,7 @@ package web
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"html/template"
 	"io"
@@ -75,6 +76,21 @@ func (b body) IsBinary() bool {
 	return len(b.binary) > 0
 }
 
+// fileName returns the name of a download. It ignores the content type, by which a client could name a program.
+func (b body) fileName() string {
+	imageType := detectImageType(b.binary)
+	switch {
+	case imageType != "":
+		return b.Name + "." + strings.TrimPrefix(imageType, "image/")
+	case b.IsBinary():
+		return b.Name + ".bin"
+	case json.Valid([]byte(b.text)):
+		return b.Name + ".json"
+	default:
+		return b.Name + ".txt"
+	}
+}
+
 // body loads the request or response body that the URL path selects.
 func (r *request) body() (body, error) {
 	x, err := r.exchange()
@@ -97,7 +113,7 @@ func handleBodyDownload(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	setAttachment(w, "application/octet-stream", "body")
+	setAttachment(w, "application/octet-stream", b.fileName())
 	_, _ = io.WriteString(w, b.text)
 	_, _ = w.Write(b.binary)
 	return nil

@@ -49,6 +49,11 @@ type compareFormView struct {
 }
 
 func (s *operatorServer) handleCompareForm(w http.ResponseWriter, r *request) error {
+	return s.renderCompareForm(w, r, nil)
+}
+
+// renderCompareForm renders the form. If submitErr is not nil, it keeps the submitted values, and shows that error.
+func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, submitErr error) error {
 	r.filter.page = comparePath
 	latest, err := selectLatest(r)
 	if err != nil {
@@ -95,7 +100,15 @@ func (s *operatorServer) handleCompareForm(w http.ResponseWriter, r *request) er
 		}
 		break
 	}
-	s.renderPage(w, r, http.StatusOK, "Compare models", "compare_form.html", view)
+	status := http.StatusOK
+	if submitErr != nil {
+		if view.Target == nil {
+			return submitErr
+		}
+		view.Target.keepSubmitted(r, s.newReplayProblem(submitErr))
+		status = statusCode(submitErr)
+	}
+	s.renderPage(w, r, status, "Compare models", "compare_form.html", view)
 	return nil
 }
 
@@ -104,7 +117,8 @@ func selectListed(ctx context.Context, querier table.Querier, query table.Query)
 	return table.Exchanges(querier.Search(ctx, table.SearchQuery{Query: query}))
 }
 
-// latestExchanges are the last maxComparedRequests exchanges of a filter.
+// latestExchanges are the last maxComparedRequests exchanges of a filter, without the copies that earlier replays have
+// left in the table.
 type latestExchanges struct {
 	// filter is narrowed to the time range of the selected exchanges. It can also match exchanges that are not in keys.
 	filter  table.Filter
@@ -120,12 +134,12 @@ type latestExchanges struct {
 
 func selectLatest(r *request) (latestExchanges, error) {
 	latest := latestExchanges{
-		filter:       r.filter.Filter,
+		filter:       r.filter.Without("derived_from", table.AnyValue),
 		keys:         make(map[table.Key]bool),
 		models:       make(map[string]bool),
 		unknownPaths: make(map[string]bool),
 	}
-	query := table.Query{Filter: r.filter.Filter, SkipPending: true, Projection: table.ShortColumns}
+	query := table.Query{Filter: latest.filter, SkipPending: true, Projection: table.ShortColumns}
 	for x, err := range selectListed(r.Context(), r.querier, query) {
 		if err != nil {
 			return latestExchanges{}, err
@@ -220,56 +234,20 @@ func whereFlag(name, value string) []string {
 	return []string{"--where", strutil.ShellWord(name + "=" + value)}
 }
 
-type compareProgressView struct {
-	Done, Total int
-}
-
-type compareEndView struct {
-	ReplayURL, Error string
-	FormURL          string
-}
-
-// handleCompare replays the latest exchanges of a filter, and writes its page as the results arrive. The replay ends
-// with the request, so closing the page cancels it.
+// handleCompare replays the latest exchanges of a filter.
 func (s *operatorServer) handleCompare(w http.ResponseWriter, r *request) error {
 	target, err := s.parseTarget(r)
 	if err != nil {
-		return err
+		return s.renderCompareForm(w, r, err)
 	}
 	latest, err := selectLatest(r)
 	if err != nil {
 		return err
 	}
-
-	write := func(templateName string, view any) {
-		s.write(w, templateName, view)
-		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.
-	}
-	s.render(w, http.StatusOK, "header", s.newFrame(r, "Compare models"))
-	progress := compareProgressView{Total: latest.count}
-	write("compare-start", progress)
-
 	job := &replayJob{target: target}
 	recorded := latest.read(r.Context(), r.querier, true)
 	job.exchanges = replayableExchanges(recorded, r.PostForm[allowedPathField], &job.report)
-	job.onResult = func() {
-		summary := job.report.Summary()
-		progress.Done = summary.Requests
-		for _, count := range summary.Skipped {
-			progress.Done += count
-		}
-		write("compare-progress", progress)
-	}
-
-	end := compareEndView{FormURL: r.filter.url(comparePath)}
-	if name, err := s.runReplay(r.Context(), job); err != nil {
-		s.logError(err)
-		end.Error = describeError(err)
-	} else {
-		end.ReplayURL = r.filter.withoutConditions().url(replayPath(name))
-	}
-	write("compare-end", end)
-	write("footer", footerView{})
+	s.streamReplay(w, r, job, latest.count, replayPath)
 	return nil
 }
 

@@ -89,7 +89,13 @@ func newComparisonView(recorded, replayed *table.Exchange, d *markup.Differ) com
 			view.Replayed.Calls = append(view.Replayed.Calls, callAfter)
 		}
 	}
-	view.Recorded.Text, view.Replayed.Text = markup.SplitSpans(d.Compare(textBefore, textAfter))
+	if before.HasFailed() || replayed.HasFailed() {
+		// An error is no edit of an answer.
+		view.Recorded.Text, _ = markup.SplitSpans(d.Compare(textBefore, textBefore))
+		view.Replayed.Text, _ = markup.SplitSpans(d.Compare(textAfter, textAfter))
+	} else {
+		view.Recorded.Text, view.Replayed.Text = markup.SplitSpans(d.Compare(textBefore, textAfter))
+	}
 
 	view.Input = d.Compare(before.Input, replayed.Input)
 	view.Steps = newInputSteps(replayed, d)
@@ -223,6 +229,9 @@ func newInputSteps(x *table.Exchange, d *markup.Differ) []inputStep {
 			label := stepLabels[part.Kind]
 			if label == "" {
 				continue
+			}
+			if part.IsError {
+				label = "Failed"
 			}
 			if len(steps) == maxInputSteps {
 				d.IsTruncated = true

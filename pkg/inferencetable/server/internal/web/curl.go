@@ -31,15 +31,15 @@ const (
 var plainTarget = regexp.MustCompile(`^/[\w.~!$&'()*+,;=:@/?%-]*$`)
 
 // curlCommand returns a shell command that sends the same bytes as a replay. Nothing in the request can become another
-// command. A body above markup.MaxTextBytes is read from the file "body".
-func curlCommand(request replay.Request) string {
+// command. A body above markup.MaxTextBytes is read from the file bodyFile.
+func curlCommand(request replay.Request, bodyFile string) string {
 	command := strings.Join(slices.Concat([]string{"curl"}, curlTarget(request), curlHeaders(request)), " ")
 
 	switch body := request.Body; {
 	case len(body) == 0:
 		return command
 	case len(body) > markup.MaxTextBytes:
-		return command + " --data-binary @body"
+		return command + " --data-binary @" + bodyFile
 	case len(body) <= maxArgumentBytes && utf8.Valid(body) && !bytes.ContainsFunc(body, strutil.IsTerminalControl):
 		return command + " --data-raw " + strutil.ShellQuote(string(body))
 	default:

@@ -237,11 +237,12 @@ func TestEmbeddedImagesAreShown(t *testing.T) {
 
 func TestBodiesAreDownloadedAsAttachments(t *testing.T) {
 	x := newExchange(1, "/", "<script>", "\xff\x00")
-	for name, want := range map[string]string{"request": "<script>", "response": "\xff\x00"} {
-		download := getExchange(t, x, "/"+name)
+	for name, want := range map[string]string{"request.txt": "<script>", "response.bin": "\xff\x00"} {
+		bodyName, _, _ := strings.Cut(name, ".")
+		download := getExchange(t, x, "/"+bodyName)
 		assertEqual(t, name, download.body, want)
 		assertEqual(t, "content type", download.header.Get("Content-Type"), "application/octet-stream")
-		assertEqual(t, "disposition", download.header.Get("Content-Disposition"), "attachment; filename=body")
+		assertEqual(t, "disposition", download.header.Get("Content-Disposition"), "attachment; filename="+name)
 	}
 }
 

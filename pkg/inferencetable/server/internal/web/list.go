@@ -46,7 +46,6 @@ const (
 
 // The URL parameters of the list, in addition to the filter.
 const (
-	pausedParameter = "_paused"
 	// beforeParameter and asOfParameter set the pagination fields Before and AsOf of a [table.ConversationQuery]. While
 	// the user reads the first page, app.js sets only asOfParameter, so that new exchanges do not move the rows.
 	beforeParameter = "_before"
@@ -105,6 +104,12 @@ type listRow struct {
 }
 
 func (s *Server) handleList(w http.ResponseWriter, r *request) error {
+	isPaused := r.URL.Query().Has(pausedParameter)
+	if isPaused && r.filter.Until.IsZero() && r.filter.Since.Before(r.now) {
+		http.Redirect(w, r.Request, s.externalURL(pausedURL(r)), http.StatusSeeOther)
+		return nil
+	}
+
 	start := s.now()
 	var (
 		query         table.ConversationQuery
@@ -132,7 +137,10 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		return err
 	}
 
-	view := newListView(r.filter, query, page, r.URL.Query().Has(pausedParameter))
+	view := newListView(r.filter, query, page, isPaused)
+	if isPaused {
+		view.ToggleURL = resumedURL(r)
+	}
 	for i, row := range view.Rows {
 		view.Rows[i].showHit(r.filter, hits[row.Latest])
 		view.Rows[i].Cost = costs[i]
@@ -269,14 +277,20 @@ func countAfter(r *request, key table.Key) (int, error) {
 
 // explainEmptyList returns a message that says why no request matches, or "" if the whole table is empty.
 func explainEmptyList(r *request) string {
-	if !r.filter.isEmpty() {
+	isEmpty := func(filter table.Filter) bool {
+		_, err := table.First(r.Context(), r.querier, table.Query{Filter: filter, Projection: table.ShortColumns})
+		return errors.Is(err, table.ErrNotFound)
+	}
+	switch {
+	case r.filter.isEmpty() && isEmpty(table.Filter{}):
+		return ""
+	case r.filter.isEmpty():
+		return "There are none in this time range."
+	case isEmpty(table.Filter{Since: r.filter.Since, Until: r.filter.Until}):
+		return "This time range has no requests at all, whatever the filter."
+	default:
 		return strings.TrimSpace(r.filter.ExplainEmpty())
 	}
-	_, err := table.First(r.Context(), r.querier, table.Query{Projection: table.ShortColumns})
-	if errors.Is(err, table.ErrNotFound) {
-		return ""
-	}
-	return "There are none in this time range."
 }
 
 func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
@@ -292,7 +306,7 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 		SummedSince: page.Since,
 	}
 	if view.IsLive {
-		view.ToggleURL = filter.url("/", pausedParameter, "true")
+		view.ToggleURL = filter.url("/", pausedParameter, pausedByDefault)
 		view.TotalURL = filter.url("/total", liveParameter, "true")
 	}
 	if page.Next != nil {

@@ -43,7 +43,8 @@ var downloadFormats = []downloadFormat{
 	{"xlsx", "requests", ".xlsx", "Spreadsheet", "Each request, with the columns of this list"},
 	{"csv", "requests", ".csv", "CSV", "The same columns, with each text on one line"},
 	{"evals", "evals", ".jsonl", "Test cases", "Each chat request with its answer and scores"},
-	{"chats", "chats", ".jsonl", "Chats", "Conversations for training, without failed or unfinished answers"},
+	{"chats", "chats", ".jsonl", "Chats",
+		"Conversations for training, without failed or unfinished answers. Adds the turns that resend a searched word"},
 	{"rows", "rows", ".parquet", "Rows", "The features and outputs of one predictive model"},
 }
 
@@ -118,7 +119,10 @@ func (s *Server) selectDownload(
 	query.Sort, query.OldestFirst, query.Limit = r.filter.sort, false, maxDownloadRows
 	// The format "chats" merges the turns of a conversation, which needs newest-first order. Keep the user's sort order
 	// only if the matches may exceed maxDownloadRows, because the order then decides which rows are exported.
-	if chosen.Name == "chats" && r.filter.isSorted() {
+	if chosen.Name != "chats" {
+		return selectListed(ctx, r.querier, query)
+	}
+	if r.filter.isSorted() {
 		if total, err := table.Count(ctx, r.querier, query.Filter); err == nil && total.Exchanges <= maxDownloadRows {
 			query.Sort = table.Sort{}
 		}

@@ -252,7 +252,7 @@ func TestCharts(t *testing.T) {
 	zoomed := c.get(charts.find(`<td><a href="([^"]*)"`))
 	assertEqual(t, "rows of the first bar", len(zoomed.rowInputs()), 10)
 	c.get("/charts?service=other").assertContains("No requests")
-	c.get("/charts?since=1h&until=2h").assertContains("No requests")
+	c.get("/charts?since=3h&until=2h").assertContains("No requests")
 }
 
 func TestChartsAgreeWithUsage(t *testing.T) {

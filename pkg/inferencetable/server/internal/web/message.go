@@ -25,6 +25,8 @@ type message struct {
 	Marked template.HTML
 	// Tools names the tools whose results the message has, as far as they are known.
 	Tools []string
+	// HasFailedTool is true if one of the message's tool results is an error.
+	HasFailedTool bool
 	// Reasoning is the model's reasoning, if the client resent it with this message, and otherwise nil.
 	Reasoning *message
 }
@@ -167,6 +169,7 @@ func (f *messageFormatter) formatWithReasoning(original llm.Message) message {
 		}
 	}
 	formatted := f.format(original.Role, said.Text())
+	formatted.HasFailedTool = slices.ContainsFunc(said.Parts, func(part llm.Part) bool { return part.IsError })
 	if text := thought.Text(); text != "" {
 		formatted.Reasoning = new(f.format(original.Role, text))
 	}

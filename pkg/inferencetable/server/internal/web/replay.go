@@ -250,7 +250,8 @@ func (s *operatorServer) handleReplayResult(w http.ResponseWriter, r *request) e
 	}
 	if pair.recorded != nil {
 		rangeOnly := r.filter.withoutConditions()
-		view.ExchangeURL, view.ResendURL = rangeOnly.url(exchangePath(key)), rangeOnly.url(resendPath(key))
+		view.ExchangeURL = rangeOnly.url(exchangePath(key))
+		view.ResendURL = rangeOnly.url(resendPath(key), replayParameter, saved.Name)
 	}
 	s.renderPage(w, r, http.StatusOK, saved.Title(), "replay_result.html", view)
 	return nil

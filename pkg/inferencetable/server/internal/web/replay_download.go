@@ -86,9 +86,18 @@ type resultJSON struct {
 	ChangeKind    string          `json:"change_kind,omitempty"`
 	ChangePPM     int64           `json:"change_ppm,omitempty"`
 	Input         string          `json:"input"`
+	// Edit is nil unless the user changed the request. Input is then the edited one.
+	Edit *editJSON `json:"edit,omitempty"`
 	// Recorded is nil if the table no longer has the exchange.
 	Recorded *responseJSON `json:"recorded"`
 	Replayed *responseJSON `json:"replayed"`
+}
+
+// editJSON holds a request before and after an edit. The recorded values are empty if the table no longer has them.
+type editJSON struct {
+	RecordedInput   string `json:"recorded_input"`
+	RecordedRequest string `json:"recorded_request"`
+	Request         string `json:"request"`
 }
 
 type responseJSON struct {
@@ -168,7 +177,16 @@ func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error
 		if err != nil {
 			return err
 		}
-		if err := write(separator, newResultJSON(pair)); err != nil {
+		result := newResultJSON(pair)
+		if saved.setup().IsEdited {
+			recorded, err := saved.original(ctx, pair.replayed.Key(), table.AllColumns)
+			if err != nil {
+				return err
+			}
+			recorded = cmp.Or(recorded, &table.Exchange{})
+			result.Edit = &editJSON{recorded.Input, recorded.Request, pair.replayed.Request}
+		}
+		if err := write(separator, result); err != nil {
 			return err
 		}
 		separator = ",\n"
@@ -192,7 +210,7 @@ func (s *savedReplay) readInOrder(ctx context.Context, entries []replaycache.Ent
 		var recorded *table.Exchange
 		hasMore := true
 		for _, entry := range entries {
-			replayed, err := s.cached.Read(entry)
+			replayed, err := s.readResult(entry)
 			for err == nil && hasMore && (recorded == nil || recorded.Key().Compare(replayed.Key()) < 0) {
 				recorded, err, hasMore = next()
 				if _, isUnreadable := table.AsUnreadable(err); isUnreadable {

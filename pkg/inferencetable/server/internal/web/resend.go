@@ -6,14 +6,27 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
+	"encoding/json"
+	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/decode"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+const (
+	// replayParameter names an earlier replay of the request, whose values the form starts with.
+	replayParameter = "_replay"
+	// anyTextField is the form field that confirms an edit which is not valid JSON.
+	anyTextField = "any_text"
 )
 
 func resendPath(key table.Key) string {
@@ -21,7 +34,7 @@ func resendPath(key table.Key) string {
 }
 
 type resendFormView struct {
-	ExchangeURL, DownloadURL string
+	ExchangeURL, DownloadURL, FileName string
 	// ConversationURL links to the form that replays the whole conversation. It is empty if the request belongs to none.
 	ConversationURL string
 	// SkipReason says why the request cannot be replayed. If it is set, the page shows no form.
@@ -35,6 +48,11 @@ type resendFormView struct {
 
 // handleResendForm renders the "Send again" page, on which the user can edit a request and choose its target.
 func (s *operatorServer) handleResendForm(w http.ResponseWriter, r *request) error {
+	return s.renderResendForm(w, r, nil)
+}
+
+// renderResendForm renders the form. If submitErr is not nil, it keeps the submitted values, and shows that error.
+func (s *operatorServer) renderResendForm(w http.ResponseWriter, r *request, submitErr error) error {
 	recorded, err := r.exchange()
 	if err != nil {
 		return err
@@ -55,17 +73,55 @@ func (s *operatorServer) handleResendForm(w http.ResponseWriter, r *request) err
 	view := resendFormView{
 		ExchangeURL: r.filter.url(exchangePath(x.Key())),
 		DownloadURL: requestBody(recorded).URL,
+		FileName:    requestBody(recorded).fileName(),
 		SkipReason:  replay.SkipReason(x, x.Path),
 		Target:      target,
 		Request:     editableRequest(x),
-		Curl:        curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, recorded)),
 		IsTooLong:   len(recorded.RequestBody().Data) > markup.MaxTextBytes,
 	}
+	view.Curl = curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, recorded), view.FileName)
 	if x.ConversationID != "" {
 		view.ConversationURL = compareConversationURL(x.ConversationID)
 	}
-	s.renderPage(w, r, http.StatusOK, "Send again", "resend_form.html", view)
+	status := http.StatusOK
+	if submitErr != nil {
+		view.Target.keepSubmitted(r, s.newReplayProblem(submitErr))
+		if view.Request != "" {
+			view.Request = cmp.Or(r.PostFormValue("request"), view.Request)
+		}
+		status = statusCode(submitErr)
+	} else if name := r.URL.Query().Get(replayParameter); name != "" {
+		if err := s.restoreReplay(r, &view, name, x.Key()); err != nil {
+			view.Target.Problem = s.newReplayProblem(err)
+		}
+	}
+	s.renderPage(w, r, status, "Send again", "resend_form.html", view)
 	return nil
+}
+
+// restoreReplay fills the form with the values that a replay has used for a request.
+func (s *operatorServer) restoreReplay(r *request, view *resendFormView, name string, key table.Key) error {
+	cached, err := s.replays.Get(name)
+	if err != nil {
+		return err
+	}
+	saved, err := newSavedReplay(r, cached)
+	if err != nil {
+		return err
+	}
+	// The URL of a replay from a terminal is unknown. Leave the field empty then, rather than offer the old model.
+	view.Target.URL, view.Target.Model = cached.TargetURL(), saved.setup().Model
+	view.Target.AllowedPaths = view.Target.UnknownPaths
+	entries := cached.Entries("")
+	index := slices.IndexFunc(entries, func(entry replaycache.Entry) bool { return entry.Key == key })
+	if index < 0 || !saved.setup().IsEdited {
+		return nil
+	}
+	replayed, err := cached.Read(entries[index])
+	if err == nil {
+		view.Request = cmp.Or(editableRequest(replayed), view.Request)
+	}
+	return err
 }
 
 // withHistory returns the exchange as replay would send it, with any server-side history inlined.
@@ -113,28 +169,35 @@ func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 func (s *operatorServer) handleResend(w http.ResponseWriter, r *request) error {
 	target, err := s.parseTarget(r)
 	if err != nil {
-		return err
+		return s.renderResendForm(w, r, err)
 	}
 
 	// Read the exchange lazily, after the replay cache has registered the replay. If it were read earlier, the cache
 	// could miss a concurrent erasure and keep erased data.
 	var key table.Key
-	exchanges := func(yield func(*table.Exchange, error) bool) {
-		x, err := submittedExchange(r)
+	job := &replayJob{target: target}
+	job.exchanges = func(yield func(*table.Exchange, error) bool) {
+		x, err := submittedExchange(r, job.report.Setup)
 		if err == nil {
 			key = x.Key()
 		}
 		yield(x, err)
 	}
-	name, err := s.runReplay(r.Context(), &replayJob{target: target, exchanges: exchanges})
-	if err != nil {
-		return err
+	resultPath := func(name string) string { return replayResultPath(name, key) }
+	if r.Header.Get(progressHeader) != "" {
+		s.streamReplay(w, r, job, 1, resultPath)
+		return nil
 	}
-	http.Redirect(w, r.Request, r.filter.withoutConditions().url(replayResultPath(name, key)), http.StatusSeeOther)
+	name, err := s.runReplay(r.Context(), job)
+	if err != nil {
+		return s.renderResendForm(w, r, err)
+	}
+	http.Redirect(w, r.Request, r.filter.withoutConditions().url(resultPath(name)), http.StatusSeeOther)
 	return nil
 }
 
-func submittedExchange(r *request) (*table.Exchange, error) {
+// submittedExchange returns the exchange to send, and notes an edit in setup.
+func submittedExchange(r *request, setup *replay.Setup) (*table.Exchange, error) {
 	x, err := r.exchange()
 	if err != nil {
 		return nil, err
@@ -145,8 +208,40 @@ func submittedExchange(r *request) (*table.Exchange, error) {
 	if reason := replay.SkipReason(x, r.PostForm[allowedPathField]...); reason != "" {
 		return nil, table.Invalidf("cannot replay the request: %s", reason)
 	}
+	edited := x
 	if r.PostForm.Has("request") {
-		return withEdits(x, r.PostFormValue("request")), nil
+		edited = withEdits(x, r.PostFormValue("request"))
 	}
-	return x, nil
+	if edited == x {
+		return x, nil
+	}
+
+	if err := checkJSON(edited.Request); err != nil && checkJSON(x.Request) == nil && !r.PostForm.Has(anyTextField) {
+		return nil, err
+	}
+	if replay.RenamesModel(x, setup.Model) && !replay.RenamesModel(edited, setup.Model) &&
+		requestedModel(edited) != setup.Model {
+		return nil, table.Invalidf("the edited request has no place for the model name: restore it, or clear the name")
+	}
+	setup.IsEdited = true
+	if model := requestedModel(edited); setup.Model == "" && model != requestedModel(x) {
+		setup.Model = strutil.Truncate(model, maxNameBytes)
+	}
+	return edited, nil
+}
+
+func requestedModel(x *table.Exchange) string {
+	return x.RequestDecoder().RequestMetadata(x.RequestBody()).RequestModel
+}
+
+var errInvalidJSON = errors.New("the edited request is not valid JSON")
+
+// checkJSON returns an error that names the line of the first mistake, and matches errInvalidJSON.
+func checkJSON(text string) error {
+	syntaxErr, isInvalid := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), new(json.RawMessage)))
+	if !isInvalid {
+		return nil
+	}
+	line := 1 + strings.Count(text[:min(max(int(syntaxErr.Offset)-1, 0), len(text))], "\n")
+	return table.Invalidf("%w: line %d: %w", errInvalidJSON, line, syntaxErr)
 }

@@ -60,6 +60,7 @@ func TestResendSendsTheEditedRequest(t *testing.T) {
 	authorizationByKey := map[string]string{"": "", "secret": "Bearer secret", " Basic secret ": "Basic secret"}
 	for apiKey, authorization := range authorizationByKey {
 		form := url.Values{"url": {modelURL}, "request": {"{\r\n2}"}, "api_key": {apiKey}, "allowed_path": {x.Path}}
+		form.Set("any_text", "on")
 		p := resend(t, x, form)
 		p.assertStatus(http.StatusOK)
 		p.assertContains("old", "new", "</html>")
@@ -276,7 +277,7 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 			shell.Dir = t.TempDir()
 			shell.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + shell.Dir}
 			if download := p.find(`href="([^"]*)">download the request`); download != "" {
-				if err := os.WriteFile(filepath.Join(shell.Dir, "body"), []byte(c.get(download).body), 0o600); err != nil {
+				if err := os.WriteFile(filepath.Join(shell.Dir, p.find(`</a> as <code>(.*?)<`)), []byte(c.get(download).body), 0o600); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -11,8 +11,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
@@ -21,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // savedReplay reads one replay: its results from memory, and the recorded exchanges from the table.
@@ -30,6 +33,8 @@ type savedReplay struct {
 	// From and To name the recorded and the new model.
 	From, To string
 
+	// newModel is the name of the new model, or empty if To names only its service.
+	newModel string
 	cached   *replaycache.Replay
 	recorded table.Querier
 }
@@ -51,11 +56,25 @@ func newSavedReplay(r *request, cached *replaycache.Replay) (*savedReplay, error
 	return saved, saved.nameModels(r.Context())
 }
 
+func (s *savedReplay) setup() *replay.Setup {
+	return cmp.Or(s.Report.Setup, &replay.Setup{})
+}
+
+// readResult returns a result. One whose response names no model, as an error does, gets the name of the new model,
+// because it has that of the recorded request.
+func (s *savedReplay) readResult(entry replaycache.Entry) (*table.Exchange, error) {
+	x, err := s.cached.Read(entry)
+	if err == nil && x.ResponseModel == "" && (s.newModel != "" || x.HasFailed()) {
+		x.Model = s.newModel
+	}
+	return x, err
+}
+
 // nameModels sets From and To to the recorded and the new model's names, or to their services if those do not differ.
 func (s *savedReplay) nameModels(ctx context.Context) error {
 	const sampledResults = 200
 
-	setup := cmp.Or(s.Report.Setup, &replay.Setup{})
+	setup := s.setup()
 	var sample *table.Exchange
 	isMixed := false
 	entries := s.oldestFirst()
@@ -91,7 +110,9 @@ func (s *savedReplay) nameModels(ctx context.Context) error {
 	default:
 		s.From, s.To = recorded.Service, serviceName(sample.Source)
 	}
+	s.newModel = cmp.Or(setup.Model, sample.ResponseModel)
 	if isMixed {
+		s.newModel = setup.Model
 		s.From += " and others"
 	}
 	return nil
@@ -110,16 +131,32 @@ func serviceName(host string) string {
 func (s *savedReplay) Title() string {
 	report := s.Report
 	var counts []string
+	if report.Interrupted != "" {
+		counts = append(counts, "interrupted after "+strutil.Count(report.Requests, "request"))
+	}
+	if s.setup().IsEdited {
+		counts = append(counts, "edited request")
+	}
 	if report.Compared() > 0 {
 		counts = append(counts, format.Part(report.Changed(), report.Compared())+" changed")
 	}
-	if failed := report.Outcomes[replay.OutcomeFailed]; failed > 0 {
+	failed, failedBefore := report.Outcomes[replay.OutcomeFailed], report.Outcomes[replay.OutcomeFailedBefore]
+	switch {
+	case failedBefore > 0:
+		counts = append(counts,
+			fmt.Sprintf("%s failed (%s also before)", format.Count(failed+failedBefore), format.Count(failedBefore)))
+	case failed > 0:
 		counts = append(counts, format.Count(failed)+" failed")
-	}
-	if len(counts) == 0 {
+	case report.Compared() == 0:
 		counts = append(counts, "nothing to compare")
 	}
 	return fmt.Sprintf("%s → %s: %s", s.From, s.To, strings.Join(counts, ", "))
+}
+
+// DescribeFailure adds the name of the status to a kind of failure that is only a number.
+func (*savedReplay) DescribeFailure(kind string) string {
+	status, _ := strconv.Atoi(kind) // Other kinds have no status text.
+	return strings.TrimSpace(kind + " " + http.StatusText(status))
 }
 
 // Started returns when the replay began, or 0 if its report does not record that.
@@ -169,7 +206,7 @@ func (s *savedReplay) find(entries []replaycache.Entry, key table.Key) (int, err
 
 // read returns a result with its recorded exchange. Bodies are loaded if needsBodies is set or the output changed.
 func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBodies bool) (resultPair, error) {
-	replayed, err := s.cached.Read(entry)
+	replayed, err := s.readResult(entry)
 	if err != nil {
 		return resultPair{}, err
 	}

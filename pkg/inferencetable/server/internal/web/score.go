@@ -6,8 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -48,6 +50,8 @@ type thumbsView struct {
 	URL string
 	// Value is 1 for up, 0 for down, and empty if there is no thumb yet.
 	Value, Note string
+	// StoredNote is the note in the table. The form sends it back, which shows whether the user has edited Note.
+	StoredNote string
 	// Status is the message that is shown after the user submits a rating, such as "Saved".
 	Status string
 	// Row holds the new scores after a rating is saved, to update the exchange's row in the request list.
@@ -96,7 +100,22 @@ func newThumbsView(x *table.Exchange, filter urlFilter) *thumbsView {
 	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
 		view.Value, view.Note = table.FormatScoreValue(*x.Scores[i].Value), x.Scores[i].Explanation
 	}
+	view.StoredNote = view.Note
 	return view
+}
+
+// mergeNote returns the note to store. The form may be older than the stored note, as in a second tab, so only an edit
+// replaces that. It is a conflict if the edit would drop a text that its author has not seen.
+func mergeNote(form url.Values, stored string) (note string, isConflict bool) {
+	typed, seen := strings.TrimSpace(form.Get("note")), strings.TrimSpace(form.Get("stored_note"))
+	switch {
+	case typed == seen:
+		return stored, false
+	case stored != seen && !strings.Contains(typed, stored):
+		return stored, true
+	default:
+		return typed, false
+	}
 }
 
 func isThumb(score table.Score) bool {
@@ -117,18 +136,21 @@ func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
 
 // saveThumb stores a rating, and reads it back, because redaction may have changed its note.
 func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
-	value, isValid := map[string]float64{"0": 0, "1": 1}[r.PostFormValue("value")]
-	if !isValid {
-		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, or 0 for a thumb down")
-	}
 	query := table.Query{Projection: table.ShortColumns, WithScores: true}
 	x, err := r.selectExchange(query)
 	if err != nil {
 		return nil, err
 	}
+	// The button that saves a note sends no value, so that it keeps a thumb from another tab.
+	stored := newThumbsView(x, r.filter)
+	value, isValid := map[string]float64{"0": 0, "1": 1}[cmp.Or(r.PostFormValue("value"), stored.Value)]
+	if !isValid {
+		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, or 0 for a thumb down")
+	}
+	note, isConflict := mergeNote(r.PostForm, stored.Note)
 	score := table.Score{
 		Exchange: x.CorrelationID, Name: thumbName, ID: thumbID, Source: table.ScoreSourceHuman,
-		Value: &value, Explanation: strings.TrimSpace(r.PostFormValue("note")),
+		Value: &value, Explanation: note,
 	}
 	where := x.ScoreWhere()
 	if team := x.Metadata[s.teamBy]; team != "" {
@@ -152,6 +174,10 @@ func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 	view.Status = "Saved"
 	if states[0] == table.ScoreWaiting {
 		view.Status = "Saved, but not attached to the request yet. Reload later."
+	}
+	if isConflict {
+		view.Note = r.PostFormValue("note")
+		view.Status = "Not saved: the note was changed meanwhile, to “" + note + "”. Save again to replace it."
 	}
 	return view, nil
 }

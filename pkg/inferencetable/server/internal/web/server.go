@@ -125,6 +125,7 @@ func newServer(options Options) *Server {
 	s.handle("GET /total", s.handleTotal)
 	s.handle("GET /download/{format}", s.handleListDownload)
 	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
+	s.handleRoute("GET /range", route{handler: handleRangeCheck, renderInvalid: renderRangeError})
 	s.handle("GET /charts", s.handleCharts)
 
 	s.handle("GET /exchange/{key}", s.handleExchange)

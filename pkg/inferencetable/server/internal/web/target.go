@@ -8,17 +8,15 @@ package web
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
@@ -27,27 +25,36 @@ const (
 	placeholderModel = "OTHER-MODEL"
 	// allowedPathField is the form field that allows replaying a path not known to be inference, like the flag --path.
 	allowedPathField = "allowed_path"
-	// replayBytes is the memory for the requests and answers that a replay has in flight.
-	replayBytes = 96 << 20
 	// suggestionTimeout bounds the query for the names of models.
 	suggestionTimeout = time.Second
-	// maxConcurrency limits a replay's parallel requests. It is low, because responses use the table server's memory.
-	maxConcurrency = 4
 )
 
 // targetForm is the view of the fields that say where requests are sent.
 type targetForm struct {
-	URL string
+	URL, Model string
 	// NamesModel is true if the request has the name of a model that can be replaced.
 	NamesModel    bool
 	RecordedModel string
 	// Models lists recently used model names, which the form suggests.
 	Models []string
 	// UnknownPaths are paths not known to be inference. Their requests are replayed only if the user allows them.
-	UnknownPaths []string
+	UnknownPaths, AllowedPaths []string
+	// Problem says why the submitted form has no result.
+	Problem replayProblem
 
 	// base is URL, parsed.
 	base *url.URL
+}
+
+// IsAllowed reports whether the user has selected one of UnknownPaths.
+func (f targetForm) IsAllowed(path string) bool {
+	return slices.Contains(f.AllowedPaths, path)
+}
+
+// keepSubmitted shows a form again as it was submitted, except for the API key, with the error that it led to.
+func (f *targetForm) keepSubmitted(r *request, problem replayProblem) {
+	f.URL, f.Model, f.AllowedPaths = r.PostFormValue("url"), r.PostFormValue("model"), r.PostForm[allowedPathField]
+	f.Problem = problem
 }
 
 // newTargetForm returns the form for a replay's target, prefilled with the server that answered x.
@@ -127,58 +134,4 @@ func authorizationHeader(apiKey string) http.Header {
 	default:
 		return http.Header{"Authorization": {"Bearer " + apiKey}}
 	}
-}
-
-// replayJob sends exchanges to a target as "sidenote replay" does, and saves the results as a replay.
-type replayJob struct {
-	target replay.Endpoint
-	// exchanges yields the requests to send. It may count skipped exchanges in report.
-	exchanges iter.Seq2[*table.Exchange, error]
-	report    replay.ReportBuilder
-	// onResult is called after each result is added to report. It may be nil.
-	onResult func()
-}
-
-// runReplay runs a job, saves its results, and returns the replay's name. It fails without saving if the first request
-// gets no response, which is usually due to a wrong URL.
-func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
-	if err := membudget.Reserve(ctx, replayBytes); err != nil {
-		return "", err
-	}
-	options := replay.Options{
-		Target:          job.target,
-		Comparer:        replay.DefaultComparer(),
-		Concurrency:     maxConcurrency,
-		KeepConcurrency: true,
-	}
-	job.report.Setup = replay.NewSetup(options, s.now())
-	replayer := replay.New(options)
-
-	results := func(yield func(*table.Exchange, error) bool) {
-		isFirst := true
-		for result, err := range replayer.Run(ctx, job.exchanges) {
-			if err == nil && isFirst && result.Replayed.Status == 0 {
-				err = fmt.Errorf("%w from %s: %w", errNoResponse, job.target.URL.Host, result.Failure)
-			}
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			isFirst = false
-			job.report.Add(result)
-			if job.onResult != nil {
-				job.onResult()
-			}
-			if !yield(result.Replayed, nil) {
-				return
-			}
-		}
-		if isFirst {
-			yield(nil, table.Invalidf("none of the requests can be replayed"))
-		}
-	}
-	return s.replays.SaveReplay(ctx, results, func() []byte {
-		summary, _ := json.Marshal(job.report.Summary()) // All of its numbers are finite.
-		return summary
-	})
 }

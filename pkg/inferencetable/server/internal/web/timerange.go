@@ -56,6 +56,12 @@ func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
 	if isDefault {
 		bounds = url.Values{table.SinceParameter: {defaultSince}}
 	}
+	if typed := bounds[table.TimeColumn.Name]; len(typed) == 1 {
+		bounds.Del(table.TimeColumn.Name)
+		for name, values := range expandTypedRange(typed[0], now) {
+			bounds[name] = append(bounds[name], values...)
+		}
+	}
 	if bounds.Get(table.SinceParameter) == allTime {
 		bounds.Del(table.SinceParameter)
 	}
@@ -63,6 +69,9 @@ func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
 	period := timeRange{Since: filter.Since, Until: filter.Until}
 	if err != nil || isDefault {
 		return period, err
+	}
+	if !period.Until.IsZero() && !period.Since.Before(period.Until) {
+		return period, table.Invalidf("invalid time range: the start must be before the end")
 	}
 
 	var written []string
@@ -147,28 +156,13 @@ func newRangePicker(filter urlFilter, now time.Time) rangePicker {
 		Zone:   now.Location().String(),
 		Until:  filter.bounded(now).Until.Add(time.Minute - 1).In(now.Location()).Format(calendarLayout),
 		Action: filter.page,
-		Hidden: filter.query(table.SinceParameter, "", table.UntilParameter, ""),
+		Hidden: filter.query(table.SinceParameter, "", table.UntilParameter, "", table.TimeColumn.Name, ""),
 	}
 	if !filter.period.Since.IsZero() {
 		picker.Since = filter.period.Since.In(now.Location()).Format(calendarLayout)
 	}
 
-	midnight := func(months time.Month, dayOfMonth int) string {
-		return time.Date(now.Year(), now.Month()+months, dayOfMonth, 0, 0, 0, 0, now.Location()).Format(time.RFC3339)
-	}
-	for _, preset := range []struct{ label, since, until string }{
-		{"Last 15 minutes", "15m", ""},
-		{"Last hour", "1h", ""},
-		{"Last 24 hours", defaultSince, ""},
-		{"Last 7 days", "7d", ""},
-		{"Last 30 days", "30d", ""},
-		{"All time", allTime, ""},
-		{"Today", midnight(0, now.Day()), ""},
-		{"Yesterday", midnight(0, now.Day()-1), midnight(0, now.Day())},
-		{"This month", midnight(0, 1), ""},
-		{"Last month", midnight(-1, 1), midnight(0, 1)},
-		{"Last 12 months", midnight(-11, 1), ""},
-	} {
+	for _, preset := range rangePresets(now) {
 		bounds := timeRange{since: preset.since, until: preset.until}.parameters()
 		period, _ := parseTimeRange(bounds, now) // The presets are valid.
 		entry := link{
@@ -182,4 +176,25 @@ func newRangePicker(filter urlFilter, now time.Time) rangePicker {
 		picker.Presets = append(picker.Presets, entry)
 	}
 	return picker
+}
+
+type rangePreset struct{ label, since, until string }
+
+func rangePresets(now time.Time) []rangePreset {
+	midnight := func(months time.Month, dayOfMonth int) string {
+		return time.Date(now.Year(), now.Month()+months, dayOfMonth, 0, 0, 0, 0, now.Location()).Format(time.RFC3339)
+	}
+	return []rangePreset{
+		{"Last 15 minutes", "15m", ""},
+		{"Last hour", "1h", ""},
+		{"Last 24 hours", defaultSince, ""},
+		{"Last 7 days", "7d", ""},
+		{"Last 30 days", "30d", ""},
+		{"All time", allTime, ""},
+		{"Today", midnight(0, now.Day()), ""},
+		{"Yesterday", midnight(0, now.Day()-1), midnight(0, now.Day())},
+		{"This month", midnight(0, 1), ""},
+		{"Last month", midnight(-1, 1), midnight(0, 1)},
+		{"Last 12 months", midnight(-11, 1), ""},
+	}
 }

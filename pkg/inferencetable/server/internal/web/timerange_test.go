@@ -39,7 +39,7 @@ func TestTypedRangeBecomesTheSameInEveryZone(t *testing.T) {
 		{"since=90m", "since=90m", "Last 90m", []string{"10m"}},
 		{"search=since%3Dall&since=1h", "since=all", "All time", []string{"10m", "22h", "31h5m", "600h"}},
 		{"search=time>1h&since=7d&until=2d", "since=1h", "Last hour", []string{"10m"}},
-		{"since=today&_paused=true", "_paused=true&since=2026-12-21T00:00:00+09:00", "Today", []string{"10m"}},
+		{"since=today&_other=true", "_other=true&since=2026-12-21T00:00:00+09:00", "Today", []string{"10m"}},
 		{"search=time%3Dyesterday", "since=2026-12-20T00:00:00+09:00&until=2026-12-21T00:00:00+09:00", "Yesterday",
 			[]string{"22h", "31h5m"}},
 		{"since=2026-12-20T14:00&until=2026-12-20T14:10&team=risk",
@@ -86,4 +86,50 @@ func TestEmptyRangeOffersAllTime(t *testing.T) {
 	all := c.get(c.get("/usage?since=1m").find(linkPattern))
 	all.assertContains("Requests <b>4</b>")
 	c.get(all.find(`href="([^"]*)">CSV per day`)).assertContains("2026-11-26,risk,1,")
+}
+
+func TestRangeAcceptsWhatPagesPrintOrAdvise(t *testing.T) {
+	const today, yesterday = "2026-12-21T", "2026-12-20T"
+	tests := map[string]string{
+		"24h":                              "since=24h",
+		"7d":                               "since=7d",
+		`"yesterday 14:00"`:                "since=" + yesterday + "14:00:00+09:00",
+		"Last 90m":                         "since=90m",
+		"last 7 days":                      "since=7d",
+		"All time":                         "since=all",
+		"03:47":                            "since=" + today + "03:47:00+09:00",
+		"3:47:05 UTC":                      "since=" + today + "03:47:05Z",
+		"20 Dec 14:00:05":                  "since=" + yesterday + "14:00:05+09:00",
+		"30 Dec 14:00:05":                  "since=2025-12-30T14:00:05+09:00",
+		"5 Sept 2026, 14:00:05 GMT-3:30":   "since=2026-09-05T14:00:05-03:30",
+		"20 Dec 2026, 14:00:05 JST":        "since=" + yesterday + "14:00:05+09:00",
+		"2026-12-20 14:00:05 JST":          "since=" + yesterday + "14:00:05+09:00",
+		"2026-12-20T14:00:05Z":             "since=" + yesterday + "14:00:05Z",
+		"Since 20 Dec":                     "since=" + yesterday + "00:00:00+09:00",
+		"Until 20 Dec 14:00":               "until=" + yesterday + "14:00:00+09:00",
+		"20 Dec":                           "since=" + yesterday + "00:00:00+09:00&until=" + today + "00:00:00+09:00",
+		"20 Dec 14:00 – 14:10":             "since=" + yesterday + "14:00:00+09:00&until=" + yesterday + "14:10:00+09:00",
+		"yesterday 14:00 to 14:10":         "since=" + yesterday + "14:00:00+09:00&until=" + yesterday + "14:10:00+09:00",
+		"from 20 Dec 14:00 to 31 Dec 1:00": "since=" + yesterday + "14:00:00+09:00&until=2026-12-31T01:00:00+09:00",
+	}
+	c := newClient(t, newAgedStore()).inZone("Asia/Tokyo")
+	for typed, want := range tests {
+		address, _ := url.Parse(c.get("/?time=" + url.QueryEscape(typed)).url)
+		query, _ := url.QueryUnescape(address.RawQuery)
+		assertEqual(t, typed, query, want)
+	}
+
+	for query, want := range map[string]string{
+		"time=noon":             `invalid time "noon"`,
+		"time=31+Feb":           "invalid time",
+		"time=14:00+PST":        "invalid time",
+		"time=20+Dec+to+18+Dec": "the start must be before the end",
+		"since=2026-12-21T10:00&until=2026-12-21T09:00": "the start must be before the end",
+	} {
+		p := c.do(http.MethodGet, "/range?"+query, nil)
+		p.assertStatus(http.StatusBadRequest)
+		p.assertContains(want)
+	}
+	c.get("/?since=1m&team=risk").assertContains("no requests at all")
+	c.get("/?since=1h&status=500").assertContains("Searched for status=500")
 }

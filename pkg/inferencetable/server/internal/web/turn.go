@@ -80,6 +80,9 @@ type callView struct {
 	Name, ID          string
 	MarkedName        template.HTML
 	Arguments, Result *foldedText
+	HasFailed         bool
+	// ResultURL is set if Result is truncated. It links to the request that delivered it, which is usually a later one.
+	ResultURL string
 }
 
 // foldedText is collapsible plain text. It starts expanded if it contains a search word.
@@ -301,12 +304,18 @@ func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
 	}
 	call.MarkedName = f.marker.MarkText(call.Name)
 	if part.Kind == transcript.ToolResult {
-		call.Result = f.foldJSON(part.Text)
+		call.Result, call.HasFailed = f.foldJSON(part.Text), part.IsError
 		return call
 	}
 	call.Arguments = f.foldJSON(part.Text)
-	if part.Result != nil {
-		call.Result = f.foldJSON(part.Result.Text)
+	if result := part.Result; result != nil {
+		// The link of this turn would lead to a request that lacks the result.
+		isTurnTruncated := f.isTruncated
+		call.Result, call.HasFailed = f.foldJSON(result.Text), result.IsError
+		f.isTruncated = isTurnTruncated
+		if len(result.Text) > f.textBytes {
+			call.ResultURL = f.filter.url(exchangePath(result.Key))
+		}
 	}
 	return call
 }

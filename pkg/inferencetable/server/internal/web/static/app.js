@@ -3,6 +3,14 @@
 
 "use strict";
 
+const parseHTML = (text) => new DOMParser().parseFromString(text, "text/html");
+
+// errorText returns the message of an error page, or all the text of another response, such as a proxy's.
+function errorText(html) {
+  const page = parseHTML(html);
+  return (page.querySelector("main .empty p") ?? page.body).textContent.trim().slice(0, 1000);
+}
+
 // A button with data-copy="ID" copies the text of that element. Without an ID it copies its own value.
 function setUpCopyButtons() {
   const feedbackMS = 2000;
@@ -68,6 +76,11 @@ function setUpFilter(form) {
     event.target.querySelector(".options").replaceChildren();
     if (!event.target.open) event.preventDefault();
   });
+  form.addEventListener("htmx:error", ({ target }) => {
+    const problem = Object.assign(document.createElement("p"), { className: "error", role: "alert" });
+    problem.textContent = "The values cannot be loaded: the server does not respond.";
+    target.querySelector(".options")?.replaceChildren(problem);
+  });
   // Keep empty fields out of the URL, the spaces around a pasted value, and times that depend on the time zone.
   form.addEventListener("formdata", ({ formData }) => {
     const entries = [...formData];
@@ -81,20 +94,43 @@ function setUpFilter(form) {
 
 // The range picker repeats the filter of the page. If the search box was edited since, its text takes that place.
 function setUpRangePicker(picker, searchBox) {
-  function keepSearch(event, chosen) {
-    if (searchBox.value === searchBox.defaultValue) return;
-    event.preventDefault();
+  const rangeNames = ["since", "until", "time"];
+  const isEdited = () => searchBox && searchBox.value !== searchBox.defaultValue;
+  const problem = Object.assign(document.createElement("p"), { className: "error", role: "alert" });
+
+  function keepSearch(chosen) {
     const query = new URLSearchParams(new FormData(searchBox.form));
-    for (const name of ["since", "until", "time"]) {
+    for (const name of rangeNames) {
       query.delete(name);
       if (chosen.get(name)) query.set(name, chosen.get(name));
     }
     location.search = query;
   }
 
-  picker.addEventListener("submit", (event) => keepSearch(event, new FormData(event.target)));
+  // check returns what is wrong with a range, or "".
+  async function check(chosen) {
+    const range = new URLSearchParams([...chosen].filter(([name]) => rangeNames.includes(name)));
+    try {
+      const response = await fetch(`${picker.dataset.check}?${range}`);
+      return response.status === 400 ? await response.text() : "";
+    } catch {
+      return "The server does not respond.";
+    }
+  }
+
+  picker.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    const chosen = new FormData(event.target);
+    problem.textContent = await check(chosen);
+    if (problem.textContent) return event.target.after(problem);
+    if (isEdited()) keepSearch(chosen);
+    else event.target.submit();
+  });
+  picker.addEventListener("input", () => problem.remove());
   picker.addEventListener("click", (event) => {
-    if (event.target.matches("a")) keepSearch(event, new URLSearchParams(event.target.search));
+    if (!event.target.matches("a") || !isEdited()) return;
+    event.preventDefault();
+    keepSearch(new URLSearchParams(event.target.search));
   });
 }
 
@@ -209,20 +245,6 @@ function setUpShortcuts(searchBox) {
   });
 }
 
-// A model can take minutes. The button says so, and cannot send twice.
-function setUpSending(form) {
-  const button = form.querySelector("button");
-  const setSending = (isSending) => {
-    button.classList.toggle("primary", !isSending);
-    button.disabled = isSending;
-    button.textContent = isSending ? "Sending…" : "Send";
-  };
-  form.addEventListener("submit", () => setSending(true));
-  // The user has stopped the page and edits the form, or has come back to it.
-  form.addEventListener("input", () => setSending(false));
-  addEventListener("pageshow", () => setSending(false));
-}
-
 // A thumb that was not saved keeps its form and its note, and says why.
 function setUpThumbs() {
   const report = (element, text) => element.closest?.(".thumbs")?.querySelector("output").replaceChildren(text);
@@ -244,14 +266,65 @@ function setUpThumbs() {
   });
 }
 
-// The command below a form sends to the same model as the form. The API key never becomes part of it.
-function setUpCommand(form, targetArguments) {
-  const quote = (text) => (/^[\w%+,./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
-  form.addEventListener("input", ({ target }) => {
-    if (target.name === "api_key") return;
-    const model = form.elements.model?.value.trim();
-    const url = form.elements.url.value.trim();
-    targetArguments.textContent = `--to ${quote(url)}` + (model ? ` --as-model ${quote(model)}` : "");
+// An open request or conversation gets its answer: it is loaded again for as long as a response is missing.
+function setUpPendingAnswers() {
+  const minIntervalMS = 2000;
+  const intervalFactor = 20;
+  const panel = document.getElementById("panel");
+  const content = document.getElementById("panel-content") ?? document.querySelector("main");
+  const address = () => (panel ? document.getElementById("panel-page").href : location.href);
+  const pending = (root) => [...root.querySelectorAll("h1 .pending, .turn-meta .pending")]
+    .map((badge) => badge.closest("li")?.id ?? "request").join();
+  const isInUse = () => content.inert || content.querySelector(".thumbs:focus-within, .thumbs.htmx-request") ||
+    [...content.querySelectorAll("[name=note]")].some((note) => note.value !== note.form.elements.stored_note.value);
+
+  async function refresh() {
+    if (document.hidden || panel?.hidden || !pending(content)) return;
+    const url = address();
+    const response = await fetch(url);
+    const main = parseHTML(await response.text()).querySelector("main");
+    if (!response.ok || url !== address() || isInUse() || pending(main) === pending(content)) return;
+    if (panel) main.querySelector("#notice")?.remove();
+    // The answer comes last, so what the user has expanded keeps its position.
+    const fresh = main.querySelectorAll("details");
+    content.querySelectorAll("details").forEach(({ open }, index) => fresh[index]?.toggleAttribute("open", open));
+    content.replaceChildren(...main.childNodes);
+    htmx.process(content);
+    document.dispatchEvent(new Event("panel:load"));
+  }
+
+  async function poll() {
+    const start = Date.now();
+    await refresh().catch(() => {}); // The next poll tries again.
+    setTimeout(poll, Math.max(minIntervalMS, intervalFactor * (Date.now() - start)));
+  }
+  if (panel || pending(content)) setTimeout(poll, minIntervalMS);
+}
+
+// A download that fails says why above the list, which a plain link would replace with an error page.
+function setUpDownloads(status) {
+  function report(text, isError) {
+    Object.assign(status, { textContent: text, hidden: !text });
+    status.classList.toggle("error", Boolean(isError));
+  }
+
+  document.querySelector(".split-button").addEventListener("click", async (event) => {
+    const link = event.target.closest("a[href]");
+    if (!link || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+    event.preventDefault();
+    document.getElementById("download").open = false;
+    report("Preparing the download…");
+    try {
+      const response = await fetch(link.href);
+      const name = response.headers.get("Content-Disposition")?.match(/filename=(.+)/)?.[1];
+      if (!name) return report(errorText(await response.text()), true);
+      const href = URL.createObjectURL(await response.blob());
+      Object.assign(document.createElement("a"), { href, download: name }).click();
+      setTimeout(() => URL.revokeObjectURL(href), 60_000);
+      report("");
+    } catch {
+      report("Nothing was downloaded: the server does not respond.", true);
+    }
   });
 }
 
@@ -262,18 +335,16 @@ function main() {
   setUpLocalTimes();
   setUpRowClicks();
   setUpThumbs();
+  setUpPendingAnswers();
 
   const filterForm = document.querySelector("form.filter");
   if (filterForm) {
     setUpFilter(filterForm);
     setUpShortcuts(filterForm.querySelector("[type=search]"));
   }
-  const searchBox = filterForm?.elements.search;
-  if (searchBox) setUpRangePicker(document.getElementById("range"), searchBox);
-  const targetForm = document.querySelector("form.resend");
-  const targetArguments = document.getElementById("target-arguments");
-  if (targetForm) setUpSending(targetForm);
-  if (targetForm && targetArguments) setUpCommand(targetForm, targetArguments);
+  setUpRangePicker(document.getElementById("range"), filterForm?.elements.search);
+  const downloadStatus = document.getElementById("download-status");
+  if (downloadStatus) setUpDownloads(downloadStatus);
   const liveIndicator = document.querySelector(".live");
   if (liveIndicator) setUpPolling(liveIndicator);
 }

@@ -1,0 +1,41 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+// pausedParameter pauses the list. Once the range is fixed, its value is the parameter since to go back to, or
+// pausedByDefault if there was none.
+const (
+	pausedParameter = "_paused"
+	pausedByDefault = "true"
+)
+
+// pausedURL returns the list with both ends of its range fixed, so that a reload, the charts and a download cover the
+// same requests.
+func pausedURL(r *request) string {
+	since := r.filter.period.since
+	if !r.filter.Since.IsZero() {
+		since = r.filter.Since.Truncate(time.Millisecond).Format(time.RFC3339Nano)
+	}
+	until := r.now.Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
+	return r.filter.url("/", table.SinceParameter, since, table.UntilParameter, until,
+		pausedParameter, cmp.Or(r.filter.period.since, pausedByDefault))
+}
+
+// resumedURL returns the live list with the range that it had before the pause.
+func resumedURL(r *request) string {
+	since := r.URL.Query().Get(pausedParameter)
+	if since == pausedByDefault {
+		since = ""
+	}
+	return r.filter.url("/", table.SinceParameter, since, table.UntilParameter, "", sortParameter, "")
+}

@@ -1,0 +1,209 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
+)
+
+const (
+	// replayBytes is the memory for the requests and answers that a replay has in flight.
+	replayBytes = 96 << 20
+	// maxConcurrency limits a replay's parallel requests. It is low, because responses use the table server's memory.
+	maxConcurrency = 4
+	// maxUnanswered is how many requests may go unanswered at the start of a replay before its URL counts as wrong.
+	maxUnanswered = 3
+	// heartbeatInterval is the longest silence of a running replay, which tells a slow model from a lost server.
+	heartbeatInterval = 5 * time.Second
+	// progressHeader marks a form that replay.js has submitted. It shows the progress and any error beside that form.
+	progressHeader = "Sidenote-Progress"
+)
+
+var errReplayCancelled = errors.New("it was cancelled, or its page was closed")
+
+// replayJob sends exchanges to a target as "sidenote replay" does, and saves the results as a replay.
+type replayJob struct {
+	target replay.Endpoint
+	// exchanges yields the requests to send. It may count skipped exchanges in report.
+	exchanges iter.Seq2[*table.Exchange, error]
+	report    replay.ReportBuilder
+	// onProgress is called concurrently: with nil after each result, and with the cause before each wait. It may be nil.
+	onProgress func(*replay.Refusal)
+}
+
+// runReplay runs a job, saves its results, and returns the replay's name. If ctx ends early, it saves the results so
+// far as an interrupted replay. It fails without saving if the model never responds, which usually means a wrong URL.
+func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
+	if err := membudget.Reserve(ctx, replayBytes); err != nil {
+		return "", err
+	}
+	options := replay.Options{
+		Target:          job.target,
+		Comparer:        replay.DefaultComparer(),
+		Concurrency:     maxConcurrency,
+		KeepConcurrency: true,
+		OnRefusal:       func(refusal replay.Refusal) { job.notify(&refusal) },
+	}
+	job.report.Setup = replay.NewSetup(options, s.now())
+	name, err := s.replays.SaveReplay(ctx, job.results(ctx, replay.New(options)), func() []byte {
+		summary, _ := json.Marshal(job.report.Summary()) // All of its numbers are finite.
+		return summary
+	})
+	if saved, getErr := s.replays.Get(name); getErr == nil {
+		saved.SetTargetURL(job.target.URL.String())
+	}
+	return name, err
+}
+
+func (j *replayJob) notify(refusal *replay.Refusal) {
+	if j.onProgress != nil {
+		j.onProgress(refusal)
+	}
+}
+
+func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		// failure is why the replay is not worth saving. The first response clears it.
+		failure := table.Invalidf("none of the requests can be replayed")
+		unanswered := 0
+		for result, err := range replayer.Run(ctx, j.exchanges) {
+			if err != nil && failure == nil && ctx.Err() != nil {
+				j.report.Interrupt(errReplayCancelled)
+				break
+			}
+			if err != nil {
+				failure = err
+				break
+			}
+			if result.Replayed.Status != 0 {
+				failure = nil
+			} else if failure != nil {
+				failure = fmt.Errorf("%w from %s: %w. Check the URL, and that the model is running",
+					errNoResponse, j.target.URL.Host, result.Failure)
+				if unanswered++; unanswered == maxUnanswered {
+					break
+				}
+			}
+			j.report.Add(result)
+			j.notify(nil)
+			if !yield(result.Replayed, nil) {
+				return
+			}
+		}
+		if failure != nil {
+			yield(nil, failure)
+		}
+	}
+}
+
+// replayProblem says why a replay has no result. It is zero if there is none.
+type replayProblem struct {
+	Message string
+	// IsInvalidJSON offers to send an edit anyway.
+	IsInvalidJSON bool
+}
+
+func (s *Server) newReplayProblem(err error) replayProblem {
+	s.logError(err)
+	return replayProblem{Message: describeError(err), IsInvalidJSON: errors.Is(err, errInvalidJSON)}
+}
+
+type replayProgressView struct {
+	Done, Total int
+	// Wait says why a request waits, if one does.
+	Wait string
+}
+
+type replayEndView struct {
+	// ResultURL is empty after a problem.
+	ResultURL string
+	Problem   replayProblem
+}
+
+// streamReplay runs a job of total requests, and writes its page as the results arrive. The replay ends with the
+// request, so closing the page interrupts it. resultPath returns the page that follows, given the replay's name.
+func (s *operatorServer) streamReplay(
+	w http.ResponseWriter, r *request, job *replayJob, total int, resultPath func(name string) string,
+) {
+	var mu sync.Mutex
+	send := func(write func()) {
+		mu.Lock()
+		defer mu.Unlock()
+		write()
+		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.
+	}
+	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the progress back.
+	s.render(w, http.StatusOK, "header", s.newFrame(r, "Compare models"))
+	send(func() { s.write(w, "replay-start", replayProgressView{Total: total}) })
+	var (
+		wait    string
+		waitEnd time.Time
+	)
+	job.onProgress = func(refusal *replay.Refusal) {
+		send(func() {
+			// Other requests can finish during a wait.
+			if refusal != nil && refusal.GiveUpReason == "" {
+				wait, waitEnd = refusal.String(), s.now().Add(refusal.Delay)
+			} else if !s.now().Before(waitEnd) {
+				wait = ""
+			}
+			summary := job.report.Summary()
+			progress := replayProgressView{Done: summary.Requests, Total: total, Wait: wait}
+			for _, count := range summary.Skipped {
+				progress.Done += count
+			}
+			s.write(w, "replay-progress", progress)
+		})
+	}
+
+	stopHeartbeat := repeat(r.Context(), heartbeatInterval, func() { send(func() { _, _ = io.WriteString(w, "\n") }) })
+	name, err := s.runReplay(r.Context(), job)
+	stopHeartbeat()
+
+	var end replayEndView
+	switch {
+	case r.Context().Err() != nil:
+		return // The page is gone, or the server is about to be.
+	case err != nil:
+		end.Problem = s.newReplayProblem(err)
+	default:
+		end.ResultURL = r.filter.withoutConditions().url(resultPath(name))
+	}
+	s.write(w, "replay-end", end)
+	s.write(w, "footer", footerView{})
+}
+
+// repeat calls a function at an interval. After stop has returned, no call is running.
+func repeat(ctx context.Context, interval time.Duration, call func()) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for {
+			select {
+			case <-time.After(interval):
+				call()
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
