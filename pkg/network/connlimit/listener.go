@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -66,7 +67,7 @@ type Listener struct {
 	conns    []*conn
 	sources  map[netip.Addr]*source
 	dropped  int64
-	loggedAt time.Time
+	warnings rate.Sometimes
 }
 
 // source is the state that the connections from one address share.
@@ -86,6 +87,7 @@ func NewListener(listener net.Listener, options Options) *Listener {
 		slots:    make(chan struct{}, 2*options.MaxConns),
 		closed:   make(chan struct{}),
 		sources:  make(map[netip.Addr]*source),
+		warnings: rate.Sometimes{Interval: logInterval},
 	}
 }
 
@@ -147,14 +149,13 @@ func (l *Listener) admit(newcomer *conn, now time.Time) (victim *conn) {
 
 	victim = chooseVictim(l.conns, newcomer, now)
 	l.dropped++
-	if now.Sub(l.loggedAt) >= logInterval {
-		l.loggedAt = now
+	l.warnings.Do(func() {
 		l.options.Logger.Warn("connection limit reached; closing connections to make room for new ones",
 			zap.Stringer("address", l.Addr()),
 			zap.Stringer("client", victim.source.addr),
 			zap.Int("clientConnections", victim.source.open),
 			zap.Int64("closedTotal", l.dropped))
-	}
+	})
 	l.remove(victim)
 	return victim
 }

@@ -49,7 +49,8 @@ var (
 	errRejected    = errors.New("the endpoint rejected some spans: see its log")
 )
 
-// client speaks OTLP/HTTP with binary Protobuf to one backend.
+// client speaks OTLP/HTTP with binary Protobuf to one backend. The SDK's otlptracehttp would put the response body,
+// which can repeat a span's content, into the errors that we log.
 type client struct {
 	retrying  *retryablehttp.Client
 	tracesURL string

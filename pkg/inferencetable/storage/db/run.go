@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/time/rate"
 )
 
 // backgroundInterval is how often the DB reads the clock, checks whether retention is due, and closes cached blocks.
@@ -124,11 +125,10 @@ func repeat(
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	// Log at most once a minute, because some tasks fail every second while the storage is down.
-	var loggedAt time.Time
+	sometimes := rate.Sometimes{Interval: time.Minute}
 	for ctx.Err() == nil {
-		if err := task(ctx); err != nil && ctx.Err() == nil && time.Since(loggedAt) >= time.Minute {
-			loggedAt = time.Now()
-			logger.Error(failure+"; will retry", zap.Error(err))
+		if err := task(ctx); err != nil && ctx.Err() == nil {
+			sometimes.Do(func() { logger.Error(failure+"; will retry", zap.Error(err)) })
 		}
 		select {
 		case <-ticker.C:
