@@ -36,6 +36,10 @@ func parseSensitiveNames(names []string, labels Labels) (sensitiveNames, error) 
 		if strings.Contains(name, "=") {
 			return nil, fmt.Errorf("invalid %s name %q: for NAME=REGEXP, use %s", labels.Fields, name, labels.Patterns)
 		}
+		// The words of "salary,age" would form one name, which matches neither field.
+		if strings.Contains(name, ",") {
+			return nil, fmt.Errorf("invalid %s name %q: give each name its own entry", labels.Fields, name)
+		}
 		words := strings.FieldsFunc(camelCaseBoundary.ReplaceAllString(name, "$1$3 $2$4"), isSeparator)
 		if len(words) == 0 {
 			return nil, fmt.Errorf("invalid %s name %q: must contain a letter or digit, as in card_number",

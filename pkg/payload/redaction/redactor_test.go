@@ -54,3 +54,11 @@ func TestMaskKeepsLengthPrefixes(t *testing.T) {
 		}
 	}
 }
+
+func TestSeveralNamesInOneEntryAreRefused(t *testing.T) {
+	for name, isValid := range map[string]bool{"salary,age": false, "salary, age": false, "net salary": true} {
+		if _, err := redaction.New(redaction.Rules{Fields: []string{name}}, labels); (err == nil) != isValid {
+			t.Errorf("%q: got the error %v, want it to be valid: %t", name, err, isValid)
+		}
+	}
+}
