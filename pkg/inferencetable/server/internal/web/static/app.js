@@ -97,6 +97,8 @@ function setUpRangePicker(picker, searchBox) {
   const rangeNames = ["since", "until", "time"];
   const isEdited = () => searchBox && searchBox.value !== searchBox.defaultValue;
   const problem = Object.assign(document.createElement("p"), { className: "error", role: "alert" });
+  // The picker has two forms and one button, which applies what was edited last.
+  let lastEdited;
 
   function keepSearch(chosen) {
     const query = new URLSearchParams(new FormData(searchBox.form));
@@ -120,13 +122,17 @@ function setUpRangePicker(picker, searchBox) {
 
   picker.addEventListener("submit", async (event) => {
     event.preventDefault();
-    const chosen = new FormData(event.target);
+    const form = lastEdited?.value ? lastEdited.form : event.target;
+    const chosen = new FormData(form);
     problem.textContent = await check(chosen);
-    if (problem.textContent) return event.target.after(problem);
+    if (problem.textContent) return form.after(problem);
     if (isEdited()) keepSearch(chosen);
-    else event.target.submit();
+    else form.submit();
   });
-  picker.addEventListener("input", () => problem.remove());
+  picker.addEventListener("input", (event) => {
+    lastEdited = event.target;
+    problem.remove();
+  });
   picker.addEventListener("click", (event) => {
     if (!event.target.matches("a") || !isEdited()) return;
     event.preventDefault();
