@@ -7,6 +7,7 @@ package spreadsheet
 
 import (
 	"archive/zip"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,13 +24,16 @@ const (
 	maxUnpackedBytes = 512 << 20
 )
 
+// bytesPerCell is the memory of a cell without its text.
+const bytesPerCell = 16
+
 var errWorkbookTooLarge = fmt.Errorf("the workbook exceeds %d MiB, or %d MiB unpacked: "+
 	"remove the columns that are not needed, or save it as CSV", maxPackedBytes>>20, maxUnpackedBytes>>20)
 
 // openWorkbook returns the visible sheet that has a key in its header, or else the only one that has a table.
 func openWorkbook(file *io.SectionReader, keys []string) (*Sheet, error) {
 	sheets, names, err := readWorkbook(file, keys)
-	if errors.Is(err, errWorkbookTooLarge) {
+	if errors.Is(err, errWorkbookTooLarge) || errors.Is(err, errNotCalculated) {
 		return nil, err
 	}
 	if err != nil {
@@ -84,13 +88,20 @@ func readWorkbook(file *io.SectionReader, keys []string) (sheets []candidate, na
 	}
 
 	freeBytes := maxUnpackedBytes
-	for _, name := range book.GetSheetList() {
+	calc := book.WorkBook.CalcPr
+	isStale := calc != nil && calc.FullCalcOnLoad != nil && *calc.FullCalcOnLoad
+	for _, sheet := range book.WorkBook.Sheets.Sheet {
+		name := sheet.Name
 		if isVisible, _ := book.GetSheetVisible(name); !isVisible { // Rows reports an invalid name.
 			continue
 		}
-		rows, err := readSheet(book, name, &freeBytes)
-		if err != nil {
+		rows, rowsErr := readSheet(book, name, &freeBytes)
+		markup, markupErr := sheetMarkup(book, sheet.ID)
+		if err := cmp.Or(rowsErr, markupErr); err != nil {
 			return nil, nil, err
+		}
+		if err := cmp.Or(checkFormulas(markup, isStale), fillMergedCells(rows, markup, &freeBytes)); err != nil {
+			return nil, nil, fmt.Errorf("sheet %q: %w", name, err)
 		}
 		all := func(yield func(Row, error) bool) {
 			for _, row := range rows {
@@ -137,7 +148,6 @@ func checkArchive(file *io.SectionReader) error {
 // readSheet returns the rows that are not empty. It subtracts their memory from freeBytes, because a few bytes of a file
 // can repeat a long text, or name a distant column.
 func readSheet(book *excelize.File, name string, freeBytes *int) ([]Row, error) {
-	const bytesPerCell = 16
 	reader, err := book.Rows(name)
 	if err != nil {
 		return nil, err

@@ -154,3 +154,43 @@ func TestLargeOrDamagedWorkbookIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestMergedCellCountsInEachOfItsRows(t *testing.T) {
+	book := excelize.NewFile()
+	for cell, row := range map[string][]any{
+		"A1": {"Title"}, "A2": {"id", "a", "b"}, "A3": {"x", 1, 2}, "A4": {"y"}, "A6": {"z"}, "A7": {"after"},
+	} {
+		check(t, book.SetSheetRow("Sheet1", cell, &row))
+	}
+	check(t, book.MergeCell("Sheet1", "A1", "C1"), book.MergeCell("Sheet1", "C3", "C6"))
+	packed, err := book.WriteToBuffer()
+	check(t, err)
+	if got, want := dump(packed.String()), "id|a|b/x|1|2/y||2/z||2/after||"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestFormulaNeedsAResult(t *testing.T) {
+	book := excelize.NewFile()
+	check(t, book.SetCellStr("Sheet1", "A1", "id"), book.SetCellFormula("Sheet1", "A2", "1/2"))
+	packed, err := book.WriteToBuffer()
+	check(t, err)
+	if got, want := dump(packed.String()), `sheet "Sheet1": cell A2: its formula`; !strings.HasPrefix(got, want) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+
+	for _, test := range []struct {
+		cell             string
+		isStale, isValid bool
+	}{
+		{`<c><f>1/2</f><v/></c>`, false, false},
+		{`<c><f>1/2</f><v>0</v></c>`, true, false},
+		{`<c><f>1-1</f><v>0</v></c>`, false, true},
+		{`<c t="str"><f>""</f><v></v></c>`, false, true},
+		{`<c><f>1/2</f><v>0.5</v></c><c><v>0</v></c><c/>`, true, true},
+	} {
+		if err := checkFormulas([]byte(test.cell), test.isStale); (err == nil) != test.isValid {
+			t.Errorf("%+v: got the error %v", test, err)
+		}
+	}
+}
