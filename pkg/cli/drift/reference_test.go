@@ -168,6 +168,7 @@ func TestReferenceAsPeopleSaveIt(t *testing.T) {
 		"ansi.csv":       {with("é", "\xe9"), "2", "line 2: the file is not in UTF-8"},
 		"thousands.csv":  {with("1234.5", `"1,234"`), "2", `line 2, column "income": "1,234" can be`},
 		"date.csv":       {with("2026-04-03", "03/04/2026"), "2", `line 2, column "joined": "03/04/2026" is ambiguous`},
+		"formula.csv":    {with("1234.5", "#DIV/0!"), "2", "the error of a formula"},
 		"serial.csv":     {with("2026-04-03", "46115"), "2", "the traffic has dates"},
 		"units.csv":      {file(",", header+"\nEUR|||date|", row), "2", "line 2 has texts"},
 	} {

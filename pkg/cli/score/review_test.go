@@ -73,3 +73,11 @@ func TestReviewOfADownload(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedFormulaIsNoLabel(t *testing.T) {
+	_, run := newTable(t)
+	const review = "correlation_id,a\nexchange-1,#1\nexchange-2,"
+	clitest.CheckResult(t, run(review+"#N/A", "score -f - --column a"), 2, "line 3", "error of a formula")
+	clitest.CheckResult(t, run("exchange,name,label\nexchange-1,a,#REF!", "score -f -"), 2, "line 2", "error of a formula")
+	clitest.CheckResult(t, run(review+"N/A", "score -f - --column a"), 0, "Attached 2 of 2")
+}

@@ -73,6 +73,9 @@ func parseRow(sheet *spreadsheet.Sheet, header, cells []string) (score table.Sco
 		case "name":
 			score.Name = cell
 		case "label":
+			if err := spreadsheet.CheckResult(cell); err != nil {
+				return score, fmt.Errorf("invalid label: %w", err)
+			}
 			score.Label = cell
 		case "explanation":
 			score.Explanation = cell
@@ -104,7 +107,7 @@ func parseRow(sheet *spreadsheet.Sheet, header, cells []string) (score table.Sco
 // parseValue returns nil if a cell is neither a number nor a boolean.
 func parseValue(sheet *spreadsheet.Sheet, cell string, column int) (*float64, error) {
 	text, err := sheet.Number(cell, column)
-	if err != nil {
+	if err = cmp.Or(err, spreadsheet.CheckResult(cell)); err != nil {
 		return nil, fmt.Errorf("invalid value: %w", err)
 	}
 	if value, isBool := spreadsheet.Bool(text); isBool {

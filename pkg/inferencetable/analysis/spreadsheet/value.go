@@ -153,6 +153,16 @@ func (s *Sheet) decideMark(cell string, column int) habit {
 	return 0
 }
 
+// CheckResult fails for what a spreadsheet program saves in place of a formula that has failed.
+func CheckResult(cell string) error {
+	switch cell {
+	case "#N/A", "#DIV/0!", "#VALUE!", "#REF!", "#NAME?", "#NUM!", "#NULL!", "#SPILL!", "#CALC!":
+		return fmt.Errorf("%s is the error of a formula: correct or empty the cell", cell)
+	default:
+		return nil
+	}
+}
+
 // Category returns a text without the differences that a spreadsheet does not show: the spaces around it, and whether its
 // accents are composed.
 func Category(text string) string {
