@@ -42,7 +42,7 @@ func fromFile(file *io.SectionReader, reviewed []string) (scores source, ignored
 		if len(reviewed) > 0 {
 			return nil, nil, errors.New("it has JSON lines, which have no columns: remove --column")
 		}
-		return func(visit func(table.Score) error) error { return readJSONLines(spreadsheet.Text(file), visit) }, nil, nil
+		return func(visit func(entry) error) error { return readJSONLines(spreadsheet.Text(file), visit) }, nil, nil
 	}
 	sheet, err := spreadsheet.Open(file, exchangeColumn, table.CorrelationIDColumn.Name)
 	switch {
@@ -66,7 +66,7 @@ func startsWithObject(reader *bufio.Reader) bool {
 	}
 }
 
-func readJSONLines(reader io.Reader, visit func(table.Score) error) error {
+func readJSONLines(reader io.Reader, visit func(entry) error) error {
 	lines := bufio.NewScanner(reader)
 	lines.Buffer(nil, maxFileBytes+1)
 	for number := 1; lines.Scan(); number++ {
@@ -75,7 +75,7 @@ func readJSONLines(reader io.Reader, visit func(table.Score) error) error {
 		}
 		score, err := scoring.Parse(lines.Bytes())
 		if err == nil {
-			err = visit(score)
+			err = visit(entry{Score: score})
 		}
 		if err != nil {
 			return fmt.Errorf("line %d: %w", number, err)

@@ -9,20 +9,45 @@ import (
 	"cmp"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
+// hopFields tell apart the requests that share a correlation ID, such as a transformer's and its predictor's.
+var hopFields = [...]string{"namespace", "service", "component"}
+
+// hop has a value for each of hopFields. An empty one matches any request.
+type hop [len(hopFields)]string
+
+// narrow returns a copy of where with the conditions of the hop.
+func (h hop) narrow(where map[string]string) map[string]string {
+	narrowed := make(map[string]string)
+	maps.Copy(narrowed, where)
+	for i, value := range h {
+		if value != "" {
+			narrowed[hopFields[i]] = value
+		}
+	}
+	return narrowed
+}
+
+// entry is a score, and the hop that it is meant for.
+type entry struct {
+	table.Score
+	hop hop
+}
+
 // source passes scores to visit, and stops at the first error. It can be called several times, so that all scores can be
 // checked before any is sent, without holding them in memory.
-type source func(visit func(table.Score) error) error
+type source func(visit func(entry) error) error
 
 // withDefaults supplies the ID, the Source and the Explanation for scores without their own.
 func (s source) withDefaults(defaults table.Score) source {
-	return func(visit func(table.Score) error) error {
-		return s(func(score table.Score) error {
+	return func(visit func(entry) error) error {
+		return s(func(score entry) error {
 			score.ID = cmp.Or(score.ID, defaults.ID)
 			score.Source = cmp.Or(score.Source, defaults.Source)
 			score.Explanation = cmp.Or(score.Explanation, defaults.Explanation)
@@ -35,11 +60,11 @@ func (s source) withDefaults(defaults table.Score) source {
 func (s source) check() (count int, err error) {
 	// Only hashes are kept. A collision is unlikely, would only refuse the file, and would not recur in the next run.
 	seed, seen := maphash.MakeSeed(), make(map[uint64]struct{})
-	err = s(func(score table.Score) error {
+	err = s(func(score entry) error {
 		if err := cmp.Or(score.Validate(), score.CheckTime(time.Now())); err != nil {
 			return err
 		}
-		key := maphash.Comparable(seed, [3]string{score.Exchange, score.Name, score.ID})
+		key := maphash.Comparable(seed, [...][3]string{{score.Exchange, score.Name, score.ID}, score.hop})
 		if _, isSeen := seen[key]; isSeen {
 			return fmt.Errorf("%s has the score %s twice: remove one, or give each its own id", score.Exchange, score.Name)
 		}
@@ -51,7 +76,7 @@ func (s source) check() (count int, err error) {
 
 // fromArguments returns the scores NAME=VALUE of one exchange.
 func fromArguments(exchange string, assignments []string) source {
-	return func(visit func(table.Score) error) error {
+	return func(visit func(entry) error) error {
 		for _, assignment := range assignments {
 			name, text, _ := strings.Cut(assignment, "=")
 			if text == "" {
@@ -63,7 +88,7 @@ func fromArguments(exchange string, assignments []string) source {
 			} else {
 				score.Label = text
 			}
-			if err := visit(score); err != nil {
+			if err := visit(entry{Score: score}); err != nil {
 				return err
 			}
 		}

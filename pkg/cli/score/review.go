@@ -50,6 +50,7 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
 	}
+	hopOf := findHop(sheet.Header)
 	err = visitRows(sheet, func(cells []string) error {
 		for _, column := range columns {
 			cell := cells[column.index]
@@ -58,7 +59,7 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
 		}
 		return nil
 	})
-	return func(visit func(table.Score) error) error {
+	return func(visit func(entry) error) error {
 		return visitRows(sheet, func(cells []string) error {
 			for _, column := range columns {
 				if cells[column.index] == "" {
@@ -66,7 +67,7 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
 				}
 				score, err := column.parse(sheet, cells[column.index])
 				if score.Exchange = usage.ParseCSVCell(cells[key]); err == nil {
-					err = visit(score)
+					err = visit(entry{score, hopOf(cells)})
 				}
 				if err != nil {
 					return fmt.Errorf("column %s: %w", column.name, err)
@@ -75,6 +76,25 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
 			return nil
 		})
 	}, err
+}
+
+// findHop returns a function that reads the hop of a row. Unless the header has all of the download's columns for it, a
+// column such as service may mean something else, and the hop is empty.
+func findHop(header []string) func(cells []string) hop {
+	header, _ = spreadsheet.Respell(header, hopFields[:]) // An ambiguous header has no hop.
+	var columns []int
+	for _, field := range hopFields {
+		columns = append(columns, slices.Index(header, field))
+	}
+	if slices.Contains(columns, -1) {
+		columns = nil
+	}
+	return func(cells []string) (h hop) {
+		for i, column := range columns {
+			h[i] = usage.ParseCSVCell(cells[column])
+		}
+		return h
+	}
 }
 
 func findReviewColumns(header, names []string) (key int, columns []*reviewColumn, err error) {

@@ -8,7 +8,9 @@ package score
 import (
 	"strings"
 	"testing"
+	"time"
 
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/xuri/excelize/v2"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
@@ -80,4 +82,40 @@ func TestFailedFormulaIsNoLabel(t *testing.T) {
 	clitest.CheckResult(t, run(review+"#N/A", "score -f - --column a"), 2, "line 3", "error of a formula")
 	clitest.CheckResult(t, run("exchange,name,label\nexchange-1,a,#REF!", "score -f -"), 2, "line 2", "error of a formula")
 	clitest.CheckResult(t, run(review+"N/A", "score -f - --column a"), 0, "Attached 2 of 2")
+}
+
+func TestReviewScoresTheHopOfItsRow(t *testing.T) {
+	server, run := newTable(t)
+	for _, component := range []string{"transformer", "predictor"} {
+		event := cloudevents.New()
+		event.SetID("shared")
+		event.SetSource("my-model")
+		event.SetTime(time.Now().Add(-time.Minute))
+		event.SetType("io.kubeflow.serving.inference.response")
+		event.SetExtension("emptybody", "true")
+		event.SetExtension("unpaired", "true")
+		event.SetExtension("component", component)
+		if err := server.Handler.Ingest(t.Context(), &event); err != nil {
+			t.Fatal(err)
+		}
+		server.MustFlush()
+	}
+	var file string
+	for line := range strings.Lines(run("", "find -o csv").Stdout) {
+		added := ",,"
+		switch {
+		case file == "":
+			added = ",both,one"
+		case strings.Contains(line, "transformer"):
+			added = ",1,3"
+		case strings.Contains(line, "shared"):
+			added = ",2,"
+		}
+		file += strings.TrimSpace(line) + added + "\n"
+	}
+	for _, flags := range []string{"", " --where component=predictor"} {
+		clitest.CheckResult(t, run(file, "score -f - --column both --column one"+flags), 0, "Attached 3 of 3")
+		clitest.CheckResult(t, run("", "find --where component=transformer"), 0, "both=1  one=3\n")
+		clitest.CheckResult(t, run("", "find --where component=predictor"), 0, "both=2\n")
+	}
 }

@@ -49,28 +49,34 @@ func send(
 	defer stop()
 
 	outcomes := make(map[table.ScoreState]outcome)
-	var batch []table.Score
-	var batchBytes, sent int
+	batches := make(map[hop][]table.Score)
+	var held, heldBytes, sent int
 	var sendErr error
 	flush := func() error {
-		var states []table.ScoreState
-		states, sendErr = scorer.AddScores(ctx, table.ScoreRequest{Scores: batch, Where: where, Await: true})
-		for i, state := range states {
-			outcomes[state] = outcomes[state].with(batch[i].Exchange)
+		for hop, batch := range batches {
+			var states []table.ScoreState
+			states, sendErr = scorer.AddScores(ctx, table.ScoreRequest{Scores: batch, Where: hop.narrow(where), Await: true})
+			for i, state := range states {
+				outcomes[state] = outcomes[state].with(batch[i].Exchange)
+			}
+			advance(len(states))
+			if sent += len(states); sendErr != nil {
+				return sendErr
+			}
 		}
-		advance(len(states))
-		batch, batchBytes, sent = batch[:0], 0, sent+len(states)
-		return sendErr
+		clear(batches)
+		held, heldBytes = 0, 0
+		return nil
 	}
-	err := scores(func(score table.Score) error {
-		line, _ := json.Marshal(score) // The client reports a score that cannot be encoded.
+	err := scores(func(e entry) error {
+		line, _ := json.Marshal(e.Score) // The client reports a score that cannot be encoded.
 		bytes := len(line) + len("\n")
-		if len(batch) == table.MaxScoresPerRequest || batchBytes+bytes > table.MaxScoreRequestBytes {
+		if held == table.MaxScoresPerRequest || heldBytes+bytes > table.MaxScoreRequestBytes {
 			if err := flush(); err != nil {
 				return err
 			}
 		}
-		batch, batchBytes = append(batch, score), batchBytes+bytes
+		batches[e.hop], held, heldBytes = append(batches[e.hop], e.Score), held+1, heldBytes+bytes
 		return nil
 	})
 	if err == nil {

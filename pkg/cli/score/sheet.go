@@ -37,13 +37,13 @@ func fromSheet(sheet *spreadsheet.Sheet) (scores source, ignored []string, err e
 	ignored = slices.DeleteFunc(slices.Clone(header), func(name string) bool {
 		return name == "" || slices.Contains(scoreColumns, name)
 	})
-	return func(visit func(table.Score) error) error {
+	return func(visit func(entry) error) error {
 		return visitRows(sheet, func(cells []string) error {
 			score, err := parseRow(sheet, header, cells)
 			if err != nil {
 				return err
 			}
-			return visit(score)
+			return visit(entry{Score: score})
 		})
 	}, ignored, nil
 }
