@@ -75,10 +75,16 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	if err := j.assignColumns(features); err != nil {
 		return nil, err
 	}
+	for source, column := range labels.columns {
+		isText := slices.ContainsFunc(j.key, func(c keyColumn) bool { return c.source == source && !c.isNumeric() })
+		if column.err != nil && !isText {
+			return nil, fmt.Errorf("read the labels: %w", column.err)
+		}
+	}
 
 	j.entries = make([]labelEntry, 0, labels.count())
 	for record := range labels.count() {
-		key := j.joinKey(func(c keyColumn) string { return c.normalize(labels.field(record, c.source)) })
+		key := j.joinKey(func(c keyColumn) string { return c.normalize(labels, record) })
 		entry := labelEntry{key: key, record: int32(record)}
 		if labels.rows != nil {
 			entry.row = labels.rows[record]
@@ -156,14 +162,14 @@ func (j *labelJoin) assignColumns(features []*column) error {
 
 func (j *labelJoin) haveSameLabels(a, b int) bool {
 	return !slices.ContainsFunc(j.sources, func(source int) bool {
-		return rows.ParseCell(j.labels.field(a, source)) != rows.ParseCell(j.labels.field(b, source))
+		return rows.ParseCell(j.labels.value(a, source)) != rows.ParseCell(j.labels.value(b, source))
 	})
 }
 
 func (j *labelJoin) addColumn(source int) {
 	label := &column{columnKey: columnKey{role: labelRole, name: j.labels.header[source]}}
 	for record := range j.labels.count() {
-		switch rows.ParseCell(j.labels.field(record, source)).Kind {
+		switch rows.ParseCell(j.labels.value(record, source)).Kind {
 		case rows.CellNumber:
 			label.numbers++
 		case rows.CellCategory:
@@ -184,11 +190,15 @@ func (j *labelJoin) joinKey(part func(keyColumn) string) string {
 
 // normalize makes equal numbers equal strings. A text column only loses a trailing ".0", because the IDs 1.1 and 1.10
 // differ, and so do 007 and 7.
-func (c keyColumn) normalize(field string) string {
-	if c.feature != nil && c.feature.kind() == flatparquet.Number {
-		return rows.ParseCell(field).String()
+func (c keyColumn) normalize(labels *Labels, record int) string {
+	if c.isNumeric() {
+		return rows.ParseCell(labels.value(record, c.source)).String()
 	}
-	return trimZeroFraction(field)
+	return trimZeroFraction(labels.field(record, c.source))
+}
+
+func (c keyColumn) isNumeric() bool {
+	return c.feature != nil && c.feature.kind() == flatparquet.Number
 }
 
 // rowKey returns the normalized key of a row whose features are in values.
@@ -236,7 +246,7 @@ func (j *labelJoin) fillRow(values []flatparquet.Value, b *batch, row int) {
 
 	entry.matches = min(entry.matches+1, 2)
 	for i, label := range j.columns {
-		field := j.labels.field(int(entry.record), j.sources[i])
+		field := j.labels.value(int(entry.record), j.sources[i])
 		if label.kind() == flatparquet.Text {
 			values[label.position] = optionalText(field)
 		} else {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package export
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -25,7 +26,8 @@ const MaxLabelBytes = 256 << 20
 // The key is all columns that are named correlation_id, request_id or response_id, or after a feature. Columns without
 // a name, such as the index of a pandas data frame, are ignored.
 type Labels struct {
-	header []string
+	header  []string
+	columns []labelColumn
 	// text concatenates all fields of all records. ends holds each field's end offset.
 	text string
 	ends []uint32
@@ -61,8 +63,7 @@ func readLabels(in io.Reader, maxBytes int64) (*Labels, error) {
 	if err != nil {
 		return nil, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
 	}
-	isNumeric, err := labels.findNumericColumns(sheet)
-	if err != nil {
+	if labels.columns, err = newLabelColumns(sheet, labels.header); err != nil {
 		return nil, err
 	}
 
@@ -72,12 +73,7 @@ func readLabels(in io.Reader, maxBytes int64) (*Labels, error) {
 			return nil, err
 		}
 		for i, cell := range row.Cells {
-			if !isNumeric[i] {
-				continue
-			}
-			if row.Cells[i], err = sheet.Number(cell, i); err != nil {
-				return nil, fmt.Errorf("line %d, column %.100q: %w", row.Line, labels.header[i], err)
-			}
+			labels.columns[i].convert(sheet, cell, labels.count(), row.Line)
 		}
 		if err := labels.add(row.Cells, &text); err != nil {
 			return nil, fmt.Errorf("line %d: %w", row.Line, err)
@@ -92,23 +88,6 @@ func readLabels(in io.Reader, maxBytes int64) (*Labels, error) {
 
 var errNoLabels = errors.New("the file has no labels: it needs a header such as request_id,label, and a line per label")
 
-// findNumericColumns marks the columns without an ID or a text. Among texts, 1,2 can be a list.
-func (l *Labels) findNumericColumns(sheet *spreadsheet.Sheet) ([]bool, error) {
-	isNumeric := make([]bool, len(l.header))
-	for i, name := range l.header {
-		isNumeric[i] = name != "" && !slices.Contains(idNames, name)
-	}
-	for row, err := range sheet.Rows() {
-		if err != nil {
-			return nil, err
-		}
-		for i, cell := range row.Cells {
-			isNumeric[i] = isNumeric[i] && (rows.ParseCell(cell).Kind != rows.CellCategory || spreadsheet.IsNumber(cell))
-		}
-	}
-	return isNumeric, nil
-}
-
 func (l *Labels) add(record []string, text *strings.Builder) error {
 	for i, field := range record {
 		text.WriteString(field)
@@ -116,7 +95,7 @@ func (l *Labels) add(record []string, text *strings.Builder) error {
 		if l.header[i] != rowName {
 			continue
 		}
-		row, err := strconv.ParseInt(trimZeroFraction(field), 10, 32)
+		row, err := strconv.ParseInt(trimZeroFraction(cmp.Or(l.columns[i].plainAt(len(l.rows)), field)), 10, 32)
 		if err != nil || row < 0 {
 			return errors.New("the column row must be a position in the batch: 0, 1, 2 and so on")
 		}
@@ -154,6 +133,12 @@ func (l *Labels) count() int {
 	return len(l.ends) / len(l.header)
 }
 
+// value returns a field in its plain spelling.
+func (l *Labels) value(record, column int) string {
+	return cmp.Or(l.columns[column].plainAt(record), l.field(record, column))
+}
+
+// field returns a field as it is written.
 func (l *Labels) field(record, column int) string {
 	i := record*len(l.header) + column
 	if i == 0 {

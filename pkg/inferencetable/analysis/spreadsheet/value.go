@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package spreadsheet
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -208,6 +209,9 @@ func dateSpellings(cell string) (fits habit) {
 	return fits
 }
 
+// ErrAmbiguousDate means that a cell is a date, of which the order of day and month is unknown.
+var ErrAmbiguousDate = errors.New("is ambiguous, because the day or the month can be first: write it as YYYY-MM-DD")
+
 // Time reads a date, with or without a time of day. Without a zone, it is in UTC. It fails if the order of day and month
 // follows neither from the cell nor from its column.
 func (s *Sheet) Time(cell string, column int) (t time.Time, isTime bool, err error) {
@@ -229,8 +233,7 @@ func (s *Sheet) Time(cell string, column int) (t time.Time, isTime bool, err err
 		numbers := strings.Split(date, "/")
 		if order == dateOrders && strings.TrimLeft(numbers[0], "0") != strings.TrimLeft(numbers[1], "0") {
 			if order = s.habitOf(column) & dateOrders; order == 0 || order == dateOrders {
-				return time.Time{}, false,
-					fmt.Errorf("%.100q is ambiguous, because the day or the month can be first: write it as YYYY-MM-DD", cell)
+				return time.Time{}, false, fmt.Errorf("%.100q %w", cell, ErrAmbiguousDate)
 			}
 		}
 		layouts = []string{"1/2/2006"}
