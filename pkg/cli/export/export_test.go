@@ -303,12 +303,12 @@ func TestExportLeavesTheOldFileAfterAnError(t *testing.T) {
 		{"--labels labels.csv --format chats", "", "only with --format rows"},
 		{"--labels labels.csv --output ./labels.csv", "", "would replace"},
 		{"--labels labels.csv", "request_id,label\n", "has no labels"},
-		{"--labels labels.csv", "request_id;label\na;1", "line 1: the header must name a key and a label"},
+		{"--labels labels.csv", "request_id|label\na|1", "line 1: the header must name a key and a label"},
 		{"--labels labels.csv", "request_id,row\na,1", "line 1: the header must name a key and a label"},
 		{"--labels labels.csv", "request_id,y,y\na,1,1", `line 1: the header has the column "y" twice`},
 		{"--labels labels.csv", "request_id,y\na,1\n\nb,1,2", "line 4: wrong number of fields"},
 		{"--labels labels.csv", "request_id,y\na,\"1\"2", "line 2"},
-		{"--labels labels.csv", "request_id,y\na,\"1\n2\"\nb,\xe9", "line 4: the file must be in UTF-8"},
+		{"--labels labels.csv", "request_id,y\na,\"1\n2\"\nb,\xe9", "line 4: the file is not in UTF-8"},
 		{"--labels labels.csv", "request_id,row,y\na,0,1\na,-1,1", "line 3: the column row"},
 	} {
 		mustWriteFile(t, "labels.csv", tc.labels)
