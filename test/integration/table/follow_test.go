@@ -50,6 +50,10 @@ func TestErrorsStayOnTheList(t *testing.T) {
 	b.loadPage(chromedp.KeyEvent(kb.Enter))
 	b.waitForText("#range summary", "Last 7 days")
 
+	b.run(chromedp.Click(chromedp.CSS("#range summary")), chromedp.SendKeys(chromedp.CSS("[name=time]"), "24h"))
+	b.loadPage(chromedp.Click(chromedp.CSS("#range button")))
+	b.waitForText("#range summary", "Last 24 hours")
+
 	b.waitForCharts()
 	server.uiServer.Close()
 	b.run(chromedp.Click(chromedp.CSS(".fields summary")))
