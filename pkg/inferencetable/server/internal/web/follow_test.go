@@ -31,7 +31,7 @@ func TestPauseHoldsAPointInTime(t *testing.T) {
 	store.rows = append(store.rows, newChat(7200, "late", "ok"))
 	reloaded := c.get(paused.url)
 	assertEqual(t, "rows", reloaded.rowInputs(), []string{"early"})
-	file := c.get(reloaded.find(`id="download-default" href="([^"]*)"`))
+	file := c.get(reloaded.find(`href="(/download/csv[^"]*)"`))
 	file.assertContains("early")
 	file.assertLacks("late,")
 	assertEqual(t, "link to resume", reloaded.find(`id="pause" href="([^"]*)"`), "/?since=2h")
