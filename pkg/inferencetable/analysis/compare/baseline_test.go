@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -82,5 +83,31 @@ func TestVerdictDoesNotDependOnOtherServices(t *testing.T) {
 	}
 	if got := among.Pairs[1].Summary; !strings.Contains(got, "nor ruled out in: failure rate") {
 		t.Errorf("got %q, want the reason for too few requests", got)
+	}
+}
+
+func TestGateIgnoresOnlyAFinishedRollout(t *testing.T) {
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(200)) }
+	serving, canary := steady("a-2", 1200, 300, 900), steady("a-3", 600, 600, 900)
+	for name, test := range map[string]struct {
+		rows []rowset.Rows
+		want string
+	}{
+		"replaced":               {[]rowset.Rows{steady("a-1", 600, 0, 300), serving, canary}, "false <nil>"},
+		"slower, after a canary": {[]rowset.Rows{steady("a-1", 900, 0, 500, slow), serving, canary}, "false <nil>"},
+		"died beside the canary": {[]rowset.Rows{steady("a-1", 700, 0, 605), serving, canary}, `"a-1" has logged no request`},
+		"the canary has died": {
+			[]rowset.Rows{steady("a-1", 600, 0, 300), serving, steady("a-3", 400, 600, 700)}, `"a-3" has logged no request`,
+		},
+		"no later rollout": {[]rowset.Rows{steady("a-1", 600, 0, 300), serving}, `"a-1" has logged no request`},
+		"both are worse": {
+			[]rowset.Rows{steady("a-1", 600, 0, 300), steady("a-2", 1200, 300, 900, slow), steady("a-3", 600, 600, 900, slow)},
+			"true <nil>",
+		},
+	} {
+		isWorse, err := compareRevisions(t, slices.Concat(test.rows...), "", "").Gate()
+		if got := fmt.Sprint(isWorse, err); !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
 	}
 }

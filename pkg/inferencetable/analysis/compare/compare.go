@@ -39,7 +39,7 @@ var serviceFields = []string{"namespace", "service", "component"}
 type Comparison struct {
 	// Field is the column or attribute whose values are compared.
 	Field string
-	// Pairs lists the worse candidates first, and then the pairs that cannot be evaluated.
+	// Pairs lists the worse candidates first, and then the pairs that cannot be evaluated. Past rollouts are last.
 	Pairs []Pair
 	// Report is the usage in the whole period of the query. Its warnings apply to the comparison.
 	Report *usage.Report
@@ -79,6 +79,8 @@ type Pair struct {
 	silence *silence
 	// mayBeChance is true if the verdict Worse would not survive a correction for the pairs of all services.
 	mayBeChance bool
+	// isPast is true for a finished rollout in which the candidate was not worse. The gate ignores such a pair.
+	isPast bool
 }
 
 // Side is the baseline or the candidate of a [Pair].
@@ -108,6 +110,12 @@ type scope struct {
 type match struct {
 	scope               []string
 	baseline, candidate *Side
+}
+
+// precedes reports whether m is the finished rollout of the baseline of next: the Revision that it replaced had stopped
+// before the candidate of next began.
+func (m match) precedes(next match) bool {
+	return m.candidate == next.baseline && m.baseline.lastRequest.Before(next.candidate.firstRequest)
 }
 
 // New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
@@ -167,9 +175,14 @@ func New(
 		if err != nil {
 			return nil, err
 		}
+		if pair.Verdict != Worse && slices.ContainsFunc(matches, m.precedes) {
+			pair.isPast = true
+			pair.Summary += fmt.Sprintf(" The gate ignores this, because %q was retired before the next rollout.",
+				pair.Baseline.Value)
+		}
 		c.Pairs = append(c.Pairs, pair)
 	}
-	slices.SortStableFunc(c.Pairs, func(a, b Pair) int { return comparePrecedence(a.Verdict, b.Verdict) })
+	slices.SortStableFunc(c.Pairs, comparePairs)
 
 	lacksSide := len(c.Pairs) == 0 || min(c.Pairs[0].Baseline.whole.Logged, c.Pairs[0].Candidate.whole.Logged) == 0
 	if lacksSide && !namesRoute {
@@ -182,6 +195,18 @@ func New(
 		c.lacksBodies = count.Exchanges > 0
 	}
 	return c, nil
+}
+
+// comparePairs puts the pair first that decides the gate.
+func comparePairs(a, b Pair) int {
+	switch {
+	case a.isPast == b.isPast:
+		return comparePrecedence(a.Verdict, b.Verdict)
+	case a.isPast:
+		return 1
+	default:
+		return -1
+	}
 }
 
 // countSessions sets c.sessions. A gRPC call that is logged as a whole is evaluated like any other request: it is
@@ -487,7 +512,7 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 	// Unless the user named the sides or Revision numbers show which is newer, the baseline may really be the canary. The
 	// verdict "better" would then mean that the canary is worse.
 	for _, pair := range c.Pairs {
-		if pair.Verdict == Better && !c.isNamed && !c.hasLatestRevision(pair) {
+		if pair.Verdict == Better && !pair.isPast && !c.isNamed && !c.hasLatestRevision(pair) {
 			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",
 				pair.Candidate.Value, pair.Baseline.Value)
 		}
