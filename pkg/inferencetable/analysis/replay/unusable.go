@@ -48,10 +48,19 @@ func responseForm(x *table.Exchange) bodyForm {
 // maintenance page. A predictive API has no fixed format, so the recorded response shows what an answer looks like.
 func failIfUnusable(recorded, replayed *table.Exchange) *Failure {
 	before, now := responseForm(recorded), responseForm(replayed)
-	isUnknown := recorded.ResponseBytes == nil || before == formEmpty ||
-		(recorded.ResponseOmitted != "" && strings.HasPrefix(recorded.ResponseType, "text/html"))
-	lostJSON := before == formJSON && now == formText && replayed.Decoder().Family() != payload.FamilyLLM
-	if isUnknown || now == before || (now != formEmpty && now != formPage && !lostJSON) {
+	var isUnusable bool
+	switch {
+	case recorded.HasFailed():
+		isUnusable = now == formPage // An error does not show what an answer looks like.
+	case recorded.ResponseBytes == nil, *recorded.ResponseBytes == 0, before == formEmpty, before == now:
+	case now == formText:
+		isUnusable = before == formJSON && replayed.Decoder().Family() != payload.FamilyLLM
+	case now == formPage:
+		isUnusable = recorded.ResponseOmitted == "" || !strings.HasPrefix(recorded.ResponseType, "text/html")
+	default:
+		isUnusable = now == formEmpty
+	}
+	if !isUnusable {
 		return nil
 	}
 	replayed.Failed, replayed.ErrorType = new(true), payload.ErrorTypeIncomplete

@@ -41,6 +41,26 @@ func TestUnusableResponseFails(t *testing.T) {
 	}
 }
 
+func TestRecordedErrorDoesNotShowTheFormOfAnAnswer(t *testing.T) {
+	const page = "<!DOCTYPE html><h1>Maintenance</h1>"
+	for _, tc := range []struct {
+		before, now string
+		isUnusable  bool
+	}{
+		{`{"detail":"out of memory"}`, "cat", false},
+		{`{"detail":"out of memory"}`, "", false},
+		{page, page, true},
+	} {
+		recorded := &table.Exchange{Status: 500, Failed: new(true), ResponseBytes: new(int64(len(tc.before)))}
+		recorded.SetResponseBody([]byte(tc.before))
+		replayed := &table.Exchange{Status: 200}
+		replayed.SetResponseBody([]byte(tc.now))
+		if failure := failIfUnusable(recorded, replayed); (failure != nil) != tc.isUnusable {
+			t.Errorf("from %q to %q: got the failure %v", tc.before, tc.now, failure)
+		}
+	}
+}
+
 func TestTokensCompareTheSameRequests(t *testing.T) {
 	counted := func() *table.Exchange {
 		return &table.Exchange{InputTokens: new(int64(10)), OutputTokens: new(int64(2))}
