@@ -46,6 +46,9 @@ type Service struct {
 // Component is a part of a KServe InferenceService. Any other service is a single unnamed component.
 type Component struct {
 	Name string
+	// HasOnlyEmptyBodies is true if no request had a body. Totals and Steps then count those requests, which may be the
+	// inferences. Otherwise they count them apart, so that polls do not dilute the failure rate.
+	HasOnlyEmptyBodies bool
 	Totals
 	// Steps lists the time steps that contain requests, oldest first.
 	Steps []Row
@@ -172,6 +175,8 @@ func ListServices(
 		Step:        table.Step(max(step, time.Minute).String()),
 		Prices:      prices,
 		IgnoresHops: true,
+
+		SeparatesEmptyBodies: true,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -179,6 +184,9 @@ func ListServices(
 
 	set := serviceSet{}
 	set.addReport(report)
+	if err := set.addBodiless(ctx, querier, report); err != nil {
+		return nil, nil, err
+	}
 	period.Engine = report.Filter.Engine
 	unreadable, err := set.addHistory(ctx, querier, period)
 	if err != nil {
@@ -201,6 +209,37 @@ func (set serviceSet) addReport(report *Report) {
 		service.Components[i].Add(row.Totals)
 		service.Components[i].Steps = append(service.Components[i].Steps, row)
 	}
+}
+
+// addBodiless replaces the usage of each component that has only requests with an empty body, of which the report
+// has no failures or latency.
+func (set serviceSet) addBodiless(ctx context.Context, querier table.Querier, report *Report) error {
+	bodiless := map[[3]string]*Component{}
+	for _, service := range set {
+		for i, component := range service.Components {
+			if component.Requests == 0 && component.EmptyBodies > 0 {
+				service.Components[i] = Component{Name: component.Name, HasOnlyEmptyBodies: true}
+				bodiless[[3]string{service.Namespace, service.Name, component.Name}] = &service.Components[i]
+			}
+		}
+	}
+	if len(bodiless) == 0 {
+		return nil
+	}
+	query := report.Query
+	query.Filter = OnlyEmptyBodies(query.Filter)
+	empty, err := NewReport(ctx, querier, query)
+	if err != nil {
+		return fmt.Errorf("count the requests with an empty body: %w", err)
+	}
+	report.Unreadable.Add(empty.Unreadable...)
+	for _, row := range empty.Rows {
+		if component := bodiless[[3]string(row.Values)]; component != nil {
+			component.Add(row.Totals)
+			component.Steps = append(component.Steps, row)
+		}
+	}
+	return nil
 }
 
 // addHistory adds the completeness summaries to the set, and the services that were seen before the period. It finds

@@ -60,6 +60,8 @@ type modelLine struct {
 	Component                             string
 	Requests                              link
 	FailureRate, Cancelled, Latency, Cost measureCell
+	// EmptyBodies says how Requests treats the requests with an empty body. It is empty without any.
+	EmptyBodies string
 	// FailuresURL lists the failures. It is empty without any.
 	FailuresURL string
 	// RequestBars and FailureBars are SVG paths.
@@ -173,8 +175,16 @@ func newModelRow(
 			part = requests.withGroup("component", component.Name)
 			noun = strings.TrimSpace(component.Name + " request")
 		}
-		usageURL := part.url(usagePath, measureParameter, usage.Requests.Name)
+		usageURL, emptyBodies := part.url(usagePath, measureParameter, usage.Requests.Name), ""
+		if component.HasOnlyEmptyBodies {
+			part, emptyBodies = part.withGroup("request_bytes", "0"), "with an empty body"
+			usageURL = part.url(usagePath, measureParameter, usage.Requests.Name)
+		} else if component.EmptyBodies > 0 {
+			part = part.withGroup("request_bytes!", "0")
+			emptyBodies = "and " + usage.EmptyBodies.Describe(component.Totals) + " with an empty body"
+		}
 		line := modelLine{
+			EmptyBodies: emptyBodies,
 			Component:   component.Name,
 			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
 			FailureRate: newMeasureCell(usage.FailureRate, component.Totals),
@@ -256,6 +266,9 @@ func describeMissing(summaries []completeness.Summary) string {
 func drawSparkline(rows []usage.Row, steps []table.Timestamp) (requests, failures string) {
 	const minHeight = 0.08
 
+	if len(rows) == 0 {
+		return "", "" // They were erased between two queries.
+	}
 	busiest := slices.MaxFunc(rows, func(a, b usage.Row) int { return cmp.Compare(a.Requests, b.Requests) })
 	draw := func(count func(usage.Row) int64) string {
 		var path strings.Builder

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -289,5 +290,25 @@ func TestModelsRefuseARangeThatEndsFirst(t *testing.T) {
 		p := newClient(t, newModelsStore()).do(http.MethodGet, "/models?"+query, nil)
 		p.assertStatus(http.StatusBadRequest)
 		p.assertLacks("Silent", "Bad Request")
+	}
+}
+
+func TestModelsCountEmptyBodiesAsUsageDoes(t *testing.T) {
+	store := newStore()
+	store.addRequests("polled", time.Hour, 10, 4)
+	for _, x := range slices.Concat(
+		store.addRequests("polled", time.Hour, 200, 1), store.addRequests("by-url", time.Hour, 20, 3),
+	) {
+		x.RequestBytes = new(int64(0))
+	}
+	c := newClient(t, store)
+	p := c.get("/models")
+
+	p.assertContains("10</a> <small>and 200 with an empty body", "20</a> <small>with an empty body")
+	for label, want := range map[string]int{"40 % of 10 requests failed": 4, "15 % of 20 requests failed": 3} {
+		assertEqual(t, label, len(c.get(p.find(`href="([^"]*)">`+label)).rowInputs()), want)
+	}
+	for _, count := range []string{"10", "20"} {
+		c.get(p.find(`href="([^"]*)">` + count + `<`)).assertContains("Requests <b>" + count + "</b>")
 	}
 }
