@@ -132,6 +132,9 @@ func (c *comparison) evaluate() Finding {
 	if hasOutage {
 		return outage
 	}
+	if placeholder, isFound := c.findPlaceholder(); isFound {
+		return c.drifted(stuckMeasure, change{condition: placeholder})
+	}
 
 	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram(), isConstant: isConstant}
 	isText := c.current.numbers == 0 && c.current.strings > 0 && c.vocabulary == nil
@@ -374,9 +377,15 @@ func (c *comparison) noise(m measure) float64 {
 	return math.Sqrt(exponent) * c.standardError(m, c.current)
 }
 
-// standardError returns sqrt(1/n + 1/m), where n and m are the effective sample sizes of a period and of the reference:
-// the rows divided by Kish's design effect. For example, 100 identical rows of each request count as one.
+// standardError returns sqrt(1/n + 1/m), where n and m are the [comparison.sampleSizes].
 func (c *comparison) standardError(m measure, period *distribution) float64 {
+	periodRows, referenceRows := c.sampleSizes(m, period)
+	return math.Sqrt(1/periodRows + 1/referenceRows)
+}
+
+// sampleSizes returns the effective sample sizes of a period and of the reference: the rows divided by Kish's design
+// effect. For example, 100 identical rows of each request count as one.
+func (c *comparison) sampleSizes(m measure, period *distribution) (periodRows, referenceRows float64) {
 	// Estimate the correlation from the reference if possible, because a fault in some requests inflates the correlation
 	// of the current period.
 	batched := slices.DeleteFunc(slices.Clone(c.reference), func(d *distribution) bool { return !d.batched })
@@ -394,11 +403,10 @@ func (c *comparison) standardError(m measure, period *distribution) float64 {
 	effectiveRows := func(d *distribution) float64 {
 		return float64(m.base(d)) / (1 + max(0, d.batchSize-1)*correlation)
 	}
-	referenceRows := 0.0
 	for _, d := range c.reference {
 		referenceRows += effectiveRows(d)
 	}
-	return math.Sqrt(1/effectiveRows(period) + 1/referenceRows)
+	return effectiveRows(period), referenceRows
 }
 
 // isSequence reports whether the column is a counter or a Unix time, whose growth is not drift.

@@ -37,3 +37,31 @@ func TestShiftIsExplainedByAStuckValue(t *testing.T) {
 		}
 	}
 }
+
+func TestRarePlaceholderIsStuck(t *testing.T) {
+	for name, test := range map[string]struct {
+		usual          generator
+		rows, repeated int
+		value          float64
+		want           string
+	}{
+		"zeros":           {ordinary, 299, 12, 0, "stuck at 0 in 4 % of rows"},
+		"half of them":    {ordinary, 150, 12, -1, "stuck at -1 in 8 % of rows"},
+		"could be chance": {ordinary, 299, 6, 0, "as usual"},
+		"one percent":     {ordinary, 2000, 20, 0, "stuck at 0 in 1 % of rows"},
+		"fewer":           {ordinary, 2000, 19, 0, "as usual"},
+		"a new extreme":   {ordinary, 299, 12, 7, "as usual"},
+		"has both signs":  {spread(-1, 1), 299, 12, 0, "as usual"},
+	} {
+		current := summarizeColumn(test.rows, 1, func(i int) drift.Value {
+			if i >= test.rows-test.repeated {
+				return drift.Number(test.value)
+			}
+			return test.usual(i)
+		})
+		finding := onlyFinding(t, drift.Compare(current, []*drift.Summary{summarizeColumn(test.rows, 1, test.usual)}))
+		if !strings.HasPrefix(finding.Sentence, test.want) {
+			t.Errorf("%s: got %q, want %q", name, finding.Sentence, test.want)
+		}
+	}
+}
