@@ -7,7 +7,9 @@ package payload
 
 import (
 	"cmp"
+	"math"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -95,10 +97,19 @@ func (u *userFields) readValue(field string, value gjson.Result) Claim {
 	// A number at the very end may have lost digits, and would then name another user.
 	if value.Type == gjson.Number && len(value.Raw) <= jsonview.MaxLabelBytes &&
 		!strings.HasSuffix(u.request, value.Raw) && gjson.Valid(value.Raw) {
-		// pandas turns the IDs of a column with gaps into floats.
-		u.number = cmp.Or(u.number, newClaim(field, strings.Clone(strings.TrimSuffix(value.Raw, ".0"))))
+		u.number = cmp.Or(u.number, newClaim(field, numericID(value)))
 	}
 	return newClaim(field, NormalizeUser(jsonview.Label(value)))
+}
+
+// numericID spells a whole number as an integer, so that one user has one ID. pandas writes the IDs of a column with
+// gaps as 12345678.0, and Java as 1.2345678E7.
+func numericID(number gjson.Result) string {
+	const maxExact = 1 << 53
+	if number.Num == math.Trunc(number.Num) && math.Abs(number.Num) < maxExact {
+		return strconv.FormatInt(int64(number.Num), 10)
+	}
+	return strings.Clone(strings.TrimSuffix(number.Raw, ".0"))
 }
 
 func (u *userFields) claim() Claim {
