@@ -86,9 +86,17 @@ func resolvePrinted(text string, now, start time.Time) string {
 	if err != nil {
 		return text
 	}
+	// At 01:00, the time 23:30 alone means last night.
+	if dayOfMonth == "" && start.IsZero() && parsed.After(now) {
+		parsed = parsed.AddDate(0, 0, -1)
+	}
 	// A row prints no year, and cannot be from the future.
 	if earlier := parsed.AddDate(-1, 0, 0); year == "" && parsed.After(now.Add(day)) && earlier.After(start) {
 		parsed = earlier
+	}
+	// A range such as 23:00 to 01:00 ends on the next day. If that made it most of a day, its ends are rather swapped.
+	if next := parsed.AddDate(0, 0, 1); dayOfMonth == "" && parsed.Before(start) && next.Sub(start) < day/2 {
+		parsed = next
 	}
 	switch localName, _ := parsed.Zone(); {
 	case zoneName != "" && !strings.EqualFold(zoneName, localName):
