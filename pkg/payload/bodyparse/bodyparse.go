@@ -55,7 +55,11 @@ func (s Span) In(text string) string {
 func Classify(contentType string, data []byte) (kind Kind, text string) {
 	data, _ = Decode(contentType, data)
 	text = jsonview.View(data)
-	switch kind = Sniff(contentType, data); {
+	kind = Sniff(contentType, data)
+	if kind == Events && !strings.Contains(text, "\ndata:") {
+		kind = Sniff("", data) // Servers also stream plain text under the type of events.
+	}
+	switch {
 	case kind != Multipart && !IsText(data):
 		return Binary, text
 	case kind == Text && isURLEncoded(text):

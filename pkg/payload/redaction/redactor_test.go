@@ -62,3 +62,24 @@ func TestSeveralNamesInOneEntryAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestMislabeledBodies(t *testing.T) {
+	const omitted = ""
+	pin := []string{"pin"}
+	for name, test := range map[string]struct {
+		fields                  []string
+		contentType, data, want string
+	}{
+		"CSV as events":  {pin, "text/event-stream", "a,pin\n1,2\n", "a,pin\n1,***\n"},
+		"text as events": {pin, "text/event-stream", "Here:\n{\"pin\":\n \"2\"}", "Here:\n{\"pin\":\n \"***\"}"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			redactor, _ := redaction.New(redaction.Rules{Fields: test.fields}, labels)
+			body := payload.Body{ContentType: test.contentType, Data: []byte(test.data)}
+			got, err := redactor.Body("/", rewrite.Source{Decoder: payload.ForPath("/"), Body: body}, 1<<10)
+			if string(got.Data) != test.want || (err != nil) != (test.want == omitted) {
+				t.Errorf("got %q (%v), want %q", got.Data, err, test.want)
+			}
+		})
+	}
+}
