@@ -33,8 +33,7 @@ func isMultipart(text string) bool {
 	if text = strings.TrimLeft(text, "\r\n"); !strings.HasPrefix(text, "--") {
 		return false
 	}
-	header, _, _ := strings.Cut(text[:min(len(text), maxHeadBytes)], "\r\n\r\n")
-	return strings.Contains(strings.ToLower(header), "\r\ncontent-")
+	return strings.Contains(strings.ToLower(text[:min(len(text), maxHeadBytes)]), "\r\ncontent-")
 }
 
 // FormParts yields the parts of a multipart form, and nothing for another body. The boundary is taken from the body.

@@ -65,13 +65,15 @@ func TestSeveralNamesInOneEntryAreRefused(t *testing.T) {
 
 func TestMislabeledBodies(t *testing.T) {
 	const omitted = ""
+	const bareFirstPart = "--b\r\n\r\nx\r\n--b\r\nContent-Disposition: form-data; name=api_key\r\n\r\n"
 	pin := []string{"pin"}
 	for name, test := range map[string]struct {
 		fields                  []string
 		contentType, data, want string
 	}{
-		"CSV as events":  {pin, "text/event-stream", "a,pin\n1,2\n", "a,pin\n1,***\n"},
-		"text as events": {pin, "text/event-stream", "Here:\n{\"pin\":\n \"2\"}", "Here:\n{\"pin\":\n \"***\"}"},
+		"CSV as events":         {pin, "text/event-stream", "a,pin\n1,2\n", "a,pin\n1,***\n"},
+		"text as events":        {pin, "text/event-stream", "Here:\n{\"pin\":\n \"2\"}", "Here:\n{\"pin\":\n \"***\"}"},
+		"part without a header": {nil, "multipart/form-data", bareFirstPart + "k", bareFirstPart + "***"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			redactor, _ := redaction.New(redaction.Rules{Fields: test.fields}, labels)
