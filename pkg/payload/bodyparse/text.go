@@ -49,7 +49,7 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 
 	hasMark := len(data) > 1 && (string(data[:2]) == "\xff\xfe" || string(data[:2]) == "\xfe\xff")
 	charset := declaredCharset(contentType)
-	if (charset == nil && !hasMark) || (IsText(data) && utf8.Valid(data)) || Declared(contentType) == Binary ||
+	if (charset == nil && !hasMark) || isUTF8(data) || Declared(contentType) == Binary ||
 		isMultipart(jsonview.View(data)) || LooksBinary(Transcode(charset, data[:min(len(data), headBytes)])) {
 		return data, false
 	}
@@ -61,6 +61,12 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 		return data, false
 	}
 	return text, true
+}
+
+// isUTF8 is [IsText], but takes an invalid end for a truncated character only if the text has a whole one beyond ASCII.
+func isUTF8(data []byte) bool {
+	isMultibyte := func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError }
+	return IsText(data) && (utf8.Valid(data) || bytes.ContainsFunc(data, isMultibyte))
 }
 
 // Transcode converts data to UTF-8 from a charset, unless a byte order mark names another. A nil charset is UTF-8. What

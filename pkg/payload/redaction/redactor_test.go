@@ -74,6 +74,9 @@ func TestMislabeledBodies(t *testing.T) {
 		"CSV as events":         {pin, "text/event-stream", "a,pin\n1,2\n", "a,pin\n1,***\n"},
 		"text as events":        {pin, "text/event-stream", "Here:\n{\"pin\":\n \"2\"}", "Here:\n{\"pin\":\n \"***\"}"},
 		"part without a header": {nil, "multipart/form-data", bareFirstPart + "k", bareFirstPart + "***"},
+		"truncated UTF-8 as Latin-1": {
+			[]string{"größe"}, "application/json; charset=latin1", "{\"größe\":\"1\",\"b\":\"\xc3", "{\"größe\":\"***\",\"b\":\"\xc3",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			redactor, _ := redaction.New(redaction.Rules{Fields: test.fields}, labels)
