@@ -77,6 +77,10 @@ func TestMislabeledBodies(t *testing.T) {
 		"truncated UTF-8 as Latin-1": {
 			[]string{"größe"}, "application/json; charset=latin1", "{\"größe\":\"1\",\"b\":\"\xc3", "{\"größe\":\"***\",\"b\":\"\xc3",
 		},
+		"Latin-1 as KOI8-R": {[]string{"größe"}, "application/json; charset=koi8-r", "{\"gr\xf6\xdfe\":1}", omitted},
+		"Latin-1 as GBK": {
+			nil, "application/json; charset=gbk", "{\"a\":\"\xe9\\\"\",\"api_key\":\"k\"}", "{\"a\":\"\xe9\\\"\",\"api_key\":\"***\"}",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			redactor, _ := redaction.New(redaction.Rules{Fields: test.fields}, labels)

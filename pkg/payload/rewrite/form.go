@@ -58,7 +58,7 @@ func (p *pass) findInMultipart(form string) []edit {
 		default:
 			edits := p.findInPart(part, kind, text)
 			// The positions in a decoded text are not those in the form.
-			if raw := part.Content.In(form); text != raw && (len(edits) > 0 || p.hasMisreadValue(jsonview.Bytes(raw))) {
+			if raw := part.Content.In(form); text != raw && (len(edits) > 0 || p.hasMisreadValue(raw, text)) {
 				p.fail()
 				return nil
 			}

@@ -150,13 +150,15 @@ func (p *pass) hasValue(text string) bool {
 	return len(p.findInPlainText(text, 1)) > 0
 }
 
-// HasMisreadValue reports whether the bytes of a text in another charset show a sensitive value if they are read as
-// UTF-8 or Latin-1, as a search reads them. That happens if the declared charset is false.
-func (r Rewriter) HasMisreadValue(data []byte) bool {
+// HasMisreadValue reports whether the bytes of a text in another charset show a sensitive value, or a name that the
+// text lacks, if they are read as UTF-8 or Latin-1, as a search reads them. That happens if the charset is false.
+func (r Rewriter) HasMisreadValue(data []byte, text string) bool {
 	p := r.newPass(Source{Decoder: payload.ForPath(""), Body: payload.Body{Data: data}})
-	return p.hasMisreadValue(data) || p.err != nil
+	return p.hasMisreadValue(jsonview.View(data), text) || p.err != nil
 }
 
-func (p *pass) hasMisreadValue(data []byte) bool {
-	return p.hasValue(jsonview.View(data)) || p.hasValue(jsonview.View(bodyparse.Transcode(charmap.Windows1252, data)))
+func (p *pass) hasMisreadValue(raw, text string) bool {
+	latin1, _ := charmap.Windows1252.NewDecoder().String(raw) // It replaces what is invalid.
+	hasHiddenName := (p.rules.HasName(raw) || p.rules.HasName(latin1)) && !p.rules.HasName(text)
+	return hasHiddenName || p.hasValue(raw) || p.hasValue(latin1)
 }
