@@ -50,10 +50,10 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	hasMark := len(data) > 1 && (string(data[:2]) == "\xff\xfe" || string(data[:2]) == "\xfe\xff")
 	charset := declaredCharset(contentType)
 	if (charset == nil && !hasMark) || isUTF8(data) || Declared(contentType) == Binary ||
-		isMultipart(jsonview.View(data)) || LooksBinary(Transcode(charset, data[:min(len(data), headBytes)])) {
+		isMultipart(jsonview.View(data)) || LooksBinary(transcode(charset, data[:min(len(data), headBytes)])) {
 		return data, false
 	}
-	text = Transcode(charset, data)
+	text = transcode(charset, data)
 	// Almost any bytes are valid UTF-16, but if they are in another charset or byte order, no ASCII comes out.
 	isASCII := func(r rune) bool { return r < utf8.RuneSelf }
 	isFalseUTF16 := !hasMark && isUTF16(charset) && !bytes.ContainsFunc(text, isASCII)
@@ -69,9 +69,9 @@ func isUTF8(data []byte) bool {
 	return IsText(data) && (utf8.Valid(data) || bytes.ContainsFunc(data, isMultibyte))
 }
 
-// Transcode converts data to UTF-8 from a charset, unless a byte order mark names another. A nil charset is UTF-8. What
+// transcode converts data to UTF-8 from a charset, unless a byte order mark names another. A nil charset is UTF-8. What
 // is invalid becomes U+FFFD.
-func Transcode(charset encoding.Encoding, data []byte) []byte {
+func transcode(charset encoding.Encoding, data []byte) []byte {
 	if charset == nil {
 		charset = xunicode.UTF8
 	}

@@ -83,5 +83,6 @@ func detectUTF16(value string) encoding.Encoding {
 }
 
 func decode(from encoding.Encoding, value string) string {
-	return jsonview.View(bodyparse.Transcode(from, jsonview.Bytes(value)))
+	text, _ := from.NewDecoder().String(value) // These decoders replace what is invalid.
+	return text
 }

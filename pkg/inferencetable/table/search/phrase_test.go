@@ -341,3 +341,10 @@ func BenchmarkPhrase(b *testing.B) {
 		})
 	}
 }
+
+func TestLatin1AfterAFalseByteOrderMark(t *testing.T) {
+	terms, err := Parse("", "Bäumler")
+	if err != nil || !terms[0].NewScanner()("\uFEFFname\nB\xe4umler\n") {
+		t.Errorf("the name was not found: %v", err)
+	}
+}
