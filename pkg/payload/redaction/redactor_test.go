@@ -66,6 +66,8 @@ func TestSeveralNamesInOneEntryAreRefused(t *testing.T) {
 func TestMislabeledBodies(t *testing.T) {
 	const omitted = ""
 	const bareFirstPart = "--b\r\n\r\nx\r\n--b\r\nContent-Disposition: form-data; name=api_key\r\n\r\n"
+	const picture = "--b\r\nContent-Disposition: form-data; name=f; filename=f\r\nContent-Type: text/plain\r\n\r\n" +
+		"\x89PNG\r\n\x1a\n\x00\r\n--b--"
 	pin := []string{"pin"}
 	for name, test := range map[string]struct {
 		fields                  []string
@@ -81,6 +83,8 @@ func TestMislabeledBodies(t *testing.T) {
 		"Latin-1 as GBK": {
 			nil, "application/json; charset=gbk", "{\"a\":\"\xe9\\\"\",\"api_key\":\"k\"}", "{\"a\":\"\xe9\\\"\",\"api_key\":\"***\"}",
 		},
+		"picture as text":    {pin, "multipart/form-data", picture, picture},
+		"text like a bitmap": {pin, "text/csv", "BMI,pin\n\xe9,2\n", omitted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			redactor, _ := redaction.New(redaction.Rules{Fields: test.fields}, labels)

@@ -51,8 +51,9 @@ func (p *pass) findInMultipart(form string) []edit {
 			e.replace(part.Content.Start, part.Content.End, payload.Mask)
 		case kind == bodyparse.Binary, kind == bodyparse.Multipart && !bodyparse.IsText(jsonview.Bytes(text)):
 			// Only a file can stay unread, and not one that is a text in an unknown charset.
-			isText := strings.HasPrefix(bodyparse.MediaType(part.ContentType), "text/")
-			if !part.IsFile || isText || (!bodyparse.LooksBinary(jsonview.Bytes(text)) && !isMedia(part.ContentType, text)) {
+			isText := strings.HasPrefix(bodyparse.MediaType(part.ContentType), "text/") ||
+				!bodyparse.LooksBinary(jsonview.Bytes(text))
+			if !part.IsFile || (isText && !isMedia(part.ContentType, text)) {
 				p.fail()
 			}
 		default:

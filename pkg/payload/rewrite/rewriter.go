@@ -111,7 +111,10 @@ func isProse(body payload.Body) bool {
 
 // isMedia reports whether a binary body is an image, audio or video. Any other binary format may have named values.
 func isMedia(declaredType, data string) bool {
-	detectedType := http.DetectContentType(jsonview.Bytes(data))
+	var detectedType string
+	if bodyparse.LooksBinary(jsonview.Bytes(data)) { // Otherwise, a table that begins with BMI passes for a bitmap.
+		detectedType = http.DetectContentType(jsonview.Bytes(data))
+	}
 	for _, contentType := range [...]string{bodyparse.MediaType(declaredType), detectedType} {
 		if kind, _, _ := strings.Cut(contentType, "/"); kind == "image" || kind == "audio" || kind == "video" {
 			return true
