@@ -83,8 +83,10 @@ func TestMislabeledBodies(t *testing.T) {
 		"Latin-1 as GBK": {
 			nil, "application/json; charset=gbk", "{\"a\":\"\xe9\\\"\",\"api_key\":\"k\"}", "{\"a\":\"\xe9\\\"\",\"api_key\":\"***\"}",
 		},
-		"picture as text":    {pin, "multipart/form-data", picture, picture},
-		"text like a bitmap": {pin, "text/csv", "BMI,pin\n\xe9,2\n", omitted},
+		"picture as text":         {pin, "multipart/form-data", picture, picture},
+		"text like a bitmap":      {pin, "text/csv", "BMI,pin\n\xe9,2\n", omitted},
+		"remark below the header": {pin, "text/csv", "pin;a b;c d;e f\nnote\n1;2;3;4", "pin;a b;c d;e f\n***\n***"},
+		"one column":              {pin, "text/csv", "a;b\nnote\n1;2", "a;b\nnote\n1;2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			redactor, _ := redaction.New(redaction.Rules{Fields: test.fields}, labels)

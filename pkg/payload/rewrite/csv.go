@@ -28,6 +28,11 @@ func (p *pass) findInCSV(text string, isCSV bool, nesting int) (edits []edit, is
 	var sensitive columns
 	if rows.hasMore() && (isCSV || len(header) > 1) {
 		sensitive = p.findHeader(header)
+		// A remark below the header makes a table look like one column. Its rows are then masked whole.
+		isSeparator := func(r rune) bool { return r == ';' || r == '\t' }
+		if len(header) == 1 && p.findHeader(strings.FieldsFunc(rows.row[0].In(text), isSeparator)) != nil {
+			sensitive = columns{true}
+		}
 	}
 	switch {
 	case sensitive != nil:
