@@ -42,6 +42,19 @@ func findCredentials(data []byte) []Span {
 	return orderSpans(spans, len(data))
 }
 
+// IsCredentialField reports whether [Credentials] finds the field at a path such as extra_body.api_key.
+func IsCredentialField(path string) bool {
+	document := `"value"`
+	for _, name := range slices.Backward(strings.Split(path, ".")) {
+		if strings.Trim(name, "0123456789") == "" {
+			document = "[" + document + "]"
+		} else {
+			document = `{"` + name + `":` + document + "}" // A valid path needs no escapes.
+		}
+	}
+	return len(Credentials([]byte(document))) > 0
+}
+
 var credentialAndFlatPushPatterns = sync.OnceValue(func() []string {
 	return slices.Concat(credentialPatterns(), flatPushCredentials)
 })

@@ -92,7 +92,7 @@ func (b *Builder) redact(e *Event, request *redactedRequest, reserve func(int) b
 		body, err = b.redactor.Body(e.Subject(), source, int(b.settings.LargestBody()))
 	}
 	isChanged := err != nil || !bytes.Equal(body.Data, e.Data())
-	if !isChanged && !b.redactor.HasRules() {
+	if !isChanged && !b.redactor.HasRules() && !b.copiesCredential {
 		return e, ""
 	}
 

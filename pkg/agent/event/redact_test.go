@@ -104,6 +104,11 @@ func TestRedactedRequest(t *testing.T) {
 			settings: someRules + "fields: {pay: salary, who: to, plan: plan}", body: `{"salary":7,"to":"ada@example.com","plan":"p"}`,
 			want: map[string]string{"pay": "***", "who": "<EMAIL_ADDRESS>", "plan": "p", mark: "data,pay,who"},
 		},
+		"credential in a field": {
+			settings: "fields: {key: api_key, plan: plan}", body: `{"api_key":"k","plan":"p"}`,
+			change: func(b *event.Body) { b.Omitted = event.OmittedSize },
+			want:   map[string]string{"key": "***", "plan": "p", mark: "key"},
+		},
 		"user in the body": {settings: someRules, target: chatPath, body: chat, want: map[string]string{"userid": "", mark: "data,userid"}},
 		"user from a field": {
 			settings: someRules + "fields: {userid: user}", target: chatPath, body: chat,

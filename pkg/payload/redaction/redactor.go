@@ -129,6 +129,9 @@ var listIndexes = regexp.MustCompile(`(\.\d+)+(\.|$)`)
 
 // Field returns what redaction leaves of value in a body's field at path, such as metadata.phone.
 func (r *Redactor) Field(path, value string) string {
+	if value != "" && payload.IsCredentialField(path) {
+		return payload.Mask
+	}
 	if !r.hasRules {
 		return value
 	}
