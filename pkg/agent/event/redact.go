@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
@@ -207,6 +208,8 @@ func (b *Builder) redactAttribute(attribute Attribute, path string, request *red
 	switch {
 	case name == cloudevent.URLQuery && b.redactor.IsSensitiveQuery(value):
 		return ""
+	case name == cloudevent.GenAIErrorType && b.redactor.MayRepeatValue(request.isRedacted, !request.isSeen):
+		return b.redactor.Values(redaction.ErrorType(value))
 	case fieldName != "":
 		return b.redactor.Field(fieldName, value)
 	case isBodyText, name == cloudevent.Subject, name == cloudevent.SessionID && path == payload.A2ASessionField:

@@ -172,6 +172,19 @@ func TestResponseFollowsItsRedactedRequest(t *testing.T) {
 	}
 }
 
+func TestErrorTypeDoesNotRepeatARedactedValue(t *testing.T) {
+	for _, test := range []struct{ field, errorType, want string }{
+		{"salary", "bad 4711", "_OTHER"}, {"salary", "rate_limit", "rate_limit"}, {"seed", "bad 4711", "bad 4711"},
+	} {
+		builder := builderFor(t, someRules)
+		exchange := startExchange(builder, chatPath)
+		builder.Request(exchange, new(wholeBody(`{"messages":[],"`+test.field+`":4711}`)))
+		body := wholeBody(`{"error":{"type":"` + test.errorType + `"}}`)
+		e, _ := builder.Response(exchange, &event.Response{Status: http.StatusBadRequest, Body: body})
+		checkEvent(t, e, map[string]string{"genaierrortype": test.want})
+	}
+}
+
 func TestRedactionFailsClosed(t *testing.T) {
 	builder := builderFor(t, someRules+"profile: kserve")
 	if e, reason := builder.Request(startExchange(builder, predictPath), new(wholeBody(`{"salary" 7}`))); e != nil || reason != event.LostRedaction {

@@ -181,6 +181,17 @@ func (r *Redactor) MayRepeatValue(isRequestRedacted, isRequestUnseen bool) bool 
 	return (r.hasRules && isRequestRedacted) || (len(r.matcher.names) > 0 && isRequestUnseen)
 }
 
+// errorCode matches a word, an HTTP status, and a code of JSON-RPC.
+var errorCode = regexp.MustCompile(`^([A-Za-z_.-]*|\d{1,3}|-\d{1,5})$`)
+
+// ErrorType returns what is left of the type of an error that may repeat a value. Triggers route on codes, so they stay.
+func ErrorType(errorType string) string {
+	if errorCode.MatchString(errorType) {
+		return errorType
+	}
+	return payload.ErrorTypeOther
+}
+
 // maskCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
 func maskCredentials(body payload.Body) payload.Body {
 	if isFramed := hasFrames(body); isFramed || body.IsProtobuf() {

@@ -104,6 +104,7 @@ func (r *Redactor) RedactJoined(x *table.Exchange) bool {
 		return false
 	}
 	omitResponse(x)
+	x.ErrorType = redaction.ErrorType(x.ErrorType)
 	return true
 }
 
