@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
 // bodyForm is the rough form of a response body. Its value completes the phrase "200 with".
@@ -31,7 +32,7 @@ const (
 func responseForm(x *table.Exchange) bodyForm {
 	data := bytes.TrimSpace(x.ResponseBody().Data)
 	switch {
-	case x.ResponseOmitted != "", len(x.ResponseBinary) > 0, strings.HasPrefix(x.ResponseType, "text/event-stream"):
+	case x.ResponseOmitted != "", len(x.ResponseBinary) > 0, x.ResponseBody().Kind() == bodyparse.Events:
 		return formOther
 	case len(data) == 0:
 		return formEmpty
