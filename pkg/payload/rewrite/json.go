@@ -323,7 +323,7 @@ func (w *walker) walkObject(object gjson.Result, s scope) {
 		case isTokens:
 			w.removeCopy(value)
 			continue
-		case name == "inputs" && inner.columns != nil && isTensorList(value):
+		case name == "inputs" && inner.columns != nil && tensor.IsList(value):
 			w.walkTensors(value, inner)
 			continue
 		}
@@ -360,8 +360,4 @@ func (o outline) columnsFor(name string, value gjson.Result, inherited columns) 
 		return inherited
 	}
 	return nil
-}
-
-func isTensorList(list gjson.Result) bool {
-	return list.IsArray() && list.Get("0.datatype").Exists()
 }

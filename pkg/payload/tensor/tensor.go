@@ -12,6 +12,7 @@ package tensor
 
 import (
 	"iter"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -119,4 +120,12 @@ func ListField(isRequest bool) string {
 		return "inputs"
 	}
 	return "outputs"
+}
+
+// IsList reports whether the first element of a list in JSON is a tensor.
+func IsList(list gjson.Result) bool {
+	first, isList := strings.CutPrefix(list.Raw, "[") // gjson reads the first value, and ignores the rest.
+	isObject := isList && strings.HasPrefix(strings.TrimLeft(first, jsonview.LeadingSpace), "{")
+	return isObject && gjson.Get(first, "datatype").Type == gjson.String &&
+		(gjson.Get(first, "shape").IsArray() || gjson.Get(first, "data").IsArray())
 }

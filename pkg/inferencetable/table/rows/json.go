@@ -53,7 +53,7 @@ func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
 		switch {
 		case value.Type != gjson.JSON:
 			continue
-		case name == "inputs" && isTensorList(value):
+		case name == "inputs" && tensor.IsList(value):
 			return p.parseTensors(tensor.FromJSON(value, binary))
 		case name == "inputs":
 			return p.parseInputs(value)
@@ -102,7 +102,7 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 	}
 	for name, value := range jsonview.Fields(document) {
 		switch {
-		case name == "outputs" && isTensorList(value):
+		case name == "outputs" && tensor.IsList(value):
 			return p.parseTensors(tensor.FromJSON(value, binary))
 		case name == "outputs", name == "predictions":
 			result := p.parseBatch(value)
@@ -383,13 +383,4 @@ func isListOfRecordLists(list gjson.Result) bool {
 		}
 	}
 	return false
-}
-
-// isTensorList reports whether the first element of a list is a tensor of the Open Inference Protocol.
-func isTensorList(list gjson.Result) bool {
-	if !startsWith(list.Raw, "[{") {
-		return false
-	}
-	first := list.Raw[len("["):] // gjson reads the first value, and ignores the rest.
-	return gjson.Get(first, "datatype").Type == gjson.String && gjson.Get(first, "shape").IsArray()
 }
