@@ -184,7 +184,7 @@ func (r *Redactor) MayRepeatValue(isRequestRedacted, isRequestUnseen bool) bool 
 // errorCode matches a word, an HTTP status, and a code of JSON-RPC.
 var errorCode = regexp.MustCompile(`^([A-Za-z_.-]*|\d{1,3}|-\d{1,5})$`)
 
-// ErrorType returns what is left of the type of an error that may repeat a value. Triggers route on codes, so they stay.
+// ErrorType redacts the type of an error that may repeat a value. Codes stay, because Triggers route on them.
 func ErrorType(errorType string) string {
 	if errorCode.MatchString(errorType) {
 		return errorType

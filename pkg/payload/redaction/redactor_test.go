@@ -77,11 +77,13 @@ func TestMislabeledBodies(t *testing.T) {
 		"text as events":        {pin, "text/event-stream", "Here:\n{\"pin\":\n \"2\"}", "Here:\n{\"pin\":\n \"***\"}"},
 		"part without a header": {nil, "multipart/form-data", bareFirstPart + "k", bareFirstPart + "***"},
 		"truncated UTF-8 as Latin-1": {
-			[]string{"größe"}, "application/json; charset=latin1", "{\"größe\":\"1\",\"b\":\"\xc3", "{\"größe\":\"***\",\"b\":\"\xc3",
+			[]string{"größe"}, "application/json; charset=latin1",
+			"{\"größe\":\"1\",\"b\":\"\xc3", "{\"größe\":\"***\",\"b\":\"\xc3",
 		},
 		"Latin-1 as KOI8-R": {[]string{"größe"}, "application/json; charset=koi8-r", "{\"gr\xf6\xdfe\":1}", omitted},
 		"Latin-1 as GBK": {
-			nil, "application/json; charset=gbk", "{\"a\":\"\xe9\\\"\",\"api_key\":\"k\"}", "{\"a\":\"\xe9\\\"\",\"api_key\":\"***\"}",
+			nil, "application/json; charset=gbk",
+			"{\"a\":\"\xe9\\\"\",\"api_key\":\"k\"}", "{\"a\":\"\xe9\\\"\",\"api_key\":\"***\"}",
 		},
 		"picture as text":         {pin, "multipart/form-data", picture, picture},
 		"text like a bitmap":      {pin, "text/csv", "BMI,pin\n\xe9,2\n", omitted},
