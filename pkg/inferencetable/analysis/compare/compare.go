@@ -8,7 +8,6 @@ package compare
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -231,12 +230,6 @@ func (c *Comparison) countSessions(
 	return nil
 }
 
-func (c *Comparison) describeSessions() string {
-	return fmt.Sprintf("%s on WebSockets or gRPC streams may have failed, but the messages were not logged. "+
-		"To compare only the other requests, add the filter unsplit!=(any), with quotes in a shell",
-		strutil.Count(c.sessions, "session"))
-}
-
 // withServiceFields puts [serviceFields] first, and keeps the compared field last, even if it is one of them.
 func withServiceFields(by []string) []string {
 	compared := by[len(by)-1]
@@ -399,164 +392,4 @@ func (c *Comparison) serviceConditions(scope []string) string {
 		}
 	}
 	return strings.Join(conditions, " ")
-}
-
-func (c *Comparison) summarize(pair Pair) string {
-	subject := fmt.Sprintf("%s %q", c.Field, pair.Candidate.Value)
-	if pair.Scope != "" {
-		subject += fmt.Sprintf(" of %q", pair.Scope)
-	}
-	var nouns []string
-	for _, m := range pair.Measures {
-		if m.Verdict == pair.Verdict {
-			nouns = append(nouns, m.noun)
-		}
-	}
-	switch pair.Verdict {
-	case Silent:
-		return fmt.Sprintf("The %s cannot be evaluated: %s.", subject, pair.silence)
-	case TooFewRequests:
-		summary := fmt.Sprintf("There are too few requests with a response to compare the %s with %q.",
-			subject, pair.Baseline.Value)
-		if len(nouns) > 0 {
-			summary += " A regression is neither shown nor ruled out in: " + strings.Join(nouns, ", ") + "."
-		}
-		return summary
-	case NoDifference:
-		return fmt.Sprintf("The %s shows no difference from %q.", subject, pair.Baseline.Value)
-	}
-	return fmt.Sprintf("The %s is %s than %q in: %s.",
-		subject, pair.Verdict, pair.Baseline.Value, strings.Join(nouns, ", "))
-}
-
-func (p Pair) describeTolerances() string {
-	var tolerances []string
-	for _, m := range p.Measures {
-		if m.Verdict != "" && m.tolerance > 0 {
-			tolerances = append(tolerances, m.describeTolerance())
-		}
-	}
-	return "Ruled out with 95 % confidence: " + strings.Join(tolerances, ", ") + "."
-}
-
-// Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].
-func (c *Comparison) Notes() []string {
-	var notes []string
-	if c.sessions > 0 {
-		notes = append(notes, c.describeSessions()+".")
-	}
-	if c.lacksBodies {
-		notes = append(notes, emptyBodiesAdvice+".")
-	}
-	if len(c.Pairs) == 0 {
-		return append(notes, fmt.Sprintf("There is nothing to compare: no service has two such values of %s.", c.Field))
-	}
-	notes = append(notes, "The verdicts treat requests as independent, "+
-		"so sticky routing or a batch that fails together can cause a false one.")
-	if slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.mayBeChance }) {
-		notes = append(notes, "Each service is evaluated on its own, so among several, one can look worse by chance.")
-	}
-	if c.Report.Total.Cancelled+c.Report.Total.WithoutResponse > 0 {
-		notes = append(notes, "The failure rate leaves out the requests that were cancelled or have no response.")
-	}
-	if c.hasUnknownAPI {
-		notes = append(notes, "Sidenote has no decoder for this API, so errors inside a 200 response may be uncounted.")
-	}
-	if len(c.Report.Total.Scores) > 0 {
-		notes = append(notes, "The verdicts ignore scores: compare their means yourself.")
-	}
-	if c.unpaired > 0 && !c.isNamed {
-		notes = append(notes, fmt.Sprintf("Each %s that has only one %s is left out: %d in all.",
-			strings.Join(c.Report.By[:len(c.Report.By)-1], "/"), c.Field, c.unpaired))
-	}
-	return notes
-}
-
-// Gate decides whether the candidates may be rolled out: they may if it returns false and nil. An error says why it
-// cannot tell.
-func (c *Comparison) Gate() (isWorse bool, err error) {
-	isWorse, err = c.decide()
-	if !isWorse && c.sessions > 0 {
-		return false, errors.New(c.describeSessions())
-	}
-	if err != nil && c.lacksBodies {
-		return false, fmt.Errorf("%w. %s", err, emptyBodiesAdvice)
-	}
-	return isWorse, err
-}
-
-func (c *Comparison) decide() (isWorse bool, err error) {
-	services := c.services()
-	isOnResponseModel := func(condition table.Comparison) bool { return condition.Field == responseModelField }
-	switch {
-	case slices.Contains(c.Report.By, responseModelField),
-		slices.ContainsFunc(c.Report.Filter.Conditions(), isOnResponseModel):
-		return false, fmt.Errorf("failures have no %s, so they would be left out: use model instead", responseModelField)
-	case len(c.Report.Unreadable) > 0:
-		return false, fmt.Errorf("some files are unreadable (%d)", len(c.Report.Unreadable))
-	case len(c.Pairs) == 0:
-		return false, fmt.Errorf("no service has two such values of %s: check the names, the filter and the period", c.Field)
-	case c.isNamed && len(services) > 1:
-		return false, fmt.Errorf("the values match several services, so add one of these filters: %s",
-			strutil.JoinFirst(services, maxListedServices))
-	case slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.Verdict == Worse && !pair.mayBeChance }):
-		return true, nil
-	case c.Pairs[0].Verdict == Worse:
-		return false, fmt.Errorf("%q looks worse, which can be chance among %d services: gate it alone, with the filter %s",
-			c.Pairs[0].Candidate.Value, len(services), c.Pairs[0].service)
-	case c.Pairs[0].Verdict == Silent && !c.isNamed:
-		return false, fmt.Errorf("%w. If it was rolled back, name the old and the new value", c.Pairs[0].missingEvidence())
-	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
-		return false, c.Pairs[0].missingEvidence()
-	}
-	// Unless the user named the sides or Revision numbers show which is newer, the baseline may really be the canary. The
-	// verdict "better" would then mean that the canary is worse.
-	for _, pair := range c.Pairs {
-		if pair.Verdict == Better && !pair.isPast && !c.isNamed && !c.hasLatestRevision(pair) {
-			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",
-				pair.Candidate.Value, pair.Baseline.Value)
-		}
-	}
-	return false, nil
-}
-
-// services returns the compared services as sorted filter expressions, such as "namespace=prod service=shop".
-func (c *Comparison) services() []string {
-	var services []string
-	for _, pair := range c.Pairs {
-		services = append(services, pair.service)
-	}
-	slices.Sort(services)
-	return slices.Compact(services)
-}
-
-// missingEvidence says why a pair cannot be evaluated, and what to do about it.
-func (p Pair) missingEvidence() error {
-	switch {
-	case p.silence != nil:
-		return fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", p.silence)
-	case p.Baseline.whole.Logged == 0:
-		return fmt.Errorf("the baseline %q has never logged a request, or none for over a day: check its name. "+
-			"If it runs without the sidecar, skip the gate for this rollout", p.Baseline.Value)
-	case p.Candidate.whole.Logged == 0:
-		return fmt.Errorf("%q has logged no request yet, or none for over a day: "+
-			"check its name, and that it is ready and gets traffic", p.Candidate.Value)
-	case p.Period.IsSequential:
-		return fmt.Errorf("%q and %q did not run at the same time: split the traffic between them",
-			p.Baseline.Value, p.Candidate.Value)
-	default:
-		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
-			p.Candidate.Value, p.Baseline.Value)
-	}
-}
-
-// hasLatestRevision reports whether Knative's numbers, as in shop-00002, show that the candidate is the latest Revision
-// in its scope. Names such as shop-blue show nothing.
-func (c *Comparison) hasLatestRevision(pair Pair) bool {
-	precedes := func(side Side) bool {
-		earlier, later := revisionNumber(side.Value), revisionNumber(pair.Candidate.Value)
-		return 0 < earlier && earlier <= later
-	}
-	mayBeLater := func(other Pair) bool { return other.Scope == pair.Scope && !precedes(other.Candidate) }
-	return c.Field == revisionField && precedes(pair.Baseline) && !slices.ContainsFunc(c.Pairs, mayBeLater)
 }

@@ -1,0 +1,94 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"net/http"
+	"sync"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+// configSnapshot is the configuration that an exchange uses from start to finish, even if the settings change.
+type configSnapshot struct {
+	agentconfig.Settings
+	builder *event.Builder
+	// withoutBodies returns the same configuration with PayloadNone, for a request that has one of optOutHeaders.
+	withoutBodies func() *configSnapshot
+	optOutHeaders []string
+	// isEarly is true for the configuration of a pause.
+	isEarly bool
+}
+
+func newConfigSnapshot(settings agentconfig.Settings, builder *event.Builder) *configSnapshot {
+	config := &configSnapshot{Settings: settings, builder: builder, optOutHeaders: settings.OptOutHeaders()}
+	settings.Payload = agentconfig.PayloadNone
+	config.withoutBodies = sync.OnceValue(func() *configSnapshot {
+		return &configSnapshot{Settings: settings, builder: builder.WithSettings(settings), isEarly: config.isEarly}
+	})
+	return config
+}
+
+// forRequest returns the configuration for a request: the variant without payloads if the request carries the opt-out
+// header, and otherwise c.
+func (c *configSnapshot) forRequest(request *http.Request) *configSnapshot {
+	for _, name := range c.optOutHeaders {
+		if len(request.Header.Values(name)) > 0 {
+			return c.withoutBodies()
+		}
+	}
+	return c
+}
+
+func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
+	return c.Mode != agentconfig.ModeResponse && info.Sampled
+}
+
+func (c *configSnapshot) mayHaveRequestEvent(info *event.Exchange) bool {
+	return c.hasRequestEvent(info) || c.holdsRequest(info)
+}
+
+// eventsBytes returns the memory to reserve for an exchange's events, without their bodies. It includes the response
+// event even if only requests are logged, so that the memory limit bounds the open exchanges on a connection.
+func (c *configSnapshot) eventsBytes(info *event.Exchange) int64 {
+	overhead := info.EventOverhead(&event.Body{})
+	if c.hasRequestEvent(info) {
+		return 2 * overhead
+	}
+	return overhead
+}
+
+// needsBodies reports whether events carry the bodies, or attributes that are derived from them.
+func (c *configSnapshot) needsBodies(info *event.Exchange) bool {
+	return c.Payload == agentconfig.PayloadAll || info.Decoder().HasMetadata()
+}
+
+// requestCaptureLimit returns how many bytes of the request to capture.
+func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
+	switch {
+	case c.mayHaveRequestEvent(info) && c.needsBodies(info):
+		return c.MaxPayloadBytes
+	case info.Decoder().IsTentative():
+		// Capture enough to detect the protocol, which is needed to tell whether the response is a failure.
+		return detectionBytes
+	default:
+		return 0
+	}
+}
+
+// responseCaptureLimit returns how many bytes of the response to capture. It is captured even if the exchange is not
+// sampled, because it may turn out to be a failure.
+func (c *configSnapshot) responseCaptureLimit(info *event.Exchange) int64 {
+	switch {
+	case c.Mode == agentconfig.ModeRequest:
+		return 0
+	case c.needsBodies(info):
+		return c.MaxPayloadBytes
+	default:
+		return outcomeBytes
+	}
+}

@@ -1,0 +1,152 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"context"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+)
+
+// maxQueuedJobs caps the queue of events to build, however large the memory limit is. Every job reserves at least
+// event.MinOverhead bytes, so a smaller memory limit bounds the queue first.
+const maxQueuedJobs = 1 << 16
+
+// eventJob is a finished request or response that is waiting to be turned into an event.
+type eventJob struct {
+	info    *event.Exchange
+	builder *event.Builder
+	body    *event.Body
+	// packed is unpacked only when the event is built, so that streams which end together do not all expand at once.
+	packed packedFrames
+	// reservation accounts for body and packed.
+	reservation *memory.Reservation
+	// response is set only for a response or failure event.
+	response *event.Response
+	// streamReservation accounts for response.Stream, and may be nil.
+	streamReservation *memory.Reservation
+	// heldRequest is the request of an unsampled exchange, or nil. It is sent only along with a failure event.
+	heldRequest *eventJob
+	// early is nil unless the exchange began during a pause.
+	early *earlyExchange
+}
+
+// Run builds events until ctx is done. It then processes the jobs that are still queued and returns.
+func (r *Recorder) Run(ctx context.Context) {
+	r.waitForResume(ctx)
+	for {
+		select {
+		case job := <-r.jobs:
+			r.process(job)
+		case <-ctx.Done():
+			for len(r.jobs) > 0 {
+				r.process(<-r.jobs)
+			}
+			return
+		}
+	}
+}
+
+// enqueue queues a job without blocking. The memory for the event, apart from its body, comes from eventsReservation as
+// far as possible. If the memory limit is reached or the queue is full, the event is lost.
+func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation) {
+	if job.reserve(eventsReservation) {
+		select {
+		case r.jobs <- job:
+			return
+		default:
+		}
+	}
+	job.reservation.Release()
+	job.streamReservation.Release()
+	r.dropHeldRequest(job.heldRequest)
+	r.sender.RecordLost(event.LostMemory)
+}
+
+// process builds the event of a job and hands it to the Sender. A panic loses only this event.
+func (r *Recorder) process(job *eventJob) {
+	defer job.streamReservation.Release()
+	defer func() {
+		if recover() != nil {
+			r.panics.Log("recovered from a panic while building an event; the event is lost")
+			job.reservation.Release()
+			r.sender.RecordLost(event.LostPanic)
+		}
+	}()
+
+	if job.heldRequest != nil {
+		job.response.BeforeFailure = func() { r.sendHeldRequest(job) }
+		defer func() { r.dropHeldRequest(job.heldRequest) }()
+	}
+
+	if job.early != nil {
+		if reason := r.settle(job); reason != "" {
+			job.reservation.Release()
+			r.sender.RecordFiltered(reason)
+			return
+		}
+	}
+
+	job.packed.unpack(job.body, job.reservation, func(tryReserve func() bool) bool {
+		return job.info.Sampled && r.reclaimFrames(tryReserve)
+	})
+	// Decompressing or merging a body needs additional memory.
+	if job.body.IsCompressed() || job.body.MessageEncoding != "" {
+		job.body.RoomBytes = r.roomForLargeBody()
+	}
+	reservedBytes := job.reservation.Bytes()
+	job.body.TryReserve = func(extraBytes int64) bool {
+		tryReserve := func() bool { return job.reservation.ResizeWithHeadroom(reservedBytes + extraBytes) }
+		if tryReserve() {
+			return true
+		}
+		if job.streamReservation == nil {
+			return false
+		}
+		return r.reclaimFrames(tryReserve)
+	}
+
+	e, reason := job.buildEvent()
+	if e == nil {
+		job.reservation.Release()
+		if slices.Contains(event.LostReasons, reason) {
+			r.sender.RecordLost(reason)
+		} else {
+			r.sender.RecordFiltered(reason)
+		}
+		return
+	}
+	if job.info.IsShed {
+		job.reservation.Release()
+		r.recordShedEvent()
+		return
+	}
+	if reason != "" {
+		r.recordOmitted(reason)
+	}
+	r.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
+	job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
+	r.sender.Enqueue(e, job.info.Origin(), job.reservation)
+}
+
+// reserve reserves memory for the job's event, counts it toward the delivery backlog, and reports whether it fits. It
+// first draws on eventsReservation, the memory set aside when the exchange began, which may be nil.
+func (j *eventJob) reserve(eventsReservation *memory.Reservation) bool {
+	overhead := j.info.EventOverhead(j.body)
+	j.reservation.Take(eventsReservation, overhead)
+	j.reservation.MarkUndelivered()
+	return j.reservation.Resize(overhead + j.packed.memoryBytes + int64(cap(j.body.Data)))
+}
+
+// buildEvent builds the job's event. The results are as for event.Builder.Request.
+func (j *eventJob) buildEvent() (e *event.Event, reason string) {
+	if j.response != nil {
+		return j.builder.Response(j.info, j.response)
+	}
+	return j.builder.Request(j.info, j.body)
+}

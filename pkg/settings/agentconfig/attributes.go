@@ -1,0 +1,73 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
+
+// RequestAttribute is an attribute whose value comes from each request. Either Header or Field is set.
+type RequestAttribute struct {
+	Name, Header, Field string
+}
+
+// RequestAttributes returns Headers and then Fields as one list, each sorted by name.
+func (s Settings) RequestAttributes() []RequestAttribute {
+	var attributes []RequestAttribute
+	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
+		attributes = append(attributes, RequestAttribute{Name: name, Header: s.Headers[name]})
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
+		attributes = append(attributes, RequestAttribute{Name: name, Field: s.Fields[name]})
+	}
+	return attributes
+}
+
+// Sends reports whether events can carry an attribute. A field needs bodies, and a client cannot override Metadata.
+func (s Settings) Sends(attribute RequestAttribute) bool {
+	_, isFixed := s.Metadata[attribute.Name]
+	hasBodies := s.Payload == "" || s.Payload == PayloadAll
+	return !isFixed && (attribute.Field == "" || hasBodies)
+}
+
+// RequestAttributeNames returns the names of the request attributes that events can carry.
+func (s Settings) RequestAttributeNames() []string {
+	var names []string
+	for _, attribute := range s.RequestAttributes() {
+		if s.Sends(attribute) {
+			names = append(names, attribute.Name)
+		}
+	}
+	return names
+}
+
+// SamplingHeaders returns the request headers that can provide the value of Sampling.By, in order of precedence, or nil
+// if By is empty. It returns an error if no header provides the attribute.
+//
+// The result does not depend on Payload, Profile or the deny lists, which can keep the attribute out of events. The
+// sidecars along a request's path must make the same sampling decision, even if they differ in those settings.
+func (s Settings) SamplingHeaders() ([]string, error) {
+	attribute := s.Sampling.By
+	if attribute == "" {
+		return nil, nil
+	}
+
+	headers := metadata.BuiltInHeaders(attribute)
+	if header, isMapped := s.Headers[attribute]; isMapped {
+		headers = []string{header}
+	}
+	_, isFixed := s.Metadata[attribute]
+	_, isField := s.Fields[attribute]
+	if isFixed || isField || len(headers) == 0 {
+		return nil, errors.New("the attribute must come from a request header, because a request is sampled on arrival: " +
+			"map a header to it, or use sessionid, threadid, requestid, clientrequestid or traceparent")
+	}
+	return headers, nil
+}

@@ -1,0 +1,100 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
+
+// Validate returns all reasons why an agent would reject the settings, joined into one error, or nil.
+func (s Settings) Validate() error {
+	errs := []error{
+		validateEnum("mode", s.Mode, ModeAll, ModeRequest, ModeResponse),
+		validateEnum("streams", s.Streams, StreamFrames, StreamMerged),
+		validateEnum("profile", s.Profile, ProfileSidenote, ProfileKServe),
+		validateEnum("delivery.backoffPolicy", s.Delivery.BackoffPolicy, BackoffLinear, BackoffExponential),
+	}
+	if err := s.Sink.validateURL(); err != nil {
+		errs = append(errs, fmt.Errorf("sink.url: %w", err))
+	}
+
+	attributes := make(metadata.Set)
+	for name, value := range s.Metadata {
+		errs = append(errs, attributes.Add(name, value))
+	}
+	errs = append(errs, s.validateRequestAttributes())
+
+	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
+		if err := deadLetterSink.validateURL(); err != nil {
+			errs = append(errs, fmt.Errorf("delivery.deadLetterSink.url: %w", err))
+		}
+	}
+	if s.PayloadOptOutHeader != "" {
+		if err := metadata.ValidateHeader(s.PayloadOptOutHeader); err != nil {
+			errs = append(errs, fmt.Errorf("payloadOptOutHeader: %w", err))
+		}
+	}
+	if s.MaxPayloadBytes < 0 {
+		errs = append(errs, errors.New("maxPayloadBytes: must be greater than 0"))
+	}
+	if s.Sampling.Percent < 0 || s.Sampling.Percent > 100 {
+		errs = append(errs, errors.New("sampling.percent: must be greater than 0 and at most 100"))
+	}
+	if s.Sampling.By != "" && s.Sampling.Percent == 0 {
+		errs = append(errs, errors.New("sampling.percent: must be set together with sampling.by"))
+	}
+	if _, err := s.SamplingHeaders(); err != nil {
+		errs = append(errs, fmt.Errorf("sampling.by: %w", err))
+	}
+	errs = append(errs, s.Paths.Validate())
+	if _, err := s.Redact.Compile(); err != nil {
+		errs = append(errs, err)
+	}
+	if _, err := metadata.ParseDeniedValues(s.DeniedValues); err != nil {
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// ErrFieldWithoutRequest means that an attribute comes from a field of the request, which ModeResponse does not read.
+var ErrFieldWithoutRequest = fixable.Errorf("the mode response does not read requests").
+	WithRemedy("use the mode all, or take the attribute from a header")
+
+func (s Settings) validateRequestAttributes() error {
+	var errs []error
+	attributes := s.RequestAttributes()
+	for _, attribute := range attributes {
+		errs = append(errs, metadata.ValidateName(attribute.Name))
+		switch _, isHeader := s.Headers[attribute.Name]; {
+		case isHeader && attribute.Field != "":
+			errs = append(errs,
+				fixable.Errorf("fields: attribute %q is also in headers", attribute.Name).WithRemedy("remove one of the two"))
+		case isHeader:
+			errs = append(errs, metadata.ValidateHeader(attribute.Header))
+		case s.Mode == ModeResponse:
+			return fmt.Errorf("fields: %w", ErrFieldWithoutRequest)
+		default:
+			errs = append(errs, metadata.ValidateField(attribute.Field))
+		}
+	}
+	if len(attributes) > metadata.MaxAttributes {
+		errs = append(errs, fmt.Errorf("headers and fields: must have at most %d attributes", metadata.MaxAttributes))
+	}
+	return errors.Join(errs...)
+}
+
+// validateEnum checks that value is empty or one of the allowed values.
+func validateEnum[V ~string](field string, value V, allowed ...V) error {
+	if value == "" || slices.Contains(allowed, value) {
+		return nil
+	}
+	return fmt.Errorf("%s: must be one of %q", field, allowed)
+}
