@@ -124,6 +124,13 @@ linters:
             github.com/sidenote-dev/sidenote/pkg/inferencetable/storage,
             github.com/sidenote-dev/sidenote/pkg/inferencetable/table]
           deny: *other-folders
+        table-commands:
+          list-mode: lax
+          files: ["**/pkg/inferencetable/cli/**", "!$test"]
+          allow: [*cloudevent, *internal, *network, *payload, *settings,
+            github.com/sidenote-dev/sidenote/pkg/exitstatus,
+            github.com/sidenote-dev/sidenote/pkg/inferencetable]
+          deny: *other-folders
         no-kubernetes:
           list-mode: lax
           files:
@@ -220,7 +227,7 @@ linters:
             - {pkg: net/http/httptest, desc: *only-tests}
             - {pkg: github.com/google/go-cmp, desc: *only-tests}
             - {pkg: go.uber.org/goleak, desc: *only-tests}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest, desc: *only-tests}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync/fsynctest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest, desc: *only-tests}

@@ -18,8 +18,8 @@ import (
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/icebergbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/trino"
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
+	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/signals"
 )

@@ -10,7 +10,7 @@ import (
 	"os"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli"
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/signals"
 )
 

@@ -17,8 +17,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 )
 
 // serveEmptyCluster is an API server with the namespace team-a and nothing else.

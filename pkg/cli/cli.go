@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
-	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tablecmd"
 )
 
 // NewCommand returns the root command with all its subcommands. release is the version of a release build, and

@@ -19,7 +19,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 

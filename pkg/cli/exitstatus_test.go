@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 )
 
 // The tests of each command cover its findings, and what it does when there are none.

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
+	"github.com/sidenote-dev/sidenote/pkg/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )

@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
+	"github.com/sidenote-dev/sidenote/pkg/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/internal/progress"
 )
 
 const listLong = `List the models of a namespace or a cluster: whether each is logged and why not, by

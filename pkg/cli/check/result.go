@@ -15,7 +15,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

@@ -34,7 +34,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 )
 
 // scriptTime is the time of every check.

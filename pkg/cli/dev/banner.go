@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 )

@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/completion"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
+	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/completion"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/pricesflag"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/otlp"
+	"github.com/sidenote-dev/sidenote/pkg/internal/outputflag"
 )
 
 // defaultAgentPort is the port that "sidenote dev" tries first for its agents.

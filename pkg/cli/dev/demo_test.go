@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 )
 
 func TestDemo(t *testing.T) {

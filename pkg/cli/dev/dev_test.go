@@ -29,8 +29,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
-	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"

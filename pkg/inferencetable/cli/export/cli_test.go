@@ -1,0 +1,13 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
+)
+
+// cli has the commands that the tests of this package run.
+var cli = clitest.CLI{NewCommand}

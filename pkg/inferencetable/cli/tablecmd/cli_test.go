@@ -1,0 +1,20 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/drift"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/erase"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/export"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/find"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/replay"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/show"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tail"
+)
+
+// cli has the commands that the tests of this package run.
+var cli = clitest.CLI{drift.NewCommand, erase.NewCommand, export.NewCommand, find.NewCommand, replay.NewCommand, show.NewCommand, tail.NewCommand}
