@@ -15,7 +15,7 @@ import (
 	"knative.dev/serving/pkg/queue/sharedmain"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/queueproxy"
-	_ "github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig/schema" // Without this import, Knative exits at startup.
+	_ "github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig/otelschema" // Without this import, Knative exits at startup.
 )
 
 func main() {

@@ -28,7 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 
 	// Without this workaround, sharedmain exits at startup.
-	_ "github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig/schema"
+	_ "github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig/otelschema"
 )
 
 // ServingNamespaceEnv is the environment variable that holds the namespace of the Knative Serving installation. The

@@ -12,7 +12,7 @@ SPDX-License-Identifier: Apache-2.0
 // # Structure
 //
 // A [DB] holds two plain tables (plaintable.go): one of exchanges, and one of scores. It adds what concerns both, or
-// only exchanges: ownership of the bucket, tombstones, attaching scores, the day of retention, and Trino (router.go).
+// only exchanges: ownership of the bucket, tombstones, attaching scores, the day of retention, and Trino (trino.go).
 //
 // A plain table has six workers. Each holds only what it uses, and none refers to its table or to the DB:
 //
