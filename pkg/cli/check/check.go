@@ -19,7 +19,7 @@ SPDX-License-Identifier: Apache-2.0
 //	llmservice.go        KServe's LLMInferenceService       podModel
 //	plain.go             a Deployment, StatefulSet or pod   podModel
 //
-// managedModel (knative.go) has what is common to the models of the control plane, and podModel (pods.go) what is
+// managedModel (knative.go, managed.go) is common to the models of the control plane, and podModel (pods.go) is
 // common to the others. The steps up to "models" are in installation.go. The steps from "sink" on are routeRules,
 // which know only the Model: sink.go, delivery.go, broker.go, trigger.go, table.go and arrival.go.
 //
