@@ -82,7 +82,7 @@ func Sniff(contentType string, head []byte) Kind {
 	switch declared := Declared(contentType); {
 	case declared == Binary: // The lengths and tags of protobuf can look like any other kind.
 		return Binary
-	case isMultipart(jsonview.View(head)):
+	case findBoundary(jsonview.View(head)) >= 0:
 		return Multipart
 	case declared == CSV && (!isContainer || !IsJSON(text)):
 		return CSV

@@ -16,7 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// FormPart is a field or a file of a multipart form. What follows the last boundary is a part with only a header.
+// FormPart is a field or a file of a multipart form. A preamble is a part without a header, and what follows the last
+// boundary is a part with only a header.
 type FormPart struct {
 	// Name is empty if the header has none, or is invalid.
 	Name, FileName, ContentType string
@@ -26,23 +27,39 @@ type FormPart struct {
 	isQuotedPrintable bool
 }
 
-// isMultipart tells a form from a text that begins with dashes, such as a PEM key or a comment in SQL.
-func isMultipart(text string) bool {
+// findBoundary returns the offset of a form's first boundary, or -1. It tells a form from a text that begins with
+// dashes, such as a PEM key or a comment in SQL.
+func findBoundary(text string) int {
 	const maxHeadBytes = 1 << 10
 
-	if text = strings.TrimLeft(text, "\r\n"); !strings.HasPrefix(text, "--") {
-		return false
+	head := text[:min(len(text), maxHeadBytes)]
+	start, header := len(head)-len(strings.TrimLeft(head, "\r\n")), "\r\ncontent-"
+	if !strings.HasPrefix(head[start:], "--") {
+		// RFC 2046 allows a preamble.
+		preamble, _, hasBoundary := strings.Cut(head, "\r\n--")
+		if !hasBoundary {
+			return -1
+		}
+		start, header = len(preamble)+len("\r\n"), "\r\ncontent-disposition: form-data"
 	}
-	return strings.Contains(strings.ToLower(text[:min(len(text), maxHeadBytes)]), "\r\ncontent-")
+	if !strings.Contains(strings.ToLower(head[start:]), header) {
+		return -1
+	}
+	return start
 }
 
 // FormParts yields the parts of a multipart form, and nothing for another body. The boundary is taken from the body.
 func FormParts(form string) iter.Seq[FormPart] {
 	return func(yield func(FormPart) bool) {
-		if !isMultipart(form) {
+		boundary := findBoundary(form)
+		if boundary < 0 {
 			return
 		}
-		firstLine, rest, _ := strings.Cut(strings.TrimLeft(form, "\r\n"), "\r\n")
+		preamble := strings.TrimRight(form[:boundary], "\r\n")
+		if preamble != "" && !yield(FormPart{Content: Span{0, len(preamble)}}) {
+			return
+		}
+		firstLine, rest, _ := strings.Cut(form[boundary:], "\r\n")
 		delimiter := "\r\n" + strings.TrimRight(firstLine, " \t")
 		start := len(form) - len(rest)
 		for text := range strings.SplitSeq(rest, delimiter) {

@@ -50,7 +50,7 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	hasMark := len(data) > 1 && (string(data[:2]) == "\xff\xfe" || string(data[:2]) == "\xfe\xff")
 	charset := declaredCharset(contentType)
 	if (charset == nil && !hasMark) || isUTF8(data) || Declared(contentType) == Binary ||
-		isMultipart(jsonview.View(data)) || LooksBinary(transcode(charset, data[:min(len(data), headBytes)])) {
+		findBoundary(jsonview.View(data)) >= 0 || LooksBinary(transcode(charset, data[:min(len(data), headBytes)])) {
 		return data, false
 	}
 	text = transcode(charset, data)

@@ -76,6 +76,12 @@ func TestMislabeledBodies(t *testing.T) {
 		"CSV as events":         {pin, "text/event-stream", "a,pin\n1,2\n", "a,pin\n1,***\n"},
 		"text as events":        {pin, "text/event-stream", "Here:\n{\"pin\":\n \"2\"}", "Here:\n{\"pin\":\n \"***\"}"},
 		"part without a header": {nil, "multipart/form-data", bareFirstPart + "k", bareFirstPart + "***"},
+		"preamble": {
+			nil, "multipart/form-data", "A form.\r\n" + bareFirstPart + "k", "A form.\r\n" + bareFirstPart + "***",
+		},
+		"field in a preamble": {
+			pin, "text/plain", "{\"pin\":\"2\"}\r\n" + bareFirstPart, "{\"pin\":\"***\"}\r\n" + bareFirstPart,
+		},
 		"truncated UTF-8 as Latin-1": {
 			[]string{"größe"}, "application/json; charset=latin1",
 			"{\"größe\":\"1\",\"b\":\"\xc3", "{\"größe\":\"***\",\"b\":\"\xc3",
