@@ -15,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/cli/version"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/completion"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/erase"
@@ -30,6 +29,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/ui"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/version"
 )
 
 // Backends are the kinds of storage that a binary supports in addition to a directory.
