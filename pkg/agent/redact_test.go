@@ -3,7 +3,6 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-
 package agent_test
 
 import (

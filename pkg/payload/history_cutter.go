@@ -176,6 +176,8 @@ func (c *HistoryCutter) skipMessage(text string) (rest string) {
 }
 
 // ModelField matches a field that identifies a turn as the model's. It begins with one of ModelFieldNames, in quotes.
+//
+//nolint:revive // One call returns both.
 var ModelField, ModelFieldNames = compileModelMarkers()
 
 func compileModelMarkers() (field *regexp.Regexp, names []string) {

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// ShortEscapes lists the bytes that can follow a backslash in JSON, and ShortEscaped what each decodes to.
+	// ShortEscapes lists the bytes that can follow a backslash in JSON.
 	ShortEscapes = `"\/bfnrt`
+	// ShortEscaped lists what each of them decodes to.
 	ShortEscaped = "\"\\/\b\f\n\r\t"
 
 	// InvalidByteBase is added to an invalid UTF-8 byte to form a pseudo-rune that matches only the same byte.

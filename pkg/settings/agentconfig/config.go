@@ -26,8 +26,8 @@ const (
 	// DefaultAdminPort is the default of Config.AdminPort.
 	DefaultAdminPort = 9082
 	// MaxOfferedBytes is the size up to which a body is offered whole if nobody has set Settings.MaxPayloadBytes.
+	MaxOfferedBytes = 8 << 20
 	// FallbackPayloadBytes is the size to which it is shortened if that fails. It fits into Kafka's 1 MiB.
-	MaxOfferedBytes      = 8 << 20
 	FallbackPayloadBytes = 700 << 10
 
 	// TokenFile is the name of the file in Config.TokenDir that contains the token for the sink.

@@ -30,7 +30,7 @@ func openCSV(file *io.SectionReader, keys []string) (*Sheet, error) {
 	for _, separator := range ";\t" {
 		c, err := findHeader(readCSV(file, separator), separator, keys)
 		// Commas lose a tie, because decimal commas can make a regular table too.
-		isBetter := c.hasKey && !best.hasKey || c.hasKey == best.hasKey && c.regularRows >= max(best.regularRows, 1)
+		isBetter := (c.hasKey && !best.hasKey) || (c.hasKey == best.hasKey && c.regularRows >= max(best.regularRows, 1))
 		if err == nil && isBetter {
 			best, bestErr = c, nil
 		}

@@ -218,8 +218,9 @@ func isoFormat(id int, codes map[int]string) string {
 	code, isCustom := codes[id]
 	hasDate, hasClock := strings.ContainsAny(code, "yd"), strings.ContainsAny(code, "hs")
 	if !isCustom {
-		hasClock = id >= 18 && id <= 22 || id >= 32 && id <= 33 || id >= 45 && id <= 47
-		hasDate = id == 22 || !hasClock && (id >= 14 && id <= 17 || id >= 27 && id <= 36 || id >= 50 && id <= 58)
+		isIn := func(first, last int) bool { return first <= id && id <= last }
+		hasClock = isIn(18, 22) || isIn(32, 33) || isIn(45, 47)
+		hasDate = isIn(14, 17) || id == 22 || isIn(27, 31) || isIn(34, 36) || isIn(50, 58)
 	}
 	switch {
 	case hasDate && hasClock:

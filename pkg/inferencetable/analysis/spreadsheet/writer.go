@@ -184,8 +184,8 @@ func escape(text string) string {
 	var escaped strings.Builder
 	done := 0
 	for i, char := range text {
-		isIllegal := char < ' ' && char != '\t' && char != '\n' && char != '\r' || char == 0xfffe || char == 0xffff
-		if isIllegal || char == '_' && escapeLike.MatchString(text[i:min(i+len("_x0000\uffff"), len(text))]) {
+		isIllegal := (char < ' ' && char != '\t' && char != '\n' && char != '\r') || char == 0xfffe || char == 0xffff
+		if isIllegal || (char == '_' && escapeLike.MatchString(text[i:min(i+len("_x0000\uffff"), len(text))])) {
 			fmt.Fprintf(&escaped, "%s_x%04X_", text[done:i], char)
 			done = i + len(string(char))
 		}

@@ -14,9 +14,9 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 
-	"github.com/sidenote-dev/sidenote/pkg/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/internal/terminal"
 )
 
