@@ -89,7 +89,7 @@ func checkFormulas(markup []byte, isStale bool) error {
 		if cell.Formula == nil {
 			continue
 		}
-		if cell.Result == nil || *cell.Result == "" && cell.Type != "str" || *cell.Result == "0" && isStale {
+		if cell.Result == nil || (*cell.Result == "" && cell.Type != "str") || (*cell.Result == "0" && isStale) {
 			return fmt.Errorf("cell %.20s: %w", cell.Name, errNotCalculated)
 		}
 	}

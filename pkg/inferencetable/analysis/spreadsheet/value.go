@@ -148,7 +148,7 @@ func (s *Sheet) decideMark(cell string, column int) habit {
 	if strings.Contains(cell, ",") {
 		own, usual = decimalComma, s.separator == ';'
 	}
-	if marks == own || usual && marks != decimalMarks&^own {
+	if marks == own || (usual && marks != decimalMarks&^own) {
 		return own
 	}
 	return 0

@@ -55,7 +55,7 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
 		for _, column := range columns {
 			cell := cells[column.index]
 			_, isBool := spreadsheet.Bool(cell)
-			column.hasLabels = column.hasLabels || cell != "" && !isBool && !spreadsheet.IsNumber(cell)
+			column.hasLabels = column.hasLabels || (cell != "" && !isBool && !spreadsheet.IsNumber(cell))
 		}
 		return nil
 	})
