@@ -45,7 +45,7 @@ func TestNoMetricIsAConstantZero(t *testing.T) {
 // single scenario makes every counter rise.
 func fieldsThatCaptureSets(t *testing.T) []string {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "../capture/capture.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../capture/status.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func fieldsThatCaptureSets(t *testing.T) []string {
 		}
 	}
 	if len(names) == 0 {
-		t.Fatal("capture.go has no literal of admin.Status")
+		t.Fatal("status.go has no literal of admin.Status")
 	}
 	return names
 }
