@@ -66,7 +66,7 @@ func (r *Report) Warnings() []string {
 		warn("A report has at most %d scores, and omits %s. Add a filter.", maxScores, listNames(r.omittedScores))
 	}
 	if r.Total.EmptyBodies > 0 {
-		warn("Requests with an empty body, such as polls, are counted apart. Their tokens and a price per request are " +
+		warn("Empty requests, such as polls, are counted apart. Their tokens and a price per request are " +
 			"still billed. If they are inferences, name their method or path in the filter, as in method=GET.")
 	}
 	if r.OmittedRows > 0 {

@@ -39,7 +39,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 	}
 	hasEmptyBodies := report.Total.EmptyBodies > 0
 	if hasEmptyBodies {
-		headings = append(headings, "EMPTY BODY")
+		headings = append(headings, "EMPTY")
 	}
 	for _, name := range scores {
 		headings = append(headings, strings.ToUpper(name), "SCORED")
