@@ -14,7 +14,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
@@ -40,7 +39,6 @@ func (s *Server) renderError(w http.ResponseWriter, r *request, err error) {
 	s.logError(err)
 	status := statusCode(err)
 	if errors.Is(err, table.ErrBusy) {
-		w.Header().Set("Retry-After", admission.RetryAfter)
 		err = table.ErrBusy // It does not matter which file was being read.
 	}
 	view := errorView{Title: http.StatusText(status), Message: describeError(err)}

@@ -317,6 +317,9 @@ func (s *Server) parseTemplates() *template.Template {
 
 // render writes a view. It does not buffer, because that would hold a large page in memory twice.
 func (s *Server) render(w http.ResponseWriter, status int, templateName string, view any) {
+	if status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", admission.RetryAfter)
+	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	s.write(w, templateName, view)
