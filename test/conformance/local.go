@@ -145,9 +145,11 @@ func checkReportEvent(t *testing.T, env *localEnvironment) {
 	env.agent.Wait()
 
 	var report agenttest.Event
-	agenttest.Eventually(t, "the subscriber has received a report", func() bool {
+	agenttest.Eventually(t, "the subscriber has received the final report", func() bool {
 		for _, event := range env.Received() {
-			if event.Kind() == "report" {
+			// A slow run also has periodic reports, which can count an event that is still pending.
+			var data struct{ Final bool }
+			if event.Kind() == "report" && json.Unmarshal(event.Data(), &data) == nil && data.Final {
 				report = event
 				return true
 			}
