@@ -49,6 +49,7 @@ func newLogger() *servingv1beta1.LoggerSpec {
 			Paths:               []string{"/v1/*", "!/v1/internal/*"},
 			Payload:             agentconfig.PayloadNone,
 			PayloadOptOutHeader: "X-No-Log",
+			Redact:              &loggerspec.Redact{Fields: []string{"salary"}, Values: []string{"email"}},
 			MaxPayloadBytes:     new(int64(65536)),
 			Streams:             agentconfig.StreamMerged,
 			Sampling:            &loggerspec.Sampling{Percent: "0.5", By: "sessionid"},
@@ -87,6 +88,7 @@ const loggerJSON = `{
 	"paths": ["/v1/*", "!/v1/internal/*"],
 	"payload": "None",
 	"payloadOptOutHeader": "X-No-Log",
+	"redact": {"fields": ["salary"], "values": ["email"]},
 	"maxPayloadBytes": 65536,
 	"streams": "merged",
 	"sampling": {"percent": "0.5", "by": "sessionid"},
@@ -174,7 +176,7 @@ func TestCreateLoggerBinding(t *testing.T) {
 func TestNewLoggerSetsEveryField(t *testing.T) {
 	logger := reflect.ValueOf(*newLogger())
 	for _, field := range reflect.VisibleFields(logger.Type()) {
-		if logger.FieldByIndex(field.Index).IsZero() {
+		if field.Tag.Get("json") != "-" && logger.FieldByIndex(field.Index).IsZero() {
 			t.Errorf("newLogger does not set %s", field.Name)
 		}
 	}
