@@ -310,8 +310,8 @@ func (s *Server) metricsHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	apiServer := api.NewServer(s.Database, s.replays, s.options.Logger).
-		WithFeed(&s.feed).WithBudget(s.budget).WithPrices(s.options.Prices)
+	apiServer := api.NewServer(s.Database, s.replays, s.options.Logger)
+	apiServer.Feed, apiServer.Budget, apiServer.Prices = &s.feed, s.budget, s.options.Prices
 	mux.Handle(api.Prefix+"/", apiServer)
 	mux.Handle(api.InternalPrefix+"/", apiServer)
 	mux.HandleFunc("GET "+api.ArrivalsPath, func(w http.ResponseWriter, _ *http.Request) {

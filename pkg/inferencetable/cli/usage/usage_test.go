@@ -80,7 +80,9 @@ func TestGuide(t *testing.T) {
 	}
 
 	tt := clitest.NewTable(t)
-	server := httptest.NewServer(api.NewServer(tt.DB, nil, nil).WithPrices(prices))
+	handler := api.NewServer(tt.DB, nil, nil)
+	handler.Prices = prices
+	server := httptest.NewServer(handler)
 	defer server.Close()
 	at := time.Now().UTC().Add(-completeness.WatermarkDelay - time.Minute)
 	addResponses(tt, at, chat+"team=risk agentinstance=a agentsequence=1", chat+"team=search sampledrate=10",

@@ -466,7 +466,9 @@ func TestClientRetriesWhileTheServerIsBusy(t *testing.T) {
 				defer reader.Close()
 				defer time.AfterFunc(tc.busyFor, lease.Close).Stop()
 
-				client := newPipeClient(NewServer(new(fakeStore), nil, zap.NewNop()).WithBudget(budget))
+				server := NewServer(new(fakeStore), nil, zap.NewNop())
+				server.Budget = budget
+				client := newPipeClient(server)
 				if _, err := client.MetadataKeys(t.Context(), table.Filter{}); !errors.Is(err, tc.wantErr) {
 					t.Errorf("error = %v, want %v", err, tc.wantErr)
 				}

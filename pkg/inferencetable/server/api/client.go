@@ -78,7 +78,7 @@ func (c *Client) WithTransport(name string, transport http.RoundTripper) *Client
 
 // Select implements [table.Querier].
 func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
-	req := request{path: "/exchanges", filter: query.Filter, options: encodeQueryOptions(query)}
+	req := request{path: "/exchanges", filter: query.Filter, options: queryOptions(&query).encode()}
 	if len(query.Filter.IDs) > 0 {
 		req.options[idParameter] = query.Filter.IDs
 		req.filter.IDs = nil
@@ -92,9 +92,7 @@ func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 
 // Search implements [table.Querier].
 func (c *Client) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
-	options := encodeQueryOptions(query.Query)
-	options.Set(includeResentParameter, strconv.FormatBool(query.IncludeResent))
-	return c.getStream(ctx, request{path: "/search", filter: query.Filter, options: options})
+	return c.getStream(ctx, request{path: "/search", filter: query.Filter, options: searchOptions(&query).encode()})
 }
 
 // Aggregate implements [table.Querier].
@@ -103,23 +101,14 @@ func (c *Client) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 	if _, err := groupby.NewAggregator(query); err != nil {
 		return table.Aggregation{}, err
 	}
-	req := request{path: "/aggregate", filter: query.Filter, options: encodeAggregateOptions(query)}
+	req := request{path: "/aggregate", filter: query.Filter, options: aggregateOptions(&query).encode()}
 	return callJSON[table.Aggregation](ctx, c, req)
 }
 
 // Conversations implements [table.Querier].
 func (c *Client) Conversations(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
-	options := url.Values{limitParameter: {strconv.Itoa(query.Limit)}}
-	if query.Before != nil {
-		options.Set(beforeParameter, query.Before.String())
-	}
-	if query.AsOf != nil {
-		options.Set(asOfParameter, query.AsOf.String())
-	}
-	if query.WithScores {
-		options.Set(scoresParameter, "true")
-	}
-	return callJSON[table.ConversationPage](ctx, c, request{path: "/conversations", filter: query.Filter, options: options})
+	req := request{path: "/conversations", filter: query.Filter, options: conversationOptions(&query).encode()}
+	return callJSON[table.ConversationPage](ctx, c, req)
 }
 
 // MetadataKeys implements [table.Querier].

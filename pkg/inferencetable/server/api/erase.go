@@ -7,15 +7,13 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"net/http"
-	"net/url"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -34,11 +32,13 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 	if len(params.filter.Values()) == 0 {
 		return table.Invalidf("a filter is required, such as user_id=42")
 	}
-	if err := params.resolveShortIDs(s.budget.Background(r.Context()), s.store); err != nil {
+	if err := params.resolveShortIDs(s.Budget.Background(r.Context()), s.store); err != nil {
 		return err
 	}
-	request, err := params.eraseRequest()
-	if err != nil {
+	// The route has already refused the options that it does not take.
+	request := erasure.Request{Filter: params.filter}
+	err := internalEraseOptions(&request).decode(params.options)
+	if err := cmp.Or(err, request.Validate(), request.RequireLimit(maxDeleteParameter)); err != nil {
 		return err
 	}
 	return s.streamErasure(w, r, func(ctx context.Context, progress func(erasure.Progress)) (erasure.Result, error) {
@@ -154,7 +154,7 @@ func (s *Server) streamErasure(
 	ended := make(chan error)
 	go func() {
 		var err error
-		result, err = erase(s.budget.Background(r.Context()), report)
+		result, err = erase(s.Budget.Background(r.Context()), report)
 		if err != nil && !errors.Is(err, table.ErrInvalid) {
 			err = fmt.Errorf("the erasure is incomplete: %w", err)
 		}
@@ -191,28 +191,10 @@ func (c *Client) Erase(ctx context.Context, erase erasure.Request) (erasure.Resu
 	if err := erase.Validate(); err != nil {
 		return erasure.Result{}, err
 	}
-	options := reasonOption(erase.Reason)
-	if len(erase.AllowedAnonymous) > 0 {
-		options.Set(allowAnonymousParameter, strings.Join(erase.AllowedAnonymous, ","))
-	}
-	if erase.MaxDelete != nil {
-		options.Set(maxDeleteParameter, strconv.Itoa(*erase.MaxDelete))
-	}
-	for name, flag := range eraseFlags(&erase) {
-		if *flag {
-			options.Set(name, "true")
-		}
-	}
+	options := internalEraseOptions(&erase).encode()
 	req := request{method: http.MethodDelete, path: "/exchanges", filter: erase.Filter, options: options}
 	req.isInternal = erase.SkipsCascade
 	return c.awaitErasure(ctx, req, erase.Progress)
-}
-
-func reasonOption(reason string) url.Values {
-	if strings.TrimSpace(reason) == "" {
-		return url.Values{}
-	}
-	return url.Values{reasonParameter: {reason}}
 }
 
 // FindScores implements [erasure.Server].
@@ -235,7 +217,8 @@ func (c *Client) DropOtherEvents(ctx context.Context, halves []*table.Exchange) 
 
 // EraseRows implements [erasure.Server].
 func (c *Client) EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (erasure.Result, error) {
-	return c.postTargets(ctx, request{isInternal: true, path: "/exchanges/erase", options: reasonOption(reason)}, rows)
+	values := options{textOption(reasonParameter, &reason)}.encode()
+	return c.postTargets(ctx, request{isInternal: true, path: "/exchanges/erase", options: values}, rows)
 }
 
 // PurgeCaches implements [erasure.Server].
@@ -287,8 +270,6 @@ func (c *Client) awaitErasure(
 			return erasure.Result{}, errors.New("the connection was closed during the erasure: run it again")
 		case err != nil:
 			return erasure.Result{}, err
-		case next.Error != nil:
-			return erasure.Result{}, next.Error
 		case next.Erasure != nil:
 			return *next.Erasure, nil
 		case next.Progress != nil && progress != nil:

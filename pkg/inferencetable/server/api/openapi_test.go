@@ -104,7 +104,8 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 
 	validated := make(map[string]bool)
 	for _, store := range []*fakeStore{{}, {streamErr: table.ErrConflict}, {err: table.ErrUnavailable}} {
-		server := NewServer(store, store, zap.NewNop()).WithPrices(prices)
+		server := NewServer(store, store, zap.NewNop())
+		server.Prices = prices
 		for _, call := range append(slices.Collect(maps.Values(storeCalls)), callCount, callPrices, callStableErase) {
 			request, response := recordCall(t, server, func(client *Client) { _, _ = call(t.Context(), client) })
 			path, isStable := strings.CutPrefix(request.Pattern, request.Method+" "+Prefix)

@@ -8,11 +8,9 @@ package api
 import (
 	"cmp"
 	"context"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -27,10 +25,14 @@ const (
 	maxFormBytes = 8 << 20
 )
 
+// idParameters belong to the filter, and are the only options that may be repeated.
+var idParameters = []string{idParameter, derivedFromParameter}
+
 // parameters are the URL parameters of a request: a filter, and the options of the route.
 type parameters struct {
-	filter  table.Filter
-	options url.Values
+	filter        table.Filter
+	options       url.Values
+	allowsUnknown bool
 }
 
 // parseParameters splits a query string into a filter and options. It rejects options that the route does not allow.
@@ -42,7 +44,7 @@ func parseParameters(method, rawQuery string, allowedOptions []string) (paramete
 
 	parsed := parameters{options: make(url.Values)}
 	for name, list := range values {
-		isList := name == idParameter || name == derivedFromParameter
+		isList := slices.Contains(idParameters, name)
 		switch {
 		case !strings.HasPrefix(name, "_") && name != maxDeleteParameter:
 			continue
@@ -60,7 +62,8 @@ func parseParameters(method, rawQuery string, allowedOptions []string) (paramete
 		parse = erasure.ParseFilter
 	}
 	parsed.filter, err = parse(values, time.Now().UTC())
-	return parsed, err
+	parsed.filter.IDs, parsed.filter.DerivedFrom = parsed.options[idParameter], parsed.options[derivedFromParameter]
+	return parsed, cmp.Or(err, options{flagOption(allowUnknownParameter, &parsed.allowsUnknown)}.decode(parsed.options))
 }
 
 // resolve expands abbreviated IDs in the filter, and checks that the filter's fields exist.
@@ -72,9 +75,8 @@ func (p *parameters) resolve(ctx context.Context, querier table.Querier) error {
 }
 
 // resolveShortIDs expands abbreviated IDs, unless the client has already resolved them against all servers.
-func (p *parameters) resolveShortIDs(ctx context.Context, querier table.Querier) error {
-	isChecked, err := p.flag(allowUnknownParameter)
-	if err == nil && !isChecked {
+func (p *parameters) resolveShortIDs(ctx context.Context, querier table.Querier) (err error) {
+	if !p.allowsUnknown {
 		p.filter, err = table.ResolveShortIDs(ctx, querier, p.filter)
 	}
 	return err
@@ -82,9 +84,8 @@ func (p *parameters) resolveShortIDs(ctx context.Context, querier table.Querier)
 
 // checkFields refuses a filter with an unknown field, unless the client allows that.
 func (p parameters) checkFields(ctx context.Context, querier table.Querier) error {
-	isAllowed, err := p.flag(allowUnknownParameter)
-	if err != nil || isAllowed {
-		return err
+	if p.allowsUnknown {
+		return nil
 	}
 	return table.CheckFields(ctx, querier, p.filter)
 }
@@ -113,218 +114,4 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 		values.Set(allowUnknownParameter, "true")
 	}
 	return values, nil
-}
-
-var queryOptions = []string{
-	afterParameter, limitParameter, oldestFirstParameter, projectionParameter, sampleParameter, skipPendingParameter,
-	sortParameter, scoresParameter, idParameter, derivedFromParameter,
-}
-
-func encodeQueryOptions(query table.Query) url.Values {
-	values := make(url.Values)
-	values.Set(limitParameter, strconv.Itoa(query.Limit))
-	values.Set(oldestFirstParameter, strconv.FormatBool(query.OldestFirst))
-	values.Set(skipPendingParameter, strconv.FormatBool(query.SkipPending))
-	if query.WithScores {
-		values.Set(scoresParameter, "true")
-	}
-	if query.Projection != table.AllColumns {
-		values.Set(projectionParameter, string(query.Projection))
-	}
-	if query.Sort != (table.Sort{}) {
-		values.Set(sortParameter, query.Sort.String())
-	}
-	if query.Sample != (table.Sample{}) {
-		values.Set(sampleParameter, query.Sample.String())
-	}
-	if query.After != nil {
-		values.Set(afterParameter, query.Sort.FormatPosition(*query.After))
-	}
-	return values
-}
-
-func (p parameters) query() (table.Query, error) {
-	query := table.Query{Filter: p.filter, Projection: table.Projection(p.options.Get(projectionParameter))}
-	projections := []table.Projection{table.AllColumns, table.WithoutBodies, table.WithoutTexts, table.ShortColumns}
-	if !slices.Contains(projections, query.Projection) {
-		return table.Query{}, table.Invalidf("invalid %s %q: must be %s, %s or %s",
-			projectionParameter, query.Projection, table.WithoutBodies, table.WithoutTexts, table.ShortColumns)
-	}
-
-	query.Filter.IDs = p.options[idParameter]
-	query.Filter.DerivedFrom = p.options[derivedFromParameter]
-	var err error
-	if query.Limit, err = p.count(limitParameter, 0); err != nil {
-		return table.Query{}, err
-	}
-	if query.OldestFirst, err = p.flag(oldestFirstParameter); err != nil {
-		return table.Query{}, err
-	}
-	if query.SkipPending, err = p.flag(skipPendingParameter); err != nil {
-		return table.Query{}, err
-	}
-	if query.WithScores, err = p.flag(scoresParameter); err != nil {
-		return table.Query{}, err
-	}
-	if query.Sort, err = table.ParseSort(p.options.Get(sortParameter)); err != nil {
-		return table.Query{}, err
-	}
-	if query.Sample, err = table.ParseSample(p.options.Get(sampleParameter)); err != nil {
-		return table.Query{}, err
-	}
-	if p.options.Has(afterParameter) {
-		after, err := query.Sort.ParsePosition(p.options.Get(afterParameter))
-		if err != nil {
-			return table.Query{}, err
-		}
-		query.After = &after
-	}
-	return query, nil
-}
-
-var searchOptions = append([]string{includeResentParameter}, queryOptions...)
-
-var aggregateOptions = []string{
-	engineParameter, groupByParameter, histogramsParameter, limitParameter, stepParameter, sumsParameter,
-	timeZoneParameter, unsearchedParameter, weightedParameter,
-}
-
-func encodeAggregateOptions(query table.AggregateQuery) url.Values {
-	values := url.Values{
-		engineParameter:     {query.Filter.Engine.String()},
-		groupByParameter:    {strings.Join(query.GroupBy, ",")},
-		stepParameter:       {string(query.Step)},
-		timeZoneParameter:   {query.TimeZone},
-		sumsParameter:       {strings.Join(query.Sums, ",")},
-		histogramsParameter: {strings.Join(query.Histograms, ",")},
-		weightedParameter:   {strconv.FormatBool(query.IsWeighted)},
-		unsearchedParameter: {strconv.FormatBool(query.CountsUnsearched)},
-		limitParameter:      {strconv.Itoa(query.Limit)},
-	}
-	maps.DeleteFunc(values, func(_ string, list []string) bool { return list[0] == "" })
-	return values
-}
-
-func (p parameters) aggregateQuery() (table.AggregateQuery, error) {
-	query := table.AggregateQuery{
-		Filter:     p.filter,
-		GroupBy:    p.list(groupByParameter),
-		Step:       table.Step(p.options.Get(stepParameter)),
-		TimeZone:   p.options.Get(timeZoneParameter),
-		Sums:       p.list(sumsParameter),
-		Histograms: p.list(histogramsParameter),
-	}
-	var err error
-	if query.Filter.Engine, err = p.engine(); err != nil {
-		return table.AggregateQuery{}, err
-	}
-	if query.IsWeighted, err = p.flag(weightedParameter); err != nil {
-		return table.AggregateQuery{}, err
-	}
-	if query.CountsUnsearched, err = p.flag(unsearchedParameter); err != nil {
-		return table.AggregateQuery{}, err
-	}
-	if query.Limit, err = p.count(limitParameter, 0); err != nil {
-		return table.AggregateQuery{}, err
-	}
-	return query, nil
-}
-
-func (p parameters) engine() (engine table.Engine, err error) {
-	err = engine.UnmarshalText([]byte(cmp.Or(p.options.Get(engineParameter), table.EngineAuto.String())))
-	return engine, err
-}
-
-// The URL parameters that an erasure accepts in the public API and in the internal API.
-var (
-	eraseOptions = []string{
-		allServersParameter, allowAnonymousParameter, allowOpaqueParameter, maxDeleteParameter, reasonParameter,
-	}
-	internalEraseOptions = append([]string{skipCascadeParameter, cascadeIncompleteParameter}, eraseOptions...)
-)
-
-// eraseFlags maps the boolean parameters of an erasure to the fields of a request.
-func eraseFlags(request *erasure.Request) map[string]*bool {
-	return map[string]*bool{
-		allServersParameter:        &request.AllServers,
-		allowOpaqueParameter:       &request.AllowsOpaqueBodies,
-		skipCascadeParameter:       &request.SkipsCascade,
-		cascadeIncompleteParameter: &request.IsCascadeIncomplete,
-	}
-}
-
-func (p parameters) eraseRequest() (erasure.Request, error) {
-	request := erasure.Request{Filter: p.filter, Reason: p.options.Get(reasonParameter)}
-	request.AllowedAnonymous = p.list(allowAnonymousParameter)
-	for name, flag := range eraseFlags(&request) {
-		var err error
-		if *flag, err = p.flag(name); err != nil {
-			return erasure.Request{}, err
-		}
-	}
-	if p.options.Has(maxDeleteParameter) {
-		limit, err := p.count(maxDeleteParameter, 0)
-		if err != nil {
-			return erasure.Request{}, err
-		}
-		request.MaxDelete = &limit
-	}
-	return request, cmp.Or(request.Validate(), request.RequireLimit(maxDeleteParameter))
-}
-
-func (p parameters) conversationQuery() (table.ConversationQuery, error) {
-	const defaultLimit = 50
-
-	limit, err := p.count(limitParameter, defaultLimit)
-	if err != nil {
-		return table.ConversationQuery{}, err
-	}
-	query := table.ConversationQuery{Filter: p.filter, Limit: limit}
-	if query.WithScores, err = p.flag(scoresParameter); err != nil {
-		return table.ConversationQuery{}, err
-	}
-	if query.Before, err = p.key(beforeParameter); err != nil {
-		return table.ConversationQuery{}, err
-	}
-	if query.AsOf, err = p.key(asOfParameter); err != nil {
-		return table.ConversationQuery{}, err
-	}
-	return query, nil
-}
-
-// key parses the named parameter as an exchange key. It returns nil if the parameter is absent.
-func (p parameters) key(name string) (*table.Key, error) {
-	if !p.options.Has(name) {
-		return nil, nil
-	}
-	key, err := table.ParseKey(p.options.Get(name))
-	return &key, err
-}
-
-func (p parameters) count(name string, defaultCount int) (int, error) {
-	if !p.options.Has(name) {
-		return defaultCount, nil
-	}
-	text := p.options.Get(name)
-	count, err := strconv.Atoi(text)
-	if err != nil || count < 0 {
-		return 0, table.Invalidf("invalid %s %q: must be an integer that is not negative", name, text)
-	}
-	return count, nil
-}
-
-func (p parameters) flag(name string) (bool, error) {
-	text := p.options.Get(name)
-	if text != "" && text != "true" && text != "false" {
-		return false, table.Invalidf("invalid %s %q: must be true or false", name, text)
-	}
-	return text == "true", nil
-}
-
-// list returns the elements of a parameter that are separated by commas.
-func (p parameters) list(name string) []string {
-	if !p.options.Has(name) {
-		return nil
-	}
-	return strings.Split(p.options.Get(name), ",")
 }

@@ -6,10 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	jsonv1 "github.com/go-json-experiment/json/v1"
-
 	"cmp"
 	"context"
 	_ "embed" // openapi.yaml
@@ -21,11 +17,15 @@ import (
 	"slices"
 	"time"
 
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
 )
@@ -52,18 +52,19 @@ type ReplaySaver interface {
 	SaveReplay(ctx context.Context, results iter.Seq2[*table.Exchange, error], report func() []byte) (string, error)
 }
 
-// Server is the HTTP handler of the API.
+// Server is the HTTP handler of the API. Its exported fields may be nil, and must not change after the first request.
 type Server struct {
+	// Feed supplies new rows to GET /tail.
+	Feed *Feed
+	// Budget makes queries wait for memory.
+	Budget *membudget.Budget
+	// Prices is the price list that GET /prices returns.
+	Prices *usage.Prices
+
 	store   store.Erasable
 	replays ReplaySaver
 	logger  *zap.Logger
 	mux     *http.ServeMux
-	// feed supplies new rows to GET /tail. It is nil unless WithFeed was called.
-	feed *Feed
-	// budget limits the memory of queries. It is nil unless WithBudget was called.
-	budget *membudget.Budget
-	// prices is the price list that GET /prices returns. It is nil unless WithPrices was called.
-	prices *usage.Prices
 }
 
 // route is one API endpoint. Its path is relative to Prefix or InternalPrefix.
@@ -99,22 +100,10 @@ func (s *Server) register(prefix string, routes []route) {
 	}
 }
 
-// WithBudget makes queries wait for memory, and returns the server. Call it before the first request.
-func (s *Server) WithBudget(budget *membudget.Budget) *Server {
-	s.budget = budget
-	return s
-}
-
-// WithPrices sets the prices that clients get, and returns the server. Call it before the first request.
-func (s *Server) WithPrices(prices *usage.Prices) *Server {
-	s.prices = prices
-	return s
-}
-
 // admit wraps a handler, so that each request first waits for the memory budget, and has its filter validated.
 func (s *Server) admit(handle handlerFunc) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
-		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, "")
+		w, r, lease, err := admission.Admit(s.Budget, w, r, membudget.Read, "")
 		defer lease.Close()
 		if err != nil {
 			return err
@@ -128,29 +117,28 @@ func (s *Server) admit(handle handlerFunc) handlerFunc {
 
 // routes are the operations of openapi.yaml.
 func (s *Server) routes() []route {
-	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter, scoresParameter}
 	tailOptions := []string{projectionParameter}
 	return slices.Concat(
-		s.queryRoutes("/exchanges", queryOptions, s.selectExchanges),
-		s.queryRoutes("/search", searchOptions, s.search),
-		s.queryRoutes("/aggregate", aggregateOptions, s.aggregate),
-		s.queryRoutes("/count", nil, s.count),
-		s.queryRoutes("/conversations", conversationOptions, s.conversations),
-		s.queryRoutes("/metadata-keys", []string{engineParameter}, s.metadataKeys),
-		s.queryRoutes("/engine", nil, s.engine),
+		s.queryRoutes("/exchanges", queryOptions(new(table.Query)).names(idParameters...), s.selectExchanges),
+		s.queryRoutes("/search", searchOptions(new(table.SearchQuery)).names(idParameters...), s.search),
+		s.queryRoutes("/aggregate", aggregateOptions(new(table.AggregateQuery)).names(), s.aggregate),
+		s.queryRoutes("/count", nil, asJSON(s.count)),
+		s.queryRoutes("/conversations", conversationOptions(new(table.ConversationQuery)).names(), asJSON(s.conversations)),
+		s.queryRoutes("/metadata-keys", []string{engineParameter}, asJSON(s.metadataKeys)),
+		s.queryRoutes("/engine", nil, asJSON(s.engine)),
 		[]route{
 			// Erasure uses DELETE, which browsers cannot send cross-site because no CORS preflight is granted. It bypasses
 			// admit, because an erasure must never be refused for lack of memory.
-			{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
+			{http.MethodDelete, "/exchanges", eraseOptions(new(erasure.Request)).names(), s.erase},
 			{http.MethodGet, "/tail", tailOptions, s.tail},
 			{http.MethodPost, "/tail", nil, drainOnError(s.withForm(tailOptions, s.tail))},
-			{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
-			{http.MethodGet, "/removals", nil, s.admit(s.removals)},
+			{http.MethodGet, "/completeness", nil, s.admit(asJSON(s.completeness))},
+			{http.MethodGet, "/removals", nil, s.admit(asJSON(s.removals))},
 			{http.MethodPost, "/scores", nil, drainOnError(s.admit(s.addScores))},
 			{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
-			{http.MethodGet, "/models", nil, s.models},
+			{http.MethodGet, "/models", nil, asJSON(s.models)},
 			{http.MethodGet, "/prices", nil, s.servePrices},
-			{http.MethodGet, "/server", nil, s.serverInfo},
+			{http.MethodGet, "/server", nil, asJSON(s.serverInfo)},
 			{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
 		},
 	)
@@ -167,7 +155,7 @@ func (s *Server) queryRoutes(path string, options []string, handle handlerFunc) 
 // internalRoutes returns the endpoints through which a client coordinates an erasure across several servers.
 func (s *Server) internalRoutes() []route {
 	return append(s.queryRoutes("/scores/search", nil, s.findScores), []route{
-		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},
+		{http.MethodDelete, "/exchanges", internalEraseOptions(new(erasure.Request)).names(), s.erase},
 		{http.MethodPost, "/exchanges/erase", []string{reasonParameter}, s.eraseRows},
 		{http.MethodPost, "/caches/purge", nil, s.purgeCaches},
 		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
@@ -182,8 +170,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) selectExchanges(w http.ResponseWriter, r *http.Request, params parameters) error {
-	query, err := params.query()
-	if err != nil {
+	query := table.Query{Filter: params.filter}
+	if err := queryOptions(&query).decode(params.options); err != nil {
 		return err
 	}
 	return s.writeStream(w, r, table.Hits(s.store.Select(r.Context(), query)))
@@ -226,20 +214,17 @@ func drainOnError(handle handlerFunc) handlerFunc {
 }
 
 func (s *Server) search(w http.ResponseWriter, r *http.Request, params parameters) error {
-	query, err := params.query()
-	if err != nil {
+	query := table.SearchQuery{Query: table.Query{Filter: params.filter}}
+	if err := searchOptions(&query).decode(params.options); err != nil {
 		return err
 	}
-	includeResent, err := params.flag(includeResentParameter)
-	if err != nil {
-		return err
-	}
-	return s.writeStream(w, r, s.store.Search(r.Context(), table.SearchQuery{Query: query, IncludeResent: includeResent}))
+	return s.writeStream(w, r, s.store.Search(r.Context(), query))
 }
 
 func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parameters) error {
-	query, err := params.aggregateQuery()
-	if err != nil {
+	query := table.AggregateQuery{Filter: params.filter}
+	query.Filter.Engine = table.EngineAuto
+	if err := aggregateOptions(&query).decode(params.options); err != nil {
 		return err
 	}
 	result, err := s.store.Aggregate(r.Context(), query)
@@ -256,68 +241,62 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 // responseFormat is that of encoding/json, but an empty list is [] instead of null.
 var responseFormat = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv2.FormatNilSliceAsNull(false))
 
-func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {
-	count, err := table.Count(r.Context(), s.store, params.filter)
-	if err != nil {
-		return err
+// asJSON returns a handler that sends the result of a function.
+func asJSON(answer func(context.Context, parameters) (any, error)) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
+		result, err := answer(r.Context(), params)
+		if err != nil {
+			return err
+		}
+		return writeJSON(w, http.StatusOK, result)
 	}
-	return writeJSON(w, http.StatusOK, count)
 }
 
-func (s *Server) conversations(w http.ResponseWriter, r *http.Request, params parameters) error {
-	query, err := params.conversationQuery()
-	if err != nil {
-		return err
-	}
-	page, err := s.store.Conversations(r.Context(), query)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, page)
+func (s *Server) count(ctx context.Context, params parameters) (any, error) {
+	return table.Count(ctx, s.store, params.filter)
 }
 
-func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params parameters) (err error) {
-	if params.filter.Engine, err = params.engine(); err != nil {
-		return err
+func (s *Server) conversations(ctx context.Context, params parameters) (any, error) {
+	const defaultLimit = 50
+
+	query := table.ConversationQuery{Filter: params.filter, Limit: defaultLimit}
+	if err := conversationOptions(&query).decode(params.options); err != nil {
+		return nil, err
 	}
-	keys, err := s.store.MetadataKeys(r.Context(), params.filter)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, metadataKeysResponse{Keys: keys})
+	return s.store.Conversations(ctx, query)
 }
 
-func (s *Server) engine(w http.ResponseWriter, r *http.Request, params parameters) error {
-	engine, err := s.store.PreferredEngine(r.Context(), params.filter)
-	if err != nil {
-		return err
+func (s *Server) metadataKeys(ctx context.Context, params parameters) (any, error) {
+	params.filter.Engine = table.EngineAuto
+	if err := (options{engineOption(&params.filter.Engine)}).decode(params.options); err != nil {
+		return nil, err
 	}
-	return writeJSON(w, http.StatusOK, engineResponse{Engine: engine})
+	keys, err := s.store.MetadataKeys(ctx, params.filter)
+	return metadataKeysResponse{Keys: keys}, err
 }
 
-func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params parameters) error {
+func (s *Server) engine(ctx context.Context, params parameters) (any, error) {
+	engine, err := s.store.PreferredEngine(ctx, params.filter)
+	return engineResponse{Engine: engine}, err
+}
+
+func (s *Server) completeness(ctx context.Context, params parameters) (any, error) {
 	hasOnlySince := !params.filter.Since.IsZero() && len(params.filter.Values()) == 1
 	if !hasOnlySince {
-		return table.Invalidf("the parameter %s is required, and no other is allowed", table.SinceParameter)
+		return nil, table.Invalidf("the parameter %s is required, and no other is allowed", table.SinceParameter)
 	}
-	summaries, err := s.store.Completeness(r.Context(), params.filter.Since)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, completenessResponse{Summaries: summaries})
+	summaries, err := s.store.Completeness(ctx, params.filter.Since)
+	return completenessResponse{Summaries: summaries}, err
 }
 
-func (s *Server) removals(w http.ResponseWriter, r *http.Request, _ parameters) error {
-	removals, err := s.store.Removals(r.Context())
-	if err != nil {
-		return err
-	}
+func (s *Server) removals(ctx context.Context, _ parameters) (any, error) {
+	removals, err := s.store.Removals(ctx)
 	// Call Between without bounds to drop empty lists of days, which JSON would encode as null.
-	return writeJSON(w, http.StatusOK, removals.Between(time.Time{}, time.Time{}))
+	return removals.Between(time.Time{}, time.Time{}), err
 }
 
 func (s *Server) servePrices(w http.ResponseWriter, _ *http.Request, _ parameters) error {
-	return writeJSON(w, http.StatusOK, cmp.Or(s.prices, &usage.Prices{Models: []usage.Price{}}))
+	return writeJSON(w, http.StatusOK, cmp.Or(s.Prices, &usage.Prices{Models: []usage.Price{}}))
 }
 
 func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, _ parameters) error {
@@ -362,20 +341,13 @@ func (r *reservingReader) Read(data []byte) (int, error) {
 	return n, err
 }
 
-func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) error {
-	models, err := s.store.Models(r.Context())
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, modelsResponse{Models: models})
+func (s *Server) models(ctx context.Context, _ parameters) (any, error) {
+	models, err := s.store.Models(ctx)
+	return modelsResponse{Models: models}, err
 }
 
-func (s *Server) serverInfo(w http.ResponseWriter, r *http.Request, _ parameters) error {
-	info, err := s.store.ServerInfo(r.Context())
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, info)
+func (s *Server) serverInfo(ctx context.Context, _ parameters) (any, error) {
+	return s.store.ServerInfo(ctx)
 }
 
 func serveOpenAPIDocument(w http.ResponseWriter, _ *http.Request, _ parameters) error {

@@ -160,9 +160,6 @@ func (s *streamReader) hits() iter.Seq2[table.Hit, error] {
 			case err != nil:
 				yield(table.Hit{}, err)
 				return
-			case next.Error != nil:
-				yield(table.Hit{}, next.Error)
-				return
 			case next.End:
 				s.report = next.Report
 				return
@@ -175,11 +172,14 @@ func (s *streamReader) hits() iter.Seq2[table.Hit, error] {
 	}
 }
 
+// readRecord returns the next record, or the error that the record reports.
 func (s *streamReader) readRecord() (record, error) {
 	s.limited.N = maxRecordBytes
 	var next record
 	err := s.decoder.Decode(&next)
 	switch {
+	case err == nil && next.Error != nil:
+		return record{}, next.Error
 	case err == nil:
 		return next, nil
 	case s.limited.N == 0:

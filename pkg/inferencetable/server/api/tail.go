@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/admission"
@@ -37,19 +36,13 @@ type TailUpdate struct {
 	Dropped int64
 }
 
-// WithFeed makes the server answer GET /tail from a feed, and returns the server. Call it before the first request.
-func (s *Server) WithFeed(feed *Feed) *Server {
-	s.feed = feed
-	return s
-}
-
 // tail streams new matching rows to a client. It applies the filter itself, so a slow filter delays no other client.
 func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters) error {
-	if s.feed == nil {
+	if s.Feed == nil {
 		return fmt.Errorf("%w: this server receives no events", table.ErrNotFound)
 	}
-	query, err := params.query()
-	if err != nil {
+	query := table.Query{Filter: params.filter}
+	if err := queryOptions(&query).decode(params.options); err != nil {
 		return err
 	}
 	matcher, err := rowfilter.Compile(query.Filter)
@@ -67,11 +60,11 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	if err != nil {
 		return err
 	}
-	subscriber, err := s.feed.subscribe()
+	subscriber, err := s.Feed.subscribe()
 	if err != nil {
 		return err
 	}
-	defer s.feed.unsubscribe(subscriber)
+	defer s.Feed.unsubscribe(subscriber)
 
 	connection := http.NewResponseController(w)
 	send := func(w http.ResponseWriter, next record) (isSent bool) {
@@ -86,7 +79,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	sendRow := func(x *table.Exchange) (isOpen bool) {
 		ctx, cancel := context.WithTimeout(r.Context(), tailMemoryTimeout)
 		defer cancel()
-		w, r, lease, err := admission.Admit(s.budget, w, r.WithContext(ctx), membudget.Read, "")
+		w, r, lease, err := admission.Admit(s.Budget, w, r.WithContext(ctx), membudget.Read, "")
 		defer lease.Close()
 		if err == nil {
 			err = membudget.Reserve(r.Context(), membudget.RowCopies*x.SizeBytes())
@@ -133,8 +126,7 @@ func newTailHit(x *table.Exchange, search *rowfilter.Search, projection table.Pr
 func (c *Client) Tail(
 	ctx context.Context, filter table.Filter, projection table.Projection,
 ) iter.Seq2[TailUpdate, error] {
-	options := encodeQueryOptions(table.Query{Projection: projection})
-	options = url.Values{projectionParameter: options[projectionParameter]}
+	req := request{path: "/tail", filter: filter, options: options{projectionOption(&projection)}.encode()}
 	return func(yield func(TailUpdate, error) bool) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
@@ -149,7 +141,7 @@ func (c *Client) Tail(
 			yield(TailUpdate{}, err)
 		}
 
-		body, err := c.call(ctx, request{path: "/tail", filter: filter, options: options}, cborMediaType)
+		body, err := c.call(ctx, req, cborMediaType)
 		if err != nil {
 			fail(err)
 			return
@@ -180,8 +172,6 @@ func readTailUpdate(stream *streamReader) (TailUpdate, error) {
 		return TailUpdate{}, errors.New("the connection was closed")
 	case err != nil:
 		return TailUpdate{}, err
-	case next.Error != nil:
-		return TailUpdate{}, next.Error
 	case next.End:
 		return TailUpdate{}, errors.New("the server is shutting down")
 	default:

@@ -37,6 +37,12 @@ func (h flushHook) Flush() {
 	h.onFlush()
 }
 
+func newFeedServer(feed *Feed) *Server {
+	server := NewServer(nil, nil, zap.NewNop())
+	server.Feed = feed
+	return server
+}
+
 func TestTailCountsWhatASlowClientMisses(t *testing.T) {
 	const surplus = 3
 	for name, test := range map[string]struct {
@@ -77,7 +83,7 @@ func TestTailCountsWhatASlowClientMisses(t *testing.T) {
 			}
 
 			request := httptest.NewRequestWithContext(ctx, http.MethodGet, Prefix+"/tail", nil)
-			NewServer(nil, nil, zap.NewNop()).WithFeed(&feed).ServeHTTP(flushHook{response, onFlush}, request)
+			newFeedServer(&feed).ServeHTTP(flushHook{response, onFlush}, request)
 			if exchanges != test.fits || dropped != surplus {
 				t.Errorf("got %d exchanges and %d dropped, want %d and %d", exchanges, dropped, test.fits, surplus)
 			}
@@ -136,7 +142,9 @@ func TestTailOutlastsABusyServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		var feed Feed
-		client := newPipeClient(NewServer(nil, nil, zap.NewNop()).WithFeed(&feed).WithBudget(budget))
+		server := newFeedServer(&feed)
+		server.Budget = budget
+		client := newPipeClient(server)
 		publish := sync.OnceFunc(func() {
 			for range rows {
 				feed.Publish(sampleExchange)
@@ -181,7 +189,7 @@ func TestTailEndsAfterSilence(t *testing.T) {
 func TestTailOutlastsAnIdleTableAndASlowCaller(t *testing.T) {
 	for _, pause := range []time.Duration{0, 2 * silenceTimeout} {
 		synctest.Test(t, func(t *testing.T) {
-			client := newPipeClient(NewServer(nil, nil, zap.NewNop()).WithFeed(new(Feed)))
+			client := newPipeClient(newFeedServer(new(Feed)))
 			start := time.Now()
 			for _, err := range client.Tail(t.Context(), table.Filter{}, table.AllColumns) {
 				if err != nil {
@@ -198,7 +206,7 @@ func TestTailOutlastsAnIdleTableAndASlowCaller(t *testing.T) {
 
 func TestTailLimitsItsClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := newPipeClient(NewServer(nil, nil, zap.NewNop()).WithFeed(new(Feed)))
+		client := newPipeClient(newFeedServer(new(Feed)))
 		connect := func() (disconnect func(), err error) {
 			next, stop := iter.Pull2(client.Tail(t.Context(), table.Filter{}, table.AllColumns))
 			t.Cleanup(stop)
