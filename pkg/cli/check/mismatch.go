@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -135,9 +137,9 @@ func (t *triggerMatch) describeAttribute(name string, sets []filteredSet) string
 
 	switch {
 	case len(values) > 0:
-		return name + " is " + joinWords(slices.Compact(values), "or")
+		return name + " is " + english.WordSeries(slices.Compact(values), "or")
 	case len(kinds) < len(t.sets):
-		return joinWords(kinds, "and") + " events have no " + name
+		return english.WordSeries(kinds, "and") + " events have no " + name
 	default:
 		return "the events have no " + name
 	}

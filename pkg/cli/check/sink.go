@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -109,7 +110,7 @@ func checkService(s *Snapshot, objects *NamespaceObjects, d destination, name st
 			ports = append(ports, strconv.Itoa(int(port.Port)))
 		}
 		return failuref("%s has no port %d", name, d.port).
-			withRemedy("Use port %s in the URL.", joinWords(ports, "or"))
+			withRemedy("Use port %s in the URL.", english.WordSeries(ports, "or"))
 	}
 	if server := s.findTable(d); server != nil {
 		return newResult(server.receiverStatus(), "%s is a table server", name)

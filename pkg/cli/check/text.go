@@ -10,7 +10,8 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/mitchellh/go-wordwrap"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/internal/terminal"
@@ -120,19 +121,17 @@ func foldSkipped(results []Result) []Result {
 
 // formatResult returns the message, and the remedy and the link if the result needs action.
 func formatResult(result Result) string {
-	lines := wrap(result.Message, lineWidth-messageColumn)
-	text := strings.Join(lines, "\n"+strings.Repeat(" ", messageColumn))
+	text := wrap(result.Message, lineWidth-messageColumn)
+	text = strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", messageColumn))
 
 	// The remedy starts further left, so that commands and links fit.
 	const fix, see, continued = "\n      fix:  ", "\n      see:  ", "\n            "
 	if result.Remedy != "" {
-		lines = nil
-		for line := range strings.SplitSeq(result.Remedy, "\n") {
+		lines := strings.Split(result.Remedy, "\n")
+		for i, line := range lines {
 			// Do not wrap commands and YAML, so that they can be copied.
-			if word, _, _ := strings.Cut(line, " "); word == "kubectl" || word == "sidenote" || word == "filter:" {
-				lines = append(lines, line)
-			} else {
-				lines = append(lines, wrap(line, lineWidth+1-len(continued))...)
+			if word, _, _ := strings.Cut(line, " "); word != "kubectl" && word != "sidenote" && word != "filter:" {
+				lines[i] = strings.ReplaceAll(wrap(line, lineWidth+1-len(continued)), "\n", continued)
 			}
 		}
 		text += fix + strings.Join(lines, continued)
@@ -144,17 +143,8 @@ func formatResult(result Result) string {
 }
 
 // wrap breaks text into lines at spaces. A word that is longer than width gets its own line.
-func wrap(text string, width int) []string {
-	var lines []string
-	for word := range strings.FieldsSeq(text) {
-		last := len(lines) - 1
-		if last >= 0 && utf8.RuneCountInString(lines[last])+1+utf8.RuneCountInString(word) <= width {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return lines
+func wrap(text string, width int) string {
+	return wordwrap.WrapString(strings.Join(strings.Fields(text), " "), uint(width))
 }
 
 // joinNames returns "a, b, c", or "a and 99 more" for more than limit names.

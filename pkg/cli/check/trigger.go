@@ -8,8 +8,9 @@ package check
 import (
 	"path"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 )
@@ -103,11 +104,11 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 			result = warningf("Trigger %s matches, but is not ready yet", subject).withRemedy("Run the check again.")
 		}
 	case !match.getsExchanges():
-		result = infof("Trigger %s matches only %s events", subject, joinWords(match.otherKinds, "and"))
+		result = infof("Trigger %s matches only %s events", subject, english.WordSeries(match.otherKinds, "and"))
 	case match.best == triggerfilter.Depends:
 		result = infof("Trigger %s depends on the request: %s", subject, joinNames(match.varyingNames(), maxListedNames))
 	case len(match.kinds) < len(match.sets):
-		result = okf("Trigger %s matches %s events", subject, joinWords(match.kinds, "and"))
+		result = okf("Trigger %s matches %s events", subject, english.WordSeries(match.kinds, "and"))
 	default:
 		result = okf("Trigger %s matches", subject)
 	}
@@ -185,13 +186,4 @@ func failUnmatched(s *Snapshot, m *Model, matches []*triggerMatch, results []Res
 		return append(results, failuref("no Trigger matches").
 			withRemedy("Change one of the filters below, or the attributes that the model gets from %s.", m.Logger))
 	}
-}
-
-// joinWords returns "a", "a and b" or "a, b and c".
-func joinWords(words []string, conjunction string) string {
-	last := len(words) - 1
-	if last < 1 {
-		return strings.Join(words, "")
-	}
-	return strings.Join(words[:last], ", ") + " " + conjunction + " " + words[last]
 }

@@ -9,13 +9,12 @@ package format
 
 import (
 	"fmt"
-	"strconv"
+	"math"
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/shopspring/decimal"
-
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // Number is a type in which callers hold a count, a size or milliseconds.
@@ -27,9 +26,9 @@ type Number interface {
 func Count[N Number](count N) string {
 	// A float64 would lose the last digits of a large integer.
 	if isInteger := N(1)/2 == 0; isInteger {
-		return strutil.GroupThousands(fmt.Sprint(count))
+		return humanize.Comma(int64(count))
 	}
-	return strutil.GroupThousands(strconv.FormatFloat(float64(count), 'f', 0, 64))
+	return humanize.Commaf(math.RoundToEven(float64(count)))
 }
 
 // Part writes two counts: 5 of 1,000.
@@ -106,7 +105,9 @@ func neededDecimals(value float64) int32 {
 
 // fixed formats value with the given decimals and thousands separators. Halves round away from zero: 0.125 to 0.13.
 func fixed(value float64, decimals int32) string {
-	return strutil.GroupThousands(decimal.NewFromFloat(value).StringFixed(decimals))
+	rounded := decimal.NewFromFloat(value).Round(decimals)
+	_, fraction, _ := strings.Cut(rounded.StringFixed(decimals), ".")
+	return humanize.Commaf(math.Trunc(rounded.InexactFloat64())) + "." + fraction
 }
 
 // Percent formats a fraction of 1 as a percentage with two significant digits: 0.42 %, 4.2 %, 42 %. It never rounds a

@@ -19,6 +19,8 @@ func TestForms(t *testing.T) {
 		{format.Part(5, 1000), "5 of 1,000"},
 		{format.Money(12345.678, "USD"), "12,345.68 USD"},
 		{format.Mean(-123.456), "-123.46"},
+		{format.Mean(-0.5), "-0.50"},
+		{format.Mean(999.999), "1,000.00"},
 		{format.MoneyColumn([]float64{0, 0.0251, 0.000465}, "EUR")(0.0251), "0.025100 EUR"},
 		{format.MoneyColumn([]float64{0, 1200}, "")(0), "0.00"},
 		{format.Count(10_000), "10,000"},

@@ -10,8 +10,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 )
 
@@ -34,7 +34,8 @@ type Format struct {
 
 // AddTo adds the flag and its shell completion to a command. jsonHelp completes the sentence "With json, ...".
 func (f *Format) AddTo(command *cobra.Command, jsonHelp string) {
-	command.Flags().VarP(f, "output", "o", "output `format`: "+f.describeChoices()+". With json, "+jsonHelp)
+	choices := english.WordSeries(f.choices(), "or")
+	command.Flags().VarP(f, "output", "o", "output `format`: "+choices+". With json, "+jsonHelp)
 	complete := cobra.FixedCompletions(f.choices(), cobra.ShellCompDirectiveNoFileComp)
 	// The only possible errors are a missing flag and a second completion.
 	_ = command.RegisterFlagCompletionFunc("output", complete)
@@ -48,11 +49,6 @@ func (f *Format) choices() []string {
 		return []string{textFormat, csvFormat, jsonFormat}
 	}
 	return []string{textFormat, jsonFormat}
-}
-
-func (f *Format) describeChoices() string {
-	choices := f.choices()
-	return strings.Join(choices[:len(choices)-1], ", ") + " or " + choices[len(choices)-1]
 }
 
 // IsCSV reports whether the user has asked for CSV.
@@ -73,7 +69,7 @@ func (f *Format) IsJSON() bool {
 // Set implements pflag.Value. An empty value means text, as in kubectl.
 func (f *Format) Set(value string) error {
 	if value != "" && !slices.Contains(f.choices(), value) {
-		return errors.New("must be " + f.describeChoices())
+		return errors.New("must be " + english.WordSeries(f.choices(), "or"))
 	}
 	f.name = value
 	return nil

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // maxPreviewRunes is the length at which Preview truncates.
@@ -80,25 +82,7 @@ func Abridge(s string, maxRunes int) string {
 
 // Count returns a number with a noun, such as "1 file" or "2,000 bodies". The noun must have a regular plural.
 func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
-	if number == 1 {
-		return "1 " + noun
-	}
-	stem, endsInY := strings.CutSuffix(noun, "y")
-	followsVowel := strings.TrimRight(stem, "aeiou") != stem
-	if endsInY && !followsVowel {
-		noun = stem + "ie"
-	}
-	return GroupThousands(fmt.Sprint(number)) + " " + noun + "s"
-}
-
-// GroupThousands puts commas into the whole part of a decimal number: -1234.5678 becomes -1,234.5678.
-func GroupThousands(number string) string {
-	whole, _, _ := strings.Cut(number, ".")
-	signBytes := len(whole) - len(strings.TrimPrefix(whole, "-"))
-	for i := len(whole) - 3; i > signBytes; i -= 3 {
-		number = number[:i] + "," + number[i:]
-	}
-	return number
+	return english.Plural(int(number), noun, "")
 }
 
 // NonBlank returns s unchanged, or "" if s has only white space.
