@@ -11,7 +11,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"path"
 	"slices"
@@ -25,6 +24,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 )
 
 const (
@@ -32,8 +32,6 @@ const (
 	DefaultMaxPods = 10
 	// maxForwards is the number of port forwards that are open at once.
 	maxForwards = 16
-	// pageSize is the number of objects in one answer of the API server, as in kubectl.
-	pageSize = "500"
 
 	apiTimeout = 15 * time.Second
 	podTimeout = 10 * time.Second
@@ -145,7 +143,7 @@ func (c *collector) readInstallation(s *Snapshot) {
 	c.reads.Go(func() { s.Groups = c.groups() })
 	c.reads.Go(func() {
 		s.Version.Value = new(version.Info)
-		if err := c.read("/version", nil, s.Version.Value); err != nil {
+		if err := c.read(c.ctx, "/version", nil, s.Version.Value); err != nil {
 			s.Version = Item[version.Info]{Err: &readError{action: "get /version", err: err}}
 		}
 	})
@@ -167,7 +165,7 @@ func (c *collector) readManagedModels(s *Snapshot) {
 
 func (c *collector) readGroups() []string {
 	var body metav1.APIGroupList
-	if err := c.read("/apis", nil, &body); err != nil {
+	if err := c.read(c.ctx, "/apis", nil, &body); err != nil {
 		return nil
 	}
 	groups := []string{""}
@@ -246,7 +244,7 @@ func list[T any](c *collector, into *List[T], r resource, namespace string) {
 // listSelected starts to list the objects that the selectors in query match, in pages.
 func listSelected[T any](c *collector, into *List[T], r resource, namespace string, query url.Values) {
 	c.reads.Go(func() {
-		items, err := readPages[T](c, r.path(namespace, ""), query)
+		items, err := kube.List[T](c.ctx, c.read, r.path(namespace, ""), query)
 		switch {
 		case err == nil:
 			into.Items = items
@@ -258,30 +256,11 @@ func listSelected[T any](c *collector, into *List[T], r resource, namespace stri
 	})
 }
 
-func readPages[T any](c *collector, path string, selectors url.Values) (items []T, _ error) {
-	query := url.Values{"limit": {pageSize}}
-	maps.Copy(query, selectors)
-	for {
-		var page struct {
-			Metadata metav1.ListMeta `json:"metadata"`
-			Items    []T             `json:"items"`
-		}
-		if err := c.read(path, query, &page); err != nil {
-			return nil, err
-		}
-		items = append(items, page.Items...)
-		if page.Metadata.Continue == "" {
-			return items, nil
-		}
-		query.Set("continue", page.Metadata.Continue)
-	}
-}
-
 // get reads an object in the background. c.reads tracks its completion.
 func get[T any](c *collector, into *Item[T], r resource, namespace, name string) {
 	c.reads.Go(func() {
 		value := new(T)
-		err := c.read(r.path(namespace, name), nil, value)
+		err := c.read(c.ctx, r.path(namespace, name), nil, value)
 		switch {
 		case err == nil:
 			into.Value = value
@@ -291,8 +270,8 @@ func get[T any](c *collector, into *Item[T], r resource, namespace, name string)
 	})
 }
 
-func (c *collector) read(path string, query url.Values, into any) error {
-	ctx, cancel := context.WithTimeout(c.ctx, apiTimeout)
+func (c *collector) read(ctx context.Context, path string, query url.Values, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	return c.cluster.Get(ctx, path, query, into)
 }

@@ -38,7 +38,7 @@ func (c *collector) readFilterLog(broker *Broker) FilterLog {
 	namespace := broker.systemNamespace()
 	podResource := resource{"", "v1", "pods"}
 	var pods corev1.PodList
-	if err := c.read(podResource.path(namespace, ""), withLabels(filterSelector), &pods); err != nil {
+	if err := c.read(c.ctx, podResource.path(namespace, ""), withLabels(filterSelector), &pods); err != nil {
 		return FilterLog{Err: &readError{action: podResource.action("list", namespace), err: err}}
 	}
 
@@ -49,7 +49,7 @@ func (c *collector) readFilterLog(broker *Broker) FilterLog {
 			continue
 		}
 		var lines []byte
-		if err := c.read(podResource.path(namespace, pod.Name)+"/log", query, &lines); err != nil {
+		if err := c.read(c.ctx, podResource.path(namespace, pod.Name)+"/log", query, &lines); err != nil {
 			log.Err = &readError{action: "get pods/log in " + namespace, err: err}
 			break
 		}

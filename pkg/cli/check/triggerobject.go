@@ -14,22 +14,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
-	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // Trigger is a Trigger of Knative Eventing.
 type Trigger struct {
 	metav1.ObjectMeta `json:"metadata"`
-	Spec              struct {
-		Broker    string                      `json:"broker"`
-		BrokerRef *loggerspec.ObjectReference `json:"brokerRef"`
-		Filter    struct {
-			Attributes map[string]string `json:"attributes"`
-		} `json:"filter"`
-		Filters    []json.RawMessage      `json:"filters"`
-		Subscriber loggerspec.Destination `json:"subscriber"`
-	} `json:"spec"`
-	Status struct {
+	Spec              triggerfilter.TriggerSpec `json:"spec"`
+	Status            struct {
 		ObjectStatus
 		SubscriberURI string `json:"subscriberUri"`
 	} `json:"status"`

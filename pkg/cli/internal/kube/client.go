@@ -13,6 +13,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"strings"
 	"time"
@@ -110,24 +111,37 @@ func (c *Client) Get(ctx context.Context, path string, query url.Values, result 
 	return nil
 }
 
-// listPods returns the pods that match a label selector. An empty namespace means all.
-func (c *Client) listPods(ctx context.Context, namespace, selector string) ([]corev1.Pod, error) {
+// listTablePods lists the pods of table servers. An empty namespace means all namespaces.
+func (c *Client) listTablePods(ctx context.Context, namespace string) ([]corev1.Pod, error) {
 	path, err := podPath(namespace)
 	if err != nil {
 		return nil, fmt.Errorf("list pods: %w", err)
 	}
-	query := url.Values{"limit": {pageSize}, "labelSelector": {selector}}
+	pods, err := List[corev1.Pod](ctx, c.Get, path, url.Values{"labelSelector": {tableSelector}})
+	if err != nil {
+		return nil, fmt.Errorf("list pods: %w", err)
+	}
+	return pods, nil
+}
 
-	var pods []corev1.Pod
+// List reads all pages of a list with get, which is [Client.Get] or a wrapper of it.
+func List[T any](
+	ctx context.Context, get func(context.Context, string, url.Values, any) error, path string, selectors url.Values,
+) (items []T, _ error) {
+	query := url.Values{"limit": {pageSize}}
+	maps.Copy(query, selectors)
 	for {
-		var page corev1.PodList
-		if err := c.Get(ctx, path, query, &page); err != nil {
-			return nil, fmt.Errorf("list pods: %w", err)
+		var page struct {
+			Metadata metav1.ListMeta `json:"metadata"`
+			Items    []T             `json:"items"`
 		}
-		pods = append(pods, page.Items...)
-		if page.Continue == "" {
-			return pods, nil
+		if err := get(ctx, path, query, &page); err != nil {
+			return nil, err
 		}
-		query.Set("continue", page.Continue)
+		items = append(items, page.Items...)
+		if page.Metadata.Continue == "" {
+			return items, nil
+		}
+		query.Set("continue", page.Metadata.Continue)
 	}
 }

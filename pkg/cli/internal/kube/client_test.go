@@ -14,11 +14,13 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
@@ -120,7 +122,8 @@ func TestListReadsAllPages(t *testing.T) {
 			http.NotFound(w, r)
 		}
 	})
-	pods, err := client.listPods(t.Context(), "a", "b=c")
+	selectors := url.Values{"labelSelector": {"b=c"}}
+	pods, err := List[corev1.Pod](t.Context(), client.Get, "/api/v1/namespaces/a/pods", selectors)
 	var got []string
 	for _, pod := range pods {
 		got = append(got, pod.Name)
@@ -135,7 +138,7 @@ func TestListReportsRefusalsAndInvalidNames(t *testing.T) {
 		respond(w, http.StatusForbidden, forbiddenStatus)
 	})
 	for namespace, wantsRequest := range map[string]bool{"a": true, "../a": false} {
-		_, err := client.listPods(t.Context(), namespace, "b=c")
+		_, err := client.listTablePods(t.Context(), namespace)
 		if err == nil || apierrors.IsForbidden(err) != wantsRequest {
 			t.Errorf("%s: got the error %v, want a refusal: %t", namespace, err, wantsRequest)
 		}

@@ -71,7 +71,7 @@ func (c *Client) TableTransport(namespace, server string) *http.Transport {
 
 // TableNamespaces returns the sorted namespaces in which a table server has a pod.
 func (c *Client) TableNamespaces(ctx context.Context) ([]string, error) {
-	pods, err := c.listPods(ctx, "", tableSelector)
+	pods, err := c.listTablePods(ctx, "")
 	var namespaces []string
 	for _, pod := range pods {
 		namespaces = append(namespaces, pod.Namespace)
@@ -82,7 +82,7 @@ func (c *Client) TableNamespaces(ctx context.Context) ([]string, error) {
 
 // listTableServers returns the pods of each server.
 func (c *Client) listTableServers(ctx context.Context, namespace string) (map[string][]corev1.Pod, error) {
-	pods, err := c.listPods(ctx, namespace, tableSelector)
+	pods, err := c.listTablePods(ctx, namespace)
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,8 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 var (
@@ -29,6 +31,18 @@ var (
 
 	errInvalidDialect = errors.New("a filter must have exactly one of exact, prefix, suffix, all, any, not and cesql")
 )
+
+// TriggerSpec is the part of a Trigger's spec that decides which events go where.
+type TriggerSpec struct {
+	Broker    string                      `json:"broker"`
+	BrokerRef *loggerspec.ObjectReference `json:"brokerRef"`
+	// Filter is the older, attribute-only form of Filters. Eventing's Broker ignores it if Filters is set.
+	Filter struct {
+		Attributes map[string]string `json:"attributes"`
+	} `json:"filter"`
+	Filters    []json.RawMessage      `json:"filters"`
+	Subscriber loggerspec.Destination `json:"subscriber"`
+}
 
 // Filter is a compiled filter. It is safe for concurrent use.
 type Filter struct {

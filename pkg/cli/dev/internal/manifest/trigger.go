@@ -11,8 +11,6 @@ import (
 	"errors"
 	"fmt"
 
-	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
@@ -26,36 +24,12 @@ type Trigger struct {
 	Subscriber loggerspec.Destination
 	// FiltersJSON is spec.filters as a JSON array, for display. It is empty if there are no filters.
 	FiltersJSON string
-
-	filters []*triggerfilter.Filter
-}
-
-// Matches reports whether an event matches all filters of the Trigger. Without filters, every event matches.
-func (t Trigger) Matches(event *cloudevents.Event) bool {
-	for _, f := range t.filters {
-		if !f.Matches(event) {
-			return false
-		}
-	}
-	return true
-}
-
-// triggerSpec is the subset of Eventing's TriggerSpec that applies without a cluster.
-type triggerSpec struct {
-	Broker    string `json:"broker"`
-	BrokerRef struct {
-		Name string `json:"name"`
-	} `json:"brokerRef"`
-	// Filter is the older, attribute-only form of Filters. Eventing's Broker ignores it if Filters is set.
-	Filter struct {
-		Attributes map[string]string `json:"attributes"`
-	} `json:"filter"`
-	Filters    []json.RawMessage      `json:"filters"`
-	Subscriber loggerspec.Destination `json:"subscriber"`
+	// Filter matches the events that all filters match. Without filters, that is every event.
+	*triggerfilter.Filter
 }
 
 func (m *Manifests) addTrigger(obj *object) error {
-	var spec triggerSpec
+	var spec triggerfilter.TriggerSpec
 	if err := obj.decodeStrict("spec", obj.Spec, &spec, "brokerRef", "subscriber", "delivery"); err != nil {
 		return err
 	}
@@ -63,7 +37,7 @@ func (m *Manifests) addTrigger(obj *object) error {
 	trigger := Trigger{
 		Name:       obj.Metadata.Name,
 		Namespace:  obj.Metadata.Namespace,
-		Broker:     cmp.Or(spec.Broker, spec.BrokerRef.Name),
+		Broker:     cmp.Or(spec.Broker, cmp.Or(spec.BrokerRef, new(loggerspec.ObjectReference)).Name),
 		Subscriber: spec.Subscriber,
 	}
 	if trigger.Broker == "" {
@@ -80,12 +54,11 @@ func (m *Manifests) addTrigger(obj *object) error {
 		filtersField = "filter"
 	}
 	for i, filterJSON := range filters {
-		compiled, err := triggerfilter.Compile(string(filterJSON))
-		if err != nil {
+		if _, err := triggerfilter.Compile(string(filterJSON)); err != nil {
 			return obj.fieldError(fmt.Sprintf("spec.%s[%d]", filtersField, i), err)
 		}
-		trigger.filters = append(trigger.filters, compiled)
 	}
+	trigger.Filter, _ = triggerfilter.CompileAll(filters) // Each of them has compiled.
 	if len(filters) > 0 {
 		filtersJSON, _ := json.Marshal(filters) // They have been parsed as JSON already.
 		trigger.FiltersJSON = string(filtersJSON)
