@@ -8,7 +8,6 @@ package dev
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +17,7 @@ import (
 	"sync"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
@@ -146,20 +146,9 @@ func formatEvent(event *cloudevents.Event) string {
 // in which the SDK writes them. data is empty for an event without data.
 func splitEventJSON(event *cloudevents.Event) (attributes []string, data string) {
 	encoded, _ := marshalReadable(event)
-	decoder := json.NewDecoder(bytes.NewReader(encoded))
-	_, _ = decoder.Token() // The opening brace.
-	for decoder.More() {
-		name, err := decoder.Token()
-		if err != nil {
-			break
-		}
-		var value json.RawMessage
-		if err := decoder.Decode(&value); err != nil {
-			break
-		}
-
-		field := fmt.Sprintf("%q: %s", name, value)
-		if name == "data" || name == "data_base64" {
+	for name, value := range gjson.ParseBytes(encoded).ForEach {
+		field := name.Raw + ": " + value.Raw
+		if name.Str == "data" || name.Str == "data_base64" {
 			data = field
 		} else {
 			attributes = append(attributes, field)

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 )
@@ -56,24 +58,13 @@ func BuiltInHeaders(attribute string) []string {
 // ValidateHeader returns an error if the named request header cannot be the source of an attribute: the name is not
 // an HTTP token of at most 256 bytes, or the header carries credentials.
 func ValidateHeader(name string) error {
-	if len(name) > maxHeaderNameBytes || !isToken(name) {
+	if len(name) > maxHeaderNameBytes || !httpguts.ValidHeaderFieldName(name) {
 		return fixable.Errorf("invalid header name %q", name).WithRemedy("use letters, digits and hyphens, as in X-Tenant")
 	}
 	if credentialHeaders[strings.ToLower(name)] {
 		return fixable.Errorf("header %q carries credentials and must not be logged", name).WithRemedy("use another header")
 	}
 	return nil
-}
-
-// isToken reports whether s is a token as defined in RFC 9110, section 5.6.2.
-func isToken(s string) bool {
-	for _, r := range s {
-		isAlphanumeric := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
-		if !isAlphanumeric && !strings.ContainsRune("!#$%&'*+-.^_`|~", r) {
-			return false
-		}
-	}
-	return s != ""
 }
 
 // IsValidClientID reports whether an ID from a request header has 1 to 128 letters, digits or characters of "._:/-".

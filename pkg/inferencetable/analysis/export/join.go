@@ -144,7 +144,7 @@ func (j *labelJoin) assignColumns(features []*column) error {
 		}
 		names = append(names, strutil.Preview(name))
 	}
-	j.summary.Key = joinFirst(names, ", ")
+	j.summary.Key = strutil.JoinFirst(names, maxListed)
 	if len(j.columns) == 0 {
 		return fmt.Errorf("the header of the labels has only a key (%s): give the label a name that no feature has",
 			j.summary.Key)
@@ -157,7 +157,7 @@ func (j *labelJoin) assignColumns(features []*column) error {
 		names = append(names, strutil.Preview(feature.fieldName))
 	}
 	return fmt.Errorf("the header of the labels has no key: name a column request_id, response_id or correlation_id, "+
-		"or after a feature (%s)", joinFirst(names, ", "))
+		"or after a feature (%s)", strutil.JoinFirst(names, maxListed))
 }
 
 func (j *labelJoin) haveSameLabels(a, b int) bool {

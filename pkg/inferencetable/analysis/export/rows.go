@@ -205,7 +205,7 @@ func describeOmissions(rowCounts map[rows.Omission]int) []string {
 		items = append(items, fmt.Sprintf("%s (%s: %s)", strutil.Preview(o.Name), strutil.Count(count, "row"), o.Problem))
 	}
 	slices.Sort(items)
-	return []string{"Omitted, because it cannot be read: " + joinFirst(items, ", ")}
+	return []string{"Omitted, because it cannot be read: " + strutil.JoinFirst(items, maxListed)}
 }
 
 func (r *rowExport) write(ctx context.Context, out io.Writer) error {

@@ -192,7 +192,10 @@ func (s *schema) checkOrigins() (notes []string, err error) {
 		lines = append(lines, key.String())
 	}
 	slices.Sort(lines)
-	choices := "\n  " + joinFirst(lines, "\n  ")
+	if len(lines) > maxListed {
+		lines = append(lines[:maxListed], fmt.Sprintf("and %d more", len(lines)-maxListed))
+	}
+	choices := "\n  " + strings.Join(lines, "\n  ")
 	features := slices.Collect(maps.Values(origins))
 	if len(slices.CompactFunc(features, slices.Equal)) > 1 {
 		return nil, table.Invalidf("the requests went to %d models with different features. Select one:%s",
@@ -302,7 +305,7 @@ func describeColumns(columns []*column, totalRows int) []string {
 	var notes []string
 	addNote := func(heading string, items []string) {
 		if len(items) > 0 {
-			notes = append(notes, heading+": "+joinFirst(items, ", "))
+			notes = append(notes, heading+": "+strutil.JoinFirst(items, maxListed))
 		}
 	}
 	addNote("Renamed, because the name is taken", renamed)
@@ -311,11 +314,4 @@ func describeColumns(columns []*column, totalRows int) []string {
 	addNote("A placeholder where the value was redacted", redacted[flatparquet.Text])
 	addNote("NULL where the number was redacted", redacted[flatparquet.Number])
 	return notes
-}
-
-func joinFirst(items []string, separator string) string {
-	if len(items) <= maxListed {
-		return strings.Join(items, separator)
-	}
-	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:maxListed], separator), separator, len(items)-maxListed)
 }

@@ -214,7 +214,7 @@ func (l *conversationLister) findListed(ctx context.Context, candidates []*table
 		return nil, nil
 	}
 	later := table.TimeRange{Min: l.query.Before.Time, Max: math.MaxInt64}
-	ids, err := collect(ctx, l.planner, []table.TimeRange{later}, lookup.ids, lookup.findListed)
+	ids, err := collectTurns(ctx, l.planner, later, lookup, lookup.findListed)
 	wasListed := make(map[string]bool)
 	for _, id := range ids {
 		wasListed[id] = true
@@ -240,7 +240,7 @@ func (l *conversationLister) newPage(ctx context.Context) (table.ConversationPag
 	totals := make([]turnTotals, len(l.latest))
 	if lookup := newTurnLookup(l.query, l.latest); len(lookup.ids) > 0 {
 		period.Max = l.latest[0].Time
-		partials, err := collect(ctx, l.planner, []table.TimeRange{period}, lookup.ids, lookup.sumPartition)
+		partials, err := collectTurns(ctx, l.planner, period, lookup, lookup.sumPartition)
 		if err != nil {
 			return table.ConversationPage{}, err
 		}
@@ -361,19 +361,32 @@ func newTurnLookup(query table.ConversationQuery, candidates []*table.Exchange) 
 	return lookup
 }
 
-// findListed returns the IDs of the conversations that an earlier page has listed, as far as this partition shows.
-func (l *turnLookup) findListed(ctx context.Context, p *plan, partition *Partition) ([]string, error) {
-	set, release, err := partition.openConversations(ctx, l.ids)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
+// collectTurns calls read for each partition of a period that has turns of a lookup's conversations, with those turns.
+func collectTurns[T any](
+	ctx context.Context, planner *planner, period table.TimeRange, l *turnLookup,
+	read func(context.Context, *Partition, rowset.RowSet, rowset.Selection) ([]T, error),
+) ([]T, error) {
+	find := func(ctx context.Context, p *plan, partition *Partition) ([]T, error) {
+		set, release, err := partition.openConversations(ctx, l.ids)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
 
-	rows, err := l.matchTurns(ctx, p, partition, set)
-	if err != nil || len(rows) == 0 {
-		return nil, err
+		rows, err := l.matchTurns(ctx, p, partition, set)
+		if err != nil || len(rows) == 0 {
+			return nil, err
+		}
+		return read(ctx, partition, set, rows)
 	}
-	rows, err = selectByKey(ctx, partition, set, rows, *l.query.Before, func(order int) bool { return order >= 0 })
+	return collect(ctx, planner, []table.TimeRange{period}, l.ids, find)
+}
+
+// findListed returns the IDs of the conversations that an earlier page has listed, as far as this partition shows.
+func (l *turnLookup) findListed(
+	ctx context.Context, partition *Partition, set rowset.RowSet, rows rowset.Selection,
+) ([]string, error) {
+	rows, err := selectByKey(ctx, partition, set, rows, *l.query.Before, func(order int) bool { return order >= 0 })
 	if err != nil {
 		return nil, err
 	}
@@ -385,23 +398,15 @@ func (l *turnLookup) findListed(ctx context.Context, p *plan, partition *Partiti
 }
 
 // sumPartition returns totals for those of the lookup's conversations that have turns in a partition.
-func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Partition) ([]*turnTotals, error) {
-	set, release, err := partition.openConversations(ctx, l.ids)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-
-	rows, err := l.matchTurns(ctx, p, partition, set)
-	if err != nil || len(rows) == 0 {
-		return nil, err
-	}
+func (l *turnLookup) sumPartition(
+	ctx context.Context, _ *Partition, set rowset.RowSet, rows rowset.Selection,
+) ([]*turnTotals, error) {
 
 	totals := make(map[int]*turnTotals)
 	// Point every row at a throwaway total first. In a corrupt file, the scan below can skip a row, which would otherwise
 	// be left with a nil pointer.
 	totalsByRow := slices.Repeat([]*turnTotals{{}}, len(rows))
-	err = rowset.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
+	err := rowset.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		index := l.indexByID[value.Text]
 		if totals[index] == nil {
 			totals[index] = &turnTotals{Conversation: table.Conversation{Start: table.MaxTimestamp}, index: index}

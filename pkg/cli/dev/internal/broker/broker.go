@@ -302,11 +302,7 @@ func (b *Broker) enqueueLocked(path string, event cloudevents.Event, origin *hop
 
 // remainingTTL returns the decremented TTL of an event, or the default if it has no valid TTL.
 func remainingTTL(event cloudevents.Event) int32 {
-	value, found := event.Extensions()[ttlExtension]
-	if !found {
-		return defaultTTL
-	}
-	ttl, err := types.ToInteger(value)
+	ttl, err := types.ToInteger(event.Extensions()[ttlExtension])
 	if err != nil {
 		return defaultTTL
 	}
