@@ -15,7 +15,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Binding is a LoggerBinding, or a ClusterLoggerBinding if it has no namespace.
@@ -122,25 +121,10 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 // describeService returns the Model for a Knative Service. If the Service belongs to a KServe InferenceService, the
 // model takes the name of the InferenceService, as its events do.
 func describeService(service *KnativeService) *Model {
-	model := &Model{
-		Name:     service.Name,
-		Resource: "ksvc",
-		Workload: service.Name,
-		Metadata: metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
-	}
-	name := service.Labels[kserveLabelKey]
-	if name != "" || selection.IsOwnedByKServe(service) {
-		template := &service.Spec.Template
-		model.Metadata = metadata.Object{Annotations: template.Annotations, Labels: template.Labels}
-	}
-	if name == "" {
-		return model
-	}
-
-	model.Name = name
-	model.Resource = kserveResource
-	if component := service.Labels["component"]; component == "transformer" || component == "explainer" {
-		model.Component = component
+	model := &Model{Resource: "ksvc", Workload: service.Name}
+	model.Name, model.Component, model.Metadata = selection.DescribeModel(service, &service.Spec.Template)
+	if service.Labels[kserveLabelKey] != "" {
+		model.Resource = kserveResource
 	}
 	return model
 }

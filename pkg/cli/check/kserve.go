@@ -20,13 +20,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 const (
 	kserveGroup    = "serving.kserve.io"
 	kserveResource = "inferenceservice." + kserveGroup
-	kserveLabelKey = kserveGroup + "/inferenceservice"
+	kserveLabelKey = selection.KServeLabelKey
 
 	kserveAgentContainer = "agent"
 	kserveConfigName     = "inferenceservice-config"

@@ -16,17 +16,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // settingsService is the Kubernetes Service of the binding controller, which serves the settings of bound agents.
 const settingsService = "controller"
-
-// The labels that KServe sets on the Knative Services of its InferenceServices.
-const (
-	kserveInferenceServiceLabelKey = "serving.kserve.io/inferenceservice"
-	kserveComponentLabelKey        = "component"
-)
 
 // Match is a Knative Service together with the binding that applies to it.
 type Match struct {
@@ -76,29 +69,14 @@ func (m *Match) IsOwnSink(service *servingv1.Service) bool {
 // newLoggedService describes the given Knative Service, with an empty logger. The events of a KServe component carry
 // the names of its InferenceService and component. Any other Service is treated as a predictor under its own name.
 func newLoggedService(service *servingv1.Service) sidecar.LoggedService {
-	loggedService := sidecar.LoggedService{
+	name, component, source := selection.DescribeModel(service, &service.Spec.Template)
+	return sidecar.LoggedService{
 		Namespace:        service.Namespace,
 		Service:          service.Name,
 		SettingsService:  settingsService,
-		InferenceService: service.Name,
-		Component:        v1beta1.PredictorComponent,
+		InferenceService: name,
+		Component:        cmp.Or(v1beta1.ComponentType(component), v1beta1.PredictorComponent),
 		Logger:           new(v1beta1.LoggerSpec),
-		MetadataSource:   metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
+		MetadataSource:   source,
 	}
-	if service.Labels[kserveInferenceServiceLabelKey] == "" && !selection.IsOwnedByKServe(service) {
-		return loggedService
-	}
-
-	// The service of an InferenceGraph lacks the label, and has the name of the graph.
-	loggedService.InferenceService = cmp.Or(service.Labels[kserveInferenceServiceLabelKey], service.Name)
-	component := v1beta1.ComponentType(service.Labels[kserveComponentLabelKey])
-	if component == v1beta1.TransformerComponent || component == v1beta1.ExplainerComponent {
-		loggedService.Component = component
-	}
-
-	// Read the metadata from the template. KServe copies the annotations and labels of its InferenceService there, and
-	// KServe's dry-run requests, which it uses to detect changes, lack the Service's own annotations.
-	template := &service.Spec.Template
-	loggedService.MetadataSource = metadata.Object{Annotations: template.Annotations, Labels: template.Labels}
-	return loggedService
 }

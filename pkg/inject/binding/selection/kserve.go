@@ -11,7 +11,29 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
+
+// KServeLabelKey is the label in which KServe names the InferenceService of an object.
+const KServeLabelKey = "serving.kserve.io/inferenceservice"
+
+// DescribeModel returns the name of the model that a Knative Service serves, its component unless that is the predictor,
+// and the annotations and labels from which its attributes come.
+func DescribeModel(service, template metav1.Object) (name, component string, source metadata.Object) {
+	// The service of an InferenceGraph lacks the label, and has the name of the graph.
+	name = service.GetLabels()[KServeLabelKey]
+	if name == "" && !IsOwnedByKServe(service) {
+		return service.GetName(), "", metadata.Object{Annotations: service.GetAnnotations(), Labels: service.GetLabels()}
+	}
+	if label := service.GetLabels()["component"]; label == "transformer" || label == "explainer" {
+		component = label
+	}
+	// Read the metadata from the template. KServe copies the annotations and labels of its InferenceService there, and
+	// KServe's dry-run requests, which it uses to detect changes, lack the Service's own annotations.
+	source = metadata.Object{Annotations: template.GetAnnotations(), Labels: template.GetLabels()}
+	return cmp.Or(name, service.GetName()), component, source
+}
 
 // IsOwnedByKServe reports whether a Knative Service belongs to an InferenceService or an InferenceGraph of KServe.
 func IsOwnedByKServe(service metav1.Object) bool {
