@@ -17,7 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -49,7 +49,7 @@ var (
 // missingCollector exports [completeness.Summary.Missing] and [completeness.Summary.SilentAgents]. Each day has its own
 // series, so that no value falls at midnight and hides a new loss. It is safe for concurrent use.
 type missingCollector struct {
-	store  store.Store
+	store  wholetable.Table
 	budget *membudget.Budget
 	now    func() time.Time
 	logger *zap.Logger

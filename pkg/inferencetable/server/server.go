@@ -43,7 +43,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/sink"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
 // DefaultMemoryLimit is the GOMEMLIMIT that a server assumes if none is set. It fits a container of 1 GiB.
@@ -54,7 +54,7 @@ const maxReplayBytes = 64 << 20
 
 // Database stores and queries the rows of a [Server].
 type Database interface {
-	store.Erasable
+	wholetable.Erasable
 	table.Appender
 	// LatestTime returns the last wall clock time that the database recorded, possibly before a restart, or zero for a
 	// new table. It ignores a suspicious backward jump of the clock.

@@ -37,7 +37,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
 const (
@@ -182,14 +182,14 @@ func (k *killTest) runUntilKilled(child *tableProcess, requests int64) {
 	defer child.kill()
 
 	for !child.isKilled.Load() {
-		operation := []func(store.Erasable) error{k.query, k.erase}[rand.IntN(2)]
+		operation := []func(wholetable.Erasable) error{k.query, k.erase}[rand.IntN(2)]
 		if err := operation(api.NewClient(child.url)); !k.server.Down.Load() && !child.isKilled.Load() {
 			must(k.t, err)
 		}
 	}
 }
 
-func (k *killTest) query(store store.Erasable) error {
+func (k *killTest) query(store wholetable.Erasable) error {
 	kept := k.keptIDs()
 	counts := make(map[string]int)
 	for x, err := range store.Select(k.t.Context(), table.Query{}) {
@@ -203,7 +203,7 @@ func (k *killTest) query(store store.Erasable) error {
 }
 
 // erase erases the victim's next exchange, if there is one.
-func (k *killTest) erase(store store.Erasable) error {
+func (k *killTest) erase(store wholetable.Erasable) error {
 	if k.erased == k.victim.acknowledged.Load()/2 {
 		return nil
 	}

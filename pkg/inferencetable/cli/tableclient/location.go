@@ -49,7 +49,7 @@ func (l Location) isBucket() bool {
 // Table is a table that a command has opened.
 type Table struct {
 	table.Querier
-	// Models returns the models whose URLs the table knows: see [store.Store.Models].
+	// Models returns the models whose URLs the table knows: see [wholetable.Table.Models].
 	Models func(context.Context) ([]table.Model, error)
 	// Replays uploads the results of a replay. It is nil for a directory or a bucket.
 	Replays api.ReplaySaver

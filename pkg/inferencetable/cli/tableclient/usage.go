@@ -41,7 +41,7 @@ func (t *Table) Removals(ctx context.Context) (table.Removals, error) {
 	return all, nil
 }
 
-// Completeness returns a summary of lost events for each service and day: see [store.Store]. For a shared table, it
+// Completeness returns a summary of lost events for each service and day: see [wholetable.Table]. For a shared table, it
 // covers only the selected namespace.
 func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	if len(t.servers) == 0 {

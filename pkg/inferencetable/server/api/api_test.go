@@ -30,7 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
 var (
@@ -213,7 +213,7 @@ func collect(stream iter.Seq2[*table.Exchange, error]) ([]any, error) {
 }
 
 type fullStore interface {
-	store.Erasable
+	wholetable.Erasable
 	ReplaySaver
 }
 

@@ -25,7 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/groupby"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
@@ -36,8 +36,8 @@ const maxResponseBytes = 320 << 20
 // ErrUnreachable means that no table server answered.
 var ErrUnreachable = errors.New("cannot connect to a table server")
 
-// Client is a [store.Erasable] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An erasure or
-// a search can take hours, so the caller's context is the only deadline of a call.
+// Client is a [wholetable.Erasable] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An
+// erasure or a search can take hours, so the caller's context is the only deadline of a call.
 type Client struct {
 	// baseURL is the server's URL without credentials, so that it is safe to include in errors.
 	baseURL    string
@@ -48,8 +48,8 @@ type Client struct {
 }
 
 var (
-	_ store.Erasable = (*Client)(nil)
-	_ ReplaySaver    = (*Client)(nil)
+	_ wholetable.Erasable = (*Client)(nil)
+	_ ReplaySaver         = (*Client)(nil)
 )
 
 // NewClient returns a client for the server whose web UI is at serverURL. The URL may have the token as a parameter, and
@@ -124,7 +124,7 @@ func (c *Client) PreferredEngine(ctx context.Context, filter table.Filter) (tabl
 	return response.Engine, err
 }
 
-// Completeness implements [store.Store].
+// Completeness implements [wholetable.Table].
 func (c *Client) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	// In a filter, the zero time means "unset", so send the earliest plausible time instead.
 	if since.Before(table.MinPlausibleTime) {
@@ -134,7 +134,7 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]completen
 	return response.Summaries, err
 }
 
-// Removals implements [store.Store].
+// Removals implements [wholetable.Table].
 func (c *Client) Removals(ctx context.Context) (table.Removals, error) {
 	return callJSON[table.Removals](ctx, c, request{path: "/removals"})
 }
@@ -152,7 +152,7 @@ func (c *Client) Prices(ctx context.Context) (*usage.Prices, error) {
 	return prices, nil
 }
 
-// ServerInfo implements [store.Store]. Every error names the server, because callers ask several at once.
+// ServerInfo implements [wholetable.Table]. Every error names the server, because callers ask several at once.
 func (c *Client) ServerInfo(ctx context.Context) (table.ServerInfo, error) {
 	info, err := callJSON[table.ServerInfo](ctx, c, request{path: "/server"})
 	_, isFromServer := errors.AsType[*wireError](err)
@@ -198,7 +198,7 @@ func writeReplay(w io.Writer, results iter.Seq2[*table.Exchange, error], report 
 	return encoder.Encode(record{End: true, Report: string(report())})
 }
 
-// Models implements [store.Store].
+// Models implements [wholetable.Table].
 func (c *Client) Models(ctx context.Context) ([]table.Model, error) {
 	response, err := callJSON[modelsResponse](ctx, c, request{path: "/models"})
 	return response.Models, err

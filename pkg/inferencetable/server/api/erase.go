@@ -184,7 +184,7 @@ func (s *Server) streamErasure(
 	}
 }
 
-// Erase implements [store.Erasable]. It reports the progress once a second.
+// Erase implements [wholetable.Erasable]. It reports the progress once a second.
 func (c *Client) Erase(ctx context.Context, erase erasure.Request) (erasure.Result, error) {
 	// Validate before encoding. An erasure must not use Filter.Search (words in any order), but the server would receive
 	// the words as one phrase, and accept them.

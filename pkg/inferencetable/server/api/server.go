@@ -27,7 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
 //go:embed openapi.yaml
@@ -61,7 +61,7 @@ type Server struct {
 	// Prices is the price list that GET /prices returns.
 	Prices *usage.Prices
 
-	store   store.Erasable
+	store   wholetable.Erasable
 	replays ReplaySaver
 	logger  *zap.Logger
 	mux     *http.ServeMux
@@ -79,7 +79,7 @@ type route struct {
 type handlerFunc func(http.ResponseWriter, *http.Request, parameters) error
 
 // NewServer returns a handler for all paths under [Prefix] and [InternalPrefix].
-func NewServer(store store.Erasable, replays ReplaySaver, logger *zap.Logger) *Server {
+func NewServer(store wholetable.Erasable, replays ReplaySaver, logger *zap.Logger) *Server {
 	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
 	s.register(Prefix, s.routes())
 	s.register(InternalPrefix, s.internalRoutes())

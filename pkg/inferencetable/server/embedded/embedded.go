@@ -152,7 +152,7 @@ func openDatabase(options Options, given server.DatabaseOptions) (database, erro
 	return database{DB: opened, unreadable: unreadable, now: storage.Now}, nil
 }
 
-// Completeness implements [store.Store]. The database only tracks whether events arrived, not whether they are still
+// Completeness implements [wholetable.Table]. The database only tracks whether events arrived, not whether they are still
 // readable. So this method also marks each day with a damaged file as not proven complete.
 func (d database) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	summaries, err := d.DB.Completeness(ctx, since)

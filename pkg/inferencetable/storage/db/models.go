@@ -45,7 +45,7 @@ func (db *DB) RegisterModel(model table.Model) error {
 	})
 }
 
-// Models implements [store.Store].
+// Models implements [wholetable.Table].
 func (db *DB) Models(context.Context) ([]table.Model, error) {
 	return db.models.list(), nil
 }

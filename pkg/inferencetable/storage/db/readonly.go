@@ -88,12 +88,12 @@ func (r *Reader) source() *source {
 	return &source{files: r.files, takeView: r.takeView}
 }
 
-// Models is like [store.Store.Models].
+// Models is like [wholetable.Table.Models].
 func (r *Reader) Models(context.Context) ([]table.Model, error) {
 	return r.models.list(), nil
 }
 
-// Removals is like [store.Store.Removals]. It fails for a caller who may not read the journal.
+// Removals is like [wholetable.Table.Removals]. It fails for a caller who may not read the journal.
 func (r *Reader) Removals(ctx context.Context) (table.Removals, error) {
 	return r.removals.read(ctx)
 }

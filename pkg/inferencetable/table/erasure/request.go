@@ -21,7 +21,7 @@ import (
 
 const maxReasonBytes = 1024
 
-// Request says which exchanges an erasure deletes, and how. It is the argument of store.Erasable.Erase.
+// Request says which exchanges an erasure deletes, and how. It is the argument of wholetable.Erasable.Erase.
 type Request struct {
 	// Filter selects the exchanges. It must have a condition, and one value for each field. It cannot have a condition
 	// with [table.NotEqual] or [table.AnyValue].

@@ -14,16 +14,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
-func (s *suite) store() store.Erasable {
-	return s.querier.(store.Erasable)
+func (s *suite) store() wholetable.Erasable {
+	return s.querier.(wholetable.Erasable)
 }
 
 func (s *suite) checkServerInfo() error {
 	var infos []table.ServerInfo
-	for _, store := range []store.Erasable{s.store(), s.store(), s.backend.Open(s.t, nil).(store.Erasable)} {
+	for _, store := range []wholetable.Erasable{s.store(), s.store(), s.backend.Open(s.t, nil).(wholetable.Erasable)} {
 		info, err := store.ServerInfo(s.t.Context())
 		if err != nil {
 			return err

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package storetest is the conformance suite for implementations of [table.Querier] and [store.Erasable]. It loads a
+// Package storetest is the conformance suite for implementations of [table.Querier] and [wholetable.Erasable]. It loads a
 // random [Dataset] into a [Backend], and compares the answers to random queries with a naive model.
 //
 // Everything derives from a seed, which is in the name of each subtest. To try more seeds, or to repeat one:
@@ -26,12 +26,12 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
 var seeds = flag.Uint64("storetest.seeds", 2, "number of random datasets that the conformance suite tries")
 
-// Feature is a method of [store.Erasable], by its name, or [FilterScope].
+// Feature is a method of [wholetable.Erasable], by its name, or [FilterScope].
 type Feature string
 
 // FilterScope is the feature of restricting a query to some teams with [table.Filter.Scope].
@@ -39,8 +39,8 @@ const FilterScope Feature = "Filter.Scope"
 
 // Backend describes the table implementation under test.
 type Backend struct {
-	// Open returns the implementation with a dataset in it. If that is a [store.Erasable], its methods are tested too, and
-	// its clock must show [Now].
+	// Open returns the implementation with a dataset in it. If that is a [wholetable.Erasable], its methods are tested
+	// too, and its clock must show [Now].
 	Open func(t *testing.T, data Dataset) table.Querier
 	// View is the teams that the implementation shows. Nil means the whole dataset.
 	View *table.Scope
@@ -65,7 +65,7 @@ var (
 		{FilterScope, (*suite).checkScope},
 		{"ScoreNames", (*suite).checkScoreNames},
 	}
-	// These checks apply only to a store.Erasable. Erase changes the data, so it comes last.
+	// These checks apply only to a wholetable.Erasable. Erase changes the data, so it comes last.
 	storeChecks = []check{
 		{"ServerInfo", (*suite).checkServerInfo},
 		{"Completeness", (*suite).checkCompleteness},
@@ -87,7 +87,7 @@ func Run(t *testing.T, backend Backend) {
 func runSeed(t *testing.T, backend Backend, seed uint64) {
 	querier := backend.Open(t, newDataset(seed))
 	checks := querierChecks
-	if _, isStore := querier.(store.Erasable); isStore {
+	if _, isStore := querier.(wholetable.Erasable); isStore {
 		checks = slices.Concat(querierChecks, storeChecks)
 	}
 

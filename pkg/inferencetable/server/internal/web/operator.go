@@ -9,13 +9,13 @@ import (
 	"net/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 )
 
 // operatorServer adds the pages that write to the table, send requests, or show what is not divided by team.
 type operatorServer struct {
 	*Server
-	store         store.Store
+	store         wholetable.Table
 	replays       *replaycache.Cache
 	allowLoopback bool
 }

@@ -38,7 +38,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/store"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/wholetable"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -55,7 +55,7 @@ var assets embed.FS
 // Options configures the operator's UI.
 type Options struct {
 	// Store and Replays are required.
-	Store   store.Store
+	Store   wholetable.Table
 	Replays *replaycache.Cache
 	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
 	TeamBy string

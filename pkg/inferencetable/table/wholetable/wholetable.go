@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package store joins queries, scores, completeness and erasure into the interfaces of a whole inference table.
-package store
+// Package wholetable joins queries, scores, completeness and erasure into the interfaces of a whole inference table.
+package wholetable
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/erasure"
 )
 
-// Store is a whole inference table, as its operator sees it. [Erasable] adds the methods that delete.
-type Store interface {
+// Table is a whole inference table, as its operator sees it. [Erasable] adds the methods that delete.
+type Table interface {
 	table.Querier
 	table.Scorer
 	table.RemovalLister
@@ -31,7 +31,7 @@ type Store interface {
 
 // Erasable is an inference table that can erase.
 type Erasable interface {
-	Store
+	Table
 	erasure.Server
 
 	// Erase permanently deletes the matching exchanges, and the rows linked to them on this server: see
