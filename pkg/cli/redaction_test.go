@@ -37,6 +37,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -224,7 +225,7 @@ func describeAsAgent(event *cloudevents.Event, sample redactionSample, request s
 	if sample.Status != 0 || decoder.ResponseMetadata(body).Failure() != "" {
 		event.SetType("io.kubeflow.serving.inference.failure")
 	}
-	if merged, err := decoder.Merge(body); err == nil && mayMerge {
+	if merged, err := contents.Merge(decoder, body); err == nil && mayMerge {
 		event.SetDataContentType("application/json")
 		event.DataEncoded = merged
 	}
@@ -251,7 +252,7 @@ func (tr *traffic) store(t *testing.T, redaction redact.Options) string {
 }
 
 // redactInSidecar returns the data of the sidecar's events after the same rules, as logger.redact.
-func (tr *traffic) redactInSidecar(t *testing.T) (contents []string) {
+func (tr *traffic) redactInSidecar(t *testing.T) (texts []string) {
 	builder := agentevent.NewBuilder(agentconfig.Settings{
 		Redact:          agentconfig.Redact{Fields: allRedaction.Names, Values: allRedaction.Values, Patterns: allRedaction.Patterns},
 		MaxPayloadBytes: 1 << 20,
@@ -264,24 +265,24 @@ func (tr *traffic) redactInSidecar(t *testing.T) (contents []string) {
 		if !ok || (len(event.Data()) > 0 && len(redacted.Data()) == 0 && strings.HasSuffix(event.Type(), "request")) {
 			t.Fatalf("%s: the sidecar has lost the request %s", event.Source(), event.Data())
 		}
-		contents = append(contents, string(redacted.Data()))
+		texts = append(texts, string(redacted.Data()))
 	}
-	return contents
+	return texts
 }
 
 // readEverything returns the bytes of each file in a directory, and each cell of those that are Parquet.
 func readEverything(t *testing.T, dir string) []string {
-	var contents []string
+	var texts []string
 	for _, content := range clitest.ReadTree(t, dir) {
-		contents = append(contents, content)
+		texts = append(texts, content)
 		if !strings.HasPrefix(content, "PAR1") {
 			continue
 		}
 		for _, row := range readParquet(t, content) {
-			contents = slices.AppendSeq(contents, maps.Values(row))
+			texts = slices.AppendSeq(texts, maps.Values(row))
 		}
 	}
-	return contents
+	return texts
 }
 
 // readParquet returns each row as the cells of its columns, in text.

@@ -13,8 +13,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// maxFragments limits the number of separate texts and tool calls in a message or a response.
-const maxFragments = 1000
+// MaxFragments limits the number of separate texts and tool calls in a message or a response.
+const MaxFragments = 1000
 
 // section says whether a text is message content, reasoning or a tool result. If sections nest, the higher value wins.
 type section int
@@ -26,35 +26,35 @@ const (
 	sectionResult
 )
 
-// position identifies a text or a tool call across the frames of a stream.
-type position struct {
-	// item is the index in the outermost list of a choice, such as its content blocks. part is the index in the
+// Position identifies a text or a tool call across the frames of a stream.
+type Position struct {
+	// Item is the index in the outermost list of a choice, such as its content blocks. Part is the index in the
 	// innermost list below that item.
-	choice, item, part int
-	// hasItem is true inside the outermost JSON list, where the field item holds the index of the current element.
+	choice, Item, Part int
+	// hasItem is true inside the outermost JSON list, where the field Item holds the index of the current element.
 	hasItem bool
-	// field is the name of the JSON field that contains the text. It is empty for a call.
-	field   string
+	// Field is the name of the JSON field that contains the text. It is empty for a call.
+	Field   string
 	section section
 	isCall  bool
 	// isSource marks a search result or a cited page.
 	isSource bool
 }
 
-// fragment is a text, or a tool call with its arguments as the text.
-type fragment struct {
-	position
-	// id, name and namespace identify a call, or the call to which a result belongs.
-	id, name, namespace string
-	text                []byte
-	// cumulativeText is the latest piece of text, if each piece has begun with the previous one, and otherwise empty.
-	cumulativeText string
-	// hasGrown is set once a piece was longer than the cumulative text before it.
-	hasGrown bool
-	// customInput is the JSON string that the call of a custom tool contains in place of arguments.
-	customInput string
-	// result is the sequence number of the latest tool result. It groups the fragments that belong to the same result.
-	result  int
+// Fragment is a text, or a tool call with its arguments as the text.
+type Fragment struct {
+	Position
+	// id, Name and namespace identify a call, or the call to which a result belongs.
+	id, Name, namespace string
+	Text                []byte
+	// CumulativeText is the latest piece of text, if each piece has begun with the previous one, and otherwise empty.
+	CumulativeText string
+	// HasGrown is set once a piece was longer than the cumulative text before it.
+	HasGrown bool
+	// CustomInput is the JSON string that the call of a custom tool contains in place of arguments.
+	CustomInput string
+	// Result is the sequence number of the latest tool result. It groups the fragments that belong to the same result.
+	Result  int
 	inexact llm.Inexactness
 	// isEmptyResult marks a tool result without text. Such a result is kept, because it shows that the call has returned.
 	isEmptyResult bool
@@ -62,27 +62,27 @@ type fragment struct {
 	isFailedResult bool
 }
 
-// appendPiece appends a frame's piece of the text, which must not be empty.
-func (f *fragment) appendPiece(piece string) {
-	mayRepeat := f.cumulativeText != ""
-	isCumulative := len(f.text) == 0 || (mayRepeat && strings.HasPrefix(piece, f.cumulativeText))
-	if mayRepeat && len(piece) > len(f.cumulativeText) {
-		f.hasGrown = true
+// AppendPiece appends a frame's piece of the text, which must not be empty.
+func (f *Fragment) AppendPiece(piece string) {
+	mayRepeat := f.CumulativeText != ""
+	isCumulative := len(f.Text) == 0 || (mayRepeat && strings.HasPrefix(piece, f.CumulativeText))
+	if mayRepeat && len(piece) > len(f.CumulativeText) {
+		f.HasGrown = true
 	}
-	f.cumulativeText = ""
+	f.CumulativeText = ""
 	if isCumulative {
-		f.cumulativeText = piece
+		f.CumulativeText = piece
 	}
-	f.text = append(f.text, piece...)
+	f.Text = append(f.Text, piece...)
 }
 
-func (f *fragment) isEmpty() bool {
-	return len(f.text) == 0 && f.name == "" && !f.isEmptyResult
+func (f *Fragment) isEmpty() bool {
+	return len(f.Text) == 0 && f.Name == "" && !f.isEmptyResult
 }
 
 // isAnswer reports whether a fragment of a response is the answer itself, rather than how the model arrived at it.
-func (f *fragment) isAnswer() bool {
-	switch f.field {
+func (f *Fragment) isAnswer() bool {
+	switch f.Field {
 	case "content", "text", "refusal", "transcript", "response", "message", "explanation":
 		return f.section == sectionMessage && !f.isSource
 	}
@@ -90,81 +90,70 @@ func (f *fragment) isAnswer() bool {
 }
 
 // rank orders the fragments of an item. The reasoning comes first, whatever the order of a message's fields is.
-func (f *fragment) rank() int {
-	isThought := f.section == sectionThought && f.field == "text"
-	if isThought || slices.Contains(reasoningFields, f.field) {
+func (f *Fragment) rank() int {
+	isThought := f.section == sectionThought && f.Field == "text"
+	if isThought || slices.Contains(reasoningFields, f.Field) {
 		return 0
 	}
 	return 1
 }
 
-// assembler joins streamed pieces into whole texts and tool calls, by their position. Unlike the merger, it also
+// Assembler joins streamed pieces into whole texts and tool calls, by their position. Unlike the merger, it also
 // handles failed or truncated streams. A fragment that it returns is valid until the next one is added.
-type assembler struct {
-	fragments []fragment
+type Assembler struct {
+	Fragments []Fragment
 	// open maps a position to the index of the fragment that the next piece continues.
-	open map[position]int
+	open map[Position]int
 }
 
 // add appends a fragment that later frames cannot extend, and returns it. If there are already limit fragments, it
 // returns the last one instead for the caller to append to, so that no text is lost.
-func (a *assembler) add(f fragment, limit int) *fragment {
-	if len(a.fragments) == limit {
-		last := &a.fragments[limit-1]
-		last.text = append(last.text, '\n')
+func (a *Assembler) add(f Fragment, limit int) *Fragment {
+	if len(a.Fragments) == limit {
+		last := &a.Fragments[limit-1]
+		last.Text = append(last.Text, '\n')
 		last.inexact = llm.Unreadable
 		return last
 	}
-	a.fragments = append(a.fragments, f)
-	return &a.fragments[len(a.fragments)-1]
+	a.Fragments = append(a.Fragments, f)
+	return &a.Fragments[len(a.Fragments)-1]
 }
 
-// join returns the fragment being assembled at f's position. If there is none, it adds f for later calls to extend.
-func (a *assembler) join(f fragment, limit int) *fragment {
-	if i, isOpen := a.open[f.position]; isOpen {
-		return &a.fragments[i]
+// Join returns the fragment being assembled at f's position. If there is none, it adds f for later calls to extend.
+func (a *Assembler) Join(f Fragment, limit int) *Fragment {
+	if i, isOpen := a.open[f.Position]; isOpen {
+		return &a.Fragments[i]
 	}
 	if a.open == nil {
-		a.open = map[position]int{}
+		a.open = map[Position]int{}
 	}
-	if len(a.fragments) < limit {
-		a.open[f.position] = len(a.fragments)
+	if len(a.Fragments) < limit {
+		a.open[f.Position] = len(a.Fragments)
 	}
 	return a.add(f, limit)
 }
 
 // beginCall ends the tool call that is being assembled at a position, so that the next data there starts a new call. It
 // does nothing if key shows that the next data continues the same call.
-func (a *assembler) beginCall(at position, key itemKey) {
-	if i, isOpen := a.open[at]; isOpen && !key.continues(a.fragments[i].id, a.fragments[i].name) {
+func (a *Assembler) beginCall(at Position, key itemKey) {
+	if i, isOpen := a.open[at]; isOpen && !key.continues(a.Fragments[i].id, a.Fragments[i].Name) {
 		delete(a.open, at)
 	}
 }
 
-// dropRepeatedPrefixes keeps only the last piece of each cumulative text, such as "On", "On Fri", "On Friday.". Pieces
-// that never change stay, because "0", "0", "0" is more likely to be "000".
-func (a *assembler) dropRepeatedPrefixes() {
-	for i := range a.fragments {
-		f := &a.fragments[i]
-		if f.cumulativeText != "" && f.hasGrown {
-			f.text = []byte(f.cumulativeText)
-		}
-	}
-}
-
 // discard deletes the fragments that match. Later frames can no longer extend the remaining fragments.
-func (a *assembler) discard(matches func(fragment) bool) {
-	a.fragments = slices.DeleteFunc(a.fragments, matches)
+func (a *Assembler) discard(matches func(Fragment) bool) {
+	a.Fragments = slices.DeleteFunc(a.Fragments, matches)
 	clear(a.open)
 }
 
 // take returns the fragments in reading order, and empties the assembler, which then reuses their memory.
-func (a *assembler) take() []fragment {
-	fragments := a.fragments
-	slices.SortStableFunc(fragments, func(f, g fragment) int {
-		return cmp.Or(cmp.Compare(f.choice, g.choice), cmp.Compare(f.item, g.item), cmp.Compare(f.rank(), g.rank()))
+func (a *Assembler) take() []Fragment {
+	fragments := a.Fragments
+	slices.SortStableFunc(fragments, func(f, g Fragment) int {
+		return cmp.Or(cmp.Compare(f.choice, g.choice), cmp.Compare(f.Item, g.Item), cmp.Compare(f.rank(), g.rank()))
 	})
-	a.fragments = a.fragments[:0]
+	a.Fragments = a.Fragments[:0]
 	clear(a.open)
 	return fragments
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -53,10 +54,10 @@ func TestPartsRecordWhatIsInexact(t *testing.T) {
 		"truncated": {chatPath, `{"messages":[{"role":"user","content":"A`, "A", "unreadable:"},
 	} {
 		decoder, body := payload.ForPath(test.path), textBody(test.body)
-		if got := formatParts(decoder.DecodeRequest(body).Messages); got != test.wantRequest {
+		if got := formatParts(contents.Request(decoder, body).Messages); got != test.wantRequest {
 			t.Errorf("%s: DecodeRequest gives %q, want %q", name, got, test.wantRequest)
 		}
-		if got := formatParts(decoder.DecodeChat(body).Messages); got != test.wantChat {
+		if got := formatParts(contents.Chat(decoder, body).Messages); got != test.wantChat {
 			t.Errorf("%s: DecodeChat gives %q, want %q", name, got, test.wantChat)
 		}
 	}

@@ -8,7 +8,6 @@ package payload
 import (
 	"cmp"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -71,16 +70,17 @@ func NormalizeUser(value string) string {
 	return jsonview.Label(jsonview.FirstField(object, "account_uuid", "device_id"))
 }
 
-// userFields collects the top-level fields that can name the end user of an LLM.
-type userFields struct {
+// UserFields collects the top-level fields that can name the end user of an LLM.
+type UserFields struct {
 	user, safetyIdentifier, inMetadata Claim
 	// number is the first of these fields that holds a number. Any string takes precedence.
 	number Claim
-	// request is the JSON that has the fields. It may be truncated.
-	request string
+	// Request is the JSON that has the fields. It may be truncated.
+	Request string
 }
 
-func (u *userFields) read(name string, value gjson.Result) {
+// Read notes a top-level field of the request.
+func (u *UserFields) Read(name string, value gjson.Result) {
 	switch name {
 	case "user":
 		// A gateway that translates to this API may copy metadata.user_id here.
@@ -93,10 +93,10 @@ func (u *userFields) read(name string, value gjson.Result) {
 }
 
 // readValue returns the claim of a string, and notes that of a number.
-func (u *userFields) readValue(field string, value gjson.Result) Claim {
+func (u *UserFields) readValue(field string, value gjson.Result) Claim {
 	// A number at the very end may have lost digits, and would then name another user.
 	if value.Type == gjson.Number && len(value.Raw) <= jsonview.MaxLabelBytes &&
-		!strings.HasSuffix(u.request, value.Raw) && gjson.Valid(value.Raw) {
+		!strings.HasSuffix(u.Request, value.Raw) && gjson.Valid(value.Raw) {
 		u.number = cmp.Or(u.number, newClaim(field, numericID(value)))
 	}
 	return newClaim(field, NormalizeUser(jsonview.Label(value)))
@@ -112,22 +112,9 @@ func numericID(number gjson.Result) string {
 	return strings.Clone(strings.TrimSuffix(number.Raw, ".0"))
 }
 
-func (u *userFields) claim() Claim {
+// Claim returns the user that the fields name.
+func (u *UserFields) Claim() Claim {
 	return cmp.Or(u.user, u.safetyIdentifier, u.inMetadata, u.number)
-}
-
-var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]([0-9a-f])`)
-
-// ParseTraceParent returns the IDs in a W3C traceparent, or none if that is invalid. Only a sampled trace has a spanID.
-func ParseTraceParent(value string) (traceID, spanID string) {
-	match := traceParent.FindStringSubmatch(value)
-	if match == nil || strings.Trim(match[1], "0") == "" {
-		return "", ""
-	}
-	if isSampled := strings.Contains("13579bdf", match[3]); isSampled {
-		spanID = strings.Clone(match[2])
-	}
-	return strings.Clone(match[1]), spanID
 }
 
 // formLabel returns the short value of a multipart form's field. It ignores files and truncated values.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -49,7 +50,7 @@ func TestScannerFindsTheClaimsOfTheWholeBody(t *testing.T) {
 		"truncated form": {editPath, form + strings.TrimSpace(part("user", "ad")), "m//"},
 	} {
 		body := textBody(test.body)
-		whole := payload.Detect(payload.Request{Path: test.path, Body: body}).DecodeRequest(body)
+		whole := contents.Request(payload.Detect(payload.Request{Path: test.path, Body: body}), body)
 		if got := whole.RequestModel + "/" + whole.User + "/" + whole.Session; got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -50,9 +51,9 @@ func TestUnknownFieldsAreNoContent(t *testing.T) {
 
 	decode := func(s sample) payload.Payload {
 		if s.isRequest {
-			return s.decoder().DecodeRequest(s.body)
+			return contents.Request(s.decoder(), s.body)
 		}
-		return s.decoder().DecodeResponse(s.body)
+		return contents.Response(s.decoder(), s.body)
 	}
 	changed := 0
 	for _, s := range loadSamples(t, "*") {
@@ -79,11 +80,11 @@ func TestUnknownFieldsAreNoContent(t *testing.T) {
 
 func TestKnownFieldsAreContent(t *testing.T) {
 	decoder := payload.ForPath(chatPath)
-	copilot := decoder.DecodeResponse(textBody(`{"choices":[{"message":{"content":"4","reasoning_text":"2+2"}}]}`))
-	groq := decoder.DecodeResponse(textBody(`{"error":{"message":"Bad call","failed_generation":"f(1"}}`))
-	records := decoder.DecodeRequest(textBody(`{"messages":[{"role":"tool","content":[{"name":"A","left":4}]}]}`))
+	copilot := contents.Response(decoder, textBody(`{"choices":[{"message":{"content":"4","reasoning_text":"2+2"}}]}`))
+	groq := contents.Response(decoder, textBody(`{"error":{"message":"Bad call","failed_generation":"f(1"}}`))
+	records := contents.Request(decoder, textBody(`{"messages":[{"role":"tool","content":[{"name":"A","left":4}]}]}`))
 
-	got := []string{llmtext.Reasoning(copilot), groq.ErrorMessage, records.Messages[0].Text()}
+	got := []string{llmtext.Reasoning(copilot), groq.ErrorMessage, llmtext.Text(records.Messages[0])}
 	if diff := cmp.Diff([]string{"2+2", "Bad call\nf(1", `[{"name":"A","left":4}]`}, got); diff != "" {
 		t.Errorf("texts (-want, +got):\n%s", diff)
 	}
@@ -91,7 +92,7 @@ func TestKnownFieldsAreContent(t *testing.T) {
 
 func TestErrorsOfTwoFramesStayApart(t *testing.T) {
 	stream := events(`{"error":{"message":"Out of memory"}}`, `{"error":{"message":"Engine is dead"}}`)
-	got := payload.ForPath(chatPath).DecodeResponse(textBody(stream)).ErrorMessage
+	got := contents.Response(payload.ForPath(chatPath), textBody(stream)).ErrorMessage
 	if want := "Out of memory\nEngine is dead"; got != want {
 		t.Errorf("got error message %q, want %q", got, want)
 	}

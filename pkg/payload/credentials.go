@@ -26,9 +26,9 @@ func Credentials(data []byte) []Span {
 
 func findCredentials(data []byte) []Span {
 	// Search for both sets of patterns at once, so that a body without credentials is scanned only once.
-	spans := findPatterns(data, credentialAndFlatPushPatterns())
+	spans := FindPatterns(data, credentialAndFlatPushPatterns())
 	if len(spans) > 0 && !hasFlatPushConfig(jsonview.Parse(data)) {
-		spans = findPatterns(data, credentialPatterns())
+		spans = FindPatterns(data, credentialPatterns())
 	}
 	inTools, _ := FindRemoteTools(data)
 	spans = append(spans, inTools...)

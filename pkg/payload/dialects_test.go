@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -26,7 +27,7 @@ func TestCallInBothFormsCountsOnce(t *testing.T) {
 		"older form":      `{"choices":[{"message":{` + older + `}}]}`,
 		"empty new field": `{"choices":[{"message":{"tool_calls":[],` + older + `}}]}`,
 	} {
-		if got, want := llmtext.Output(payload.ForPath(chatPath).DecodeResponse(textBody(response))), `f({"a":1})`; got != want {
+		if got, want := llmtext.Output(contents.Response(payload.ForPath(chatPath), textBody(response))), `f({"a":1})`; got != want {
 			t.Errorf("%s: got the output %q, want %q", name, got, want)
 		}
 	}
@@ -78,7 +79,7 @@ func TestPiecesOfToolCalls(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		for _, body := range []string{frames, string(merged)} {
-			if got := oneLine(llmtext.Output(decoder.DecodeResponse(textBody(body)))); got != test.want {
+			if got := oneLine(llmtext.Output(contents.Response(decoder, textBody(body)))); got != test.want {
 				t.Errorf("%s: got %q, want %q, from %s", name, got, test.want, body)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -60,7 +61,7 @@ func TestChatWithoutAChoiceIsIncomplete(t *testing.T) {
 }
 
 func TestImageRequestWithoutAModelKeepsItsUser(t *testing.T) {
-	request := payload.ForPath("/v1/images/generations").DecodeRequest(textBody(`{"prompt":"A cat","user":"ada"}`))
+	request := contents.Request(payload.ForPath("/v1/images/generations"), textBody(`{"prompt":"A cat","user":"ada"}`))
 	if request.User != "ada" {
 		t.Errorf("got the user %q, want ada", request.User)
 	}

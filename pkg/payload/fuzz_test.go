@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -64,14 +65,14 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 		checkSpans(t, decoder, data)
 		checkChat(t, decoder, body)
 
-		response := decoder.DecodeResponse(body)
-		for _, p := range []payload.Payload{decoder.DecodeRequest(body), response} {
+		response := contents.Response(decoder, body)
+		for _, p := range []payload.Payload{contents.Request(decoder, body), response} {
 			if text := llmtext.Input(p) + llmtext.Output(p) + llmtext.Reasoning(p) + p.SearchText; !utf8.ValidString(text) {
 				t.Errorf("invalid UTF-8: %q", text)
 			}
 		}
-		checkBrief(t, decoder.Brief().DecodeRequest(body), decoder.DecodeRequest(body))
-		_ = llmtext.Input(decoder.WithoutAnswers().DecodeRequest(body))
+		checkBrief(t, contents.BriefRequest(decoder, body), contents.Request(decoder, body))
+		_ = llmtext.Input(contents.RequestWithoutAnswers(decoder, body))
 		usage := response.Usage
 		if usage.InputTokens < usage.CachedTokens || usage.OutputTokens < usage.ReasoningTokens {
 			t.Errorf("a part exceeds the whole: %+v", usage)
@@ -138,8 +139,8 @@ func TestAllocationFollowsTheBody(t *testing.T) {
 			decoder := payload.ForPath(path)
 			for _, body := range []payload.Body{textBody(text), textBody(events(text))} {
 				for operation, run := range map[string]func(){
-					"DecodeRequest":  func() { decoder.DecodeRequest(body) },
-					"DecodeResponse": func() { decoder.DecodeResponse(body) },
+					"DecodeRequest":  func() { contents.Request(decoder, body) },
+					"DecodeResponse": func() { contents.Response(decoder, body) },
 					"Stream":         func() { feed(decoder, body, defaultLimit, fixedSize(32<<10)) },
 				} {
 					var before, after runtime.MemStats
@@ -157,8 +158,8 @@ func TestAllocationFollowsTheBody(t *testing.T) {
 
 // checkChat verifies that what a chat has as exact JSON can be written as JSON.
 func checkChat(t *testing.T, decoder payload.Decoder, body payload.Body) {
-	chat := decoder.DecodeChat(body)
-	for _, answer := range decoder.DecodeAnswers(body) {
+	chat := contents.Chat(decoder, body)
+	for _, answer := range contents.Answers(decoder, body) {
 		chat.Messages = append(chat.Messages, answer.Messages...)
 	}
 	var objects []string

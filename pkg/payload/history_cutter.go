@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -33,7 +32,7 @@ const (
 //
 // A nil HistoryCutter removes nothing. A HistoryCutter is not safe for concurrent use.
 type HistoryCutter struct {
-	chat     chatProtocol
+	api      Protocol
 	maxBytes int
 	// gap is the offset at which the opening ends. It is 0 until the first cut.
 	gap int
@@ -46,32 +45,16 @@ type HistoryCutter struct {
 
 // NewHistoryCutter returns a HistoryCutter for a limit of maxBytes, or nil if the request is not a chat.
 func (d Decoder) NewHistoryCutter(maxBytes int64) *HistoryCutter {
-	chat, isChat := d.protocol.(chatProtocol)
-	if !isChat || d.operation != OperationChat {
+	if d.operation != OperationChat || d.Protocol().HistoryField() == "" {
 		return nil
 	}
-	return &HistoryCutter{chat: chat, maxBytes: int(maxBytes)}
+	return &HistoryCutter{api: d.Protocol(), maxBytes: int(maxBytes)}
 }
 
 // MayCutField reports whether a HistoryCutter can move another value to a dotted path, such as messages.9.name.
 func (d Decoder) MayCutField(path string) bool {
-	rest, isInHistory := strings.CutPrefix(path, d.Protocol().traits().historyField+".")
+	rest, isInHistory := strings.CutPrefix(path, d.Protocol().HistoryField()+".")
 	return isInHistory && !hasAnyPrefix(rest, "0.", "1.") // Every opening has these two.
-}
-
-// MessagesAfterOpening decodes a request that a HistoryCutter has shortened. It leaves out the opening, because a
-// newer question may have been removed.
-func (d Decoder) MessagesAfterOpening(body Body) []llm.Message {
-	cutter := d.NewHistoryCutter(0)
-	if cutter == nil {
-		return nil
-	}
-	start, end := cutter.findOpening(jsonview.View(body.Data))
-	if end == 0 {
-		return nil
-	}
-	body.Data = slices.Concat(body.Data[:start], body.Data[end:])
-	return d.DecodeRequest(body).Messages
 }
 
 // SlackBytes returns by how much the request should be allowed to exceed the limit before Cut is called again.
@@ -107,7 +90,7 @@ func (c *HistoryCutter) Cut(data []byte, pendingBytes int) []byte {
 		return data
 	}
 	if c.gap == 0 {
-		_, c.gap = c.findOpening(text)
+		_, c.gap = c.FindOpening(text)
 		c.hasFailed = c.gap == 0 || c.gap > c.maxBytes
 	}
 
@@ -121,9 +104,9 @@ func (c *HistoryCutter) Cut(data []byte, pendingBytes int) []byte {
 	return slices.Delete(data, c.gap, end)
 }
 
-// findOpening returns the offsets of the opening with its comma, or zeros if text ends earlier or no message follows.
-func (c *HistoryCutter) findOpening(text string) (start, end int) {
-	list := gjson.Get(text, c.chat.name().traits().historyField)
+// FindOpening returns the offsets of the opening with its comma, or zeros if text ends earlier or no message follows.
+func (c *HistoryCutter) FindOpening(text string) (start, end int) {
+	list := gjson.Get(text, c.api.HistoryField())
 	if !list.IsArray() {
 		return 0, 0
 	}
@@ -150,10 +133,10 @@ func (c *HistoryCutter) findOpening(text string) (start, end int) {
 
 // decodeElement returns the messages of the element of the history with which text begins.
 func (c *HistoryCutter) decodeElement(text string) []llm.Message {
-	var fragments collector
+	var fragments Collector
 	var decoded Payload
-	c.chat.collectTurn(&fragments, gjson.Parse(text), &decoded)
-	fragments.flushMessage(llm.RoleAssistant, &decoded)
+	fragments.ReadTurn(c.api, gjson.Parse(text), &decoded)
+	fragments.FlushMessage(llm.RoleAssistant, &decoded)
 	return decoded.Messages
 }
 
@@ -173,21 +156,4 @@ func (c *HistoryCutter) skipMessage(text string) (rest string) {
 	c.isInMessage = text == ""
 	c.hasFailed = !c.isInMessage && !hasComma
 	return rest
-}
-
-// ModelField matches a field that identifies a turn as the model's. It begins with one of ModelFieldNames, in quotes.
-//
-//nolint:revive // One call returns both.
-var ModelField, ModelFieldNames = compileModelMarkers()
-
-func compileModelMarkers() (field *regexp.Regexp, names []string) {
-	var alternatives []string
-	for _, marker := range concatLists(chatProtocols, func(t *traits) []string { return t.modelMarkers }) {
-		name, value, _ := strings.Cut(marker, ":")
-		alternatives = append(alternatives, regexp.QuoteMeta(name)+`\s*:\s*`+regexp.QuoteMeta(value))
-		if !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return regexp.MustCompile(`^(?:` + strings.Join(alternatives, "|") + `)`), names
 }

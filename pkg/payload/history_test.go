@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -49,7 +50,7 @@ func TestHistoryCacheAgreesWithDecoder(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(1, 2))
 			decoder := payload.ForPath(path)
-			var cache payload.HistoryCache
+			var cache contents.HistoryCache
 			var histories [2][]string
 			for range 300 {
 				history := &histories[random.IntN(len(histories))]
@@ -61,7 +62,7 @@ func TestHistoryCacheAgreesWithDecoder(t *testing.T) {
 				envelope := tc.envelopes[random.IntN(len(tc.envelopes))]
 				body := payload.Body{Data: fmt.Appendf(nil, envelope, strings.Join(*history, ","))}
 
-				if diff := cmp.Diff(decoder.DecodeRequest(body), cache.DecodeRequest(decoder, body)); diff != "" {
+				if diff := cmp.Diff(contents.Request(decoder, body), cache.Request(decoder, body)); diff != "" {
 					t.Fatalf("%s (-decoder, +cache):\n%s", body.Data, diff)
 				}
 			}
@@ -75,13 +76,13 @@ func TestHistoryCacheDecodesOnlyWhatIsNew(t *testing.T) {
 	other := payload.Body{Data: []byte(`{"messages":[{"role":"user","content":"A sub-agent"}]}`)}
 	second := payload.Body{Data: []byte(`{"messages":[` + history + `,{"role":"user","content":"b"}],"seed":2}`)}
 	decoder := payload.ForPath("/v1/chat/completions")
-	var cache payload.HistoryCache
-	cache.DecodeRequest(decoder, first)
-	cache.DecodeRequest(decoder, other)
+	var cache contents.HistoryCache
+	cache.Request(decoder, first)
+	cache.Request(decoder, other)
 
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	request := cache.DecodeRequest(decoder, second)
+	request := cache.Request(decoder, second)
 	runtime.ReadMemStats(&after)
 
 	if allocated := after.TotalAlloc - before.TotalAlloc; len(request.Messages) != 2 || allocated > 1<<20 {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -127,8 +128,8 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			decoder, body := payload.ForPath(test.path), textBody(test.body)
-			full := decoder.DecodeRequest(body)
-			checkBrief(t, decoder.WithoutAnswers().DecodeRequest(body), full)
+			full := contents.Request(decoder, body)
+			checkBrief(t, contents.RequestWithoutAnswers(decoder, body), full)
 			if got := llmtext.Input(full); got != test.want {
 				t.Errorf("Input() = %q, want %q", got, test.want)
 			}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -188,7 +189,7 @@ func TestMergeable(t *testing.T) {
 		if !strings.Contains(stream, "finish_reason") {
 			stream += events("[DONE]")
 		}
-		merged, err := payload.ForPath(test.path).Merge(textBody(stream))
+		merged, err := contents.Merge(payload.ForPath(test.path), textBody(stream))
 		if (err == nil) != test.merges {
 			t.Errorf("%s: got error %v, want merged: %t: %.300s", test.name, err, test.merges, merged)
 		}
@@ -324,7 +325,7 @@ func TestOutput(t *testing.T) {
 		{"no path", "", `{"choices":[{"text":"Hello","finish_reason":"stop"}]}`, `Hello`},
 		{"no path, and no language model", "", `{"predictions":["Hello"],"message":"Hello"}`, ``},
 	} {
-		response := payload.ForPath(test.path).DecodeResponse(textBody(test.body))
+		response := contents.Response(payload.ForPath(test.path), textBody(test.body))
 		if test.want == "" {
 			response.Text = ""
 		}
@@ -447,8 +448,8 @@ func TestMessages(t *testing.T) {
 		body := textBody(test.body)
 		var messages []string
 		decoder := payload.Detect(payload.Request{Path: test.path, Body: body})
-		for _, message := range decoder.DecodeRequest(body).Messages {
-			messages = append(messages, message.Role+": "+oneLine(message.Text()))
+		for _, message := range contents.Request(decoder, body).Messages {
+			messages = append(messages, message.Role+": "+oneLine(llmtext.Text(message)))
 		}
 		if got := strings.Join(messages, " | "); got != test.want {
 			t.Errorf("%s\ngot  %s\nwant %s", test.name, got, test.want)
@@ -458,7 +459,7 @@ func TestMessages(t *testing.T) {
 
 func TestWebSocketFieldsAreNoParameters(t *testing.T) {
 	request := textBody(`{"type":"response.create","stream_id":"a","model":"m","input":"Hi","temperature":0}`)
-	got := payload.ForPath("/v1/responses").DecodeRequest(request).Parameters
+	got := contents.Request(payload.ForPath("/v1/responses"), request).Parameters
 	if len(got) != 1 || got[0].Name != "temperature" {
 		t.Errorf("got parameters %v, want only the temperature", got)
 	}
@@ -468,7 +469,7 @@ func TestWarmUpHasNoOutput(t *testing.T) {
 	response := textBody(events(
 		`{"type":"response.created","response":{"id":"resp_1","status":"in_progress","output":[]}}`,
 		`{"type":"response.completed","response":{"id":"resp_1","status":"completed","output":[]}}`))
-	if got := payload.ForPath("/v1/responses").DecodeResponse(response); llmtext.Output(got) != "" || got.Failure() != "" {
+	if got := contents.Response(payload.ForPath("/v1/responses"), response); llmtext.Output(got) != "" || got.Failure() != "" {
 		t.Errorf("got output %q and failure %q, want neither", llmtext.Output(got), got.Failure())
 	}
 }

@@ -55,12 +55,14 @@ var (
 
 // textFields names the fields to display for an object whose type is not in partTypes, such as a citation or the
 // result of a built-in tool. "resource" and "uri" belong to MCP.
-var textFields = slices.Concat(concatLists(chatProtocols, func(t *traits) []string { return t.textFields }),
+var textFields = slices.Concat(concatLists(llmProtocols, func(t *traits) []string { return t.textFields }),
 	[]string{"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri"},
-	schemaFields)
+	SchemaFields)
 
-// schemaFields are the names of a tool's JSON schema in all APIs.
-var schemaFields = []string{"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema"}
+// SchemaFields are the names of a tool's JSON schema in all APIs.
+var SchemaFields = []string{"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema"}
+
+var partTypes = mergeMaps(func(t *traits) map[string]partType { return t.partTypes })
 
 func lookupPartType(name string) partType {
 	if known, isKnown := partTypes[name]; isKnown {
@@ -86,8 +88,8 @@ func (o *typedObject) isContent(field string) bool {
 }
 
 // isReadable reports whether a field of the object contains text that should be shown to a person.
-func (o *typedObject) isReadable(at cursor, field string) bool {
-	if at.isFreeForm {
+func (o *typedObject) isReadable(at Cursor, field string) bool {
+	if at.IsFreeForm {
 		return field != "type"
 	}
 	hasField := func(group []string) bool { return slices.Contains(group, field) }

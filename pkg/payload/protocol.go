@@ -5,41 +5,32 @@ SPDX-License-Identifier: Apache-2.0
 
 package payload
 
-import (
-	"iter"
-
-	"github.com/tidwall/gjson"
-)
+import "github.com/tidwall/gjson"
 
 // These lists register the decoders, in the order in which they are tried. Add a new decoder to exactly one list. The
 // list's element type determines which methods the decoder must implement.
 var (
-	chatProtocols     = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
-	otherLLMProtocols = []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}, kserveForecast{}}
-	nonLLMProtocols   = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
+	llmProtocols = []llmProtocol{
+		openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{},
+		openAIEmbeddings{}, openAIAudio{}, llamaCpp{}, kserveForecast{},
+	}
+	nonLLMProtocols = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
 )
 
-// llmProtocols has the decoders of the first two lists, and protocols has all decoders.
-var llmProtocols, protocols = combineProtocols()
-
-func combineProtocols() (llms []llmProtocol, all []protocol) {
-	for _, p := range chatProtocols {
-		llms = append(llms, p)
-	}
-	llms = append(llms, otherLLMProtocols...)
-	for _, p := range llms {
+// protocols has the decoders of both lists.
+var protocols = func() (all []protocol) {
+	for _, p := range llmProtocols {
 		all = append(all, p)
 	}
 	for _, p := range nonLLMProtocols {
 		all = append(all, p)
 	}
-	return llms, all
-}
+	return all
+}()
 
 // protocol is the decoder of one protocol. Implementations are stateless.
 //
-// Only decodeRequest and decodeResponse work on a copy of the body. The other methods get a view of the caller's
-// buffer, and must clone each string that they keep.
+// The methods get a view of the caller's buffer, and must clone each string that they keep.
 type protocol interface {
 	name() Protocol
 	family() Family
@@ -55,8 +46,6 @@ type protocol interface {
 	readClaims(request gjson.Result) Claims
 	// observe adds the metadata of a response, or of a frame of one, to the summary.
 	observe(frame gjson.Result, s *summary)
-	decodeRequest(d Decoder, body Body, p *Payload)
-	decodeResponse(d Decoder, body Body, p *Payload)
 }
 
 // nonLLMProtocol is a protocol outside FamilyLLM.
@@ -87,6 +76,10 @@ type llmProtocol interface {
 
 	// fetchesResponse reports whether a request only fetches an earlier response, whose usage was counted then.
 	fetchesResponse(path string) bool
+
+	// collectTurn and collectFrame implement [Collector.ReadTurn] and [Collector.ReadFrame].
+	collectTurn(c *Collector, turn gjson.Result, p *Payload) (tools gjson.Result)
+	collectFrame(c *Collector, frame gjson.Result, p *Payload)
 }
 
 // textLister is implemented by LLM protocols whose streams may send a field first as a list of content blocks, and then
@@ -94,17 +87,6 @@ type llmProtocol interface {
 type textLister interface {
 	// listText wraps the string in a list of one content block.
 	listText(text gjson.Result) gjson.Result
-}
-
-// chatProtocol is an llmProtocol whose requests have a history.
-type chatProtocol interface {
-	llmProtocol
-
-	// collectTurn decodes one element of a chat history into p. It may leave an assistant message buffered in c, so that
-	// the next element can extend that message.
-	collectTurn(c *collector, turn gjson.Result, p *Payload)
-	// collectAnswers yields the finish reason of each choice of a whole response, after adding its messages to p.
-	collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string]
 }
 
 // implementation returns the decoder of protocol p, or the generic decoder if p is unknown.
@@ -134,8 +116,6 @@ func (baseProtocol) matchPath(string) (Operation, bool)           { return Opera
 func (baseProtocol) matchResponse(gjson.Result) bool              { return false }
 func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata) {}
 func (baseProtocol) readClaims(gjson.Result) Claims               { return Claims{} }
-func (baseProtocol) decodeRequest(Decoder, Body, *Payload)        {}
-func (baseProtocol) decodeResponse(Decoder, Body, *Payload)       {}
 
 // observeLLMFrame adds a frame to the summary if it is shaped like any LLM API's, and reports whether it was.
 func observeLLMFrame(frame gjson.Result, s *summary) bool {

@@ -12,9 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
-	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // ProtocolA2A is the Agent2Agent protocol.
@@ -46,8 +44,7 @@ func (a2a) describe() traits {
 		structure: expandPatterns(
 			[]string{"params.message", "message", "result", "result.status.message", "result.history.*"},
 			[]string{"role", "kind", "messageId", "contextId", "taskId", "parts.*.kind"}, "id", "method"),
-		partLists:      map[string]partListReader{"parts": joinParts},
-		volatileFields: []string{"id"},
+		partLists: map[string]partListReader{"parts": joinParts},
 	}
 }
 
@@ -96,11 +93,11 @@ func (a2a) matchRequest(request Request) bool {
 }
 
 func (a2a) matchResponse(frame gjson.Result) bool {
-	return jsonview.HasAnyField(a2aEvent(frame), "contextId", "messageId")
+	return jsonview.HasAnyField(A2AEvent(frame), "contextId", "messageId")
 }
 
-// a2aEvent returns the task, message or update in a response.
-func a2aEvent(frame gjson.Result) gjson.Result {
+// A2AEvent returns the task, message or update in a response.
+func A2AEvent(frame gjson.Result) gjson.Result {
 	if result := frame.Get("result"); result.Exists() {
 		frame = result
 	}
@@ -112,7 +109,7 @@ func a2aEvent(frame gjson.Result) gjson.Result {
 
 func (a2a) observe(frame gjson.Result, s *summary) {
 	observeRPCError(frame, s)
-	event := a2aEvent(frame)
+	event := A2AEvent(frame)
 	if event.Get("parts").Exists() || event.Get("final").Type == gjson.True {
 		s.hasFinalEvent = true
 	}
@@ -135,61 +132,4 @@ const A2ASessionField = "contextId"
 func (a2a) readClaims(request gjson.Result) Claims {
 	message := jsonview.FirstField(request, "params.message", "message")
 	return Claims{Session: newClaim(A2ASessionField, jsonview.Label(message.Get(A2ASessionField)))}
-}
-
-func (a a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
-	request := jsonview.ParseCopy(body.Data)
-	message := jsonview.FirstField(request, "params.message", "message")
-	p.Session = a.readClaims(request).Session.Value
-	var c collector
-	collectA2AParts(&c, cursor{}, message)
-	c.flushMessage(llm.RoleUser, p)
-}
-
-func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
-	var c collector
-	// items numbers the artifacts by their IDs. Item 0 is reserved for the messages.
-	items := map[string]int{}
-	collectArtifact := func(artifact gjson.Result) {
-		id := artifact.Get("artifactId").Str
-		if items[id] == 0 && len(items) < maxFragments {
-			items[id] = len(items) + 1
-		}
-		collectA2AParts(&c, cursor{position: position{item: items[id]}}, artifact)
-	}
-
-	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
-		decodeRPCError(frame, p)
-		event := a2aEvent(frame)
-		jsonview.SetLabel(&p.Session, event.Get("contextId"))
-		collectA2AParts(&c, cursor{}, event)
-		// Some AI agents stream their answer as status messages, so join the status messages into one text.
-		collectA2AParts(&c, cursor{}, event.Get("status.message"))
-		if artifact := event.Get("artifact"); artifact.Exists() {
-			collectArtifact(artifact)
-		}
-		for _, artifact := range jsonview.Elements(event.Get("artifacts")) {
-			collectArtifact(artifact)
-		}
-	}
-	c.flushMessage(llm.RoleAssistant, p)
-}
-
-// collectA2AParts reads the parts of a message or an artifact. Its text parts form one text, because the SDK keeps
-// each streamed chunk as a part, even inside a word.
-func collectA2AParts(c *collector, at cursor, holder gjson.Result) {
-	at.field, at.isPiece = "text", true
-	for _, part := range jsonview.Elements(holder.Get("parts")) {
-		if text := part.Get("text"); text.Exists() {
-			c.addText(at, text.Str)
-			continue
-		}
-		ownAt := at
-		ownAt.part = len(c.fragments) + 1
-		if data := part.Get("data"); data.Exists() {
-			c.addText(ownAt, jsonview.Compact(data.Raw))
-		} else {
-			c.addText(ownAt, jsonview.FirstField(part, "filename", "url", "file.name", "file.uri").Str)
-		}
-	}
 }

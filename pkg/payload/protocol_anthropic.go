@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
@@ -30,20 +29,12 @@ func (anthropic) name() Protocol { return ProtocolAnthropic }
 func (anthropic) describe() traits {
 	thinking := partType{content: [][]string{{"thinking"}}}
 	return traits{
-		inferencePaths: []string{"/v1/messages"},
-		credentials:    noCredentials,
+		credentials: noCredentials,
 		structure: expandPatterns([]string{"messages.*.content.*", "content.*", "content_block"},
 			[]string{"type", "id", "name", "tool_use_id"}, "type", "role", "delta.type", "message.usage", "thinking",
 			"thread", "message.id"),
-		partLists:      map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts},
-		volatileFields: []string{"content.*.signature"},
-		settingAliases: map[string]string{
-			"output_config": SettingGroup,
-			"effort":        "reasoning_effort", "stop_sequences": "stop", "output_format": "response_format",
-		},
+		partLists:    map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts},
 		historyField: "messages",
-		modelMarkers: []string{`"role":"assistant"`},
-		naturalEnds:  []string{"end_turn", "stop_sequence", "tool_use"},
 		textFields: []string{
 			"cited_text", "document_title", "source", "lines", "tool_references", "tool_name", "error_code", "error_message",
 		},
@@ -210,36 +201,20 @@ func (anthropic) finishMerge(m *merger, _ *summary) {
 	}
 }
 
-// decodeResponse decodes the answer. The text of blocks that the server withdrew goes only into p.SearchText.
-func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
-	var withdrawn []string
-	collectResponse(body, p, func(c *collector, frame gjson.Result) {
-		if p.ResponseID == "" {
-			jsonview.SetID(&p.ResponseID, frame.Get("message"), "id") // The event message_start has it.
+func (anthropic) collectFrame(c *Collector, frame gjson.Result, p *Payload) {
+	if p.ResponseID == "" {
+		jsonview.SetID(&p.ResponseID, frame.Get("message"), "id") // The event message_start has it.
+	}
+	if !withdrawsBlock(frame) {
+		collectFrame(c, frame)
+		return
+	}
+	index := int(frame.Get("index").Int())
+	c.discard(func(f Fragment) bool {
+		isWithdrawn := f.hasItem && f.Item == index
+		if isWithdrawn {
+			c.Withdrawn = append(c.Withdrawn, jsonview.Readable(strutil.ValidUTF8(string(f.Text))))
 		}
-		if !withdrawsBlock(frame) {
-			collectFrame(c, frame)
-			return
-		}
-		index := int(frame.Get("index").Int())
-		c.discard(func(f fragment) bool {
-			isWithdrawn := f.hasItem && f.item == index
-			if isWithdrawn {
-				withdrawn = append(withdrawn, jsonview.Readable(strutil.ValidUTF8(string(f.text))))
-			}
-			return isWithdrawn
-		})
+		return isWithdrawn
 	})
-	p.SearchText = strutil.JoinLines(p.SearchText, strings.Join(withdrawn, "\n"))
-}
-
-// previousMessageID returns the response that the field "thread" of a request continues, or "". The server keeps the
-// thread's history, system prompt and tools, so such a request contains only the new turn.
-func previousMessageID(thread gjson.Result) string {
-	return jsonview.Label(thread.Get("previous_message_id"))
-}
-
-func (anthropic) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	collectMessageAs(c, cursor{}, llm.RoleAssistant, response, p)
-	return slices.Values([]string{response.Get("stop_reason").Str})
 }

@@ -7,7 +7,6 @@ package payload
 
 import (
 	"cmp"
-	"iter"
 	"net/http"
 	"strings"
 
@@ -27,10 +26,7 @@ func (gemini) name() Protocol { return ProtocolGemini }
 func (gemini) family() Family { return FamilyLLM }
 
 func (gemini) describe() traits {
-	models := []string{"/v1/models/*", "/v1beta/models/*", "/publishers/*/models/*"}
 	return traits{
-		inferencePaths: joinPaths(models,
-			":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents"),
 		routes: []Route{
 			{"Gemini", RouteDiscovery, http.MethodGet, []string{"/v1beta/models", "/v1beta/models/*"}},
 		},
@@ -41,35 +37,11 @@ func (gemini) describe() traits {
 		structure: expandPatterns([]string{"contents.*", "candidates.*.content"},
 			[]string{"role", "parts.*.functionCall.name", "parts.*.functionResponse.name"},
 			"toolConfig", "generationConfig", "usageMetadata"),
-		outputRepeats: []string{"candidates.*.groundingMetadata.groundingSupports"},
-		partLists:     map[string]partListReader{"parts": joinParts, "contents": joinGeminiTurns},
-		volatileFields: []string{
-			"responseId", "modelVersion", "createTime", "usageMetadata", "candidates.*.content.parts.*.thoughtSignature",
-		},
+		outputRepeats:  []string{"candidates.*.groundingMetadata.groundingSupports"},
+		partLists:      map[string]partListReader{"parts": joinParts, "contents": joinGeminiTurns},
 		streamsAsArray: true,
-		settingAliases: map[string]string{
-			"generationConfig": SettingGroup, "generation_config": SettingGroup,
-			"thinkingConfig": SettingGroup, "thinking_config": SettingGroup,
-			"thinkingLevel": "reasoning_effort", "thinking_level": "reasoning_effort",
-			"responseMimeType": "response_format", "response_mime_type": "response_format",
-			"responseSchema": "response_schema", "responseJsonSchema": "response_schema",
-			"response_json_schema": "response_schema", "thinkingBudget": "thinking_budget",
-			"toolConfig": "tool_choice", "tool_config": "tool_choice",
-			"candidateCount": "n", "candidate_count": "n",
-			"maxOutputTokens": "max_tokens", "max_output_tokens": "max_tokens",
-			"responseLogprobs": "logprobs", "response_logprobs": "logprobs",
-			"stopSequences": "stop", "stop_sequences": "stop",
-			"frequencyPenalty": "frequency_penalty", "presencePenalty": "presence_penalty",
-			"topP": "top_p", "topK": "top_k", "outputDimensionality": "dimensions",
-		},
-		historyField: "contents",
-		modelMarkers: []string{`"role":"model"`},
-		naturalEnds:  []string{"stop"},
-		textFields:   []string{"functionDeclarations", "function_declarations"},
-		hiddenInputs: map[string]llm.Inexactness{
-			"cachedContent": llm.ServerState, "cached_content": llm.ServerState,
-			"continuationToken": llm.ServerState, "continuation_token": llm.ServerState,
-		},
+		historyField:   "contents",
+		textFields:     []string{"functionDeclarations", "function_declarations"},
 	}
 }
 
@@ -106,8 +78,7 @@ func (gemini) observe(frame gjson.Result, s *summary) {
 			})
 		case "candidates":
 			for _, candidate := range jsonview.Elements(value) {
-				reason := geminiFinishReasons.name(candidate.Get("finishReason"), s.isVertexAI)
-				s.observeChoice(candidate.Get("index").Int(), reason)
+				s.observeChoice(candidate.Get("index").Int(), GeminiFinishReason(candidate, s.isVertexAI))
 			}
 		case "promptFeedback":
 			if reason := geminiBlockReasons.name(value.Get("blockReason"), s.isVertexAI); reason != "" {
@@ -154,93 +125,42 @@ func (gemini) finishMerge(m *merger, _ *summary) {
 
 func (gemini) readClaims(gjson.Result) Claims { return Claims{} }
 
-func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
-	request := jsonview.ParseCopy(body.Data)
-	c := collector{isVerbatim: d.isVerbatim, isOutsideHistory: true}
-	collectGeminiParts(&c, 0, jsonview.FirstField(request, "systemInstruction", "system_instruction"), llm.RoleSystem)
-	c.flushMessage(llm.RoleSystem, p)
-
-	tools := request.Get("tools")
-	for _, tool := range jsonview.Elements(tools) {
-		functions := jsonview.FirstField(tool, "functionDeclarations", "function_declarations")
-		p.addTools(functions, gjson.Result{})
-	}
-	toolTexts := collector{isOutsideHistory: true}
-	toolTexts.read(cursor{inexact: llm.Annotation}, tools)
-	toolTexts.flushMessage("tools", p)
-
-	for name, value := range jsonview.Fields(request) {
-		c.isOutsideHistory = name != "contents"
-		switch name {
-		case "contents":
-			for _, turn := range jsonview.Elements(value) {
-				g.collectTurn(&c, turn, p)
-			}
-			c.flushMessage(llm.RoleAssistant, p)
-		case "content":
-			collectGeminiParts(&c, 0, value, llm.RoleUser)
-			c.flushMessage(llm.RoleUser, p)
-		case "requests":
-			for i, embedding := range jsonview.Elements(value) {
-				collectGeminiParts(&c, i, embedding.Get("content"), llm.RoleUser)
-			}
-			c.flushMessage(llm.RoleUser, p)
-		case "model", "tools", "systemInstruction", "system_instruction":
-		default:
-			p.addParameter(name, value)
-		}
-	}
-	p.sortParameters()
-}
-
 // collectTurn joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.
-func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
+func (gemini) collectTurn(c *Collector, turn gjson.Result, p *Payload) (tools gjson.Result) {
 	if turn.Get("role").Str == "model" {
-		collectGeminiParts(c, 0, turn, llm.RoleAssistant)
-		c.hasReadAnswer = true
-		return
+		CollectGeminiParts(c, 0, turn, llm.RoleAssistant)
+		c.HasReadAnswer = true
+		return gjson.Result{}
 	}
-	c.flushMessage(llm.RoleAssistant, p)
-	collectGeminiParts(c, 0, turn, llm.RoleUser)
-	c.flushMessage(llm.RoleUser, p)
+	c.FlushMessage(llm.RoleAssistant, p)
+	CollectGeminiParts(c, 0, turn, llm.RoleUser)
+	c.FlushMessage(llm.RoleUser, p)
+	return gjson.Result{}
 }
 
-func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, candidate := range jsonview.Elements(response.Get("candidates")) {
-			collectGeminiParts(c, 0, candidate.Get("content"), llm.RoleAssistant)
-			c.flushMessage(llm.RoleAssistant, p)
-			const isVertexAI = false // Both APIs have the same number for the only natural end.
-			if !yield(cmp.Or(geminiFinishReasons.name(candidate.Get("finishReason"), isVertexAI), ErrorTypeIncomplete)) {
-				return
-			}
-		}
-	}
-}
-
-// collectGeminiParts reads the parts of a content. The model's text parts form one text, because they may end inside
+// CollectGeminiParts reads the parts of a content. The model's text parts form one text, because they may end inside
 // a word.
-func collectGeminiParts(c *collector, choice int, content gjson.Result, role string) {
+func CollectGeminiParts(c *Collector, choice int, content gjson.Result, role string) {
 	for i, part := range jsonview.Elements(content.Get("parts")) {
-		at := cursor{position: position{choice: choice}, isPiece: true}
+		at := Cursor{Position: Position{choice: choice}, IsPiece: true}
 		textAt := at
-		textAt.field = "text"
+		textAt.Field = "text"
 		if role != llm.RoleAssistant {
-			textAt.part = -i // The other fields of parts have positive numbers.
+			textAt.Part = -i // The other fields of parts have positive numbers.
 		} else if part.Get("thought").Bool() {
 			textAt.section = sectionThought
 		}
 		if !part.IsObject() {
-			c.markInexact(textAt, llm.Unsupported)
+			c.MarkInexact(textAt, llm.Unsupported)
 		}
 		for name, value := range jsonview.Fields(part) {
 			switch {
 			case value.Type == gjson.Null:
 			case name == "text":
 				c.keepEmpty(textAt)
-				c.addText(textAt, value.Str)
+				c.AddText(textAt, value.Str)
 			default:
-				at.part = len(c.fragments) + 1
+				at.Part = len(c.Fragments) + 1
 				collectGeminiField(c, at, name, value)
 			}
 		}
@@ -248,44 +168,42 @@ func collectGeminiParts(c *collector, choice int, content gjson.Result, role str
 }
 
 // collectGeminiField reads a field of a part other than its text. The API accepts camel case and snake case.
-func collectGeminiField(c *collector, at cursor, name string, value gjson.Result) {
+func collectGeminiField(c *Collector, at Cursor, name string, value gjson.Result) {
 	switch strings.ToLower(strings.ReplaceAll(name, "_", "")) {
 	case "thought", "thoughtsignature", "partmetadata", "videometadata", "mediaresolution":
 	case "functioncall":
 		at.isCall = true
 		call := c.fragmentAt(at)
-		call.id, call.name = value.Get("id").Str, value.Get("name").Str
+		call.id, call.Name = value.Get("id").Str, value.Get("name").Str
 		c.addArguments(at, value.Get("args"))
 	case "functionresponse":
 		if !jsonview.IsEmpty(value.Get("parts")) {
-			at = c.markInexact(at, llm.Media)
+			at = c.MarkInexact(at, llm.Media)
 		}
 		at.section = sectionResult
 		c.results++
 		result := c.fragmentAt(at)
-		result.id, result.name = jsonview.Label(value.Get("id")), jsonview.Label(value.Get("name"))
-		c.addText(at, jsonview.Compact(value.Get("response").Raw))
+		result.id, result.Name = jsonview.Label(value.Get("id")), jsonview.Label(value.Get("name"))
+		c.AddText(at, jsonview.Compact(value.Get("response").Raw))
 	case "inlinedata", "filedata":
-		at = c.markInexact(at, llm.Media)
-		at.field = "text"
-		c.addText(at, jsonview.FirstField(value, "fileUri", "file_uri").Str)
+		at = c.MarkInexact(at, llm.Media)
+		at.Field = "text"
+		c.AddText(at, jsonview.FirstField(value, "fileUri", "file_uri").Str)
 	case "executablecode", "codeexecutionresult":
-		at = c.markInexact(at, llm.Unsupported)
+		at = c.MarkInexact(at, llm.Unsupported)
 		at.section = sectionThought
-		c.addText(at, cmp.Or(value.Get("code").Str, value.Get("output").Str))
+		c.AddText(at, cmp.Or(value.Get("code").Str, value.Get("output").Str))
 	default:
-		c.markInexact(at, llm.Unsupported)
+		c.MarkInexact(at, llm.Unsupported)
 	}
 }
 
-func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
-	collectResponse(body, p, func(c *collector, frame gjson.Result) {
-		jsonview.SetID(&p.ResponseID, frame, "responseId")
-		for _, candidate := range jsonview.Elements(frame.Get("candidates")) {
-			collectGeminiParts(c, int(candidate.Get("index").Int()), candidate.Get("content"), llm.RoleAssistant)
-		}
-		c.readError(frame.Get("error.message"))
-	})
+func (gemini) collectFrame(c *Collector, frame gjson.Result, p *Payload) {
+	jsonview.SetID(&p.ResponseID, frame, "responseId")
+	for _, candidate := range jsonview.Elements(frame.Get("candidates")) {
+		CollectGeminiParts(c, int(candidate.Get("index").Int()), candidate.Get("content"), llm.RoleAssistant)
+	}
+	c.ReadError(frame.Get("error.message"))
 }
 
 // joinGeminiTurns appends the texts that span consecutive model turns. The SDK resends each streamed chunk as a turn.

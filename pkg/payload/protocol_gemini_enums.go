@@ -37,6 +37,11 @@ var (
 	}
 )
 
+// GeminiFinishReason returns the name of the finish reason of a candidate, or "".
+func GeminiFinishReason(candidate gjson.Result, isVertexAI bool) string {
+	return geminiFinishReasons.name(candidate.Get("finishReason"), isVertexAI)
+}
+
 // name returns the name of a value that is a name or a number. It is "" for 0, which means that there is no value.
 func (e geminiEnum) name(value gjson.Result, isVertexAI bool) string {
 	names := e.geminiAPI

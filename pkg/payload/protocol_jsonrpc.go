@@ -6,12 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"cmp"
-
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -27,7 +23,7 @@ func (jsonRPC) name() Protocol { return ProtocolJSONRPC }
 func (jsonRPC) family() Family { return FamilyAIAgent }
 
 func (jsonRPC) describe() traits {
-	return traits{credentials: noCredentials, volatileFields: []string{"id"}}
+	return traits{credentials: noCredentials}
 }
 
 func (jsonRPC) matchRequest(request Request) bool {
@@ -68,15 +64,4 @@ func observeRPCError(frame gjson.Result, s *summary) {
 		s.hasFinalEvent = true
 		s.setError(errorCode(rpcError.Get("code")))
 	}
-}
-
-func (jsonRPC) decodeResponse(_ Decoder, body Body, p *Payload) {
-	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
-		decodeRPCError(frame, p)
-	}
-}
-
-func decodeRPCError(frame gjson.Result, p *Payload) {
-	rpcError := frame.Get("error")
-	p.ErrorMessage = cmp.Or(p.ErrorMessage, strutil.ValidUTF8(cmp.Or(rpcError.Get("message").Str, rpcError.Str)))
 }

@@ -29,10 +29,8 @@ func (kserveForecast) name() Protocol { return ProtocolKServeForecast }
 
 func (kserveForecast) describe() traits {
 	return traits{
-		inferencePaths: []string{forecastPath},
-		credentials:    noCredentials,
-		structure:      []string{"outputs.*.type"},
-		volatileFields: []string{"outputs.*.id"},
+		credentials: noCredentials,
+		structure:   []string{"outputs.*.type"},
 	}
 }
 

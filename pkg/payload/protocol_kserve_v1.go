@@ -25,10 +25,8 @@ func (kserveV1) name() Protocol { return ProtocolKServeV1 }
 func (kserveV1) family() Family { return FamilyPredictive }
 
 func (kserveV1) describe() traits {
-	models := []string{"/v1/models/*", "/v1/models/*/versions/*", "/v1/models/*/labels/*"}
 	return traits{
-		inferencePaths: joinPaths(models, ":predict", ":explain", ":classify", ":regress"),
-		credentials:    noCredentials,
+		credentials: noCredentials,
 	}
 }
 

@@ -26,7 +26,6 @@ func (llamaCpp) name() Protocol { return ProtocolLlamaCpp }
 
 func (llamaCpp) describe() traits {
 	return traits{
-		inferencePaths: []string{"/completion", "/infill", "/embedding"},
 		routes: []Route{
 			{"llama.cpp", RouteManagement, http.MethodPost, []string{
 				"/props", "/slots/*", "/lora-adapters", "/models/load", "/models/unload",
@@ -38,10 +37,6 @@ func (llamaCpp) describe() traits {
 		},
 		credentials: noCredentials,
 		structure:   []string{"timings", "tokens_cached", "tokens_evaluated", "tokens_predicted", "json_schema"},
-		volatileFields: []string{
-			"timings", "id_slot", "tokens_cached", "tokens_evaluated", "generation_settings", "__verbose",
-		},
-		settingAliases: map[string]string{"n_predict": "max_tokens", "n_probs": "logprobs"},
 	}
 }
 

@@ -10,9 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
-	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // ProtocolMCP is the Model Context Protocol.
@@ -38,7 +36,6 @@ func (mcp) describe() traits {
 		structure:      []string{"id", "method", "params.name", "result.tools", "result.content.*.type"},
 		partLists:      map[string]partListReader{"content": joinNestedParts},
 		hasWholeFrames: true,
-		volatileFields: []string{"id"},
 	}
 }
 
@@ -82,32 +79,4 @@ func (m mcp) observe(frame gjson.Result, s *summary) {
 	case frame.Get("method").Str == "notifications/subscriptions/acknowledged":
 		s.isSubscription = true
 	}
-}
-
-func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
-	params := jsonview.ParseCopy(body.Data).Get("params")
-	p.TraceID, p.SpanID = ParseTraceParent(params.Get("_meta.traceparent").Str)
-	if p.ToolName != "" {
-		p.addMessage(llm.RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
-	}
-}
-
-func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
-	var c collector
-	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
-		decodeRPCError(frame, p)
-		result := frame.Get("result")
-		c.read(cursor{}, jsonview.FirstField(result, "content", "contents", "messages"))
-		for _, request := range jsonview.Fields(result.Get("inputRequests")) {
-			c.read(cursor{}, request.Get("params.message"))
-		}
-		if structured := result.Get("structuredContent"); len(c.fragments) == 0 && !jsonview.IsEmpty(structured) {
-			c.addText(cursor{}, jsonview.Compact(structured.Raw))
-		}
-	}
-	var parts []llm.Part
-	for _, f := range c.fragments {
-		parts = append(parts, llm.Part{Text: jsonview.Readable(string(f.text))})
-	}
-	p.addMessage(llm.RoleTool, parts...)
 }

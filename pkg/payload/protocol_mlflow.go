@@ -23,7 +23,7 @@ func (mlflow) name() Protocol { return ProtocolMLflow }
 func (mlflow) family() Family { return FamilyPredictive }
 
 func (mlflow) describe() traits {
-	return traits{inferencePaths: []string{"/invocations"}, credentials: noCredentials}
+	return traits{credentials: noCredentials}
 }
 
 // matchRequest tests the path here, not in matchPath, because SageMaker serves any protocol at /invocations.

@@ -6,15 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"iter"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
-	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // ProtocolOllama is Ollama's native API.
@@ -29,7 +26,6 @@ func (ollama) name() Protocol { return ProtocolOllama }
 
 func (ollama) describe() traits {
 	return traits{
-		inferencePaths: []string{"/api/chat", "/api/generate", "/api/embed", "/api/embeddings"},
 		routes: []Route{
 			{"Ollama", RouteManagement, http.MethodPost, []string{
 				"/api/copy", "/api/create", "/api/pull", "/api/push", "/api/blobs/*", "/api/signout",
@@ -41,19 +37,9 @@ func (ollama) describe() traits {
 			}},
 			{"Ollama", RouteDiscovery, http.MethodPost, []string{"/api/show", "/api/me"}},
 		},
-		credentials: noCredentials,
-		structure:   []string{"format", "messages.*.tool_name", "message.role", "message.tool_calls.*.function.name"},
-		volatileFields: []string{
-			"context", "total_duration", "load_duration", "prompt_eval_duration", "eval_duration", "prompt_eval_count",
-			"prompt_eval_cached_count", "eval_count",
-		},
-		settingAliases: map[string]string{
-			"options":     SettingGroup,
-			"num_predict": "max_tokens", "think": "reasoning_effort", "format": "response_format",
-		},
+		credentials:  noCredentials,
+		structure:    []string{"format", "messages.*.tool_name", "message.role", "message.tool_calls.*.function.name"},
 		historyField: "messages",
-		modelMarkers: []string{`"role":"assistant"`},
-		naturalEnds:  []string{"stop"},
 	}
 }
 
@@ -108,9 +94,4 @@ func (o ollama) mergeRule(name string) mergeRule {
 
 func (ollama) merge(frame gjson.Result, m *merger) {
 	m.mergeFrame(frame)
-}
-
-func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	collectMessageAs(c, cursor{}, llm.RoleAssistant, response.Get("message"), p)
-	return slices.Values([]string{response.Get("done_reason").Str})
 }

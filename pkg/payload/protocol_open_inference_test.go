@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -28,7 +29,7 @@ func TestTensorTextIsTruncatedOnlyIfElementsAreOmitted(t *testing.T) {
 		"JSON beyond the limit":   {prefix + `"data":[` + strings.Repeat("7,", 1000) + `7]}]}`, 1001, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			request := payload.ForPath("/v2/models/m/infer").DecodeRequest(textBody(test.body))
+			request := contents.Request(payload.ForPath("/v2/models/m/infer"), textBody(test.body))
 			elements := strings.Count(request.Text, "7")
 			if elements != test.wantElements || request.Truncated != test.wantTruncated {
 				t.Errorf("got %d elements and Truncated %t, want %d and %t",

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"iter"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -27,7 +26,6 @@ func (openAIChat) name() Protocol { return ProtocolOpenAIChat }
 
 func (openAIChat) describe() traits {
 	return traits{
-		inferencePaths: joinPaths(openAIBasePaths, "/chat/completions", "/completions"),
 		credentials: []string{
 			// Azure OpenAI
 			"data_sources.*.parameters.authentication.key",
@@ -41,25 +39,13 @@ func (openAIChat) describe() traits {
 			"response_format", "choices.*.usage", "x_groq.usage"),
 		outputRepeats: []string{"choices.*.message.audio.data", "choices.*.delta.audio.data"},
 		partLists:     map[string]partListReader{"content": joinNestedParts},
-		volatileFields: []string{
-			"id", "model", "created", "system_fingerprint", "service_tier", "usage", "obfuscation", "choices.*.usage",
-			"x_groq", "provider", "p", // Groq, OpenRouter and Mistral
-		},
-		settingAliases: map[string]string{
-			"function_call": "tool_choice", "enabled": "enable_thinking", // OpenRouter's reasoning
-		},
-		historyField: "messages",
-		modelMarkers: []string{`"role":"assistant"`},
-		naturalEnds:  []string{"stop", "tool_calls", "function_call", "eos", "eos_token"},
-		textFields:   []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"},
+		historyField:  "messages",
+		textFields:    []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"},
 		partTypes: map[string]partType{
 			"text": textType, "refusal": textType,
 			"image_url": mediaType, "input_audio": mediaType, "file": mediaType,
 			"audio_url": mediaType, "video_url": mediaType, "input_video": mediaType, "audio": mediaType, "video": mediaType,
 			"document_url": mediaType, "file_url": mediaType,
-		},
-		hiddenInputs: map[string]llm.Inexactness{
-			"documents": llm.Unsupported, "data_sources": llm.Unsupported, // vLLM and Azure
 		},
 	}
 }
@@ -215,24 +201,24 @@ func finishChoice(m *merger, choice *node) {
 	delete(choice.fields, "delta")
 }
 
-func collectChoices(c *collector, choices gjson.Result) {
+func collectChoices(c *Collector, choices gjson.Result) {
 	for i, choice := range jsonview.Elements(choices) {
-		at := cursor{position: position{choice: i, field: "text"}}
+		at := Cursor{Position: Position{choice: i, Field: "text"}}
 		if index := choice.Get("index"); index.Exists() {
 			at.choice = int(index.Int())
 		}
 		message, delta := choice.Get("message"), choice.Get("delta")
-		c.read(at, message)
-		c.read(at, delta)
+		c.Read(at, message)
+		c.Read(at, delta)
 		// Together AI repeats a chat's content in "text", so read that field only without a message or a delta.
 		if jsonview.IsEmpty(message) && jsonview.IsEmpty(delta) {
-			c.read(at, choice.Get("text"))
+			c.Read(at, choice.Get("text"))
 		}
 		c.countTokenIDs(choice)
 	}
 }
 
-func collectToolCalls(c *collector, at cursor, calls gjson.Result) {
+func collectToolCalls(c *Collector, at Cursor, calls gjson.Result) {
 	switch {
 	case calls.IsArray():
 		for _, call := range jsonview.Elements(calls) {
@@ -243,35 +229,19 @@ func collectToolCalls(c *collector, at cursor, calls gjson.Result) {
 	}
 }
 
-func collectToolCall(c *collector, at cursor, call gjson.Result) {
-	if !at.isPiece && !jsonview.FirstField(call, "function", "custom").IsObject() {
-		at = c.markInexact(at, llm.Unsupported)
+func collectToolCall(c *Collector, at Cursor, call gjson.Result) {
+	if !at.IsPiece && !jsonview.FirstField(call, "function", "custom").IsObject() {
+		at = c.MarkInexact(at, llm.Unsupported)
 	}
 	if !call.IsObject() {
 		return
 	}
 	key := itemKey{index: noIndex} // A whole call continues no other.
-	if at.isPiece {
+	if at.IsPiece {
 		key = parseItemKey(call, true)
 	}
 	at = at.inCall()
-	at.part = int(max(key.index, 0))
-	c.beginCall(at.position, key)
+	at.Part = int(max(key.index, 0))
+	c.beginCall(at.Position, key)
 	c.readValue(at, call)
-}
-
-func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, choice := range jsonview.Elements(response.Get("choices")) {
-			collectMessageAs(c, cursor{}, llm.RoleAssistant, choice.Get("message"), p)
-			// vLLM's stop_reason is the text that ended the answer, so finish_reason comes first.
-			reason := jsonview.FirstField(choice, "finish_reason", "stop_reason").Str
-			if reason == "" && choice.Get("finish_reason").Exists() {
-				reason = ErrorTypeIncomplete // A gateway sends [DONE] also after a stream that broke off.
-			}
-			if !yield(reason) {
-				return
-			}
-		}
-	}
 }

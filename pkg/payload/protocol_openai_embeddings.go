@@ -24,10 +24,8 @@ func (openAIEmbeddings) name() Protocol { return ProtocolOpenAIEmbeddings }
 
 func (openAIEmbeddings) describe() traits {
 	return traits{
-		inferencePaths: append(joinPaths(openAIBasePaths, "/embeddings", "/rerank", "/reranking"), "/v2/embed", "/v2/rerank"),
-		credentials:    noCredentials,
-		structure:      []string{"meta.tokens", "meta.billed_units"},
-		volatileFields: []string{"meta"},
+		credentials: noCredentials,
+		structure:   []string{"meta.tokens", "meta.billed_units"},
 	}
 }
 
@@ -53,20 +51,4 @@ func (openAIEmbeddings) observe(frame gjson.Result, s *summary) {
 		}
 		s.observeCommon(name, value)
 	}
-}
-
-// returnedDocuments are the patterns of the fields in which a reranker repeats its input. The last is TEI's.
-var returnedDocuments = []string{"results.*.document", "data.*.document", "text"}
-
-// decodeResponse keeps labels and scores as JSON, because their strings are not chat messages.
-func (openAIEmbeddings) decodeResponse(d Decoder, body Body, p *Payload) {
-	collectResponse(body, p, collectFrame)
-	if !d.Predicts() || p.ErrorMessage != "" {
-		return
-	}
-	p.Messages = nil
-	if d.operation == OperationRerank {
-		body.Data = Replace(body.Data, findPatterns(body.Data, returnedDocuments), `"…"`)
-	}
-	decodeGeneric(body, false, p)
 }

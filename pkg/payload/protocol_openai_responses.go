@@ -7,7 +7,6 @@ package payload
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"strings"
 
@@ -38,25 +37,13 @@ func (openAIResponses) describe() traits {
 	output := partType{isItem: true, isResult: true, content: [][]string{{"output"}}}
 	program := partType{inexact: llm.Unsupported, annotations: []string{"code", "outputs"}}
 	return traits{
-		inferencePaths: joinPaths(openAIBasePaths, "/responses", "/responses/compact"),
-		credentials:    noCredentials,
+		credentials: noCredentials,
 		structure: expandPatterns([]string{"input.*", "output.*", "response.output.*", "item"},
 			[]string{"type", "role", "id", "call_id", "name", "content.*.type"},
 			"previous_response_id", "max_output_tokens", "text.format", "response.id", "response.tools", "response.usage",
 			"response.max_output_tokens", "response.text.format"),
-		partLists:      map[string]partListReader{"content": joinNestedParts, "output": joinNestedParts},
-		volatileFields: []string{"created_at", "completed_at", "output.*.id", "output.*.encrypted_content"},
-		settingAliases: map[string]string{
-			"reasoning": SettingGroup, "text": SettingGroup,
-			"max_output_tokens": "max_tokens", "effort": "reasoning_effort", "format": "response_format",
-		},
+		partLists:    map[string]partListReader{"content": joinNestedParts, "output": joinNestedParts},
 		historyField: "input",
-		// modelMarkers includes the tool calls, which are items without a role.
-		modelMarkers: []string{
-			`"role":"assistant"`, `"type":"function_call"`, `"type":"custom_tool_call"`, `"type":"computer_call"`,
-			`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`, `"type":"item_reference"`,
-		},
-		naturalEnds: []string{"completed"},
 		textFields: []string{
 			"tools", "arguments", "summary", "image_url", "error", "message", "reason",
 			"action", "query", "queries", "pattern", "sources", "results", "snippet", "caption", // Searches
@@ -81,7 +68,6 @@ func (openAIResponses) describe() traits {
 			"code_interpreter_call":   program, "program": program,
 			"image_generation_call": {inexact: llm.Unsupported, annotations: []string{"revised_prompt", "error"}},
 		},
-		hiddenInputs: map[string]llm.Inexactness{"conversation": llm.ServerState, "prompt": llm.ServerState},
 	}
 }
 
@@ -191,42 +177,28 @@ func (openAIResponses) finishMerge(m *merger, s *summary) {
 	output.sortedObjects()
 }
 
-func (r openAIResponses) decodeRequest(d Decoder, body Body, p *Payload) {
-	r.openAIStyle.decodeRequest(d, body, p)
-	if !slices.Contains(p.Parameters, llm.Parameter{Name: "type", Value: ResponseCreate}) {
+func (openAIResponses) collectFrame(c *Collector, frame gjson.Result, p *Payload) {
+	eventType := frame.Get("type").Str
+	if !strings.HasPrefix(eventType, "response.") {
+		p.addStoredIDs(frame)
+		collectFrame(c, frame)
 		return
 	}
-	// "generate": false marks a warm-up. Keep that parameter, because it explains why the response is empty.
-	p.IsWarmUp = slices.Contains(p.Parameters, llm.Parameter{Name: "generate", Value: "false"})
-	p.Parameters = slices.DeleteFunc(p.Parameters, func(parameter llm.Parameter) bool {
-		return parameter.Name == "type" || parameter.Name == "stream_id"
-	})
-}
-
-func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
-	collectResponse(body, p, func(c *collector, frame gjson.Result) {
-		eventType := frame.Get("type").Str
-		if !strings.HasPrefix(eventType, "response.") {
-			p.addStoredIDs(frame)
-			collectFrame(c, frame)
-			return
-		}
-		at := cursor{position: position{item: int(frame.Get("output_index").Int()), hasItem: true}}
-		switch {
-		case strings.HasPrefix(eventType, "response.output_item."):
-			item := frame.Get("item")
-			p.addItemID(item)
-			c.replace(at, item)
-		case hasAnySuffix(eventType, "audio.delta", ".partial_image"):
-			c.hasMedia = true
-		case strings.HasSuffix(eventType, ".delta"):
-			collectResponseDelta(c, eventType, at, frame.Get("delta"))
-		default:
-			response := frame.Get("response")
-			p.addStoredIDs(response)
-			collectFrame(c, response)
-		}
-	})
+	at := Cursor{Position: Position{Item: int(frame.Get("output_index").Int()), hasItem: true}}
+	switch {
+	case strings.HasPrefix(eventType, "response.output_item."):
+		item := frame.Get("item")
+		p.addItemID(item)
+		c.replace(at, item)
+	case hasAnySuffix(eventType, "audio.delta", ".partial_image"):
+		c.hasMedia = true
+	case strings.HasSuffix(eventType, ".delta"):
+		collectResponseDelta(c, eventType, at, frame.Get("delta"))
+	default:
+		response := frame.Get("response")
+		p.addStoredIDs(response)
+		collectFrame(c, response)
+	}
 }
 
 func (p *Payload) addStoredIDs(response gjson.Result) {
@@ -244,28 +216,17 @@ func (p *Payload) addItemID(item gjson.Result) {
 	}
 }
 
-func collectResponseDelta(c *collector, eventType string, at cursor, delta gjson.Result) {
+func collectResponseDelta(c *Collector, eventType string, at Cursor, delta gjson.Result) {
 	switch {
 	case strings.Contains(eventType, "arguments"), strings.Contains(eventType, "_input"):
 		c.addArguments(at.inCall(), delta)
 	default:
-		at.field = "text"
+		at.Field = "text"
 		if strings.Contains(eventType, "reasoning") || strings.Contains(eventType, "call") {
 			at.section = sectionThought
 		}
-		c.read(at, delta)
+		c.Read(at, delta)
 	}
-}
-
-func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	status := response.Get("status").Str
-	for _, item := range jsonview.Elements(response.Get("output")) {
-		collectMessage(c, item, p)
-		if item.Get("status").Str == "incomplete" {
-			status = "incomplete"
-		}
-	}
-	return slices.Values([]string{status})
 }
 
 // IsItemReference recognises an item that only refers to a stored item by ID. Its "type" field is optional.

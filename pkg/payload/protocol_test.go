@@ -10,8 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 func TestEachProtocolHasTestData(t *testing.T) {
@@ -31,19 +29,13 @@ func TestEachProtocolStatesItsTraits(t *testing.T) {
 		if fmt.Sprint(*stated) != fmt.Sprint(name.implementation().describe()) {
 			t.Errorf("%s: describe reads a variable that is initialized after traitsByProtocol", name)
 		}
-		_, isChat := name.implementation().(chatProtocol)
-		if isChat && (stated.historyField == "" || stated.modelMarkers == nil || stated.naturalEnds == nil) {
-			t.Errorf("%s: set historyField, modelMarkers and naturalEnds", name)
-		}
 	}
 }
 
 // TestProtocolsAgreeOnSharedNames keeps a new decoder from changing how the others read a name.
 func TestProtocolsAgreeOnSharedNames(t *testing.T) {
 	checkAgreement(t, func(t *traits) map[string]partListReader { return t.partLists })
-	checkAgreement(t, func(t *traits) map[string]string { return t.settingAliases })
 	checkAgreement(t, func(t *traits) map[string]partType { return t.partTypes })
-	checkAgreement(t, func(t *traits) map[string]llm.Inexactness { return t.hiddenInputs })
 }
 
 func checkAgreement[V any](t *testing.T, entries func(*traits) map[string]V) {

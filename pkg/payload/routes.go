@@ -37,7 +37,8 @@ type Route struct {
 	Paths []string
 }
 
-var routes = slices.Concat(concatLists(protocols, func(t *traits) []Route { return t.routes }), serverRoutes)
+// Routes is the fixed list of routes that run no inference. Health checks are not in it. It must not be modified.
+var Routes = slices.Concat(concatLists(protocols, func(t *traits) []Route { return t.routes }), serverRoutes)
 
 // sglangCommands are the management routes that SGLang serves for both GET and POST.
 var sglangCommands = []string{
@@ -112,16 +113,10 @@ var serverRoutes = []Route{
 	}},
 }
 
-// Routes returns the fixed list of routes that run no inference. Health checks are not in it. The caller must
-// not modify the paths.
-func Routes() []Route {
-	return slices.Clone(routes)
-}
-
 // ClassifyRoute looks a request up in Routes. Neither a header nor the body can affect the result.
 func ClassifyRoute(method, requestPath string) RouteKind {
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
-	for _, route := range routes {
+	for _, route := range Routes {
 		if route.Method == method && slices.ContainsFunc(route.Paths, matches) {
 			return route.Kind
 		}
@@ -129,18 +124,9 @@ func ClassifyRoute(method, requestPath string) RouteKind {
 	return RouteInference
 }
 
-// auxiliarySuffixes identify the endpoints that only tokenize a prompt, render it or count its tokens. They are matched
-// as suffixes, because gateways add path prefixes.
-var auxiliarySuffixes = []string{
-	"/tokenize", "/detokenize", "/chat_tokenize", // vLLM, SGLang, llama.cpp and TGI
-	"/completions/render", "/responses/render", "/messages/render", "/apply-template", // vLLM and llama.cpp
-	"/count_tokens", "/responses/input_tokens", // Anthropic and OpenAI
-	":countTokens", ":computeTokens", "/utils/token_counter", // Gemini and LiteLLM
-}
-
-// derenderPaths are vLLM's routes that turn generated token IDs into text. Their responses repeat the generation's
+// DerenderPaths are vLLM's routes that turn generated token IDs into text. Their responses repeat the generation's
 // usage, which is not billed again. So they are matched as whole paths, or a client could append a suffix to evade a bill.
-var derenderPaths = []string{"/v1/chat/completions/derender", "/v1/completions/derender"}
+var DerenderPaths = []string{"/v1/chat/completions/derender", "/v1/completions/derender"}
 
 // minStoredIDBytes is the length from which a response's ID cannot be a word of a path by chance.
 const minStoredIDBytes = 16
@@ -172,20 +158,19 @@ func ExchangesCredentials(requestPath string) bool {
 
 // isInferencePath reports whether a protocol knows the path. Such a path can contain any word as a model's name.
 func isInferencePath(requestPath string) bool {
-	return ForPath(requestPath).isPathKnown || isGenericInferencePath(requestPath)
+	return ForPath(requestPath).IsPathKnown || IsGenericInferencePath(requestPath)
 }
 
-func isGenericInferencePath(requestPath string) bool {
+// GenericInferencePaths are the routes of vLLM and TorchServe that belong to no protocol. A * matches one segment.
+var GenericInferencePaths = []string{
+	"/v1/chat/completions/batch", "/inference/v1/generate", "/generative_scoring", "/pooling", "/classify", "/score",
+	"/v1/score", "/predictions/*", "/explanations/*",
+}
+
+// IsGenericInferencePath reports whether a path is among [GenericInferencePaths].
+func IsGenericInferencePath(requestPath string) bool {
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
-	return slices.ContainsFunc(ProtocolGeneric.traits().inferencePaths, matches)
-}
-
-// IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Such a call is
-// not inference, and is logged only if its path is selected or is not among [Routes].
-func IsAuxiliary(requestPath string) bool {
-	// An inference path can end with a model's name, and a model may be called "tokenize".
-	hasSuffix := hasAnySuffix(requestPath, auxiliarySuffixes...) && !isGenericInferencePath(requestPath)
-	return hasSuffix || slices.Contains(derenderPaths, requestPath)
+	return slices.ContainsFunc(GenericInferencePaths, matches)
 }
 
 func matchRoute(pattern, requestPath string) bool {
@@ -202,17 +187,4 @@ func matchRoute(pattern, requestPath string) bool {
 	}
 	matches, _ := path.Match(pattern, requestPath) // The patterns are constant and valid.
 	return matches
-}
-
-// openAIBasePaths precede the endpoints of OpenAI's API. The last two are KServe's and Azure's.
-var openAIBasePaths = []string{"", "/v1", "/openai/v1", "/openai/deployments/*"}
-
-func joinPaths(bases []string, suffixes ...string) []string {
-	var paths []string
-	for _, base := range bases {
-		for _, suffix := range suffixes {
-			paths = append(paths, base+suffix)
-		}
-	}
-	return paths
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -108,7 +109,7 @@ func TestToolTypeAndSchema(t *testing.T) {
 		if strings.Contains(definition, "JsonSchema") {
 			path, list = "/v1beta/models/m:generateContent", `[{"functionDeclarations":`+list+`}]`
 		}
-		tool := payload.ForPath(path).DecodeRequest(textBody(`{"tools":` + list + `}`)).Tools[0]
+		tool := contents.Request(payload.ForPath(path), textBody(`{"tools":`+list+`}`)).Tools[0]
 		if got := [2]string{tool.Type, tool.Schema}; got != want {
 			t.Errorf("%s: got %q, want %q", definition, got, want)
 		}

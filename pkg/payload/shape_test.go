@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -124,9 +125,9 @@ func TestShapes(t *testing.T) {
 			request, response := textBody(test.request), textBody(test.response)
 			byRequest := payload.Detect(payload.Request{Path: test.path, Body: request})
 			decoder := byRequest.ForResponse(response)
-			answer := decoder.DecodeResponse(response)
+			answer := contents.Response(decoder, response)
 			got := fmt.Sprintf("%s %s %d %s %s", decoder.Protocol(), decoder.Operation(), answer.Usage.InputTokens,
-				starIfJSON(llmtext.Input(decoder.DecodeRequest(request))), starIfJSON(llmtext.Output(answer)))
+				starIfJSON(llmtext.Input(contents.Request(decoder, request))), starIfJSON(llmtext.Output(answer)))
 			if got != test.want {
 				t.Errorf("got %q, want %q", got, test.want)
 			}

@@ -39,14 +39,14 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 // definitions. Redaction by field name skips them, so that the sensitive name "token" does not mask max_tokens, and
 // "password" does not mask a tool's parameter schema.
 func (d Decoder) Structure(data []byte) []Span {
-	return findPatterns(data, d.structurePatterns())
+	return FindPatterns(data, d.structurePatterns())
 }
 
 // OutputRepeats returns the values in a response that repeat its output in another form, such as speech or the words of
 // a transcript. Remove them if a text of the response was redacted. The fields of all protocols are searched, because a
 // transcript can be recognized only by the request path, which KServe's logger does not send.
 func OutputRepeats(response []byte) []Span {
-	return findPatterns(response, concatLists(protocols, func(t *traits) []string { return t.outputRepeats }))
+	return FindPatterns(response, concatLists(protocols, func(t *traits) []string { return t.outputRepeats }))
 }
 
 // structurePatterns returns the field patterns for Structure. LLM APIs share one list, because servers mix them.
@@ -57,8 +57,8 @@ func (d Decoder) structurePatterns() []string {
 	return d.Protocol().traits().structure
 }
 
-// findPatterns returns the non-empty values that match the patterns.
-func findPatterns(data []byte, patterns []string) []Span {
+// FindPatterns returns the non-empty values that match the patterns.
+func FindPatterns(data []byte, patterns []string) []Span {
 	if len(patterns) == 0 {
 		return nil
 	}

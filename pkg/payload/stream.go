@@ -31,8 +31,6 @@ var (
 const (
 	// baseFrameBytes is the size up to which a frame is buffered whole if the stream is not being merged.
 	baseFrameBytes = 64 << 10
-	// maxWholeMergeBytes limits the size of the response that Decoder.Merge builds from a stream.
-	maxWholeMergeBytes = 64 << 20
 	// streamBytes is an upper bound for the memory of the Stream struct, plus its model name and error type strings.
 	streamBytes = 4 << 10
 )
@@ -55,8 +53,8 @@ type Stream struct {
 	contentType string
 	// protocol starts as the decoder's protocol, and changes if the first frames match a related protocol.
 	protocol protocol
-	// isRecognized is true once a frame has matched the response format of the stream's protocol.
-	isRecognized bool
+	// IsRecognized is true once a frame has matched the response format of the stream's protocol.
+	IsRecognized bool
 
 	splitter bodyparse.Splitter
 	summary  summary
@@ -98,8 +96,8 @@ func (s *Stream) setProtocol(p protocol) {
 	s.merger.protocol, _ = p.(llmProtocol)
 }
 
-// readStream reads a whole body without copying it.
-func (d Decoder) readStream(body Body, maxMergedBytes int64) *Stream {
+// ReadStream reads a whole body without copying it. maxMergedBytes is as in [StreamOptions].
+func (d Decoder) ReadStream(body Body, maxMergedBytes int64) *Stream {
 	body = body.InUTF8()
 	s := d.NewStream(StreamOptions{ContentType: body.ContentType, MaxMergedBytes: maxMergedBytes})
 	s.splitter.MaxFrameBytes = math.MaxInt
@@ -157,7 +155,7 @@ func (s *Stream) Merged() ([]byte, error) {
 	s.Close()
 	metadata := s.Metadata()
 	isWhole := metadata.IsStream && metadata.Completion == Complete && metadata.ErrorType == ""
-	if !isWhole || !s.isRecognized {
+	if !isWhole || !s.IsRecognized {
 		s.merger.fail(ErrNotMergeable)
 	}
 	if s.merger.err == nil && !s.merger.isFinished {
@@ -215,7 +213,7 @@ func (s *Stream) repeatsResponse() bool {
 	d := s.decoder
 	requested, isLLM := d.protocol.(llmProtocol)
 	isFetched := isLLM && requested.fetchesResponse(d.Path)
-	return isFetched || slices.Contains(derenderPaths, d.Path) || d.ReturnsStoredObject(s.summary.responseID)
+	return isFetched || slices.Contains(DerenderPaths, d.Path) || d.ReturnsStoredObject(s.summary.responseID)
 }
 
 // lacksChoice reports whether a response from OpenAI's /chat/completions has had no entry in "choices" so far. It
@@ -232,9 +230,9 @@ func (s *Stream) hasDefinedEnd() bool {
 	return family == FamilyLLM || family == FamilyAIAgent
 }
 
-// isUnknownAPI reports whether an LLM answers in a form that no decoder knows, at a path that none knows either.
-func (s *Stream) isUnknownAPI() bool {
-	return s.protocol.family() == FamilyLLM && !s.isRecognized && !s.decoder.isPathKnown
+// IsUnknownAPI reports whether an LLM answers in a form that no decoder knows, at a path that none knows either.
+func (s *Stream) IsUnknownAPI() bool {
+	return s.protocol.family() == FamilyLLM && !s.IsRecognized && !s.decoder.IsPathKnown
 }
 
 func (s *Stream) hasUnknownPath() bool {
@@ -273,7 +271,7 @@ func (s *Stream) completion(isStream bool) Completion {
 		return Incomplete
 	case s.summary.hasEnded():
 		return Complete
-	case !isStream && s.summary.expectsMore && s.isRecognized:
+	case !isStream && s.summary.expectsMore && s.IsRecognized:
 		return Incomplete
 	case !isStream && bodyparse.Declared(s.contentType) == bodyparse.JSONLines:
 		return CompletionUnknown // More lines may follow.
@@ -290,7 +288,7 @@ func (s *Stream) completion(isStream bool) Completion {
 	}
 	// Do not call a stream of unknown format incomplete: applications use their own at paths such as /api/chat.
 	isEmpty := s.frameCount == 0 && !s.hasForeignFrame && !s.splitter.HasOtherText
-	if s.isRecognized || isEmpty || s.summary.errorType != "" {
+	if s.IsRecognized || isEmpty || s.summary.errorType != "" {
 		return Incomplete
 	}
 	return CompletionUnknown
@@ -323,7 +321,7 @@ func (s *Stream) consumeFrame(data string, state bodyparse.FrameState) {
 	}
 
 	frame := gjson.Parse(data)
-	if !s.isRecognized {
+	if !s.IsRecognized {
 		s.recognize(frame)
 	}
 	// Ignore errors in array elements, because each concerns one input of a batch and not the whole response.
@@ -337,7 +335,7 @@ func (s *Stream) consumeFrame(data string, state bodyparse.FrameState) {
 	}
 	s.frameCount++
 	s.protocol.observe(frame, &s.summary)
-	if s.isUnknownAPI() {
+	if s.IsUnknownAPI() {
 		s.summary.observeUnknownAPI(frame)
 		if s.splitter.IsArray {
 			s.summary.endBatchElement()
@@ -346,7 +344,7 @@ func (s *Stream) consumeFrame(data string, state bodyparse.FrameState) {
 	if s.merger.accepts(data) {
 		s.merger.template.reset()
 		s.merger.protocol.merge(frame, &s.merger)
-		if s.merger.checkLimits() && s.isRecognized && s.merger.protocol.allowsTemplate(&s.summary) {
+		if s.merger.checkLimits() && s.IsRecognized && s.merger.protocol.allowsTemplate(&s.summary) {
 			s.merger.template.learn(data)
 		}
 	}
@@ -383,13 +381,13 @@ func (s *Stream) recognize(frame gjson.Result) {
 	if s.decoder.isTentative {
 		s.decoder = s.decoder.forFrame(frame, s.splitter.HasEvents)
 		s.setProtocol(s.decoder.protocol)
-		s.isRecognized = !s.decoder.isTentative
-		if s.isRecognized || s.readsOnlyEvents() {
+		s.IsRecognized = !s.decoder.isTentative
+		if s.IsRecognized || s.readsOnlyEvents() {
 			return
 		}
 	}
 	if s.protocol.matchResponse(frame) {
-		s.isRecognized = true
+		s.IsRecognized = true
 		return
 	}
 	if s.decoder.operation == OperationEmbeddings {
@@ -401,7 +399,7 @@ func (s *Stream) recognize(frame gjson.Result) {
 		isUnknown := family == FamilyGeneric && s.hasUnknownPath() && candidate.family() != FamilyLLM
 		if (isRelated || isUnknown) && candidate.matchResponse(frame) {
 			s.setProtocol(candidate)
-			s.isRecognized = true
+			s.IsRecognized = true
 			return
 		}
 	}

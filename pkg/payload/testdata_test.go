@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -115,7 +116,7 @@ func (r *report) add(name, value string) {
 
 // addMerged sorts all field names, so that the report does not depend on their order.
 func (r *report) addMerged(t *testing.T, s sample) {
-	merged, err := s.decoder().Merge(s.body)
+	merged, err := contents.Merge(s.decoder(), s.body)
 	if err != nil {
 		r.add("merged", "no")
 		return
@@ -148,17 +149,17 @@ func TestServers(t *testing.T) {
 			s := parseSample(t, d)
 			var r report
 			if s.isRequest {
-				request := s.decoder().DecodeRequest(s.body)
+				request := contents.Request(s.decoder(), s.body)
 				for name, value := range request.Attributes() {
 					r.add(name, value)
 				}
 				for _, message := range request.Messages {
-					r.add(message.Role, message.Text())
+					r.add(message.Role, llmtext.Text(message))
 				}
 				return r.String()
 			}
 
-			response := s.decoder().DecodeResponse(s.body)
+			response := contents.Response(s.decoder(), s.body)
 			for name, value := range response.Attributes() {
 				r.add(name, value)
 			}
@@ -186,9 +187,9 @@ func TestProtocols(t *testing.T) {
 		datadriven.RunTest(t, file, func(t *testing.T, d *datadriven.TestData) string {
 			s := parseSample(t, d)
 			decoder := s.decoder()
-			p := decoder.DecodeResponse(s.body)
+			p := contents.Response(decoder, s.body)
 			if s.isRequest {
-				p = decoder.DecodeRequest(s.body)
+				p = contents.Request(decoder, s.body)
 			}
 			if want := filepath.Base(filepath.Dir(file)); string(p.Protocol) != want {
 				t.Errorf("%s: got protocol %s, want %s", d.Pos, p.Protocol, want)
@@ -312,7 +313,7 @@ func (c recordedCase) check(t *testing.T, protocol string) {
 	if string(decoder.Protocol()) != protocol {
 		t.Errorf("got protocol %s, want %s", decoder.Protocol(), protocol)
 	}
-	request, response := decoder.DecodeRequest(c.request.Body), decoder.DecodeResponse(c.response)
+	request, response := contents.Request(decoder, c.request.Body), contents.Response(decoder, c.response)
 	row := map[string]any{
 		"input": llmtext.Input(request), "output": llmtext.Output(response), "failed": response.Failure() != "",
 		"model":         cmp.Or(response.ResponseModel, request.RequestModel),

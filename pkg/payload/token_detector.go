@@ -11,7 +11,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
-	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -30,7 +29,7 @@ type TokenDetector struct {
 
 // NewTokenDetector returns a TokenDetector for the response, or nil if the protocol streams no tokens.
 func (d Decoder) NewTokenDetector() *TokenDetector {
-	mayGenerate := d.Family() == FamilyLLM || d.isTentative || d.isGenerate()
+	mayGenerate := d.Family() == FamilyLLM || d.isTentative || d.IsGenerate()
 	if !mayGenerate || d.operation == OperationEmbeddings || d.operation == OperationRerank {
 		return nil
 	}
@@ -73,15 +72,17 @@ func (t *TokenDetector) consumeFrame(data string, state bodyparse.FrameState) {
 
 // hasOutput reports whether the latest frame has something that the model generated.
 func (s *Stream) hasOutput(frame gjson.Result) bool {
-	if s.decoder.isGenerate() {
+	if s.decoder.IsGenerate() {
 		return frame.Get("text_output").Str != ""
 	}
 	// Ignore frames that do not match the LLM API, or a gateway's "message" field would be mistaken for output.
 	if s.protocol.family() != FamilyLLM || !s.protocol.matchResponse(frame) {
 		return false
 	}
-	p := Payload{Metadata: Metadata{IsStream: true}}
-	s.protocol.decodeResponse(s.decoder, Body{Data: jsonview.Bytes(frame.Raw)}, &p)
+	var p Payload
+	c := Collector{IsStream: true}
+	c.ReadFrame(s.protocol.name(), frame, &p)
+	c.FlushResponse(&p)
 	// Unknown output items other than tool calls are decoded as unsupported reasoning parts. Ignore those, because they
 	// may come from the server rather than the model, as mcp_list_tools does.
 	isGenerated := func(part llm.Part) bool { return part.Kind != llm.PartReasoning || part.Inexact != llm.Unsupported }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -112,7 +113,7 @@ func TestTokenDetector(t *testing.T) {
 func TestTokenDetectorAgreesWithDecoder(t *testing.T) {
 	streams := 0
 	for _, s := range loadSamples(t, "servers") {
-		response := s.decoder().DecodeResponse(s.body)
+		response := contents.Response(s.decoder(), s.body)
 		if s.isRequest || !response.IsStream || response.ErrorType != "" {
 			continue
 		}

@@ -70,7 +70,7 @@ func TestExamplesUseDocumentedAttributes(t *testing.T) {
 
 func TestDocumentedRoutesMatchCode(t *testing.T) {
 	want := "| Server | Kind | Method | Paths |\n|---|---|---|---|\n"
-	for _, route := range payload.Routes() {
+	for _, route := range payload.Routes {
 		paths := strings.Join(route.Paths, "`, `")
 		want += fmt.Sprintf("| %s | %s | %s | `%s` |\n", route.Server, route.Kind, route.Method, paths)
 	}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
@@ -181,10 +182,10 @@ func (p *eventPrinter) printExchange(x exchange) {
 		if x.response != nil {
 			decoder = decoder.ForResponse(eventBody(x.response))
 		}
-		addRow("input", p.formatBody(x.request, decoder.DecodeRequest, llmtext.Input))
+		addRow("input", p.formatBody(x.request, decoder, contents.Request, llmtext.Input))
 	}
 	if x.response != nil {
-		addRow("output", p.formatBody(x.response, decoder.DecodeResponse, llmtext.Output))
+		addRow("output", p.formatBody(x.response, decoder, contents.Response, llmtext.Output))
 		addRow("model", formatTokenUsage(x.response))
 	}
 	// Warn if a connection's messages were not logged one by one. Both events carry the reason, so the last one will do.
@@ -259,7 +260,8 @@ func (p *eventPrinter) formatHeading(x exchange) string {
 // formatBody returns a preview of an event's body, or the whole body if Options.Full is set. For a binary body that
 // cannot be decoded, it returns the size and content type.
 func (p *eventPrinter) formatBody(
-	event *cloudevents.Event, decode func(payload.Body) payload.Payload, readableText func(payload.Payload) string,
+	event *cloudevents.Event, decoder payload.Decoder,
+	decode func(payload.Decoder, payload.Body) payload.Payload, readableText func(payload.Payload) string,
 ) string {
 	var note string
 	if reason := extension(event, cloudevent.Omitted); reason != "" {
@@ -272,7 +274,7 @@ func (p *eventPrinter) formatBody(
 
 	formatted := string(body)
 	if !p.options.Full {
-		decoded := decode(eventBody(event))
+		decoded := decode(decoder, eventBody(event))
 		text := readableText(decoded)
 		if len(decoded.Messages) == 0 {
 			text = compactJSON([]byte(text))

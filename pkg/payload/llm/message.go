@@ -8,10 +8,6 @@ SPDX-License-Identifier: Apache-2.0
 // It knows no API. The decoders of package payload, one file per protocol, turn bodies into its types.
 package llm
 
-import (
-	"strings"
-)
-
 // The common roles. A request may name any other. The texts of a request outside its messages have the roles "tools",
 // "documents", "prediction" and "suffix".
 const (
@@ -36,23 +32,6 @@ type Message struct {
 	// FollowsEmptyAnswer marks the message after an answer that yields no message of its own, such as a picture or a
 	// reference to a stored item.
 	FollowsEmptyAnswer bool
-}
-
-// Answer is a choice of a response.
-type Answer struct {
-	// Messages holds the answer. The Responses API yields one message per output item.
-	Messages []Message
-	// IsFinished reports whether the model ended the answer, rather than a limit, a filter or an error.
-	IsFinished bool
-}
-
-// Text returns all parts, one per line.
-func (m Message) Text() string {
-	lines := make([]string, len(m.Parts))
-	for i, part := range m.Parts {
-		lines[i] = part.String()
-	}
-	return strings.Join(lines, "\n")
 }
 
 // PartKind is the kind of a Part.

@@ -10,7 +10,6 @@ package media
 
 import (
 	"bytes"
-	"encoding/json"
 	"regexp"
 	"strconv"
 	"strings"
@@ -20,8 +19,8 @@ import (
 )
 
 const (
-	// minRunChars is the shortest run of base64 that is cut. It is low because chats resend many small screenshots.
-	minRunChars = 4096
+	// MinRunChars is the shortest run of base64 that is cut. It is low because chats resend many small screenshots.
+	MinRunChars = 4096
 	// minLineChars and maxLineChars bound the lengths at which encoders wrap base64, such as 76 for MIME.
 	minLineChars, maxLineChars = 60, 80
 
@@ -57,7 +56,7 @@ type Cutter struct {
 	savedBytes int64
 }
 
-// run is the unfinished base64 sequence at the end of the input. Only its first minRunChars characters are buffered.
+// run is the unfinished base64 sequence at the end of the input. Only its first MinRunChars characters are buffered.
 type run struct {
 	// chars is the run's length without line breaks, lineChars its last line's length, and padding its count of "=".
 	chars, lineChars, padding int64
@@ -135,7 +134,7 @@ func (c *Cutter) PendingBytes() int {
 func (c *Cutter) appendText(out, chunk []byte) (_ []byte, consumed int) {
 	text := chunk[:base64Length(chunk)] // This is a number or a literal, outside of strings.
 	if len(text) == 0 {
-		end := min(len(chunk), minRunChars)
+		end := min(len(chunk), MinRunChars)
 		for isBase64[chunk[end-1]] || chunk[end-1] == '\\' {
 			end--
 		}
@@ -147,7 +146,7 @@ func (c *Cutter) appendText(out, chunk []byte) (_ []byte, consumed int) {
 
 func (c *Cutter) appendBase64(out, chunk []byte) (_ []byte, consumed int) {
 	length := base64Length(chunk)
-	kept := int(min(int64(length), max(minRunChars-c.run.chars, 0)))
+	kept := int(min(int64(length), max(MinRunChars-c.run.chars, 0)))
 	// PHP escapes "/" and .NET "+". Skipping these escapes here is several times as fast as appendEscape.
 	extraBytes := 0
 	for kept == 0 {
@@ -177,7 +176,7 @@ func (c *Cutter) appendEscape(out, chunk []byte) (_ []byte, consumed int) {
 	}
 
 	c.escape = c.escape[:0]
-	isLong := c.run.chars >= minRunChars
+	isLong := c.run.chars >= MinRunChars
 	if !c.inString || !c.run.tryAdd(decodeEscape(escape)) {
 		return append(c.endRun(out), escape...), consumed
 	}
@@ -191,7 +190,7 @@ func (c *Cutter) appendEscape(out, chunk []byte) (_ []byte, consumed int) {
 
 // endRun replaces a long base64 run at the end of out with a placeholder that states its decoded size.
 func (c *Cutter) endRun(out []byte) []byte {
-	if c.run.chars >= minRunChars {
+	if c.run.chars >= MinRunChars {
 		note := notePrefix + strconv.FormatInt((c.run.chars-c.run.padding)*3/4, 10) + "]"
 		out = append(out[:len(out)-c.run.outputBytes], note...)
 		c.savedBytes += c.run.inputBytes - int64(len(note))
@@ -226,33 +225,6 @@ func (r *run) tryAdd(char byte) bool {
 		return false
 	}
 	return true
-}
-
-// CutText replaces long base64 in a plain string with placeholders, as a Cutter does in JSON. Use it before comparing
-// messages, because a later, larger request may contain the same message with its media removed.
-func CutText(text string) string {
-	if !mayContainRun(text) {
-		return text
-	}
-	var cutter Cutter
-	quoted, _ := json.Marshal(text) // A string cannot fail.
-	quoted = cutter.Append(quoted[:0], quoted)
-	if cutter.SavedBytes() > 0 {
-		_ = json.Unmarshal(quoted, &text) // Valid JSON stays valid.
-	}
-	return text
-}
-
-// mayContainRun quickly checks whether text can contain base64 that is long enough to cut. It divides text into blocks
-// of minRunChars/2 bytes. Such base64 would fill at least one block, so it looks for a block without a space.
-func mayContainRun(text string) bool {
-	const blockBytes = minRunChars / 2
-	for ; len(text) >= blockBytes; text = text[blockBytes:] {
-		if !strings.Contains(text[:blockBytes], " ") {
-			return true
-		}
-	}
-	return false
 }
 
 // HasNote reports whether a text contains the placeholder that a Cutter leaves in place of removed media.

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
@@ -80,8 +81,8 @@ func TestCutter(t *testing.T) {
 
 			var text, wantText string
 			if json.Unmarshal([]byte(body), &text) == nil && json.Unmarshal([]byte(want), &wantText) == nil {
-				if got := media.CutText(text); got != wantText {
-					t.Errorf("CutText: got %.200s, want %.200s", got, wantText)
+				if got := llmtext.CutMedia(text); got != wantText {
+					t.Errorf("CutMedia: got %.200s, want %.200s", got, wantText)
 				}
 			}
 		})

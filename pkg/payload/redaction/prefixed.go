@@ -22,7 +22,7 @@ func hasFrames(body payload.Body) bool {
 	return isFramedType && len(body.Data) > 0 && body.Data[0] <= maxFlags
 }
 
-// maskKeepingLengths is maskCredentials for a body with length prefixes, which a mask of another length would break.
+// maskKeepingLengths is MaskCredentials for a body with length prefixes, which a mask of another length would break.
 func maskKeepingLengths(data []byte, isFramed bool) []byte {
 	masked, isCopy := data, false
 	for rest := data; len(rest) > 0; {

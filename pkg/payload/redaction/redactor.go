@@ -46,7 +46,7 @@ func Kinds() []string {
 // Redactor removes credentials, and what its Rules name. It keeps no state, does no I/O, and is safe for concurrent use.
 type Redactor struct {
 	hasRules bool
-	matcher  matcher
+	Matcher  Matcher
 }
 
 // secretNames are the field names that the kind "secret" also redacts, because many secrets have no recognizable
@@ -73,7 +73,7 @@ func New(rules Rules, labels Labels) (*Redactor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", labels.Patterns, err)
 	}
-	return &Redactor{hasRules: hasRules, matcher: matcher{names: names, finder: finder}}, nil
+	return &Redactor{hasRules: hasRules, Matcher: Matcher{names: names, finder: finder}}, nil
 }
 
 // HasRules reports whether anything is redacted besides credentials.
@@ -95,24 +95,15 @@ func (r *Redactor) Body(path string, source rewrite.Source, maxBytes int) (paylo
 	if isDecoded && !source.Body.HasBinaryTensors() {
 		return r.inCharset(path, source, text, maxBytes)
 	}
-	source.Body = maskCredentials(source.Body)
+	source.Body = MaskCredentials(source.Body)
 	if !r.hasRules {
 		return source.Body, nil
 	}
-	redacted, err := rewrite.Rewriter{Rules: r.matcher}.Rewrite(source)
+	redacted, err := rewrite.Rewriter{Rules: r.Matcher}.Rewrite(source)
 	if hasGrownTooLarge := len(redacted.Data) > max(len(source.Body.Data), maxBytes); hasGrownTooLarge {
 		return payload.Body{}, rewrite.ErrUnsafe
 	}
 	return redacted, err
-}
-
-// Text redacts a text that is no body, such as the explanation of a score.
-func (r *Redactor) Text(text string) string {
-	text = string(maskCredentials(payload.Body{Data: []byte(text)}).Data)
-	if !r.hasRules {
-		return text
-	}
-	return r.matcher.redact(text)
 }
 
 // Values redacts only what matches a value pattern, such as an email address, and ignores the rules for sensitive field
@@ -121,11 +112,15 @@ func (r *Redactor) Values(text string) string {
 	if !r.hasRules {
 		return text
 	}
-	return matcher{finder: r.matcher.finder}.redact(text)
+	return Matcher{finder: r.Matcher.finder}.Redact(text)
 }
 
-// listIndexes matches the indexes in a path. In a body, an element has the name of its list.
 var listIndexes = regexp.MustCompile(`(\.\d+)+(\.|$)`)
+
+// WithoutIndexes removes the indexes from a path of fields. In a body, an element has the name of its list.
+func WithoutIndexes(path string) string {
+	return listIndexes.ReplaceAllString(path, "$2")
+}
 
 // Field returns what redaction leaves of value in a body's field at path, such as metadata.phone.
 func (r *Redactor) Field(path, value string) string {
@@ -135,31 +130,21 @@ func (r *Redactor) Field(path, value string) string {
 	if !r.hasRules {
 		return value
 	}
-	path = listIndexes.ReplaceAllString(path, "$2")
+	path = WithoutIndexes(path)
 	// Redact the field as JSON, because its name can decide what its value is, as for a phone number without a "+".
 	encoded, _ := json.Marshal(map[string]string{path: value}) // Strings always marshal.
 	var redacted map[string]string
-	if json.Unmarshal([]byte(r.matcher.redact(string(encoded))), &redacted) != nil {
+	if json.Unmarshal([]byte(r.Matcher.Redact(string(encoded))), &redacted) != nil {
 		return payload.Mask
 	}
 	return cmp.Or(redacted[path], payload.Mask)
-}
-
-// IsSensitiveField reports whether a path of fields, such as metadata.user_id, includes a sensitive name.
-func (r *Redactor) IsSensitiveField(path string) bool {
-	return r.matcher.HasName(listIndexes.ReplaceAllString(path, "$2"))
-}
-
-// IsSensitiveHeader reports whether a header has a sensitive name, or has something to redact in its value.
-func (r *Redactor) IsSensitiveHeader(name, value string) bool {
-	return r.hasRules && (r.matcher.HasName(name) || r.matcher.redact(value) != value)
 }
 
 // IsSensitiveQuery reports whether a URL's query has something to redact.
 func (r *Redactor) IsSensitiveQuery(query string) bool {
 	// Check the query with "+" both as a space and literally, because a client may not escape a phone number's "+".
 	withSpaces := strings.ReplaceAll(query, "+", " ")
-	return r.hasRules && (r.matcher.redact(query) != query || r.matcher.redact(withSpaces) != withSpaces)
+	return r.hasRules && (r.Matcher.Redact(query) != query || r.Matcher.Redact(withSpaces) != withSpaces)
 }
 
 // positionalField matches the paths whose value may be named elsewhere, as by a tensor's name or a list of columns.
@@ -168,7 +153,7 @@ var positionalField = regexp.MustCompile(`(^|\.)\d+(\.(data|values?))?$`)
 // IsMaskedByPosition reports whether the field at a path such as inputs.0.data.0 is masked in the redacted request, or
 // cannot be checked there. request returns nil if the request is unknown or omitted.
 func (r *Redactor) IsMaskedByPosition(path string, request func() []byte) bool {
-	if len(r.matcher.names) == 0 || !positionalField.MatchString(path) {
+	if len(r.Matcher.names) == 0 || !positionalField.MatchString(path) {
 		return false
 	}
 	value := payload.ReadPartialFields(request(), []string{path})[path]
@@ -178,7 +163,7 @@ func (r *Redactor) IsMaskedByPosition(path string, request func() []byte) bool {
 // MayRepeatValue reports whether the body of a failure must be omitted, because it may echo a value that was redacted by
 // name in the request. Redacted values are not kept, so the echo cannot be searched for.
 func (r *Redactor) MayRepeatValue(isRequestRedacted, isRequestUnseen bool) bool {
-	return (r.hasRules && isRequestRedacted) || (len(r.matcher.names) > 0 && isRequestUnseen)
+	return (r.hasRules && isRequestRedacted) || (len(r.Matcher.names) > 0 && isRequestUnseen)
 }
 
 // errorCode matches a word, an HTTP status, and a code of JSON-RPC.
@@ -192,8 +177,8 @@ func ErrorType(errorType string) string {
 	return payload.ErrorTypeOther
 }
 
-// maskCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
-func maskCredentials(body payload.Body) payload.Body {
+// MaskCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
+func MaskCredentials(body payload.Body) payload.Body {
 	if isFramed := hasFrames(body); isFramed || body.IsProtobuf() {
 		body.Data = maskKeepingLengths(body.Data, isFramed)
 		return body
@@ -218,13 +203,14 @@ func maskCredentials(body payload.Body) payload.Body {
 	return body
 }
 
-// matcher implements rewrite.Rules.
-type matcher struct {
+// Matcher implements rewrite.Rules.
+type Matcher struct {
 	names  sensitiveNames
 	finder *values.Finder
 }
 
-func (m matcher) redact(text string) string {
+// Redact applies the rules to a text.
+func (m Matcher) Redact(text string) string {
 	redacted, err := rewrite.Rewriter{Rules: m}.RewriteText(text)
 	if err != nil {
 		return payload.Mask
@@ -232,12 +218,13 @@ func (m matcher) redact(text string) string {
 	return redacted
 }
 
-func (m matcher) HasName(text string) bool {
+// HasName reports whether a sensitive name occurs in a text.
+func (m Matcher) HasName(text string) bool {
 	return len(m.names) > 0 && m.names.occurIn(text)
 }
 
 // Find yields the ranges to redact. Matches by name come first, so "email: a@b.test" is masked like a field "email".
-func (m matcher) Find(text string) iter.Seq2[payload.Span, string] {
+func (m Matcher) Find(text string) iter.Seq2[payload.Span, string] {
 	return func(yield func(payload.Span, string) bool) {
 		for span := range m.names.findValues(text) {
 			if !yield(span, payload.Mask) {

@@ -73,7 +73,7 @@ func (r Rewriter) Rewrite(source Source) (payload.Body, error) {
 	p := r.newPass(source)
 	body := source.Body
 	kind, text := bodyparse.Classify(body.ContentType, body.Data)
-	isGRPC := source.Decoder.IsGRPCInfer() && !isProse(body)
+	isGRPC := source.Decoder.IsGRPCInfer() && !body.IsProse()
 	switch header, binary, hasTensors := splitTensors(body); {
 	case isGRPC:
 		body.Data = p.rewriteGRPC(body.Data)
@@ -101,12 +101,6 @@ func (r Rewriter) Rewrite(source Source) (payload.Body, error) {
 func (r Rewriter) RewriteText(text string) (string, error) {
 	p := r.newPass(Source{Decoder: payload.ForPath(""), Body: payload.Body{Data: []byte(text)}})
 	return p.rewriteText(text, maxNesting), p.err
-}
-
-// isProse reports whether a body's content type is text or JSON. In a gRPC call, such a body is an error message from
-// the server or a proxy.
-func isProse(body payload.Body) bool {
-	return strings.HasPrefix(body.ContentType, "text/") || strings.HasPrefix(body.ContentType, "application/json")
 }
 
 // isMedia reports whether a binary body is an image, audio or video. Any other binary format may have named values.

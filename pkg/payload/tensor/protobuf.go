@@ -50,6 +50,9 @@ type Protobuf struct {
 	Model, ID string
 	// IsMalformed reports that the message is truncated or is not protobuf.
 	IsMalformed bool
+	// HasUnknownField reports a field that the protocol does not define. RawCount is the number of raw contents.
+	HasUnknownField bool
+	RawCount        int
 
 	message []byte
 	// rawField is the number of the protobuf field that repeats once per tensor with its raw contents.
@@ -72,7 +75,10 @@ func ParseProtobuf(message []byte, isRequest bool) Protobuf {
 			p.Model = jsonview.View(fields.value)
 		case fieldID:
 			p.ID = jsonview.View(fields.value)
+		case p.rawField:
+			p.RawCount++
 		}
+		p.HasUnknownField = p.HasUnknownField || fields.number > p.rawField
 	}
 	p.IsMalformed = fields.isMalformed
 	return p
@@ -100,27 +106,6 @@ func (p Protobuf) lookUpBool(name string) (value, exists bool) {
 func (p Protobuf) HasTensors() bool {
 	fields := fieldScanner{rest: p.message}
 	return fields.scanTo(fieldTensors)
-}
-
-// HasUnknownData reports whether the message has a field that the protocol does not define, or raw contents that
-// Tensors does not yield.
-func (p Protobuf) HasUnknownData() bool {
-	unclaimed := 0
-	fields := fieldScanner{rest: p.message}
-	for fields.scan() {
-		if fields.number > p.rawField {
-			return true
-		}
-		if fields.number == p.rawField {
-			unclaimed++
-		}
-	}
-	for t := range p.Tensors() {
-		if len(t.contents) == 0 {
-			unclaimed--
-		}
-	}
-	return unclaimed > 0
 }
 
 // Tensors yields the inputs of a request, or the outputs of a response.
@@ -154,7 +139,7 @@ func parseProtobufTensor(message []byte) Tensor {
 				t.addDimension(int64(size.Integer))
 			}
 		case fieldTensorContents:
-			t.contents = fields.value
+			t.Contents = fields.value
 		}
 	}
 	return t

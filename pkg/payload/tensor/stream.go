@@ -115,12 +115,12 @@ func (j *joiner) add(piece Tensor) {
 	if !j.hasSeveral {
 		first := j.tensor
 		j.hasSeveral = true
-		j.tensor.raw, j.tensor.contents = nil, nil
+		j.tensor.raw, j.tensor.Contents = nil, nil
 		j.add(first)
 	}
 	if piece.Datatype != "BYTES" {
 		j.tensor.raw = append(j.tensor.raw, piece.raw...)
-		j.tensor.contents = append(j.tensor.contents, piece.contents...)
+		j.tensor.Contents = append(j.tensor.Contents, piece.Contents...)
 		return
 	}
 	index := 0

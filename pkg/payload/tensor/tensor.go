@@ -32,8 +32,8 @@ type Tensor struct {
 	// JSON is the field "data": a list that is flat or nested by dimension.
 	JSON gjson.Result
 
-	// raw holds the elements in Datatype's binary encoding. contents holds them as an InferTensorContents message.
-	raw, contents []byte
+	// Contents holds the elements as an InferTensorContents message. Without it, raw holds them in Datatype's encoding.
+	Contents, raw []byte
 	// isTruncated reports that the body ends before binary_data_size.
 	isTruncated bool
 }
@@ -46,8 +46,8 @@ func (t *Tensor) addDimension(size int64) {
 
 // Values yields the elements of a binary tensor in row-major order.
 func (t *Tensor) Values() iter.Seq[Value] {
-	if len(t.contents) > 0 {
-		return decodeContents(t.contents)
+	if len(t.Contents) > 0 {
+		return decodeContents(t.Contents)
 	}
 	return Decode(t.Datatype, t.raw)
 }

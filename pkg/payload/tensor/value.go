@@ -81,12 +81,6 @@ var numberFormats = map[string]struct {
 	"FP64":   {8, func(b []byte) Value { return float64Value(math.Float64frombits(littleEndian.Uint64(b))) }},
 }
 
-// IsDatatype reports whether the protocol defines a datatype.
-func IsDatatype(datatype string) bool {
-	_, isNumeric := numberFormats[datatype]
-	return isNumeric || datatype == "BYTES"
-}
-
 // Decode yields the elements of binary data, and nothing for an unknown datatype. Of a truncated BYTES element, it
 // yields the available bytes.
 func Decode(datatype string, data []byte) iter.Seq[Value] {
@@ -134,9 +128,4 @@ const maskedBits = 0x7ff8_2a2a_0000_0000
 // missing value.
 func MaskedFloat() float64 {
 	return math.Float64frombits(maskedBits)
-}
-
-// IsMaskedFloat reports whether a number is [MaskedFloat].
-func IsMaskedFloat(number float64) bool {
-	return math.Float64bits(number) == maskedBits
 }

@@ -68,6 +68,9 @@ func IsTooShortForBlob(key, value string) bool {
 }
 
 func yieldBlobs(key, value string, yield func(Blob) bool) {
+	if IsTooShortForBlob(key, value) {
+		return
+	}
 	if value != "" && base64Length(value, true) == len(value) {
 		if blob, isBase64 := wholeBlob(key, value); isBase64 {
 			yield(blob)

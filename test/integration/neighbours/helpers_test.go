@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -253,7 +254,7 @@ func sendRequest(t *testing.T, baseURL, requestID string, request modelRequest) 
 	}
 	body := agenttest.ReadAll(t, resp)
 	decoder := payload.ForPath(request.path)
-	if mergedBody, err := decoder.Merge(payload.Body{Data: []byte(body)}); err == nil {
+	if mergedBody, err := contents.Merge(decoder, payload.Body{Data: []byte(body)}); err == nil {
 		body = string(mergedBody)
 	}
 

@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -390,7 +391,7 @@ func testGeneration(t *testing.T, harness *agenttest.Harness, api generationAPI,
 	wantData := []byte(body)
 	if stream {
 		var err error
-		if wantData, err = payload.ForPath(request.path).Merge(payload.Body{Data: wantData}); err != nil {
+		if wantData, err = contents.Merge(payload.ForPath(request.path), payload.Body{Data: wantData}); err != nil {
 			t.Fatalf("merge the stream: %v\n%s", err, body)
 		}
 	}

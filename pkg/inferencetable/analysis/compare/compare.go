@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -349,7 +350,7 @@ func servesUnknownAPI(ctx context.Context, querier table.Querier, side Side) (bo
 			if err != nil {
 				return false, fmt.Errorf("read a request to detect its API: %w", err)
 			}
-			if !x.Decoder().IsKnownAPI() {
+			if !contents.IsKnownAPI(x.Decoder()) {
 				return true, nil
 			}
 		}

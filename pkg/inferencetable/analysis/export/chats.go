@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -170,11 +171,11 @@ func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d 
 	if reason = checkBody(request, x.RequestOmitted); reason != "" {
 		return d, reason
 	}
-	if d.chat, reason = newChat(decoder.DecodeChat(request)); reason != "" {
+	if d.chat, reason = newChat(contents.Chat(decoder, request)); reason != "" {
 		return d, reason
 	}
 	d.settings = llmrequest.TaskSettings(request)
-	for _, choice := range decoder.DecodeAnswers(response) {
+	for _, choice := range contents.Answers(decoder, response) {
 		d.answers = append(d.answers, newAnswer(choice))
 	}
 	if x.Redacted && d.hasRedactedMessage() {

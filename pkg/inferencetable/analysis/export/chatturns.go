@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -39,7 +40,7 @@ type answer struct {
 	skipReason string
 }
 
-// newChat converts the result of [payload.Decoder.DecodeChat], or returns a reason to skip it.
+// newChat converts the result of [contents.Chat], or returns a reason to skip it.
 func newChat(request payload.Payload) (c chat, skipReason string) {
 	var preamble, history turnBuilder
 	for _, message := range request.Messages {
@@ -78,7 +79,7 @@ func newChat(request payload.Payload) (c chat, skipReason string) {
 	return c, ""
 }
 
-func newAnswer(choice llm.Answer) answer {
+func newAnswer(choice contents.Answer) answer {
 	var b turnBuilder
 	for _, message := range choice.Messages {
 		b.add(message)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
@@ -50,7 +51,7 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 		return false, false
 	}
 	segments := strings.Split(requestPath, "/")[1:]
-	for _, pattern := range payload.InferencePaths {
+	for _, pattern := range contents.InferencePaths {
 		length := strings.Count(pattern, "/")
 		start := max(len(segments)-length, 0)
 		matches, _ := path.Match(pattern, "/"+strings.Join(segments[start:], "/")) // The patterns are constant and valid.
@@ -110,7 +111,7 @@ func protocolBlocker(d payload.Decoder, request gjson.Result) Blocker {
 			has("container.id", "resumption.token", "thread.previous_message_id")
 	case payload.ProtocolGemini:
 		for name, value := range jsonview.Fields(request) {
-			needsServer = needsServer || (payload.HiddenInputs[name] == llm.ServerState && !jsonview.IsEmpty(value))
+			needsServer = needsServer || (contents.HiddenInputs[name] == llm.ServerState && !jsonview.IsEmpty(value))
 		}
 	case payload.ProtocolOllama: // A request without input loads or unloads a model.
 		hasInput := jsonview.FirstField(request, "prompt", "messages", "input", "images", "suffix").Exists()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -19,7 +20,7 @@ import (
 // Generated returns the texts and the tool calls that an LLM has generated, without the IDs of the calls. It is empty
 // for any other response, and if the LLM generated neither.
 func Generated(d payload.Decoder, body payload.Body) []llm.Part {
-	response := d.DecodeResponse(body)
+	response := contents.Response(d, body)
 	if !response.Operation.GeneratesText() && !(response.IsLLM() && response.IsStream) {
 		return nil
 	}
@@ -47,7 +48,7 @@ func ResponseValue(d payload.Decoder, body payload.Body) any {
 	body = body.InUTF8()
 	d = d.ForResponse(body)
 	if d.Family() == payload.FamilyLLM {
-		if merged, err := d.Merge(body); err == nil {
+		if merged, err := contents.Merge(d, body); err == nil {
 			body.Data = merged
 		}
 	}
@@ -89,7 +90,7 @@ func (p *Parser) frameValues(kind bodyparse.Kind, text string) (frames []any, is
 }
 
 func deleteVolatileFields(d payload.Decoder, response any) {
-	for _, pattern := range payload.VolatileFields[d.Protocol()] {
+	for _, pattern := range contents.VolatileFields(d.Protocol()) {
 		deleteFields(response, pattern)
 	}
 }

@@ -22,21 +22,20 @@ func (p *Parser) binaryTensorsValue(body payload.Body) (value any, ok bool) {
 	value, ok = p.ParseJSON(string(header))
 	document, _ := value.(map[string]any)
 	outputs, _ := document["outputs"].([]any)
-	for _, output := range outputs {
-		object, _ := output.(map[string]any)
-		parameters, _ := object["parameters"].(map[string]any)
-		sizeText, isBinary := parameters["binary_data_size"].(json.Number)
-		if !isBinary {
+	for i, declared := range jsonview.Elements(jsonview.Parse(header).Get("outputs")) {
+		t := tensor.FromJSONObject(declared, data)
+		if !t.IsBinary {
 			continue
 		}
-		size, err := sizeText.Int64()
-		datatype, _ := object["datatype"].(string)
-		if err != nil || size < 0 || size > int64(len(data)) || !tensor.IsDatatype(datatype) {
+		if t.IsMalformed() || i >= len(outputs) {
 			return nil, false
 		}
-		object["data"] = p.binaryValues(datatype, data[:size])
-		delete(parameters, "binary_data_size")
-		data = data[size:]
+		if object, isObject := outputs[i].(map[string]any); isObject {
+			parameters, _ := object["parameters"].(map[string]any)
+			delete(parameters, "binary_data_size")
+			object["data"] = p.binaryValues(t.Datatype, t.Raw())
+		}
+		data = data[len(t.Raw()):]
 	}
 	return value, ok && len(strings.TrimSpace(jsonview.View(data))) == 0
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -108,7 +109,7 @@ func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy strin
 		case name == metadata.DerivedFromHeader && metadata.IsValidEventID(value):
 			x.DerivedFrom = value
 		case name == "Traceparent" && metadata.IsValidTraceParent(value):
-			x.TraceID, x.SpanID = payload.ParseTraceParent(value)
+			x.TraceID, x.SpanID = contents.ParseTraceParent(value)
 		case key != teamBy && !isTaken:
 			x.Metadata[key] = value
 		}

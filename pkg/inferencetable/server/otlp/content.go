@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -52,8 +53,8 @@ type content struct {
 func contentAttributes(r *record) attributes {
 	decoder := r.decoder
 	isLLM := decoder.Family() == payload.FamilyLLM
-	request := decoder.DecodeRequest(r.RequestBody())
-	response := decoder.DecodeResponse(r.ResponseBody())
+	request := contents.Request(decoder, r.RequestBody())
+	response := contents.Response(decoder, r.ResponseBody())
 
 	var c content
 	c.addValues(r.Exchange, request, response)
@@ -155,7 +156,7 @@ func separateResults(m llm.Message) []llm.Message {
 		}
 		next := llm.Message{Role: m.Role, Parts: rest[:end]}
 		if isResult(first) {
-			first.Text = next.Text()
+			first.Text = llmtext.Text(next)
 			next = llm.Message{Role: llm.RoleTool, Parts: []llm.Part{first}}
 		}
 		messages = append(messages, next)

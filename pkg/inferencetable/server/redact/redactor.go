@@ -185,3 +185,22 @@ func omitResponse(x *table.Exchange) {
 	}
 	x.Redacted = true
 }
+
+// Text redacts a text that is no body, such as the explanation of a score.
+func (r *Redactor) Text(text string) string {
+	text = string(redaction.MaskCredentials(payload.Body{Data: []byte(text)}).Data)
+	if !r.HasRules() {
+		return text
+	}
+	return r.Matcher.Redact(text)
+}
+
+// IsSensitiveField reports whether a path of fields, such as metadata.user_id, includes a sensitive name.
+func (r *Redactor) IsSensitiveField(path string) bool {
+	return r.Matcher.HasName(redaction.WithoutIndexes(path))
+}
+
+// IsSensitiveHeader reports whether a header has a sensitive name, or has something to redact in its value.
+func (r *Redactor) IsSensitiveHeader(name, value string) bool {
+	return r.HasRules() && (r.Matcher.HasName(name) || r.Matcher.Redact(value) != value)
+}

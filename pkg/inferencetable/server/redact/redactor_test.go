@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -172,7 +173,7 @@ func TestValuesInText(t *testing.T) {
 		before, want := splitSample(sample)
 		quoted, _ := json.Marshal(before)
 		x := setup{options: allRules, path: "/v1/completions"}.redact(t, `{"prompt":`+string(quoted)+`}`, "")
-		if got := llmtext.Input(x.Decoder().DecodeRequest(x.RequestBody())); got != want {
+		if got := llmtext.Input(contents.Request(x.Decoder(), x.RequestBody())); got != want {
 			t.Errorf("\n got %q\nwant %q", got, want)
 		}
 	}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package decode derives the columns of a row from its bodies, such as input, output and search_text. pkg/payload
+// Package decode derives the columns of a row from its bodies, such as input, output and search_text. Package contents
 // parses the bodies. Redact them first, so that no derived column has a redacted value.
 package decode
 
@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -24,18 +25,18 @@ import (
 )
 
 // Request sets the columns that derive from the request body, and adds to SearchText. It returns the request
-// as [payload.Decoder.Brief] decodes it, or as [payload.Decoder.WithoutAnswers] does if x has a session.
+// as [contents.BriefRequest] decodes it, or as [contents.RequestWithoutAnswers] does if x has a session.
 func Request(x *table.Exchange) payload.Payload {
-	decoder := x.Decoder().Brief()
+	decoder, decodeRequest := x.Decoder(), contents.BriefRequest
 	if x.SessionID != "" {
-		decoder = decoder.WithoutAnswers() // Only the linking of turns without a session reads the answers.
+		decodeRequest = contents.RequestWithoutAnswers // Only the linking of turns without a session reads the answers.
 	}
 	body := x.RequestBody()
-	request := decoder.DecodeRequest(body)
+	request := decodeRequest(decoder, body)
 
 	x.Input = llmtext.Input(request)
 	if x.RequestOmitted == table.OmittedHistory {
-		x.Input = llmtext.Input(payload.Payload{Messages: decoder.MessagesAfterOpening(body)})
+		x.Input = llmtext.Input(payload.Payload{Messages: contents.MessagesAfterOpening(decoder, body)})
 	}
 	x.CalledTools = joinCalledTools(nil, cmp.Or(x.Metadata[cloudevent.GenAITool], request.ToolName))
 	fillIdentity(x, request.Identity)
@@ -52,7 +53,7 @@ func Response(x *table.Exchange) payload.Payload {
 	body := x.ResponseBody()
 	var response payload.Payload
 	if len(body.Data) > 0 {
-		response = x.Decoder().DecodeResponse(body)
+		response = contents.Response(x.Decoder(), body)
 	}
 
 	x.Output = llmtext.Output(response)

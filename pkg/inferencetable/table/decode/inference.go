@@ -10,12 +10,12 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmrequest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
-	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // HTTP statuses. This package must not import net/http.
@@ -30,7 +30,7 @@ const (
 func InferenceStatus(x *table.Exchange) string {
 	hasOutputTokens := x.OutputTokens != nil && *x.OutputTokens > 0
 	// Clients choose the path, so an auxiliary path must not exclude generated tokens from usage reports.
-	isAuxiliary := (payload.IsAuxiliary(x.Path) || llmtext.IsModelLoad(x.FinishReason)) && !hasOutputTokens
+	isAuxiliary := (contents.IsAuxiliary(x.Path) || llmtext.IsModelLoad(x.FinishReason)) && !hasOutputTokens
 	if x.IsRedirect() || isAuxiliary {
 		return table.InferenceAuxiliary
 	}
@@ -91,13 +91,13 @@ func isRejected(x *table.Exchange) bool {
 	}
 	hasError := x.ErrorType != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	hasBegun := x.FirstTokenMS != nil || x.HasTokenCounts()
-	return hasError && !hasBegun && len(x.Decoder().DecodeResponse(x.ResponseBody()).Messages) == 0
+	return hasError && !hasBegun && len(contents.Response(x.Decoder(), x.ResponseBody()).Messages) == 0
 }
 
 // isOneTokenAnswer reports whether nothing but a limit of at most one token ended the answer. The client then got all
 // that it asked for, even if that token is white space or reasoning.
 func isOneTokenAnswer(x *table.Exchange) bool {
-	cutOffs := slices.DeleteFunc(strings.Split(x.FinishReason, ","), func(s string) bool { return !payload.IsCutOff(s) })
+	cutOffs := slices.DeleteFunc(strings.Split(x.FinishReason, ","), func(s string) bool { return !contents.IsCutOff(s) })
 	if len(cutOffs) == 0 || slices.ContainsFunc(cutOffs, func(s string) bool { return !llmtext.IsTokenLimit(s) }) {
 		return false
 	}
@@ -112,12 +112,12 @@ func isOneTokenAnswer(x *table.Exchange) bool {
 // isCutOff reports whether the answer ended early, by the same rule by which exports skip unfinished answers.
 func isCutOff(x *table.Exchange) bool {
 	if x.FinishReason != "" {
-		return slices.ContainsFunc(strings.Split(x.FinishReason, ","), payload.IsCutOff)
+		return slices.ContainsFunc(strings.Split(x.FinishReason, ","), contents.IsCutOff)
 	}
 	// Inspect a stream's answers instead of trusting [DONE], which a gateway sends even after a broken stream.
 	isStream := x.FirstChunkMS != nil && x.Response != ""
-	isUnfinished := func(answer llm.Answer) bool { return !answer.IsFinished }
-	return isStream && slices.ContainsFunc(x.Decoder().DecodeAnswers(x.ResponseBody()), isUnfinished)
+	isUnfinished := func(answer contents.Answer) bool { return !answer.IsFinished }
+	return isStream && slices.ContainsFunc(contents.Answers(x.Decoder(), x.ResponseBody()), isUnfinished)
 }
 
 func isEmptyAnswer(x *table.Exchange) bool {
@@ -127,7 +127,7 @@ func isEmptyAnswer(x *table.Exchange) bool {
 	if strings.TrimSpace(x.Output) != "" {
 		return false
 	}
-	response := x.Decoder().DecodeResponse(x.ResponseBody())
+	response := contents.Response(x.Decoder(), x.ResponseBody())
 	// One token ID is only the end of the answer. Redaction removes the IDs, so their count must then stand in for them.
 	mayHaveLostIDs := x.Redacted && len(response.Messages) == 0 && x.OutputTokens != nil && *x.OutputTokens > 1
 	hasTokenIDs := response.TokenIDs > 1 || mayHaveLostIDs

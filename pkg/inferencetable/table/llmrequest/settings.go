@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -118,8 +119,8 @@ func TaskSettings(body payload.Body) map[string]json.RawMessage {
 // walkSettings calls visit for each field of an LLM request, under OpenAI's name. It descends into setting groups.
 func walkSettings(object gjson.Result, depth int, visit func(name string, value gjson.Result)) {
 	for name, value := range jsonview.Fields(object) {
-		name = cmp.Or(payload.SettingAliases[name], name)
-		if name == payload.SettingGroup && depth > 0 {
+		name = cmp.Or(contents.SettingAliases[name], name)
+		if name == contents.SettingGroup && depth > 0 {
 			walkSettings(value, depth-1, visit)
 		} else {
 			visit(name, value)

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
 // Digest returns a hash for comparing messages of the same role. It hashes the [NormalForm] of the parts, and ignores
@@ -112,4 +113,32 @@ func normalNumber(number string) string {
 		significant = "-" + significant
 	}
 	return significant + "e" + strconv.FormatInt(exponent, 10)
+}
+
+// CutMedia replaces long base64 in a plain string with placeholders, as a [media.Cutter] does in JSON. Use it before
+// comparing messages, because a later, larger request may contain the same message with its media removed.
+func CutMedia(text string) string {
+	if !mayContainRun(text) {
+		return text
+	}
+	var cutter media.Cutter
+	quoted, _ := json.Marshal(text) // A string cannot fail.
+	quoted = cutter.Append(quoted[:0], quoted)
+	if cutter.SavedBytes() > 0 {
+		_ = json.Unmarshal(quoted, &text) // Valid JSON stays valid.
+	}
+	return text
+}
+
+// mayContainRun quickly checks whether text can contain base64 that is long enough to cut. It divides text into blocks
+// of media.MinRunChars/2 bytes. Such base64 would fill at least one block, so it looks for a block without a
+// space.
+func mayContainRun(text string) bool {
+	const blockBytes = media.MinRunChars / 2
+	for ; len(text) >= blockBytes; text = text[blockBytes:] {
+		if !strings.Contains(text[:blockBytes], " ") {
+			return true
+		}
+	}
+	return false
 }

@@ -150,11 +150,11 @@ func CutResult(text string) (result llm.Part, rest string, isFound bool) {
 	return result, rest, true
 }
 
-// OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted] and [Message.IsToolMedia].
+// OwnWords returns [Text] without what a client inserted. See [SplitInserted] and [Message.IsToolMedia].
 func OwnWords(m llm.Message) string {
 	if m.IsToolMedia {
 		return ""
 	}
-	own, _, _ := SplitInserted(m.Text())
+	own, _, _ := SplitInserted(Text(m))
 	return own
 }

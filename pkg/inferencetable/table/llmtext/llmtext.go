@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
@@ -32,7 +33,7 @@ func Input(p payload.Payload) string {
 			return wordsSinceAnswer(p.Messages[:i+1])
 		}
 		if lastMessage == "" && p.PreviousResponseID == "" {
-			lastMessage = message.Text()
+			lastMessage = Text(message)
 		}
 	}
 	// Without a user message, use the system prompt as the input. Do not do so for a request that only preloads messages
@@ -54,7 +55,7 @@ func loneInstruction(messages []llm.Message) string {
 			return ""
 		}
 	}
-	return last.Text()
+	return Text(last)
 }
 
 // wordsSinceAnswer joins the user's own words after the last answer in messages. The last message alone may lack the
@@ -128,8 +129,17 @@ func IsTokenLimit(finishReason string) bool {
 // that is plain text is returned as it is.
 func ErrorMessage(body []byte) string {
 	isPlainText := !jsonview.StartsWithContainer(jsonview.View(body)) && bodyparse.IsText(body)
-	if message := Output(payload.DecodeAnyResponse(body)); message != "" || !isPlainText {
+	if message := Output(contents.AnyResponse(body)); message != "" || !isPlainText {
 		return message
 	}
 	return strutil.ValidUTF8(string(body))
+}
+
+// Text returns all parts of a message, one per line.
+func Text(m llm.Message) string {
+	lines := make([]string, len(m.Parts))
+	for i, part := range m.Parts {
+		lines[i] = part.String()
+	}
+	return strings.Join(lines, "\n")
 }

@@ -6,10 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package llmtext
 
 import (
-	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -27,8 +26,7 @@ func NewMessages(request string) (raw string, hasHistory bool) {
 			return "", false
 		}
 		rest := request[position:]
-		beginsRest := func(name string) bool { return strings.HasPrefix(rest, name) }
-		if !slices.ContainsFunc(payload.ModelFieldNames, beginsRest) || !payload.ModelField.MatchString(rest) {
+		if !contents.StartsWithModelField(rest) {
 			continue
 		}
 

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -79,7 +80,7 @@ func (s *Search) searchedTexts(x *table.Exchange) iter.Seq2[string, string] {
 	return func(yield func(place, text string) bool) {
 		messages := sync.OnceValue(func() []llm.Message {
 			if body := x.RequestBody(); len(body.Data) > 0 {
-				return x.Decoder().DecodeRequest(body).Messages
+				return contents.Request(x.Decoder(), body).Messages
 			}
 			return nil
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -101,7 +102,7 @@ func firstList(value gjson.Result, paths ...string) gjson.Result {
 // rerankInputs returns the query and the documents of a request to a reranker, under any of their names. Either is zero
 // if the request lacks it.
 func rerankInputs(request gjson.Result) (query, documents gjson.Result) {
-	for _, field := range payload.PromptFields {
+	for _, field := range contents.PromptFields {
 		switch value := request.Get(field.Name); {
 		case value.Type == gjson.Null:
 		case field.Role == llm.RoleUser:

@@ -7,6 +7,7 @@ package rows
 
 import (
 	"iter"
+	"math"
 	"slices"
 
 	"github.com/tidwall/gjson"
@@ -170,7 +171,7 @@ func (p *parser) binaryCells(values iter.Seq[tensor.Value]) []Cell {
 }
 
 func (p *parser) binaryCell(value tensor.Value) Cell {
-	if tensor.IsMaskedFloat(value.Float) {
+	if math.Float64bits(value.Float) == math.Float64bits(tensor.MaskedFloat()) {
 		return p.textCell(payload.Mask)
 	}
 	switch value.Kind {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
@@ -25,17 +25,28 @@ import (
 func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string) bool) bool {
 	if jsonview.FirstKey(body) == "" {
 		message := tensor.ParseProtobuf(body, isRequest)
-		if message.IsMalformed || !message.HasTensors() || message.HasUnknownData() {
+		if message.IsMalformed || !message.HasTensors() || hasUnknownData(message) {
 			return false
 		}
 		_, areTexts := measureTexts(message.Tensors(), isReadable)
-		return areTexts && isReadable(payload.EmbeddedStrings(body))
+		return areTexts && isReadable(contents.EmbeddedStrings(body))
 	}
 
 	field := tensor.ListField(isRequest)
 	header, binary := tensor.SplitBinary(body, 0)
 	size, areTexts := measureTexts(tensor.FromJSON(jsonview.Parse(header).Get(field), binary), isReadable)
 	return areTexts && size > 0 && size == len(binary) && isReadable(jsonview.View(header))
+}
+
+// hasUnknownData reports whether a message has an unknown field, or raw contents that belong to no tensor.
+func hasUnknownData(message tensor.Protobuf) bool {
+	unclaimed := message.RawCount
+	for t := range message.Tensors() {
+		if len(t.Contents) == 0 {
+			unclaimed--
+		}
+	}
+	return message.HasUnknownField || unclaimed > 0
 }
 
 // measureTexts reports whether every value in the tensors is UTF-8 text that isReadable accepts. If so, size is their

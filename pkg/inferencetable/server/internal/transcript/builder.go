@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -36,7 +37,7 @@ type Builder struct {
 	// Skipped is the number of exchanges before the first one that is added. It only shifts the numbers of the turns.
 	Skipped int
 
-	cache payload.HistoryCache
+	cache contents.HistoryCache
 	added int
 	// threads is ordered newest first.
 	threads     []*thread
@@ -66,9 +67,9 @@ func (b *Builder) Add(x *table.Exchange) []*Turn {
 			b.addUnknown(turn)
 		}
 	case isChat(decoder):
-		resultBytes = b.addChat(turn, b.cache.DecodeRequest(decoder, body))
+		resultBytes = b.addChat(turn, b.cache.Request(decoder, body))
 	default:
-		turn.setStandaloneInput(decoder.DecodeRequest(body))
+		turn.setStandaloneInput(contents.Request(decoder, body))
 	}
 
 	queued := queuedTurn{Turn: turn, bytes: turn.sizeBytes() + resultBytes}
@@ -221,7 +222,7 @@ func (t *Turn) setOutput(x *table.Exchange, decoder payload.Decoder) {
 	if len(body.Data) == 0 {
 		return
 	}
-	response := decoder.DecodeResponse(body)
+	response := contents.Response(decoder, body)
 	t.IsTruncated = response.Truncated
 	t.Error = response.ErrorMessage
 	t.Output = convertMessages(response.Messages)

@@ -13,7 +13,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
-	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
 // maxAnswerParts limits a thread's stored response parts and pending calls, which grow if request bodies are missing.
@@ -83,7 +82,7 @@ func (i item) stableKey() itemKey {
 
 // withoutMedia cuts base64 media, so that a part equals its copy in a later request that exceeded the size limit.
 func withoutMedia(part llm.Part) llm.Part {
-	part.Text = media.CutText(part.Text)
+	part.Text = llmtext.CutMedia(part.Text)
 	return part
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/valuetree"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -126,7 +127,7 @@ type toolCall struct {
 
 // splitOutput separates the tool calls of a response from the rest of its output.
 func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
-	response := x.Decoder().DecodeResponse(x.ResponseBody())
+	response := contents.Response(x.Decoder(), x.ResponseBody())
 	parser := valuetree.NewParser(len(x.Response))
 	var lines []string
 	for _, message := range response.Messages {
@@ -224,7 +225,7 @@ var stepLabels = map[llm.PartKind]string{llm.PartToolCall: "Tool call", llm.Part
 // newInputSteps returns the tool calls and results after the user's last message, the oldest first.
 func newInputSteps(x *table.Exchange, d *markup.Differ) []inputStep {
 	var steps []inputStep
-	for _, message := range slices.Backward(x.Decoder().DecodeRequest(x.RequestBody()).Messages) {
+	for _, message := range slices.Backward(contents.Request(x.Decoder(), x.RequestBody()).Messages) {
 		for _, part := range slices.Backward(message.Parts) {
 			label := stepLabels[part.Kind]
 			if label == "" {

@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -176,7 +177,7 @@ func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
 
 func newExchangeView(x *table.Exchange, filter urlFilter, query url.Values) exchangeView {
 	formatName := query.Get(formatParameter)
-	request := x.Decoder().DecodeRequest(x.RequestBody())
+	request := contents.Request(x.Decoder(), x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
 	batch := x.Rows(&rows.Reader{MaxCells: maxTableCells})
 	switch {
@@ -289,7 +290,7 @@ func errorMessage(x *table.Exchange) string {
 	}
 	text := llmtext.ErrorMessage([]byte(x.Response))
 	if body := x.ResponseBody(); body.IsProtobuf() {
-		text = x.Decoder().DecodeResponse(body).ErrorMessage
+		text = contents.Response(x.Decoder(), body).ErrorMessage
 	}
 	if text == x.Response {
 		return ""

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -95,7 +96,7 @@ func (f *messageFormatter) formatRequest(view *chatView, all []llm.Message, inpu
 	history, steps := all[:end], all[:0]
 	if i := findInput(history, input); i >= 0 {
 		history, steps = all[:i+1], all[i+1:end]
-		if all[i].Text() == input {
+		if llmtext.Text(all[i]) == input {
 			history = all[:i]
 		}
 	}
@@ -110,7 +111,7 @@ func (f *messageFormatter) formatRequest(view *chatView, all []llm.Message, inpu
 // findInput returns the index of the last message of the user that contains the input, or -1.
 func findInput(all []llm.Message, input string) int {
 	for i, original := range slices.Backward(all) {
-		if original.Role == llm.RoleUser && strings.Contains(original.Text(), input) {
+		if original.Role == llm.RoleUser && strings.Contains(llmtext.Text(original), input) {
 			return i
 		}
 	}
@@ -168,9 +169,9 @@ func (f *messageFormatter) formatWithReasoning(original llm.Message) message {
 			said.Parts = append(said.Parts, part)
 		}
 	}
-	formatted := f.format(original.Role, said.Text())
+	formatted := f.format(original.Role, llmtext.Text(said))
 	formatted.HasFailedTool = slices.ContainsFunc(said.Parts, func(part llm.Part) bool { return part.IsError })
-	if text := thought.Text(); text != "" {
+	if text := llmtext.Text(thought); text != "" {
 		formatted.Reasoning = new(f.format(original.Role, text))
 	}
 	return formatted

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package contents
 
 import (
 	"cmp"
@@ -13,9 +13,38 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
+
+// collectResponse decodes a response by calling collect for each frame. mayBeCumulative says that the body is a stream
+// of an unknown API, whose frames may repeat the text so far.
+func collectResponse(body payload.Body, mayBeCumulative bool, p *payload.Payload, collect func(*payload.Collector, gjson.Result)) {
+	unknown := newFrameJoiner()
+	c := payload.Collector{IsStream: p.IsStream, OnUnknown: func(at payload.Position, value gjson.Result, depth int) {
+		unknown.add(int(maphash.Comparable(unknown.seed, at)), value, depth)
+	}}
+	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
+		collect(&c, frame)
+	}
+	if mayBeCumulative {
+		dropRepeatedPrefixes(c.Fragments)
+	}
+	c.FlushResponse(p)
+	p.SearchText = strutil.JoinLines(unknown.splitTexts(), strings.Join(c.Withdrawn, "\n"))
+}
+
+// dropRepeatedPrefixes keeps only the last piece of each cumulative text, such as "On", "On Fri", "On Friday.". Pieces
+// that never change stay, because "0", "0", "0" is more likely to be "000".
+func dropRepeatedPrefixes(fragments []payload.Fragment) {
+	for i := range fragments {
+		f := &fragments[i]
+		if f.CumulativeText != "" && f.HasGrown {
+			f.Text = []byte(f.CumulativeText)
+		}
+	}
+}
 
 // isJSONLines reports whether one JSON object is followed by another.
 func isJSONLines(data []byte) bool {
@@ -49,7 +78,7 @@ func joinTextEvents(data []byte) string {
 
 // frameJoiner joins the strings at the same JSON path across frames, in one assembler fragment per path.
 type frameJoiner struct {
-	assembler
+	payload.Assembler
 	seed maphash.Seed
 }
 
@@ -59,9 +88,9 @@ func newFrameJoiner() *frameJoiner {
 
 // joinedTexts returns the joined texts, one per line.
 func (j *frameJoiner) joinedTexts() string {
-	lines := make([]string, len(j.fragments))
-	for i, f := range j.fragments {
-		lines[i] = cmp.Or(f.cumulativeText, string(f.text))
+	lines := make([]string, len(j.Fragments))
+	for i, f := range j.Fragments {
+		lines[i] = cmp.Or(f.CumulativeText, string(f.Text))
 	}
 	return strutil.ValidUTF8(strings.Join(lines, "\n"))
 }
@@ -70,9 +99,9 @@ func (j *frameJoiner) joinedTexts() string {
 // name.
 func (j *frameJoiner) splitTexts() string {
 	var lines []string
-	for _, f := range j.fragments {
-		if f.cumulativeText == "" {
-			lines = append(lines, strutil.ValidUTF8(string(f.text)))
+	for _, f := range j.Fragments {
+		if f.CumulativeText == "" {
+			lines = append(lines, strutil.ValidUTF8(string(f.Text)))
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -113,7 +142,7 @@ func (j *frameJoiner) addTextEvents(stream string) {
 	for line := range bodyparse.EventLines(stream) {
 		switch trimmed := strings.TrimSpace(line.Data.In(stream)); {
 		case !line.IsData, trimmed == "[DONE]", strings.HasPrefix(trimmed, "{"):
-		case hasAnyPrefix(trimmed, `"`, "[") && jsonview.IsValid(trimmed):
+		case strings.IndexAny(trimmed, `"[`) == 0 && jsonview.IsValid(trimmed):
 			j.add(0, gjson.Parse(trimmed), jsonview.MaxDepth)
 		default:
 			j.addString(0, line.Data.In(stream))
@@ -125,5 +154,5 @@ func (j *frameJoiner) addString(pathHash int, text string) {
 	if text == "" {
 		return
 	}
-	j.join(fragment{position: position{item: pathHash}}, maxFragments).appendPiece(text)
+	j.Join(payload.Fragment{Position: payload.Position{Item: pathHash}}, payload.MaxFragments).AppendPiece(text)
 }

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package contents
 
 import (
 	"slices"
@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -29,12 +30,11 @@ type HistoryCache struct {
 
 // cachedRequest is a decoded chat request, with its JSON split into the message array and the text around it.
 type cachedRequest struct {
-	decoder Decoder
-	chat    chatProtocol
+	decoder payload.Decoder
 	// head ends with the opening bracket of the array, and tail begins with the closing one.
 	head, elements, tail string
 	// envelope is the request decoded without its array of messages. messages and tools come from that array.
-	envelope Payload
+	envelope payload.Payload
 	messages []llm.Message
 	tools    []llm.Tool
 	// checkpoints are the places where decoding can resume, in ascending order.
@@ -46,17 +46,17 @@ type checkpoint struct {
 	bytes, messages, tools int
 }
 
-// DecodeRequest returns what [Decoder.DecodeRequest] does. The cache retains up to four bodies, which must not be
+// Request returns what [Request] does. The cache retains up to four bodies, which must not be
 // modified afterwards. Neither must the results, because they share memory.
-func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
-	chat, isChat := d.protocol.(chatProtocol)
-	if !isChat || d.operation != OperationChat || d.isBrief {
-		return d.DecodeRequest(body)
+func (h *HistoryCache) Request(d payload.Decoder, body payload.Body) payload.Payload {
+	historyField := d.Protocol().HistoryField()
+	if historyField == "" || d.Operation() != payload.OperationChat {
+		return Request(d, body)
 	}
 	text := jsonview.View(body.InUTF8().Data)
-	request := &cachedRequest{decoder: d, chat: chat, head: h.findHead(d, chat.name().traits().historyField, text)}
+	request := &cachedRequest{decoder: d, head: h.findHead(d, historyField, text)}
 	if request.head == "" {
-		return d.DecodeRequest(body)
+		return Request(d, body)
 	}
 	rest := text[len(request.head):]
 
@@ -67,7 +67,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 		request.tools = slices.Clone(base.tools[:base.checkpoints[shared-1].tools])
 	}
 	if !request.decodeElements(rest) || !request.decodeEnvelope(base) {
-		return d.DecodeRequest(body)
+		return Request(d, body)
 	}
 
 	if base != nil && 2*shared >= len(base.checkpoints) {
@@ -81,7 +81,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 }
 
 // findHead returns a request's JSON up to and including the "[" of its message array, or "" if it has no such array.
-func (h *HistoryCache) findHead(d Decoder, historyField, text string) string {
+func (h *HistoryCache) findHead(d payload.Decoder, historyField, text string) string {
 	for _, cached := range h.requests {
 		if cached.decoder == d && strings.HasPrefix(text, cached.head) {
 			return text[:len(cached.head)]
@@ -100,7 +100,7 @@ func (h *HistoryCache) findHead(d Decoder, historyField, text string) string {
 
 // findBase returns the cached request whose message array shares the longest prefix with elements, or nil. shared is
 // the number of its checkpoints, the offsets at which decoding can resume, that lie within this prefix.
-func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest, shared int) {
+func (h *HistoryCache) findBase(d payload.Decoder, elements string) (base *cachedRequest, shared int) {
 	for _, cached := range h.requests {
 		if cached.decoder != d {
 			continue
@@ -117,8 +117,8 @@ func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest
 // decodeElements resumes at the last checkpoint. It returns false if the array is truncated, contains a non-object,
 // yields no message, or reaches a limit on the number of messages, checkpoints or tools.
 func (r *cachedRequest) decodeElements(text string) bool {
-	var c collector
-	p := Payload{Messages: r.messages, Tools: r.tools}
+	var c payload.Collector
+	p := payload.Payload{Messages: r.messages, Tools: r.tools}
 	offset := 0
 	if len(r.checkpoints) > 0 {
 		offset = r.checkpoints[len(r.checkpoints)-1].bytes
@@ -139,15 +139,15 @@ func (r *cachedRequest) decodeElements(text string) bool {
 
 		// The clone keeps a message from retaining the whole body.
 		element := gjson.Parse(strings.Clone(rest[:length]))
-		r.chat.collectTurn(&c, element, &p)
-		if len(c.fragments) == 0 && !c.hasReadAnswer {
+		requestDecoder{Decoder: r.decoder}.collectTurn(&c, element, &p)
+		if !c.HasReadAnswer {
 			r.checkpoints = append(r.checkpoints, checkpoint{bytes: offset, messages: len(p.Messages), tools: len(p.Tools)})
 		}
-		if len(p.Messages) >= maxMessages/2 || len(r.checkpoints) >= maxMessages || p.Truncated {
+		if len(p.Messages) >= payload.MaxMessages/2 || len(r.checkpoints) >= payload.MaxMessages || p.Truncated {
 			return false
 		}
 	}
-	c.flushMessage(llm.RoleAssistant, &p)
+	c.FlushMessage(llm.RoleAssistant, &p)
 
 	r.messages, r.tools, r.elements, r.tail = p.Messages, p.Tools, text[:offset], text[offset:]
 	return strings.HasPrefix(r.tail, "]") && len(r.messages) > 0
@@ -160,9 +160,9 @@ func (r *cachedRequest) decodeEnvelope(base *cachedRequest) bool {
 		r.envelope = base.envelope
 		return true
 	}
-	body := Body{Data: []byte(r.head + r.tail)}
-	r.envelope = Payload{Metadata: r.decoder.RequestMetadata(body)}
-	r.decoder.protocol.decodeRequest(r.decoder, body, &r.envelope)
+	body := payload.Body{Data: []byte(r.head + r.tail)}
+	r.envelope = payload.Payload{Metadata: r.decoder.RequestMetadata(body)}
+	requestDecoder{Decoder: r.decoder}.decodeProtocol(body, &r.envelope)
 	return !slices.ContainsFunc(r.envelope.Messages, func(message llm.Message) bool {
 		return message.Role != llm.RoleSystem && message.Role != "tools"
 	})

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package contents
 
 import (
 	"bytes"
@@ -16,6 +16,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
@@ -28,8 +29,31 @@ const (
 	minEmbeddedStringBytes = 4
 )
 
+// decodeGeneric is the fallback that sets p.Text and p.SearchText if the protocol's decoder found no text.
+func decodeGeneric(body payload.Body, isStream bool, p *payload.Payload) {
+	kind, text := bodyparse.Classify(body.ContentType, body.Data)
+	switch {
+	case body.IsProtobuf():
+	case kind == bodyparse.Multipart:
+		p.SearchText = formText(text)
+		setText(p, p.SearchText)
+		return
+	case isStream || isJSONLines(body.Data):
+		p.Text = joinFrames(body.Data)
+		if p.Text != "" {
+			return
+		}
+	}
+	if kind == bodyparse.Binary {
+		p.SearchText = EmbeddedStrings(body.Data)
+		return
+	}
+	p.Truncated = p.Truncated || len(text) > maxTextBytes
+	setText(p, unescapeJSON(strings.Clone(text[:min(len(text), maxTextBytes)])))
+}
+
 // withoutMedia returns a body with an ellipsis in place of the sound and pictures in its JSON strings.
-func withoutMedia(body Body) Body {
+func withoutMedia(body payload.Body) payload.Body {
 	kind, text := bodyparse.Classify(body.ContentType, body.Data)
 	if kind == bodyparse.Binary || kind == bodyparse.Multipart {
 		return body
@@ -61,19 +85,19 @@ func withoutMedia(body Body) Body {
 
 // elideMedia replaces the base64 of binary data in the value of a field by an ellipsis.
 func elideMedia(key, value string) string {
-	var media []Span
+	var media []payload.Span
 	for blob := range unescape.Blobs(key, value) {
 		if !blob.IsText {
-			media = append(media, Span{Start: blob.Start, End: blob.End})
+			media = append(media, payload.Span{Start: blob.Start, End: blob.End})
 		}
 	}
 	if len(media) == 0 {
 		return value
 	}
-	return string(Replace(jsonview.Bytes(value), media, "…"))
+	return string(payload.Replace(jsonview.Bytes(value), media, "…"))
 }
 
-func (p *Payload) setText(text string) {
+func setText(p *payload.Payload, text string) {
 	p.Truncated = p.Truncated || len(text) > maxTextBytes
 	p.Text = strutil.Clip(text, maxTextBytes)
 }
