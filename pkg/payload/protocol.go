@@ -17,6 +17,14 @@ var (
 	nonLLMProtocols = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
 )
 
+// shapedRequests are the LLM APIs whose requests are recognised at any path. A dialect precedes the API that it extends.
+var shapedRequests = []interface {
+	llmProtocol
+	// matchRequestShape returns OperationNone for another API. A model and an input are not enough, because predictive
+	// models have fields with these names too.
+	matchRequestShape(request shape) Operation
+}{anthropic{}, openAIChat{}, gemini{}, openAIEmbeddings{}, openAIResponses{}}
+
 // protocols has the decoders of both lists.
 var protocols = func() (all []protocol) {
 	for _, p := range llmProtocols {
@@ -58,9 +66,13 @@ type nonLLMProtocol interface {
 }
 
 // llmProtocol is the decoder of an LLM API. Servers and gateways mix these APIs, so the field lists in the traits of
-// all LLM decoders are combined. shape.go detects which API a body uses.
+// all LLM decoders are combined.
 type llmProtocol interface {
 	protocol
+
+	// matchResponseShape is stricter than matchResponse, because it must reject other models too: a recommender may also
+	// return "choices" or "candidates".
+	matchResponseShape(response shape) (Operation, bool)
 
 	// merge adds a frame to the merged form. finishMerge converts the result to a non-streaming response.
 	merge(frame gjson.Result, m *merger)

@@ -54,6 +54,18 @@ func (anthropic) matchPath(path string) (Operation, bool) {
 	return OperationChat, strings.HasSuffix(path, "/v1/messages")
 }
 
+func (anthropic) matchRequestShape(s shape) Operation {
+	if s.has("anthropic_version", "system", "mcp_servers", "container") && s.hasMessages() {
+		return OperationChat
+	}
+	return OperationNone
+}
+
+func (anthropic) matchResponseShape(s shape) (Operation, bool) {
+	isMessage := s["type"].Str == "message" && s["content"].IsArray() && s.has("role", "stop_reason")
+	return OperationChat, isMessage || s["type"].Str == "message_start"
+}
+
 func (anthropic) matchResponse(frame gjson.Result) bool {
 	frameType := frame.Get("type").Str
 	isMessage := frameType == "message" && frame.Get("content").IsArray()

@@ -38,6 +38,10 @@ func (kserveForecast) matchPath(path string) (Operation, bool) {
 	return OperationNone, strings.HasSuffix(path, forecastPath)
 }
 
+func (kserveForecast) matchResponseShape(s shape) (Operation, bool) {
+	return OperationNone, s.first("outputs").Get("type").Str == forecastOutputType
+}
+
 func (kserveForecast) matchResponse(frame gjson.Result) bool {
 	return frame.Get("outputs.0.type").Str == forecastOutputType
 }

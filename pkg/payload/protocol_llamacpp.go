@@ -47,6 +47,10 @@ func (llamaCpp) matchPath(path string) (Operation, bool) {
 	return OperationEmbeddings, path == "/embedding"
 }
 
+func (llamaCpp) matchResponseShape(s shape) (Operation, bool) {
+	return OperationTextCompletion, s["stop"].IsBool() && s.has("content") && s.has("id_slot", "tokens_predicted")
+}
+
 func (llamaCpp) matchResponse(frame gjson.Result) bool {
 	return frame.Get("stop").IsBool() && frame.Get("content").Type == gjson.String
 }

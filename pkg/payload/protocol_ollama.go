@@ -53,6 +53,16 @@ func (ollama) matchPath(path string) (Operation, bool) {
 	return OperationEmbeddings, hasAnySuffix(path, "/api/embed", "/api/embeddings")
 }
 
+func (ollama) matchResponseShape(s shape) (Operation, bool) {
+	switch generates := s["done"].IsBool() && s.has("model"); {
+	case generates && s["message"].IsObject():
+		return OperationChat, true
+	case generates && s.has("response"):
+		return OperationTextCompletion, true
+	}
+	return OperationEmbeddings, s.has("embeddings") && s.has("prompt_eval_count")
+}
+
 func (ollama) matchResponse(frame gjson.Result) bool {
 	return frame.Get("done").IsBool() && jsonview.HasAnyField(frame, "model", "done_reason")
 }

@@ -47,18 +47,19 @@ func (openInference) describe() traits {
 }
 
 const (
-	grpcInferMethod       = "GRPCInferenceService/ModelInfer"
-	grpcStreamInferMethod = "GRPCInferenceService/ModelStreamInfer"
+	grpcInferMethod = "GRPCInferenceService/ModelInfer"
+	// GRPCStreamInferMethod ends the path of a call that carries many inferences.
+	GRPCStreamInferMethod = "GRPCInferenceService/ModelStreamInfer"
 )
 
 // IsGRPCInfer reports whether the bodies are the protobuf messages of the Open Inference Protocol.
 func (d Decoder) IsGRPCInfer() bool {
-	return hasAnySuffix(d.Path, grpcInferMethod, grpcStreamInferMethod)
+	return hasAnySuffix(d.Path, grpcInferMethod, GRPCStreamInferMethod)
 }
 
 // IsGRPCStreamInfer reports whether the exchange is one request of a ModelStreamInfer call, with its responses.
 func (d Decoder) IsGRPCStreamInfer() bool {
-	return strings.HasSuffix(d.Path, grpcStreamInferMethod)
+	return strings.HasSuffix(d.Path, GRPCStreamInferMethod)
 }
 
 // IsGenerate reports whether the request goes to Triton's /generate or /generate_stream endpoint.
@@ -69,7 +70,7 @@ func (d Decoder) IsGenerate() bool {
 func (openInference) matchPath(path string) (Operation, bool) {
 	isHTTP := strings.Contains(path, "/v2/models/") &&
 		hasAnySuffix(path, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream")
-	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, grpcStreamInferMethod)
+	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, GRPCStreamInferMethod)
 }
 
 func (openInference) matchRequest(request Request) bool {

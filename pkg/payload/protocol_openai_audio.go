@@ -36,6 +36,8 @@ func (openAIAudio) matchPath(path string) (Operation, bool) {
 	return OperationNone, strings.HasSuffix(path, "/audio/speech")
 }
 
+func (openAIAudio) matchResponseShape(shape) (Operation, bool) { return OperationNone, false }
+
 func (openAIAudio) matchResponse(frame gjson.Result) bool {
 	return hasAnyPrefix(frame.Get("type").Str, "transcript.text.", "speech.audio.")
 }

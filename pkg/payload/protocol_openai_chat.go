@@ -57,6 +57,24 @@ func (openAIChat) matchPath(path string) (Operation, bool) {
 	return OperationTextCompletion, strings.HasSuffix(path, "/completions")
 }
 
+func (openAIChat) matchRequestShape(s shape) Operation {
+	switch {
+	case s.hasMessages():
+		return OperationChat
+	case s.has("prompt") && (s.hasModel() || s.has("max_tokens", "n_predict")):
+		return OperationTextCompletion
+	}
+	return OperationNone
+}
+
+func (openAIChat) matchResponseShape(s shape) (Operation, bool) {
+	choice := s.first("choices")
+	if choice.Get("delta").IsObject() || choice.Get("message").IsObject() {
+		return OperationChat, true
+	}
+	return OperationTextCompletion, s["object"].Str == "text_completion" || choice.Get("finish_reason").Exists()
+}
+
 func (openAIChat) matchResponse(frame gjson.Result) bool {
 	return frame.Get("choices").IsArray()
 }
@@ -244,4 +262,12 @@ func collectToolCall(c *Collector, at Cursor, call gjson.Result) {
 	at.Part = int(max(key.index, 0))
 	c.beginCall(at.Position, key)
 	c.readValue(at, call)
+}
+
+// lacksChoice reports whether a response from OpenAI's /chat/completions has had no entry in "choices" so far. It
+// applies only to a POST, because a GET lists stored completions instead.
+func (s *Stream) lacksChoice() bool {
+	d := s.decoder
+	isChat := d.isPost() && s.protocol.name() == ProtocolOpenAIChat && strings.HasSuffix(d.Path, "/chat/completions")
+	return isChat && len(s.summary.finishReasons) == 0 && !s.mayHideChoice
 }

@@ -36,6 +36,24 @@ func (openAIEmbeddings) matchPath(path string) (Operation, bool) {
 	return OperationEmbeddings, hasAnySuffix(path, "/embeddings", "/v2/embed") // Cohere's answer has no model.
 }
 
+func (openAIEmbeddings) matchRequestShape(s shape) Operation {
+	if s.hasModel() && s.has("input") && s.has("encoding_format") {
+		return OperationEmbeddings
+	}
+	return OperationNone
+}
+
+func (openAIEmbeddings) matchResponseShape(s shape) (Operation, bool) {
+	item, isList := s.first("data"), s["object"].Str == "list"
+	isBilled := s["meta"].Get("billed_units").IsObject() // Cohere
+	hasVectors := isList && (item.Get("object").Str == "pooling" || item.Get("embedding").Exists())
+	if hasVectors || (isBilled && s.has("embeddings")) {
+		return OperationEmbeddings, true
+	}
+	hasScores := (isBilled || s.has("usage")) && s.first("results").Get("relevance_score").Exists()
+	return OperationRerank, hasScores || (isList && item.Get("object").Str == "score")
+}
+
 func (openAIEmbeddings) matchResponse(frame gjson.Result) bool {
 	return frame.Get("object").Str == "list" && frame.Get("data.0.embedding").Exists()
 }

@@ -24,6 +24,11 @@ const ProtocolOpenAIResponses Protocol = "openai-responses"
 // always answered with a stream.
 const ResponseCreate = "response.create"
 
+// IsFinalResponseEvent reports whether an event of this type is the last one of a response.
+func IsFinalResponseEvent(eventType string) bool {
+	return eventType == "response.completed" || eventType == "response.incomplete" || eventType == "response.failed"
+}
+
 // openAIResponses decodes OpenAI's Responses API.
 type openAIResponses struct {
 	openAIStyle
@@ -80,28 +85,43 @@ func (openAIResponses) fetchesResponse(path string) bool {
 	return strings.HasPrefix(path[last:], "resp_") && strings.HasSuffix(path[:last], "/responses/")
 }
 
+func (s shape) isResponseCreate() bool {
+	return s["type"].Str == ResponseCreate && s.has("input", "model")
+}
+
+func (openAIResponses) matchRequestShape(s shape) Operation {
+	hasSettings := s.hasModel() && s.has("input") && s.has("instructions", "previous_response_id", "max_output_tokens")
+	if item := s.first("input"); hasSettings || (item.Get("role").Exists() && item.Get("content").Exists()) {
+		return OperationChat
+	}
+	return OperationNone
+}
+
+func (openAIResponses) matchResponseShape(s shape) (Operation, bool) {
+	isEvent := strings.HasPrefix(s["type"].Str, "response.") && s.has("response")
+	return OperationChat, isEvent || s["object"].Str == "response"
+}
+
 func (openAIResponses) matchResponse(frame gjson.Result) bool {
 	isEvent := strings.HasPrefix(frame.Get("type").Str, "response.")
 	return isEvent || strings.HasPrefix(frame.Get("object").Str, "response")
 }
 
 func (openAIResponses) observe(frame gjson.Result, s *summary) {
-	switch eventType := frame.Get("type").Str; eventType {
-	case "":
+	switch eventType := frame.Get("type").Str; {
+	case eventType == "":
 		observeResponseObject(frame, s)
-	case "error":
+	case eventType == "error":
 		s.observeError(frame.Get("error"))
 		s.setError(errorCode(frame.Get("code")))
-	case "response.completed", "response.incomplete", "response.failed":
+	case IsFinalResponseEvent(eventType):
 		s.hasFinalEvent = true
 		observeResponseObject(frame.Get("response"), s)
 		if eventType == "response.failed" {
 			s.setError("failed")
 		}
-	default:
-		if !strings.HasSuffix(eventType, ".delta") {
-			observeResponseObject(frame.Get("response"), s)
-		}
+	case !strings.HasSuffix(eventType, ".delta"):
+		observeResponseObject(frame.Get("response"), s)
 	}
 }
 
@@ -236,4 +256,11 @@ func IsItemReference(item gjson.Result) bool {
 		return itemType == "item_reference"
 	}
 	return item.Get("id").Exists() && !item.Get("role").Exists()
+}
+
+func (s *Stream) createsResponse() bool {
+	// Only a background response can be cancelled, and KServe's logger does not say which request it has logged.
+	isBackgroundWithoutPath := s.hasUnknownPath() && s.summary.backgroundID != ""
+	mayCancel := strings.HasSuffix(s.decoder.Path, "/cancel") || isBackgroundWithoutPath
+	return s.decoder.isPost() && !s.repeatsResponse() && !mayCancel
 }

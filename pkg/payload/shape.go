@@ -110,70 +110,35 @@ func (s shape) first(name string) gjson.Result {
 	return gjson.Parse(rest) // Get stops at the end of the element.
 }
 
-func (s shape) isResponseCreate() bool {
-	return s["type"].Str == ResponseCreate && s.has("input", "model")
-}
-
-// requestAPI returns the LLM API whose shape a request has, or nil. A model and an input are not enough, because
-// predictive models have fields with these names too.
-func (s shape) requestAPI() (llmProtocol, Operation) {
-	hasModel := s["model"].Type == gjson.String
-	// Accept "messages":[] if the request names a model, because jsonview.Abridger empties a large body's long lists.
-	hasEmptiedMessages := hasModel && s["messages"].Raw == "[]"
-	hasMessages := s.first("messages").Get("role").Exists() || hasEmptiedMessages
-	hasInput := hasModel && s.has("input")
-	switch {
-	case hasMessages && s.has("anthropic_version", "system", "mcp_servers", "container"):
-		return anthropic{}, OperationChat
-	case hasMessages:
-		return openAIChat{}, OperationChat
-	case s.first("contents").Get("parts").IsArray():
-		return gemini{}, OperationChat
-	case hasInput && s.has("encoding_format"):
-		return openAIEmbeddings{}, OperationEmbeddings
-	case hasInput && s.has("instructions", "previous_response_id", "max_output_tokens"),
-		s.first("input").Get("role").Exists() && s.first("input").Get("content").Exists():
-		return openAIResponses{}, OperationChat
-	case s.has("prompt") && (hasModel || s.has("max_tokens", "n_predict")):
-		return openAIChat{}, OperationTextCompletion
+// requestAPI returns the LLM API whose shape a request has, or nil.
+func (s shape) requestAPI() (api llmProtocol, operation Operation) {
+	for _, candidate := range shapedRequests {
+		switch matched := candidate.matchRequestShape(s); matched {
+		case OperationNone:
+		case OperationTextCompletion: // Other APIs have a prompt too, so they take precedence.
+			api, operation = candidate, matched
+		default:
+			return candidate, matched
+		}
 	}
-	return nil, OperationNone
+	return api, operation
 }
 
-// responseAPI returns the LLM API that a response or a frame matches, or nil. It is stricter than matchResponse,
-// because it must reject other models too: a recommender may also return "choices" or "candidates".
+func (s shape) hasModel() bool {
+	return s["model"].Type == gjson.String
+}
+
+func (s shape) hasMessages() bool {
+	// Accept "messages":[] if the request names a model, because jsonview.Abridger empties a large body's long lists.
+	return s.first("messages").Get("role").Exists() || (s.hasModel() && s["messages"].Raw == "[]")
+}
+
+// responseAPI returns the LLM API whose shape a response or a frame has, or nil.
 func (s shape) responseAPI() (llmProtocol, Operation) {
-	kind, choice, item := s["type"].Str, s.first("choices"), s.first("data")
-	isOllama := s["done"].IsBool() && s.has("model")
-	isList := s["object"].Str == "list"
-	isBilled := s["meta"].Get("billed_units").IsObject() // Cohere
-	switch {
-	case choice.Get("delta").IsObject(), choice.Get("message").IsObject():
-		return openAIChat{}, OperationChat
-	case s["object"].Str == "text_completion", choice.Get("finish_reason").Exists():
-		return openAIChat{}, OperationTextCompletion
-	case s["object"].Str == "response", strings.HasPrefix(kind, "response.") && s.has("response"):
-		return openAIResponses{}, OperationChat
-	case kind == "message" && s["content"].IsArray() && s.has("role", "stop_reason"), kind == "message_start":
-		return anthropic{}, OperationChat
-	case s.first("candidates").Get("content.parts").IsArray(), s.has("usageMetadata") && !s.has("embedding", "embeddings"):
-		return gemini{}, OperationChat
-	case isOllama && s["message"].IsObject():
-		return ollama{}, OperationChat
-	case isOllama && s.has("response"):
-		return ollama{}, OperationTextCompletion
-	case s.has("embeddings") && s.has("prompt_eval_count"):
-		return ollama{}, OperationEmbeddings
-	case s["stop"].IsBool() && s.has("content") && s.has("id_slot", "tokens_predicted"):
-		return llamaCpp{}, OperationTextCompletion
-	case isList && (item.Get("object").Str == "pooling" || item.Get("embedding").Exists()),
-		isBilled && s.has("embeddings"):
-		return openAIEmbeddings{}, OperationEmbeddings
-	case isList && item.Get("object").Str == "score",
-		(isBilled || s.has("usage")) && s.first("results").Get("relevance_score").Exists():
-		return openAIEmbeddings{}, OperationRerank
-	case s.first("outputs").Get("type").Str == forecastOutputType:
-		return kserveForecast{}, OperationNone
+	for _, candidate := range llmProtocols {
+		if operation, isMatch := candidate.matchResponseShape(s); isMatch {
+			return candidate, operation
+		}
 	}
 	return nil, OperationNone
 }

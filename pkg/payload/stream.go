@@ -201,27 +201,12 @@ func (s *Stream) Metadata() Metadata {
 	return metadata
 }
 
-func (s *Stream) createsResponse() bool {
-	// Only a background response can be cancelled, and KServe's logger does not say which request it has logged.
-	isBackgroundWithoutPath := s.hasUnknownPath() && s.summary.backgroundID != ""
-	mayCancel := strings.HasSuffix(s.decoder.Path, "/cancel") || isBackgroundWithoutPath
-	return s.decoder.isPost() && !s.repeatsResponse() && !mayCancel
-}
-
 // repeatsResponse reports whether the response returns what an earlier request has generated.
 func (s *Stream) repeatsResponse() bool {
 	d := s.decoder
 	requested, isLLM := d.protocol.(llmProtocol)
 	isFetched := isLLM && requested.fetchesResponse(d.Path)
 	return isFetched || slices.Contains(DerenderPaths, d.Path) || d.ReturnsStoredObject(s.summary.responseID)
-}
-
-// lacksChoice reports whether a response from OpenAI's /chat/completions has had no entry in "choices" so far. It
-// applies only to a POST, because a GET lists stored completions instead.
-func (s *Stream) lacksChoice() bool {
-	d := s.decoder
-	isChat := d.isPost() && s.protocol.name() == ProtocolOpenAIChat && strings.HasSuffix(d.Path, "/chat/completions")
-	return isChat && len(s.summary.finishReasons) == 0 && !s.mayHideChoice
 }
 
 // hasDefinedEnd reports whether the protocol says how a response ends.

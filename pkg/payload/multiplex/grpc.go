@@ -15,12 +15,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 )
 
 // IsStreamInfer reports whether a request is a call of ModelStreamInfer with protobuf messages.
 func IsStreamInfer(path string, header http.Header) bool {
-	if !strings.HasSuffix(path, "GRPCInferenceService/ModelStreamInfer") {
+	if !strings.HasSuffix(path, payload.GRPCStreamInferMethod) {
 		return false
 	}
 	contentType := header.Get("Content-Type")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -27,7 +28,7 @@ type responsesPairer struct {
 
 func (p *responsesPairer) onRequest(m Message) error {
 	request := gjson.Parse(jsonview.View(m.Data))
-	isCreate := request.IsObject() && request.Get("type").Str == "response.create"
+	isCreate := request.IsObject() && request.Get("type").Str == payload.ResponseCreate
 	if !p.isRecognized {
 		// Require a top-level model or input. The Realtime API also sends response.create, but nests its settings.
 		p.isRecognized = isCreate && (request.Get("model").Exists() || request.Get("input").Exists())
@@ -94,15 +95,13 @@ func (p *responsesPairer) onResponse(m Message) error {
 	if x == nil {
 		return err
 	}
-	isLast := slices.Contains(finalEventTypes, eventType)
+	isLast := payload.IsFinalResponseEvent(eventType)
 	p.lanes.respond(x, asServerSentEvent(m))
 	if isLast {
 		p.lanes.end(x, Finished)
 	}
 	return nil
 }
-
-var finalEventTypes = []string{"response.completed", "response.incomplete", "response.failed"}
 
 // findExchange returns the exchange of an event. It is nil for an event between two responses, such as a keepalive.
 // responseIDHash is 0 if the event does not name its response.
