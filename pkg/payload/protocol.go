@@ -17,7 +17,7 @@ var (
 	nonLLMProtocols = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
 )
 
-// shapedRequests are the LLM APIs whose requests are recognised at any path. A dialect precedes the API that it extends.
+// shapedRequests are the LLM APIs whose requests are recognised at any path. A dialect precedes its base API.
 var shapedRequests = []interface {
 	llmProtocol
 	// matchRequestShape returns OperationNone for another API. A model and an input are not enough, because predictive

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package jsonview
 
 import (
-	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,11 +35,6 @@ func Parse(data []byte) gjson.Result {
 // a string. In any other JSON, the extra quote is ignored.
 func Terminated(data []byte) string {
 	return string(data) + `"`
-}
-
-// ParseCopy parses a copy of data lazily. It also reads the beginning of a truncated string.
-func ParseCopy(data []byte) gjson.Result {
-	return gjson.Parse(strings.TrimLeft(Terminated(data), LeadingSpace))
 }
 
 // FirstField returns the first of the named fields that is not empty.
@@ -131,9 +125,8 @@ func Readable(text string) string {
 		return text
 	}
 	return unicodeEscapes.ReplaceAllStringFunc(text, func(escaped string) string {
-		var letters string
-		err := json.Unmarshal([]byte(`"`+backslashes.ReplaceAllString(escaped, `\`)+`"`), &letters)
-		if err != nil || strings.ContainsFunc(letters, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }) {
+		letters := Unescape(backslashes.ReplaceAllString(escaped, `\`))
+		if strings.ContainsFunc(letters, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }) {
 			return escaped
 		}
 		return letters

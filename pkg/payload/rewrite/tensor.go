@@ -47,11 +47,11 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 		if !t.IsBinary {
 			continue
 		}
-		data = data[len(t.Raw()):]
+		data = data[len(t.Raw):]
 		rewrite := func(_ int, text string) string { return p.rewriteText(text, maxNesting) }
 		contents, isChanged := p.rewriteTensor(t, sensitive, rewrite)
 		if !isChanged {
-			newData = append(newData, t.Raw()...)
+			newData = append(newData, t.Raw...)
 			continue
 		}
 		newData = append(newData, contents.Raw...)

@@ -116,7 +116,7 @@ func (p Protobuf) Tensors() iter.Seq[Tensor] {
 		for tensors.scanTo(fieldTensors) {
 			t := parseProtobufTensor(tensors.value)
 			if rawContents.scanTo(p.rawField) {
-				t.raw = rawContents.value
+				t.Raw = rawContents.value
 			}
 			if !yield(t) {
 				return

@@ -24,11 +24,6 @@ func AppendBytes(raw []byte, element string) []byte {
 	return append(littleEndian.AppendUint32(raw, uint32(len(element))), element...)
 }
 
-// Raw returns the binary data of a tensor that came from FromJSON.
-func (t *Tensor) Raw() []byte {
-	return t.raw
-}
-
 // Message returns the encoded message, without its gRPC prefix.
 func (p Protobuf) Message() []byte {
 	return p.message
@@ -69,16 +64,16 @@ func (p Protobuf) Replace(replace func(Tensor) (Contents, bool)) []byte {
 		t := parseProtobufTensor(fields.value)
 		hasRaw := rawContents.scanTo(p.rawField)
 		if hasRaw {
-			t.raw = rawContents.value
+			t.Raw = rawContents.value
 		}
 		if contents, isReplaced := replace(t); isReplaced {
-			hasChanged, t.raw = true, contents.Raw
+			hasChanged, t.Raw = true, contents.Raw
 			message = appendField(message, fieldTensors, replaceContents(fields.value, contents, hasRaw))
 		} else {
 			message = append(message, fields.encoded...)
 		}
 		if hasRaw {
-			rawFields = appendField(rawFields, p.rawField, t.raw)
+			rawFields = appendField(rawFields, p.rawField, t.Raw)
 		}
 	}
 	if !hasChanged {

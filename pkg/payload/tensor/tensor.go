@@ -32,8 +32,8 @@ type Tensor struct {
 	// JSON is the field "data": a list that is flat or nested by dimension.
 	JSON gjson.Result
 
-	// Contents holds the elements as an InferTensorContents message. Without it, raw holds them in Datatype's encoding.
-	Contents, raw []byte
+	// Contents holds the elements as an InferTensorContents message. Without it, Raw holds them in Datatype's encoding.
+	Contents, Raw []byte
 	// isTruncated reports that the body ends before binary_data_size.
 	isTruncated bool
 }
@@ -49,7 +49,7 @@ func (t *Tensor) Values() iter.Seq[Value] {
 	if len(t.Contents) > 0 {
 		return decodeContents(t.Contents)
 	}
-	return Decode(t.Datatype, t.raw)
+	return Decode(t.Datatype, t.Raw)
 }
 
 // IsMalformed reports whether the data is absent, ends within an element, or is binary with an unknown datatype.
@@ -57,7 +57,7 @@ func (t *Tensor) IsMalformed() bool {
 	if !t.IsBinary {
 		return !t.JSON.Exists()
 	}
-	return t.isTruncated || !hasWholeElements(t.Datatype, t.raw)
+	return t.isTruncated || !hasWholeElements(t.Datatype, t.Raw)
 }
 
 // SplitBinary splits a body into its JSON and the binary data after it. jsonBytes is the value of the header
@@ -79,7 +79,7 @@ func FromJSON(list gjson.Result, binary []byte) iter.Seq[Tensor] {
 		rest := binary
 		for _, object := range jsonview.Elements(list) {
 			t := FromJSONObject(object, rest)
-			rest = rest[len(t.raw):]
+			rest = rest[len(t.Raw):]
 			if !yield(t) {
 				return
 			}
@@ -106,7 +106,7 @@ func FromJSONObject(object gjson.Result, binary []byte) Tensor {
 			if size := value.Get("binary_data_size"); size.Type == gjson.Number {
 				available := min(max(size.Int(), 0), int64(len(binary)))
 				t.IsBinary = true
-				t.raw = binary[:available]
+				t.Raw = binary[:available]
 				t.isTruncated = available != size.Int()
 			}
 		}

@@ -36,24 +36,6 @@ type Value struct {
 	Bytes []byte
 }
 
-// Any returns the value as a bool, int64, uint64, float32, float64 or string.
-func (v Value) Any() any {
-	switch v.Kind {
-	case Bool:
-		return v.Integer != 0
-	case Int:
-		return int64(v.Integer)
-	case Uint:
-		return v.Integer
-	case Float32:
-		return float32(v.Float)
-	case Float64:
-		return v.Float
-	default:
-		return string(v.Bytes)
-	}
-}
-
 func intValue(number int64) Value       { return Value{Kind: Int, Integer: uint64(number)} }
 func uintValue(number uint64) Value     { return Value{Kind: Uint, Integer: number} }
 func float32Value(number float32) Value { return Value{Kind: Float32, Float: float64(number)} }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -313,7 +314,7 @@ func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (boo
 		isGenerationEndpoint := namesModel && generates[endpoint]
 		isLLM := decoder.Family() == payload.FamilyLLM || hasFinished || isGenerationEndpoint
 		isConversational := isLLM || decoder.Family() == payload.FamilyAIAgent
-		if decoder.Predicts() || !isConversational {
+		if contents.Predicts(decoder) || !isConversational {
 			return false, nil
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tensor"
@@ -33,9 +34,9 @@ func (p *Parser) binaryTensorsValue(body payload.Body) (value any, ok bool) {
 		if object, isObject := outputs[i].(map[string]any); isObject {
 			parameters, _ := object["parameters"].(map[string]any)
 			delete(parameters, "binary_data_size")
-			object["data"] = p.binaryValues(t.Datatype, t.Raw())
+			object["data"] = p.binaryValues(t.Datatype, t.Raw)
 		}
-		data = data[len(t.Raw()):]
+		data = data[len(t.Raw):]
 	}
 	return value, ok && len(strings.TrimSpace(jsonview.View(data))) == 0
 }
@@ -50,7 +51,7 @@ func (p *Parser) binaryValues(datatype string, data []byte) any {
 	}
 	values := make([]any, 0, length)
 	for value := range tensor.Decode(datatype, data) {
-		element := value.Any()
+		element := contents.TensorElement(value)
 		switch number := element.(type) {
 		case float32:
 			element = float64(number)

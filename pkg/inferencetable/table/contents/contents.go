@@ -42,8 +42,8 @@ func RequestWithoutAnswers(d payload.Decoder, body payload.Body) payload.Payload
 	return requestDecoder{Decoder: d, isBrief: true, skipsAnswers: true}.decode(body)
 }
 
-// MessagesAfterOpening decodes a request that a [payload.HistoryCutter] has shortened. It leaves out the opening, because a
-// newer question may have been removed.
+// MessagesAfterOpening decodes a request that a [payload.HistoryCutter] has shortened. It leaves out the opening,
+// because a newer question may have been removed.
 func MessagesAfterOpening(d payload.Decoder, body payload.Body) []llm.Message {
 	cutter := d.NewHistoryCutter(0)
 	if cutter == nil {
@@ -171,4 +171,17 @@ func IsKnownAPI(d payload.Decoder) bool {
 	isGuess := d.Family() == payload.FamilyLLM && d.IsTentative()
 	hasKnownShape := d.Family() != payload.FamilyGeneric && !isGuess
 	return d.IsPathKnown || hasKnownShape
+}
+
+// Predicts reports whether the model returns labels, scores or forecasts. This includes classifiers, rerankers and
+// forecasters that use an LLM API, and therefore belong to FamilyLLM.
+func Predicts(d payload.Decoder) bool {
+	borrowsLLMAPI := d.IsClassifier || d.Operation() == payload.OperationRerank ||
+		d.Protocol() == payload.ProtocolKServeForecast
+	return borrowsLLMAPI || d.Family() == payload.FamilyPredictive
+}
+
+// parseCopy parses a copy of data lazily. It also reads the beginning of a truncated string.
+func parseCopy(data []byte) gjson.Result {
+	return gjson.Parse(strings.TrimLeft(jsonview.Terminated(data), jsonview.LeadingSpace))
 }

@@ -20,7 +20,9 @@ import (
 
 // collectResponse decodes a response by calling collect for each frame. mayBeCumulative says that the body is a stream
 // of an unknown API, whose frames may repeat the text so far.
-func collectResponse(body payload.Body, mayBeCumulative bool, p *payload.Payload, collect func(*payload.Collector, gjson.Result)) {
+func collectResponse(
+	body payload.Body, mayBeCumulative bool, p *payload.Payload, collect func(*payload.Collector, gjson.Result),
+) {
 	unknown := newFrameJoiner()
 	c := payload.Collector{IsStream: p.IsStream, OnUnknown: func(at payload.Position, value gjson.Result, depth int) {
 		unknown.add(int(maphash.Comparable(unknown.seed, at)), value, depth)
@@ -58,7 +60,8 @@ func isJSONLines(data []byte) bool {
 
 // joinFrames extracts the text from a stream of an unknown API. It concatenates the strings at the same JSON path
 // across frames, so that split words become searchable, and returns one line per path. If each string begins with the
-// previous one, as a model's name does, only the last is kept. Non-JSON data is concatenated too. Fields named "type" are skipped.
+// previous one, as a model's name does, only the last is kept. Non-JSON data is concatenated too. Fields named "type"
+// are skipped.
 func joinFrames(data []byte) string {
 	joiner := newFrameJoiner()
 	text := string(data)

@@ -14,9 +14,10 @@ import (
 )
 
 func (d requestDecoder) decodeGemini(body payload.Body, p *payload.Payload) {
-	request := jsonview.ParseCopy(body.Data)
+	request := parseCopy(body.Data)
 	c := payload.Collector{Verbatim: d.verbatim, IsOutsideHistory: true}
-	payload.CollectGeminiParts(&c, 0, jsonview.FirstField(request, "systemInstruction", "system_instruction"), llm.RoleSystem)
+	instruction := jsonview.FirstField(request, "systemInstruction", "system_instruction")
+	payload.CollectGeminiParts(&c, 0, instruction, llm.RoleSystem)
 	c.FlushMessage(llm.RoleSystem, p)
 
 	tools := request.Get("tools")

@@ -20,7 +20,7 @@ import (
 )
 
 func decodeA2ARequest(body payload.Body, p *payload.Payload) {
-	message := jsonview.FirstField(jsonview.ParseCopy(body.Data), "params.message", "message")
+	message := jsonview.FirstField(parseCopy(body.Data), "params.message", "message")
 	var c payload.Collector
 	collectA2AParts(&c, payload.Cursor{}, message)
 	c.FlushMessage(llm.RoleUser, p)
@@ -75,7 +75,7 @@ func collectA2AParts(c *payload.Collector, at payload.Cursor, holder gjson.Resul
 }
 
 func decodeMCPRequest(body payload.Body, p *payload.Payload) {
-	params := jsonview.ParseCopy(body.Data).Get("params")
+	params := parseCopy(body.Data).Get("params")
 	p.TraceID, p.SpanID = ParseTraceParent(params.Get("_meta.traceparent").Str)
 	if p.ToolName != "" {
 		p.AddMessage(llm.RoleUser, payload.NewToolCall("", p.ToolName, params.Get("arguments").Raw))

@@ -36,7 +36,7 @@ var PromptFields = [...]promptField{
 func (d requestDecoder) decodeOpenAIStyle(body payload.Body, p *payload.Payload) {
 	var values [len(PromptFields)]gjson.Result
 	user := payload.UserFields{Request: jsonview.View(body.Data)}
-	for name, value := range jsonview.Fields(jsonview.ParseCopy(body.Data)) {
+	for name, value := range jsonview.Fields(parseCopy(body.Data)) {
 		user.Read(name, value)
 		switch name {
 		case "model":
@@ -159,7 +159,7 @@ func decodeLLMResponse(d payload.Decoder, stream *payload.Stream, body payload.B
 		if isPlainText && len(p.Messages) == 0 {
 			p.AddMessage(llm.RoleAssistant, llm.Part{Text: strutil.ValidUTF8(string(body.Data))})
 		}
-	case d.Predicts() && (p.Protocol == payload.ProtocolOpenAIEmbeddings || p.Protocol == payload.ProtocolKServeForecast):
+	case Predicts(d) && (p.Protocol == payload.ProtocolOpenAIEmbeddings || p.Protocol == payload.ProtocolKServeForecast):
 		p.Messages = nil // Labels and scores stay JSON, because their strings are not chat messages.
 		if d.Operation() == payload.OperationRerank {
 			body.Data = payload.Replace(body.Data, payload.FindPatterns(body.Data, returnedDocuments), `"…"`)

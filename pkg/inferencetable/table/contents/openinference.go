@@ -25,7 +25,7 @@ import (
 
 func decodeInferenceRequest(d payload.Decoder, body payload.Body, p *payload.Payload) {
 	if d.IsGenerate() {
-		setText(p, strutil.ValidUTF8(jsonview.ParseCopy(body.Data).Get("text_input").Str))
+		setText(p, strutil.ValidUTF8(parseCopy(body.Data).Get("text_input").Str))
 	}
 	message := parseInferenceMessage(d, body, true)
 	p.RequestModel = cmp.Or(p.RequestModel, message.Model) // Servers route by the path.
@@ -51,7 +51,7 @@ func decodeInferenceResponse(d payload.Decoder, body payload.Body, p *payload.Pa
 func decodeStreamResponses(body payload.Body, p *payload.Payload) {
 	var model, id string
 	var errorLines, pieces strings.Builder
-	for response := range tensor.StreamResponses(body.Data) {
+	for response := range StreamResponses(body.Data) {
 		model, id = cmp.Or(model, response.Model), cmp.Or(id, response.ID)
 		if response.Error != "" {
 			errorLines.WriteString(strutil.ValidUTF8(response.Error) + "\n")
@@ -60,7 +60,8 @@ func decodeStreamResponses(body payload.Body, p *payload.Payload) {
 			writeTensorStrings(&pieces, piece)
 		}
 	}
-	message := inferenceMessage{Model: payload.ClipLabel(model), ID: payload.ClipLabel(id), tensors: tensor.JoinOutputs(body.Data)}
+	message := inferenceMessage{Model: payload.ClipLabel(model), ID: payload.ClipLabel(id)}
+	message.tensors = JoinOutputs(body.Data)
 	message.describe(body, p)
 	p.ResponseModel, p.ResponseID = message.Model, message.ID
 	p.ErrorMessage = strings.TrimSuffix(errorLines.String(), "\n")
@@ -125,7 +126,7 @@ func parseInferenceMessage(d payload.Decoder, body payload.Body, isRequest bool)
 		tensors = message.Tensors()
 	} else {
 		header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
-		document := jsonview.ParseCopy(header)
+		document := parseCopy(header)
 		if !document.IsObject() {
 			return m
 		}
@@ -188,7 +189,7 @@ func readableElements(t tensor.Tensor) []any {
 		if value.Kind == tensor.Bytes && !bodyparse.IsText(value.Bytes) {
 			data = append(data, fmt.Sprintf("(%d bytes)", len(value.Bytes)))
 		} else {
-			data = append(data, encodable(value.Any(), value.Float))
+			data = append(data, encodable(TensorElement(value), value.Float))
 		}
 	}
 	return data

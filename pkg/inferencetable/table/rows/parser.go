@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -51,7 +52,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	kind, text := body.Kind(), jsonview.View(body.Data)
 	firstLine, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	switch {
-	case decoder.Family() == payload.FamilyLLM && !decoder.Predicts(), decoder.Family() == payload.FamilyAIAgent:
+	case decoder.Family() == payload.FamilyLLM && !contents.Predicts(decoder), decoder.Family() == payload.FamilyAIAgent:
 		p.fail(ProblemLLM)
 	case len(body.Data) == 0:
 		p.fail(ProblemNoBody)

@@ -55,7 +55,7 @@ type Problem string
 const (
 	ProblemNone Problem = ""
 	// ProblemLLM is LLM or AI agent traffic, which is not tabular. Classifiers, rerankers and forecasters that use an
-	// LLM API are exempt: see [payload.Decoder.Predicts].
+	// LLM API are exempt: see [contents.Predicts].
 	ProblemLLM Problem = "LLM or agent traffic"
 	// ProblemNoBody is a body that is empty, was omitted, or has not arrived.
 	ProblemNoBody Problem = "no body stored"

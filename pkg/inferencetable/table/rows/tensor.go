@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -29,13 +30,13 @@ func (p *parser) parseProtobuf(data []byte, role bodyRole) layouts {
 
 // parseStreamResponses parses the responses to one request of ModelStreamInfer.
 func (p *parser) parseStreamResponses(data []byte) layouts {
-	for response := range tensor.StreamResponses(data) {
+	for response := range contents.StreamResponses(data) {
 		if response.IsMalformed {
 			return noLayout(ProblemMalformed)
 		}
 	}
-	outputs := tensor.JoinOutputs(data)
-	if len(outputs) == tensor.MaxJoinedTensors {
+	outputs := contents.JoinOutputs(data)
+	if len(outputs) == contents.MaxJoinedTensors {
 		return noLayout(ProblemTooLarge)
 	}
 	return p.parseTensors(slices.Values(outputs))
@@ -195,7 +196,7 @@ func (p *parser) binaryCell(value tensor.Value) Cell {
 // unclaimed returns the end of binary that no tensor of the list declares as its data.
 func unclaimed(list gjson.Result, binary []byte) []byte {
 	for t := range tensor.FromJSON(list, binary) {
-		binary = binary[len(t.Raw()):]
+		binary = binary[len(t.Raw):]
 	}
 	return binary
 }

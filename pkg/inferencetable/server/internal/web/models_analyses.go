@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -43,7 +44,7 @@ func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period
 		return found, fmt.Errorf("list the paths of the services: %w", err)
 	}
 	for _, group := range paths.Groups {
-		if payload.ForPath(group.Values[2]).Predicts() {
+		if contents.Predicts(payload.ForPath(group.Values[2])) {
 			found.hasFeatures[serviceKey{group.Values[0], group.Values[1]}] = true
 		}
 	}
