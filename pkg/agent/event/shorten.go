@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
@@ -76,7 +77,7 @@ func (b *Builder) Shorten(e *Event, reason string) *Event {
 
 // mergeFrames sets c to the merged form of data, if that is an LLM's stream and the result fits.
 func (b *Builder) mergeFrames(c *content, decoder payload.Decoder, data []byte, reason string) {
-	if whole := (content{data: data, contentType: c.contentType}); !whole.mayBeStream() || !decoder.MayDecode(data) {
+	if bodyparse.IsOneObject(c.contentType, data) || !decoder.MayDecode(data) {
 		return
 	}
 	options := payload.StreamOptions{ContentType: c.contentType, MaxMergedBytes: b.settings.MaxPayloadBytes}

@@ -67,7 +67,8 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 		c.data = nil
 		c.stream = b.NewStream(exchange, c.contentType)
 		isDecodedInFull = b.decompressInto(c.stream, body) && isCapturedInFull
-	case b.mergesStreams() && mayDecode && b.canMerge(exchange) && isCapturedInFull && c.mayBeStream():
+	case b.mergesStreams() && mayDecode && b.canMerge(exchange) && isCapturedInFull &&
+		!bodyparse.IsOneObject(c.contentType, c.data):
 		c.stream = b.NewStream(exchange, c.contentType)
 		if !copyToStream(c.stream, c.data, body, c.decompressedBytes(body)) {
 			c.stream = nil
@@ -92,12 +93,6 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 	if body.Complete && !isDecodedInFull && c.stream != nil {
 		c.stream.DiscardMerged()
 	}
-}
-
-// mayBeStream reports whether the body may consist of several frames. It is false for a single JSON object.
-func (c *content) mayBeStream() bool {
-	isObject := bytes.HasPrefix(c.data, []byte("{")) && bodyparse.MediaType(c.contentType) == contentTypeJSON
-	return !isObject || bytes.Contains(c.data, []byte("\n{"))
 }
 
 // decompressInto decompresses a body into stream chunk by chunk, so the whole result is never in memory. It returns

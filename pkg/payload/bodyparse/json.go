@@ -35,6 +35,12 @@ func Documents(text string) iter.Seq[Span] {
 	}
 }
 
+// IsOneObject reports, without parsing it, that a whole body is a single JSON object. Any other may be a stream.
+func IsOneObject(contentType string, data []byte) bool {
+	text := jsonview.View(data)
+	return strings.HasPrefix(text, "{") && Declared(contentType) == JSON && !strings.Contains(text, "\n{")
+}
+
 // IsJSON reports whether text is a JSON string, or a sequence of JSON objects and arrays, of which the last may be
 // truncated. It checks the syntax strictly, because gjson silently skips invalid input.
 func IsJSON(text string) bool {
@@ -47,6 +53,12 @@ func IsJSON(text string) bool {
 		}
 	}
 	return true
+}
+
+// IsBracketedText tells a text such as "[INFO] Ready" from malformed JSON. Ask it if [IsJSON] rejects the kind [JSON].
+func IsBracketedText(text string) bool {
+	rest, isArray := strings.CutPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), "[")
+	return isArray && !jsonview.StartsWithContainer(rest) && !strings.HasPrefix(rest, `"`)
 }
 
 func isJSONPrefix(text string) bool {

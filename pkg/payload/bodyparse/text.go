@@ -7,12 +7,14 @@ package bodyparse
 
 import (
 	"bytes"
+	"cmp"
 	"mime"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	xunicode "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -22,6 +24,10 @@ import (
 
 // PDFHeader begins a PDF, which can be all ASCII and still hide its text.
 const PDFHeader = "%PDF-"
+
+// FallbackCharset is the second reading of bytes that are not UTF-8. It has all letters of Latin-1. No body is
+// converted by it: only a search and redaction try it, because they must rather find too much.
+var FallbackCharset = charmap.Windows1252
 
 // IsText reports whether data is UTF-8 without NUL bytes. The last character may be truncated.
 func IsText(data []byte) bool {
@@ -47,7 +53,7 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	// A picture can have a charset too, because Spring adds one to every type. Its head spares us the rest.
 	const headBytes = 512
 
-	hasMark := len(data) > 1 && (string(data[:2]) == "\xff\xfe" || string(data[:2]) == "\xfe\xff")
+	hasMark := MarkedCharset(jsonview.View(data)) != nil
 	charset := declaredCharset(contentType)
 	if (charset == nil && !hasMark) || isUTF8(data) || Declared(contentType) == Binary ||
 		findBoundary(jsonview.View(data)) >= 0 || LooksBinary(transcode(charset, data[:min(len(data), headBytes)])) {
@@ -81,15 +87,19 @@ func transcode(charset encoding.Encoding, data []byte) []byte {
 
 // Encode is the inverse of [Decode] for an edited text. ok is false if the charset lacks one of its characters.
 func Encode(contentType string, original, edited []byte) (data []byte, ok bool) {
-	charset := declaredCharset(contentType)
-	switch string(original[:min(len(original), 2)]) {
-	case "\xff\xfe":
-		charset = xunicode.UTF16(xunicode.LittleEndian, xunicode.UseBOM)
-	case "\xfe\xff":
-		charset = xunicode.UTF16(xunicode.BigEndian, xunicode.UseBOM)
-	}
-	data, err := charset.NewEncoder().Bytes(edited)
+	data, err := cmp.Or(MarkedCharset(jsonview.View(original)), declaredCharset(contentType)).NewEncoder().Bytes(edited)
 	return data, err == nil
+}
+
+// MarkedCharset returns the UTF-16 whose byte order mark begins a text, or nil.
+func MarkedCharset(text string) encoding.Encoding {
+	switch text[:min(len(text), 2)] {
+	case "\xff\xfe":
+		return xunicode.UTF16(xunicode.LittleEndian, xunicode.UseBOM)
+	case "\xfe\xff":
+		return xunicode.UTF16(xunicode.BigEndian, xunicode.UseBOM)
+	}
+	return nil
 }
 
 // declaredCharset returns the charset of a content type, or nil if it is UTF-8, unknown or missing.

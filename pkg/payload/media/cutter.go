@@ -10,10 +10,10 @@ package media
 
 import (
 	"bytes"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
@@ -27,14 +27,11 @@ const (
 	notePrefix = "[bytes omitted by Sidenote: "
 )
 
-// jsonOrEvents matches the beginning of JSON or of server-sent events.
-var jsonOrEvents = regexp.MustCompile(`^\x{FEFF}?\s*([{[]|(data|event|id|retry)?:)`)
-
 // MayContain reports whether a body that begins with head has a format from which a Cutter can remove media. Content
 // types are unreliable: curl -d declares a form.
 func MayContain(head []byte) bool {
-	const maxHeadBytes = 4 << 10
-	return jsonOrEvents.Match(head[:min(len(head), maxHeadBytes)])
+	kind := bodyparse.Sniff("", head)
+	return kind == bodyparse.JSON || kind == bodyparse.Events
 }
 
 // Cutter copies a body as it arrives, and replaces each run of 4096 or more base64 characters within a string by

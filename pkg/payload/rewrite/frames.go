@@ -16,13 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// looksLikeJSON tells malformed JSON from a text such as "[INFO] Ready".
-func looksLikeJSON(text string) bool {
-	rest, isArray := strings.CutPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), "[")
-	isListOfStrings := isArray && strings.HasPrefix(rest, `"`)
-	return jsonview.StartsWithContainer(rest) || isListOfStrings
-}
-
 // walkDocuments returns the edits for a text for which bodyparse.IsJSON is true.
 func (w *walker) walkDocuments() []edit {
 	for span := range bodyparse.Documents(w.text) {

@@ -198,7 +198,7 @@ func (p *pass) findInBody(kind bodyparse.Kind, text string) []edit {
 		return p.newBodyWalker(text).walkDocuments()
 	case kind == bodyparse.Events:
 		return p.newBodyWalker(text).walkEvents()
-	case kind == bodyparse.JSON && looksLikeJSON(text):
+	case kind == bodyparse.JSON && !bodyparse.IsBracketedText(text):
 		p.refuseIfSensitive(text)
 		return nil
 	}

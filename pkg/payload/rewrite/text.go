@@ -11,8 +11,6 @@ import (
 	"strings"
 	"unicode"
 
-	"golang.org/x/text/encoding/charmap"
-
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -158,7 +156,7 @@ func (r Rewriter) HasMisreadValue(data []byte, text string) bool {
 }
 
 func (p *pass) hasMisreadValue(raw, text string) bool {
-	latin1, _ := charmap.Windows1252.NewDecoder().String(raw) // It replaces what is invalid.
+	latin1, _ := bodyparse.FallbackCharset.NewDecoder().String(raw) // It replaces what is invalid.
 	hasHiddenName := (p.rules.HasName(raw) || p.rules.HasName(latin1)) && !p.rules.HasName(text)
 	return hasHiddenName || p.hasValue(raw) || p.hasValue(latin1)
 }

@@ -16,8 +16,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
-
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -148,7 +147,7 @@ func readBytes(text, prefix string) (char string, size int) {
 		size += length
 	}
 	if !utf8.Valid(encoded) {
-		return string(charmap.Windows1252.DecodeByte(encoded[0])), size / len(encoded)
+		return string(bodyparse.FallbackCharset.DecodeByte(encoded[0])), size / len(encoded)
 	}
 	return string(encoded), size
 }

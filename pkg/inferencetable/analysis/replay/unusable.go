@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -15,6 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // bodyForm is the rough form of a response body. Its value completes the phrase "200 with".
@@ -30,13 +29,13 @@ const (
 )
 
 func responseForm(x *table.Exchange) bodyForm {
-	data := bytes.TrimSpace(x.ResponseBody().Data)
-	switch {
-	case x.ResponseOmitted != "", len(x.ResponseBinary) > 0, x.ResponseBody().Kind() == bodyparse.Events:
+	data := x.ResponseBody().Data
+	switch kind, text := x.ResponseBody().Kind(), jsonview.View(data); {
+	case x.ResponseOmitted != "", len(x.ResponseBinary) > 0, kind == bodyparse.Events:
 		return formOther
-	case len(data) == 0:
+	case strings.TrimSpace(text) == "":
 		return formEmpty
-	case data[0] == '{', data[0] == '[', json.Valid(data): // Python writes NaN, which is not valid.
+	case kind == bodyparse.JSON, jsonview.IsValid(text): // A prediction may be a bare number.
 		return formJSON
 	case strings.HasPrefix(http.DetectContentType(data), "text/html"):
 		return formPage

@@ -125,18 +125,24 @@ func correctResponseType(requestType, body string) string {
 		return "application/json"
 	case kind == bodyparse.Events:
 		return "text/event-stream"
-	case endsInNumericCell(body):
+	case isTableOfScores(body):
 		return "text/csv"
 	default:
 		return requestType
 	}
 }
 
-// endsInNumericCell is a heuristic for CSV. It reports whether a number follows the last comma or line break.
-func endsInNumericCell(body string) bool {
-	separator := strings.LastIndexAny(body, ",\n")
-	_, err := strconv.ParseFloat(body[separator+1:], 64)
-	return separator >= 0 && err == nil
+// isTableOfScores reports whether a text, read as CSV, has several cells and ends in a number. Only the lost content
+// type could say for certain. The stored type then decides for every reader.
+func isTableOfScores(text string) bool {
+	var last bodyparse.Span
+	for scanner := bodyparse.NewCSVScanner(text); scanner.More(); {
+		for field := range scanner.Record() {
+			last = field
+		}
+	}
+	_, err := strconv.ParseFloat(strings.Replace(last.In(text), ",", ".", 1), 64) // It may have a decimal comma.
+	return last.Start > 0 && err == nil
 }
 
 // hasUnrecognizedAnswer reports whether x holds an LLM response from KServe's logger that could not be decoded without

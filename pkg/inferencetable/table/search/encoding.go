@@ -11,23 +11,18 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
 	utf16 "golang.org/x/text/encoding/unicode"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// singleByteEncoding is assumed for text that is neither UTF-8 nor UTF-16. It has all letters of Latin-1. Only a search
-// assumes a charset, because it reads a column without its content type, and an erasure must rather find too much.
-var singleByteEncoding = charmap.Windows1252
-
 func (t *Term) occursInDecoded(value string) bool {
 	if wide := detectUTF16(value); wide != nil && t.phrase.occursIn(decode(wide, value)) {
 		return true
 	}
 	needsDecoding := t.isLatin && !t.isASCII && !utf8.ValidString(value)
-	return needsDecoding && t.phrase.occursIn(decode(singleByteEncoding, value))
+	return needsDecoding && t.phrase.occursIn(decode(bodyparse.FallbackCharset, value))
 }
 
 // CannotRead reports whether a body could contain the term in a form that a search does not find: the body is binary,
@@ -52,7 +47,7 @@ func readText(body string) (text string, isText bool) {
 	if bodyparse.LooksBinary(jsonview.Bytes(body)) || strings.Contains(body, bodyparse.PDFHeader) {
 		return "", false
 	}
-	return decode(singleByteEncoding, body), true
+	return decode(bodyparse.FallbackCharset, body), true
 }
 
 // Decode converts a value from UTF-16 or Latin-1. isDecoded is false for a value in UTF-8.
@@ -61,25 +56,24 @@ func Decode(value string) (text string, isDecoded bool) {
 		return decode(wide, value), true
 	}
 	if !utf8.ValidString(value) {
-		return decode(singleByteEncoding, value), true
+		return decode(bodyparse.FallbackCharset, value), true
 	}
 	return "", false
 }
 
-// detectUTF16 returns a value's UTF-16 encoding, based on a byte order mark or two Latin characters, or else nil.
+// detectUTF16 returns a value's UTF-16 encoding, or nil. A search reads a column without its content type, and an
+// erasure must rather find too much, so two Latin characters count as much as a byte order mark.
 func detectUTF16(value string) encoding.Encoding {
 	if len(value) < 4 {
 		return nil
 	}
-	isZero := [4]bool{value[0] == 0, value[1] == 0, value[2] == 0, value[3] == 0}
-	switch {
-	case value[:2] == "\xff\xfe" || isZero == [4]bool{false, true, false, true}:
+	switch [4]bool{value[0] == 0, value[1] == 0, value[2] == 0, value[3] == 0} {
+	case [4]bool{false, true, false, true}:
 		return utf16.UTF16(utf16.LittleEndian, utf16.IgnoreBOM)
-	case value[:2] == "\xfe\xff" || isZero == [4]bool{true, false, true, false}:
+	case [4]bool{true, false, true, false}:
 		return utf16.UTF16(utf16.BigEndian, utf16.IgnoreBOM)
-	default:
-		return nil
 	}
+	return bodyparse.MarkedCharset(value)
 }
 
 func decode(from encoding.Encoding, value string) string {

@@ -8,11 +8,13 @@ package search
 import (
 	"slices"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 const (
-	// compareBytes is the chunk size for finding the prefix that a text shares with an earlier one, which need not be
-	// searched again. A text shorter than this is always searched in full.
+	// compareBytes is the length from which a text is compared with an earlier one. A shorter one is searched in full.
 	compareBytes = 1 << 10
 	// unescapedLetters are the ASCII letters that occur in no JSON escape: all but the hexadecimal digits, n, r, t and u.
 	unescapedLetters = "ghijklmopqsvwxyzGHIJKLMNOPQRSTUVWXYZ"
@@ -53,7 +55,7 @@ func (s *phraseScanner) findEnd(text string) (end int, isFound bool) {
 	if len(text) < compareBytes {
 		return s.phrase.findEnd(text)
 	}
-	shared := sharedPrefixBytes(s.lastMiss, text)
+	shared := strutil.CommonPrefixLen(jsonview.View(s.lastMiss), text)
 	// Without a separator, the whole text is searched.
 	start := max(strings.LastIndexAny(text[:shared], s.separators), 0)
 	if length, isFound := s.phrase.findEnd(text[start:]); isFound {
@@ -61,14 +63,4 @@ func (s *phraseScanner) findEnd(text string) (end int, isFound bool) {
 	}
 	s.lastMiss = append(s.lastMiss[:shared], text[shared:]...)
 	return 0, false
-}
-
-// sharedPrefixBytes returns the length of the common prefix, rounded down to a multiple of compareBytes.
-func sharedPrefixBytes(a []byte, b string) int {
-	for start := 0; ; start += compareBytes {
-		end := start + compareBytes
-		if end > min(len(a), len(b)) || string(a[start:end]) != b[start:end] {
-			return start
-		}
-	}
 }

@@ -17,6 +17,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
 // MaxTerms bounds the words and phrases of a search, each of which can take a pass over the bodies.
@@ -135,9 +137,9 @@ func (ts Terms) AddRevealed(found Set, text string) Set {
 type Term struct {
 	text   string
 	phrase phrase
-	// isASCII is true if each match has the same bytes in UTF-8 and in singleByteEncoding.
+	// isASCII is true if each match has the same bytes in UTF-8 and in bodyparse.FallbackCharset.
 	isASCII bool
-	// isLatin is true if singleByteEncoding can express the phrase.
+	// isLatin is true if bodyparse.FallbackCharset can express the phrase.
 	isLatin bool
 	// isShort is true if the term can occur by chance in base64, and isNumeric if it can in a number.
 	isShort, isNumeric bool
@@ -148,7 +150,7 @@ func newTerm(text string) (*Term, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = singleByteEncoding.NewEncoder().String(norm.NFC.String(expand(text)))
+	_, err = bodyparse.FallbackCharset.NewEncoder().String(norm.NFC.String(expand(text)))
 	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 	return &Term{
 		text:      text,

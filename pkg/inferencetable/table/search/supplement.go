@@ -7,9 +7,9 @@ package search
 
 import (
 	"strings"
-	"unsafe"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
 // excerptMarginBytes is how much text an excerpt keeps on each side of an escape, or of a boundary between two message
@@ -35,7 +35,7 @@ func Supplement(body []byte, readable string) []string {
 	for _, line := range lines {
 		lines = append(lines, decodeEscapes(line)...)
 	}
-	if text, isText := readText(unsafe.String(unsafe.SliceData(body), len(body))); isText {
+	if text, isText := readText(jsonview.View(body)); isText {
 		lines = append(lines, Reveal(text)...)
 	}
 	return lines
