@@ -69,7 +69,7 @@ func TestLoggerConfigMapMatchesDefaults(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(defaultLogger(), got); diff != "" {
+			if diff := cmp.Diff(DefaultLogger(), got); diff != "" {
 				t.Errorf("unexpected config (-want, +got): %s", diff)
 			}
 		})
@@ -239,7 +239,7 @@ func TestParsePayload(t *testing.T) {
 }
 
 func TestDefaultDeniedAnnotations(t *testing.T) {
-	denylist := defaultLogger().DeniedAnnotations
+	denylist := DefaultLogger().DeniedAnnotations
 
 	deniedKeys := []string{
 		"kubectl.kubernetes.io/last-applied-configuration",

@@ -26,12 +26,12 @@ const LoggerConfigName = "config-logger"
 
 // The keys of config-logger.
 const (
-	defaultSinkKey         = "default-sink"
+	DefaultSinkKey         = "default-sink"
 	deniedAnnotationsKey   = "denied-annotations"
 	deniedValuesKey        = "denied-values"
 	allowedAudiencesKey    = "allowed-audiences"
-	payloadKey             = "payload"
-	redactKey              = "redact"
+	PayloadKey             = "payload"
+	RedactKey              = "redact"
 	crossNamespaceSinksKey = "cross-namespace-sinks"
 	allowedURIHostsKey     = "allowed-uri-hosts"
 )
@@ -59,19 +59,19 @@ type Logger struct {
 
 // loggerParsers maps each key of config-logger to the method that parses its value.
 var loggerParsers = map[string]func(l *Logger, value string) error{
-	defaultSinkKey:         (*Logger).parseDefaultSink,
+	DefaultSinkKey:         (*Logger).parseDefaultSink,
 	deniedAnnotationsKey:   (*Logger).parseDeniedAnnotations,
 	deniedValuesKey:        (*Logger).parseDeniedValues,
 	allowedAudiencesKey:    (*Logger).parseAllowedAudiences,
-	payloadKey:             (*Logger).parsePayload,
-	redactKey:              (*Logger).parseRedact,
+	PayloadKey:             (*Logger).parsePayload,
+	RedactKey:              (*Logger).parseRedact,
 	crossNamespaceSinksKey: (*Logger).parseCrossNamespaceSinks,
 	allowedURIHostsKey:     (*Logger).parseAllowedURIHosts,
 }
 
 // NewLoggerFromConfigMap parses config-logger. Missing keys get their defaults, and unknown keys are ignored.
 func NewLoggerFromConfigMap(configMap *corev1.ConfigMap) (*Logger, error) {
-	logger := defaultLogger()
+	logger := DefaultLogger()
 	for _, key := range slices.Sorted(maps.Keys(configMap.Data)) {
 		parse, ok := loggerParsers[key]
 		if !ok {
@@ -96,7 +96,8 @@ func newLoggerFromConfigMapStrict(configMap *corev1.ConfigMap) (*Logger, error) 
 	return NewLoggerFromConfigMap(configMap)
 }
 
-func defaultLogger() *Logger {
+// DefaultLogger returns the settings of an empty config-logger.
+func DefaultLogger() *Logger {
 	return &Logger{
 		DefaultSink: duckv1.Destination{
 			Ref: &duckv1.KReference{APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Name: "default"},

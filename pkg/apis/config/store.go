@@ -32,7 +32,7 @@ func FromContextOrDefaults(ctx context.Context) *Config {
 	if config := FromContext(ctx); config != nil {
 		return config
 	}
-	return &Config{Logger: defaultLogger(), Agent: defaultAgent()}
+	return &Config{Logger: DefaultLogger(), Agent: defaultAgent()}
 }
 
 // ToContext returns a copy of ctx with config attached.

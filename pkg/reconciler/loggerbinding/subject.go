@@ -276,11 +276,11 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 	default:
 		held := slices.Concat(s.match.Restrictions, sidecar.ConfigRestrictions(config.FromContext(ctx)))
 		if overruled := own.Restrictions.NotMetBy(held); len(overruled) > 0 {
-			return notBound("BanOverruled", fixable.Errorf("the ClusterLoggerBinding %q takes precedence, "+
-				"and logs the bodies despite %s in this binding", s.match.Binding.Name, overruled.Fields()).
+			return notBound(bindingsv1beta1.ReasonBanOverruled, fixable.Errorf("the ClusterLoggerBinding %q takes "+
+				"precedence, and logs the bodies despite %s in this binding", s.match.Binding.Name, overruled.Fields()).
 				WithRemedy("ask its owner to exclude the service"))
 		}
-		reason = "ClusterBindingApplies"
+		reason = bindingsv1beta1.ReasonClusterBindingApplies
 		err = fixable.Errorf("the ClusterLoggerBinding %q takes precedence", s.match.Binding.Name).
 			WithRemedy("add a Trigger to its Broker to receive its events")
 	}

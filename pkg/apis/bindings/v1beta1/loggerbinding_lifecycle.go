@@ -28,6 +28,12 @@ const (
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 
+// ReasonClusterBindingApplies is the reason of a subject for which a ClusterLoggerBinding takes precedence.
+const ReasonClusterBindingApplies = "ClusterBindingApplies"
+
+// ReasonBanOverruled is the reason instead if that ClusterLoggerBinding also ignores a restriction of this binding.
+const ReasonBanOverruled = "BanOverruled"
+
 // ReasonOnlyBans is the reason of a subject that a binding does not log, if that binding only restricts. Such a
 // subject is counted as NotBound, but needs no action and does not affect Ready.
 const ReasonOnlyBans = "OnlyBans"

@@ -42,6 +42,9 @@ const ReasonNotResolved = "NotResolved"
 // ReasonSinkNotAllowed is the condition reason for a sink that the cluster's policy forbids.
 const ReasonSinkNotAllowed = "SinkNotAllowed"
 
+// ReasonNoSink is the reason of LoggerReady while SinkResolved is false.
+const ReasonNoSink = "NoSink"
+
 // ReasonBehind is the condition reason for a sidecar that works, but differs from a newly injected one.
 const ReasonBehind = "Behind"
 

@@ -38,15 +38,8 @@ var (
 func (s *LoggerSpec) Resolve(
 	path string, object metadata.Object, clusterConfig *config.Config,
 ) (*agentconfig.Settings, []loggerspec.Problem) {
-	spec := loggerspec.Spec{
-		FieldPath: path,
-		EventSpec: s.EventSpec,
-		Sink:      convertDestination(s.Sink),
-		Delivery:  convertDelivery(s.Delivery),
-	}
-	if s.URL != nil {
-		spec.URL = new(s.URL.String())
-	}
+	spec := s.ToSpec()
+	spec.FieldPath = path
 
 	policy := loggerspec.Policy{
 		DeniedAnnotations:      clusterConfig.Logger.DeniedAnnotations,
@@ -61,6 +54,19 @@ func (s *LoggerSpec) Resolve(
 	}
 
 	return loggerspec.Resolve(spec, object, policy)
+}
+
+// ToSpec returns the fields that package loggerspec reads, in its types.
+func (s *LoggerSpec) ToSpec() loggerspec.Spec {
+	spec := loggerspec.Spec{
+		EventSpec: s.EventSpec,
+		Sink:      convertDestination(s.Sink),
+		Delivery:  convertDelivery(s.Delivery),
+	}
+	if s.URL != nil {
+		spec.URL = new(s.URL.String())
+	}
+	return spec
 }
 
 // convertDestination converts a Knative Destination to its counterpart in loggerspec, which has no Kubernetes
