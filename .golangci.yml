@@ -149,13 +149,15 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/check, desc: *no-client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/dev, desc: *no-client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/kube, desc: *no-client}
-        # Knative's types and the typed clients would double the build time of make quickstart.
+        # The typed clients, which Eventing's types import, would slow the build of make quickstart.
         cli:
           list-mode: lax
           files: ["**/pkg/cli/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/apis/bindings$ # Only constants.
             - github.com/sidenote-dev/sidenote/pkg/inject/binding/selection$
+            - knative.dev/eventing/pkg/apis/duck/v1$
+            - knative.dev/pkg/apis$
+            - knative.dev/pkg/apis/duck/v1$
             - k8s.io/api/
             - k8s.io/apimachinery/
             - k8s.io/client-go/rest$
@@ -164,9 +166,8 @@ linters:
             - k8s.io/client-go/transport/spdy$
           deny:
             - {pkg: k8s.io/, desc: the CLI reads a cluster through package kube}
-            - {pkg: knative.dev/, desc: the CLI decodes Knative's objects into its own structs}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: &no-control-plane the CLI links no part of the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: *no-control-plane}
+            - {pkg: knative.dev/, desc: the CLI decodes Knative's objects into its own structs of duck types}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: &no-control-plane the CLI links only the control plane's API types}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/inject, desc: *no-control-plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: *no-control-plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: *no-control-plane}

@@ -13,82 +13,47 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
-// Binding is a LoggerBinding, or a ClusterLoggerBinding if it has no namespace.
-type Binding struct {
-	metav1.ObjectMeta `json:"metadata"`
-	Spec              struct {
-		Subject struct {
-			Name     string                `json:"name"`
-			Selector *metav1.LabelSelector `json:"selector"`
-		} `json:"subject"`
-		NamespaceSelector *metav1.LabelSelector `json:"namespaceSelector"`
-		Selector          *metav1.LabelSelector `json:"selector"`
-		Logger            struct {
-			loggerspec.Spec
-			// These fields matter only for the binding's rank.
-			Spool     *struct{} `json:"spool"`
-			Resources *struct{} `json:"resources"`
-		} `json:"logger"`
-	} `json:"spec"`
-	Status struct {
-		ObjectStatus
-		Subjects            []SubjectStatus `json:"subjects"`
-		OmittedProblemTypes []string        `json:"omittedProblemTypes"`
-		Problems            []Problem       `json:"problems"`
-		Sink                *Address        `json:"sink"`
-	} `json:"status"`
+// anyBinding is a LoggerBinding, or a ClusterLoggerBinding if it has no namespace.
+type anyBinding struct {
+	*metav1.ObjectMeta
+	logger *v1beta1.LoggerSpec
+	status *bindingsv1beta1.LoggerBindingStatus
 }
 
-// SubjectStatus is what the controller reports about one Knative Service of a binding.
-type SubjectStatus struct {
-	Namespace    string    `json:"namespace"`
-	Name         string    `json:"name"`
-	State        string    `json:"state"`
-	Message      string    `json:"message"`
-	Restrictions []string  `json:"restrictions"`
-	Problems     []Problem `json:"problems"`
+// bindingName returns the kind and the name, as in the annotation that a binding leaves on a template.
+func bindingName(binding metav1.Object) string {
+	return selection.Rank{Namespace: binding.GetNamespace(), Name: binding.GetName()}.String()
 }
 
-// String returns the kind and the name, as in the annotation that the binding leaves on a template.
-func (b *Binding) String() string {
-	return selection.Rank{Namespace: b.Namespace, Name: b.Name}.String()
-}
-
-func (b *Binding) describe() selection.Binding {
-	logger := &b.Spec.Logger
-	hasOtherFields := logger.Sink != nil || logger.URL != nil || logger.Delivery != nil || logger.Spool != nil ||
-		logger.Resources != nil
-	rank := selection.Rank{Namespace: b.Namespace, Name: b.Name, SubjectName: b.Spec.Subject.Name}
-	return selection.NewBinding(rank, logger.EventSpec, hasOtherFields)
-}
-
-// selects reports whether the binding selects an object, regardless of the namespace's opt-in.
-func (b *Binding) selects(s *Snapshot, service metav1.Object) bool {
-	if b.DeletionTimestamp != nil {
-		return false
-	}
-	if b.Namespace != "" {
-		return selection.ForSubject(b.Spec.Subject.Name, b.Spec.Subject.Selector).Selects(service)
-	}
-	if s.NamespaceObject.Value == nil {
-		return false
-	}
-	selector, applies := selection.ForCluster(b.Spec.NamespaceSelector, b.Spec.Selector, s.NamespaceObject.Value.Labels)
-	return applies && selector.Selects(service)
+// selects reports whether a LoggerBinding selects an object, regardless of the namespace's opt-in.
+func selects(binding *bindingsv1beta1.LoggerBinding, object metav1.Object) bool {
+	subject := &binding.Spec.Subject
+	return binding.DeletionTimestamp == nil && selection.ForSubject(subject.Name, subject.Selector).Selects(object)
 }
 
 // selecting returns the readable bindings that select an object, and their descriptions in the same order.
-func (s *Snapshot) selecting(object metav1.Object) (selected []*Binding, descriptions []selection.Binding) {
-	for _, items := range [][]Binding{s.Bindings.Items, s.ClusterBindings.Items} {
-		for i := range items {
-			if items[i].selects(s, object) {
-				selected = append(selected, &items[i])
-				descriptions = append(descriptions, items[i].describe())
-			}
+func (s *Snapshot) selecting(object metav1.Object) (selected []*anyBinding, descriptions []selection.Binding) {
+	for i := range s.Bindings.Items {
+		if b := &s.Bindings.Items[i]; selects(b, object) {
+			selected = append(selected, &anyBinding{&b.ObjectMeta, b.Spec.Logger, &b.Status})
+			descriptions = append(descriptions, selection.NewBinding(b, b.Spec.Subject.Name, b.Spec.Logger))
+		}
+	}
+	namespace := s.NamespaceObject.Value
+	if namespace == nil {
+		return selected, descriptions
+	}
+	for i := range s.ClusterBindings.Items {
+		b := &s.ClusterBindings.Items[i]
+		selector, applies := selection.ForCluster(b.Spec.NamespaceSelector, b.Spec.Selector, namespace.Labels)
+		if b.DeletionTimestamp == nil && applies && selector.Selects(object) {
+			selected = append(selected, &anyBinding{&b.ObjectMeta, b.Spec.Logger, &b.Status})
+			descriptions = append(descriptions, selection.NewBinding(b, "", b.Spec.Logger))
 		}
 	}
 	return selected, descriptions
@@ -139,7 +104,7 @@ type boundModel struct {
 	*managedModel
 	// binding is the matching binding with the highest precedence, or nil if no readable binding selects the service.
 	// If the namespace has not opted in, it is the first match instead, with LoggerBindings first.
-	binding *Binding
+	binding *anyBinding
 	// overruled are the restrictions of LoggerBindings that binding does not follow.
 	overruled selection.Restrictions
 }
@@ -155,9 +120,9 @@ func (m *boundModel) resolve(s *Snapshot) {
 		m.rules = []rule{always(StepLogger, m.explainUnbound(s))}
 		return
 	default:
-		m.Logger = m.binding.String()
+		m.Logger = bindingName(m.binding)
 		m.readBindingStatus(s)
-		m.setSettings(s, &m.binding.Spec.Logger.Spec, m.binding.Status.Sink)
+		m.setSettings(s, cmp.Or(m.binding.logger, new(v1beta1.LoggerSpec)), m.binding.status.Sink)
 		checkLogger = rule{step: StepLogger, run: m.checkBinding}
 	}
 
@@ -178,8 +143,8 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	if m.binding != nil && m.binding.Namespace != "" {
 		// Use the LoggerBinding's status to see whether a ClusterLoggerBinding overrides it. The binding annotation on the
 		// Knative Service's template may be outdated.
-		hasClusterBinding = m.subjectProblem(s, m.binding, "ClusterBindingApplies", "BanOverruled", "OnlyBans",
-			"SameSink") != nil
+		hasClusterBinding = m.subjectProblem(s, m.binding.status, bindingsv1beta1.ReasonClusterBindingApplies,
+			bindingsv1beta1.ReasonBanOverruled, bindingsv1beta1.ReasonOnlyBans, bindingsv1beta1.ReasonSameSink) != nil
 	}
 
 	switch {
@@ -199,9 +164,9 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 func (m *boundModel) explainHiddenBinding(s *Snapshot, err error) Result {
 	for i := range s.Bindings.Items {
 		binding := &s.Bindings.Items[i]
-		if problem := m.subjectProblem(s, binding, "BanOverruled"); problem != nil {
-			result := problem.result(Warning)
-			result.Message = binding.String() + ": " + result.Message
+		if problem := m.subjectProblem(s, &binding.Status, bindingsv1beta1.ReasonBanOverruled); problem != nil {
+			result := problemResult(Warning, problem)
+			result.Message = bindingName(binding) + ": " + result.Message
 			return result
 		}
 	}
@@ -230,35 +195,37 @@ func (m *boundModel) explainUnbound(s *Snapshot) Result {
 }
 
 // subject returns the entry for the model in the status of a binding, or nil. The list has at most 100 entries.
-func (m *boundModel) subject(s *Snapshot, binding *Binding) *SubjectStatus {
-	return findFunc(binding.Status.Subjects, func(subject *SubjectStatus) bool {
+func (m *boundModel) subject(s *Snapshot, status *bindingsv1beta1.LoggerBindingStatus) *bindingsv1beta1.SubjectStatus {
+	return findFunc(status.Subjects, func(subject *bindingsv1beta1.SubjectStatus) bool {
 		return subject.Name == m.Workload && (subject.Namespace == "" || subject.Namespace == s.Namespace)
 	})
 }
 
 // subjectProblem returns the model's problem in the status of a binding if it has one of the reasons, or nil.
-func (m *boundModel) subjectProblem(s *Snapshot, binding *Binding, reasons ...string) *Problem {
-	subject := m.subject(s, binding)
+func (m *boundModel) subjectProblem(
+	s *Snapshot, status *bindingsv1beta1.LoggerBindingStatus, reasons ...string,
+) *v1beta1.ProblemStatus {
+	subject := m.subject(s, status)
 	if subject == nil {
 		return nil
 	}
-	return findFunc(subject.Problems, func(p *Problem) bool { return slices.Contains(reasons, p.Reason) })
+	return findFunc(subject.Problems, func(p *v1beta1.ProblemStatus) bool { return slices.Contains(reasons, p.Reason) })
 }
 
 func (m *boundModel) readBindingStatus(s *Snapshot) {
-	status := &m.binding.Status
-	subject := m.subject(s, m.binding)
+	status := m.binding.status
+	subject := m.subject(s, status)
 	if subject == nil {
 		m.problems = status.Problems
 		m.truncated = status.OmittedProblemTypes
-		m.isReported = len(status.Subjects) > 0 && !slices.Contains(m.truncated, "SubjectsBound")
+		m.isReported = len(status.Subjects) > 0 && !slices.Contains(m.truncated, bindingsv1beta1.SubjectsBound)
 		return
 	}
 
 	m.problems = slices.Concat(status.Problems, subject.Problems)
 	m.reportedRestrictions = subject.Restrictions
 	m.isReported = true
-	if subject.State != "Bound" {
+	if subject.State != bindingsv1beta1.SubjectBound {
 		m.agentDelay = subject.Message
 	}
 }
@@ -281,18 +248,18 @@ func (m *boundModel) checkOptIn(s *Snapshot, _ *Model) []Result {
 }
 
 func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
-	if results := m.checkObserved(s, &m.binding.ObjectMeta, &m.binding.Status.ObjectStatus); results != nil {
+	if results := m.checkObserved(s, m.binding.ObjectMeta, &m.binding.status.Status); results != nil {
 		return results
 	}
-	if problem := findProblem(m.binding.Status.Problems, "SubjectsBound"); problem != nil {
-		return []Result{problem.result(Failure)}
+	if problem := findProblem(m.binding.status.Problems, bindingsv1beta1.SubjectsBound); problem != nil {
+		return []Result{problemResult(Failure, problem)}
 	}
 	overruled := m.overruled.NotMetBy(s.configRestrictions())
 	if len(overruled) > 0 {
-		return []Result{warningf("%s, which ignores %s", m.binding, strings.Join(overruled.Strings(), ", and ")).
-			withRemedy("Ask the owner of %s to exclude the model.", m.binding)}
+		return []Result{warningf("%s, which ignores %s", m.Logger, strings.Join(overruled.Strings(), ", and ")).
+			withRemedy("Ask the owner of %s to exclude the model.", m.Logger)}
 	}
-	return []Result{okf("%s%s", m.binding, m.describeAddedRestrictions())}
+	return []Result{okf("%s%s", m.Logger, m.describeAddedRestrictions())}
 }
 
 // checkIdleBindings reports the LoggerBindings that select nothing.
@@ -304,10 +271,10 @@ func checkIdleBindings(s *Snapshot) []Result {
 	for i := range s.Bindings.Items {
 		binding := &s.Bindings.Items[i]
 		selected := findFunc(s.KnativeServices.Items, func(service *KnativeService) bool {
-			return !selection.IsOwnedBySidenote(service) && binding.selects(s, service)
+			return !selection.IsOwnedBySidenote(service) && selects(binding, service)
 		})
 		if selected == nil {
-			results = append(results, infof("%s selects no Knative Service", binding).about(binding.Name))
+			results = append(results, infof("%s selects no Knative Service", bindingName(binding)).about(binding.Name))
 		}
 	}
 	return results

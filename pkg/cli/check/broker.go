@@ -13,8 +13,9 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+	eventingduckv1 "knative.dev/eventing/pkg/apis/duck/v1"
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 )
 
 // The classes of Brokers whose filters behave differently from Eventing's. The names are from pkg/reconciler/broker of
@@ -35,22 +36,17 @@ const asyncAnnotationKey = "messaging.knative.dev/async-handler"
 // Channel is an InMemoryChannel of Knative Eventing.
 type Channel struct {
 	metav1.ObjectMeta `json:"metadata"`
-	Status            ObjectStatus `json:"status"`
+	Status            duckv1.Status `json:"status"`
 }
 
-// Broker is a Broker of Knative Eventing.
+// Broker is a Broker of Knative Eventing. Like Channel and Trigger, it copies the fields that the steps read, because
+// Eventing's own types import the typed Kubernetes clients, which take long to compile.
 type Broker struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Status            struct {
-		ObjectStatus
-		Address struct {
-			Address
-			// Audience is set if the Broker requires an OIDC token.
-			Audience string `json:"audience"`
-		} `json:"address"`
-		Annotations map[string]string `json:"annotations"`
-		// Policies are the EventPolicies that apply.
-		Policies []loggerspec.ObjectReference `json:"policies"`
+		duckv1.Status
+		Address duckv1.Addressable `json:"address"`
+		eventingduckv1.AppliedEventPoliciesStatus
 	} `json:"status"`
 }
 
@@ -80,7 +76,7 @@ func (b *Broker) waitsForSubscribers() bool {
 
 // systemNamespace returns the namespace of an in-memory Broker's ingress, filter and dispatcher.
 func (b *Broker) systemNamespace() string {
-	ingress := parseDestination(b.Status.Address.URL, "").origin
+	ingress := parseDestination(b.Status.Address.URL.String(), "").origin
 	return cmp.Or(parseDestination(ingress, "").namespace, "knative-eventing")
 }
 
@@ -114,14 +110,14 @@ func checkBroker(s *Snapshot, m *Model) []Result {
 			withRemedy("Install Knative Eventing, or set the sink in %s to a Service.", m.Logger)}
 	case broker == nil:
 		return []Result{failuref("%s does not exist", name).withRemedy("%s", missingBrokerRemedy(m, sink, brokers.Items))}
-	case !broker.Status.Condition("Ready").IsTrue():
-		return []Result{failuref("%s is not ready%s", name, describeUnready(&broker.Status.ObjectStatus)).
+	case !broker.Status.GetCondition(apis.ConditionReady).IsTrue():
+		return []Result{failuref("%s is not ready%s", name, describeUnready(&broker.Status.Status)).
 			withRemedy("See why:\nkubectl -n %s describe broker %s", sink.namespace, sink.name)}
 	}
 
-	if m.SinkRef == nil && !isSameService(sink.origin, broker.Status.Address.URL) {
+	if m.SinkRef == nil && !isSameService(sink.origin, broker.Status.Address.URL.String()) {
 		return []Result{failuref("%s is not the host of %s", sink.origin, name).
-			withRemedy("Set the sink in %s to %s", m.Logger, broker.Status.Address.URL)}
+			withRemedy("Set the sink in %s to %s", m.Logger, broker.Status.Address.URL.String())}
 	}
 	if broker.isInMemory() {
 		if remedy, isDown := diagnoseDispatcher(s, broker); isDown {
@@ -158,11 +154,11 @@ func diagnoseDispatcher(s *Snapshot, broker *Broker) (remedy string, isDown bool
 	if channel == nil {
 		return "", false
 	}
-	dispatcher := channel.Status.Condition("DispatcherReady")
+	dispatcher := channel.Status.GetCondition("DispatcherReady")
 	isMissing := dispatcher.IsFalse() && dispatcher.Reason == "DispatcherDeploymentDoesNotExist"
 	remedy = fmt.Sprintf("It is a Deployment of Knative Eventing. Show its administrator:\n"+
 		"kubectl -n %s describe inmemorychannel %s", channel.Namespace, channel.Name)
-	return remedy, isMissing || channel.Status.Condition("EndpointsReady").IsFalse()
+	return remedy, isMissing || channel.Status.GetCondition("EndpointsReady").IsFalse()
 }
 
 func missingBrokerRemedy(m *Model, sink destination, others []Broker) string {
@@ -180,15 +176,15 @@ func missingBrokerRemedy(m *Model, sink destination, others []Broker) string {
 
 // describeUnready names the first condition that keeps an object from being ready, as in ": IngressReady is False
 // (NoEndpoints)". It omits the condition's message, which can quote a URL with a secret path.
-func describeUnready(status *ObjectStatus) string {
-	conditions := slices.DeleteFunc(slices.Clone(status.Conditions), func(c Condition) bool {
-		return c.Type == "Ready" || c.IsTrue()
+func describeUnready(status *duckv1.Status) string {
+	conditions := slices.DeleteFunc(slices.Clone(status.Conditions), func(c apis.Condition) bool {
+		return c.Type == apis.ConditionReady || c.IsTrue()
 	})
 	if len(conditions) == 0 {
 		return ": its controller has not processed it"
 	}
-	cause := cmp.Or(findFunc(conditions, (*Condition).IsFalse), &conditions[0])
-	description := ": " + cause.Type + " is " + cause.Status
+	cause := cmp.Or(findFunc(conditions, (*apis.Condition).IsFalse), &conditions[0])
+	description := fmt.Sprintf(": %s is %s", cause.Type, cause.Status)
 	if cause.Reason != "" {
 		description += " (" + cause.Reason + ")"
 	}

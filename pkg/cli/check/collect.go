@@ -24,6 +24,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 )
 
@@ -150,14 +152,14 @@ func (c *collector) readInstallation(s *Snapshot) {
 	listSelected(c, &s.System, resource{"apps", "v1", "deployments"}, allNamespaces, withLabels(systemSelector()))
 
 	loggerConfig := withLabels(nameLabelKey + "=sidenote")
-	loggerConfig.Set("fieldSelector", "metadata.name=config-logger")
+	loggerConfig.Set("fieldSelector", "metadata.name="+config.LoggerConfigName)
 	listSelected(c, &s.LoggerConfigs, resource{"", "v1", "configmaps"}, allNamespaces, loggerConfig)
 }
 
 func (c *collector) readManagedModels(s *Snapshot) {
 	list(c, &s.ClusterBindings, resource{bindings.GroupName, "v1beta1", "clusterloggerbindings"}, "")
 	list(c, &s.Bindings, resource{bindings.GroupName, "v1beta1", "loggerbindings"}, s.Namespace)
-	list(c, &s.InferenceServices, resource{sidenoteGroup, "v1beta1", "inferenceservices"}, s.Namespace)
+	list(c, &s.InferenceServices, resource{serving.GroupName, "v1beta1", "inferenceservices"}, s.Namespace)
 	list(c, &s.KnativeServices, resource{"serving.knative.dev", "v1", "services"}, s.Namespace)
 	listSelected(c, &s.Revisions, resource{"serving.knative.dev", "v1", "revisions"}, s.Namespace,
 		withLabels("serving.knative.dev/routingState!=reserve"))

@@ -314,7 +314,7 @@ func isHanging(status *admin.Status) bool {
 }
 
 func deniedByBrokerRemedy(s *Snapshot, broker *Broker, failure egress.Failure) string {
-	if broker.Status.Address.Audience == "" {
+	if audience := broker.Status.Address.Audience; audience == nil || *audience == "" {
 		return "The Broker requires no token, so look for a proxy that denies the request."
 	}
 	if failure.Status == http.StatusUnauthorized {

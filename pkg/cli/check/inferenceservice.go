@@ -8,47 +8,20 @@ package check
 import (
 	"maps"
 	"slices"
-	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-const sidenoteGroup = "serving.kubeflow.org"
-
-// InferenceService is Sidenote's own InferenceService.
-type InferenceService struct {
-	metav1.ObjectMeta `json:"metadata"`
-	// Spec maps the name of each component, such as predictor, to its settings.
-	Spec map[string]struct {
-		Logger *loggerspec.Spec `json:"logger"`
-	} `json:"spec"`
-	Status struct {
-		ObjectStatus
-		Logger     *LoggerStatus `json:"logger"`
-		Components map[string]struct {
-			Logger *LoggerStatus `json:"logger"`
-		} `json:"components"`
-	} `json:"status"`
-}
-
-// LoggerStatus is what the controller reports about the logger of a component.
-type LoggerStatus struct {
-	Sink         *Address  `json:"sink"`
-	Attributes   []string  `json:"attributes"`
-	Restrictions []string  `json:"restrictions"`
-	Problems     []Problem `json:"problems"`
-}
+const sidenoteResource = "inferenceservice." + serving.GroupName
 
 // findInferenceServices adds a model for each predictor, and for each other component that has a logger.
 func findInferenceServices(s *Snapshot, models []*Model) []*Model {
 	for i := range s.InferenceServices.Items {
 		isvc := &s.InferenceServices.Items[i]
-		for component, spec := range isvc.Spec {
-			if component == "predictor" || spec.Logger != nil {
+		for _, component := range isvc.Spec.Components() {
+			if component == v1beta1.PredictorComponent || isvc.Spec.Component(component).Logger != nil {
 				models = append(models, newComponentModel(s, isvc, component))
 			}
 		}
@@ -56,12 +29,12 @@ func findInferenceServices(s *Snapshot, models []*Model) []*Model {
 	return models
 }
 
-func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *Model {
+func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1beta1.ComponentType) *Model {
 	model := &Model{
 		Name:     isvc.Name,
-		Resource: "inferenceservice." + sidenoteGroup,
-		Workload: isvc.Name + "-" + component + "-default",
-		Metadata: metadata.Object{Annotations: isvc.Annotations, Labels: isvc.Labels},
+		Resource: sidenoteResource,
+		Workload: isvc.ServiceName(component),
+		Metadata: isvc.MetadataObject(),
 		Logger:   "the InferenceService",
 	}
 	service := findFunc(s.KnativeServices.Items, func(k *KnativeService) bool {
@@ -69,7 +42,7 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 	})
 	m := newManagedModel(s, model, service)
 
-	logger := isvc.Spec[component].Logger
+	logger := isvc.Spec.Component(component).Logger
 	if logger == nil {
 		model.rules = []rule{always(StepLogger, notLoggedf("the InferenceService has no logger").
 			withRemedy("Add spec.predictor.logger to it."))}
@@ -77,12 +50,12 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 	}
 
 	status := isvc.Status.Logger
-	if component != "predictor" {
-		model.Component = component
+	if component != v1beta1.PredictorComponent {
+		model.Component = string(component)
 		status = isvc.Status.Components[component].Logger
 	}
 	if status == nil {
-		status = new(LoggerStatus)
+		status = new(v1beta1.LoggerStatus)
 	}
 	model.controller = inferenceServiceController
 	m.problems = status.Problems
@@ -92,9 +65,7 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 		_, bindings := s.selecting(isvc)
 		m.restrictions = selection.RestrictOwnLogger(bindings)
 	}
-	m.readyCondition = findFunc(isvc.Status.Conditions, func(c *Condition) bool {
-		return strings.EqualFold(c.Type, component+"Ready")
-	})
+	m.readyCondition = isvc.Status.GetCondition(component.ReadyCondition())
 	m.setSettings(s, logger, status.Sink)
 	servesTemplate := len(m.routes) > 0 && m.routes[0].revision != nil &&
 		templateID(m.routes[0].revision) == templateID(&service.Spec.Template)
@@ -106,7 +77,7 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 	}
 
 	checkLogger := func(s *Snapshot, _ *Model) []Result {
-		if results := m.checkObserved(s, &isvc.ObjectMeta, &isvc.Status.ObjectStatus); results != nil {
+		if results := m.checkObserved(s, &isvc.ObjectMeta, &isvc.Status.Status); results != nil {
 			return results
 		}
 		return []Result{okf("spec.%s.logger of the InferenceService%s", component, m.describeAddedRestrictions())}

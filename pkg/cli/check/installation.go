@@ -12,11 +12,13 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/util/version"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 const (
@@ -305,7 +307,7 @@ func (s *Snapshot) systemNamespace() string {
 
 // findSinkRef returns the object that a logger names as its sink, or else the cluster's default. It returns nil for a
 // URL, and if the default cannot be read.
-func (s *Snapshot) findSinkRef(logger *loggerspec.Spec) *loggerspec.ObjectReference {
+func (s *Snapshot) findSinkRef(logger *v1beta1.LoggerSpec) *duckv1.KReference {
 	switch {
 	case logger.URL != nil:
 		return nil
@@ -315,9 +317,11 @@ func (s *Snapshot) findSinkRef(logger *loggerspec.Spec) *loggerspec.ObjectRefere
 		return nil
 	}
 
-	value := cmp.Or(s.LoggerConfigs.Items[0].Data["default-sink"],
-		"ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}")
-	var sink loggerspec.Destination
+	value := s.LoggerConfigs.Items[0].Data[config.DefaultSinkKey]
+	if value == "" {
+		return config.DefaultLogger().DefaultSink.Ref
+	}
+	var sink duckv1.Destination
 	if err := yaml.Unmarshal([]byte(value), &sink); err != nil {
 		return nil // The webhook rejects such a value.
 	}

@@ -13,8 +13,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -23,7 +26,7 @@ import (
 const (
 	revisionLabelKey    = "serving.knative.dev/revision"
 	serviceLabelKey     = "serving.knative.dev/service"
-	sidecarContainer    = "sidenote-agent"
+	sidecarContainer    = v1beta1.AgentContainerName
 	queueProxyContainer = "queue-proxy"
 
 	// reconcileGrace is how long a controller may take to process a change.
@@ -34,14 +37,15 @@ const (
 	maxMissedPolls = 2
 )
 
-// KnativeService is a Service of Knative Serving.
+// KnativeService is a Service of Knative Serving. Unlike Knative's own type, it has a plain pod template, so that the
+// same code reads it and the templates of other workloads.
 type KnativeService struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              struct {
 		Template corev1.PodTemplateSpec `json:"template"`
 	} `json:"spec"`
 	Status struct {
-		ObjectStatus
+		duckv1.Status
 		Traffic []TrafficTarget `json:"traffic"`
 	} `json:"status"`
 }
@@ -84,7 +88,7 @@ type managedModel struct {
 	// isReported is true if the controller's status covers this model, so that an empty list of problems can be trusted.
 	isReported bool
 	// readyCondition is the InferenceService's condition for the component, such as PredictorReady, or nil.
-	readyCondition *Condition
+	readyCondition *apis.Condition
 }
 
 // route is a Revision that gets traffic or has a tag.
@@ -165,7 +169,7 @@ func queueProxyStatusPort(pod *corev1.Pod) int {
 // setSettings computes the model's expected settings and sink. The logger spec takes precedence over the sidecar's
 // arguments, because a running sidecar polls the controller for changes. logger is nil if it could not be read. sink is
 // nil if the controller reports no address.
-func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *Address) {
+func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink *duckv1.Addressable) {
 	config := agentconfig.Default()
 	if r := findFunc(m.routes, func(r *route) bool { return r.container != "" }); r != nil {
 		config, _ = agentconfig.Parse(r.args) // The agent reports invalid arguments itself.
@@ -184,15 +188,16 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 	logger.EventSpec = m.restrictions.Apply(logger.EventSpec)
 	m.eventSpec = logger.EventSpec
 	if ref := s.findSinkRef(logger); ref != nil {
-		m.SinkRef = new(*ref)
-		m.SinkRef.Namespace = cmp.Or(ref.Namespace, s.Namespace)
+		m.SinkRef = &loggerspec.ObjectReference{
+			APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: cmp.Or(ref.Namespace, s.Namespace),
+		}
 	}
 	if namespace := s.NamespaceObject.Value; namespace != nil {
 		m.Metadata.NamespaceAnnotations, m.Metadata.NamespaceLabels = namespace.Annotations, namespace.Labels
 	}
 	// Ignore the problems that Resolve finds with the default policy. The controller knows the cluster's actual deny
 	// lists, and reports such problems in its status.
-	dynamic, _ := loggerspec.Resolve(*logger, m.Metadata, loggerspec.DefaultPolicy())
+	dynamic, _ := loggerspec.Resolve(logger.ToSpec(), m.Metadata, loggerspec.DefaultPolicy())
 	if dynamic != nil {
 		if config.HasController() {
 			record := m.service.Spec.Template.Annotations[bindings.LastValuesAnnotationKey]
@@ -201,9 +206,9 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		dynamic.Service = m.Workload
 		dynamic.InferenceService = m.Name
 		dynamic.Namespace = s.Namespace
-		dynamic.Component = cmp.Or(m.Component, "predictor")
+		dynamic.Component = cmp.Or(m.Component, string(v1beta1.PredictorComponent))
 		if sink != nil {
-			dynamic.Sink.URL = sink.URL
+			dynamic.Sink.URL = sink.URL.String()
 		}
 	}
 	m.Settings = config.SettingsFor(dynamic)

@@ -19,7 +19,10 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
@@ -46,7 +49,7 @@ const (
 // KServeService is an InferenceService of KServe.
 type KServeService struct {
 	metav1.ObjectMeta `json:"metadata"`
-	Status            ObjectStatus `json:"status"`
+	Status            duckv1.Status `json:"status"`
 }
 
 // kserveConfig is the part of KServe's ConfigMap that decides which agent a new pod gets.
@@ -210,7 +213,7 @@ func newStandardModeModel(s *Snapshot, config kserveConfig, deployment *appsv1.D
 // newUndeployedModel describes an InferenceService for which no Knative Service and no Deployment was found.
 func newUndeployedModel(s *Snapshot, isvc *KServeService) *Model {
 	message := "KServe has not deployed it"
-	if ready := isvc.Status.Condition("Ready"); ready != nil && cmp.Or(ready.Message, ready.Reason) != "" {
+	if ready := isvc.Status.GetCondition(apis.ConditionReady); ready != nil && cmp.Or(ready.Message, ready.Reason) != "" {
 		message += ": " + cmp.Or(ready.Message, ready.Reason)
 	}
 	result := notLoggedf("%s", message).
@@ -520,7 +523,8 @@ func (m *kserveModel) checkSettings(s *Snapshot, _ *Model) []Result {
 		if !isProblem {
 			problem.Message = err.Error()
 		}
-		results = append(results, Problem{Message: problem.Message, Remedy: problem.Remedy}.result(Warning))
+		results = append(results,
+			problemResult(Warning, &v1beta1.ProblemStatus{Message: problem.Message, Remedy: problem.Remedy}))
 	}
 	return results
 }

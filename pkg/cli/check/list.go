@@ -13,6 +13,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -90,7 +91,7 @@ func describeModel(s *Snapshot, m *Model) ListedModel {
 	if problem := findFunc(m.problems, isAgentMismatch); problem != nil && listed.Logged != LoggedNo {
 		isKnown = false
 		listed.Reason = cmp.Or(listed.Reason, problem.Message)
-		if listed.Logged == LoggedYes && problem.Reason != "CannotRedact" {
+		if listed.Logged == LoggedYes && problem.Reason != v1beta1.ReasonCannotRedact {
 			listed.Logged = LoggedUnknown
 		}
 	}
@@ -103,8 +104,8 @@ func describeModel(s *Snapshot, m *Model) ListedModel {
 }
 
 // isAgentMismatch reports whether a problem says that sidecars cannot apply their settings.
-func isAgentMismatch(problem *Problem) bool {
-	return problem.Type == "AgentCurrent" && problem.Reason != "Behind"
+func isAgentMismatch(problem *v1beta1.ProblemStatus) bool {
+	return problem.Type == v1beta1.AgentCurrent && problem.Reason != v1beta1.ReasonBehind
 }
 
 // judgeLogging runs the model's own rules, which end with the step settings, and then looks at its sink.
@@ -138,12 +139,12 @@ func judgeLogging(s *Snapshot, m *Model) (_ Logged, reason string) {
 	}
 
 	hasURL := m.Settings.Sink.URL != ""
-	switch problem := findProblem(m.problems, "SinkResolved"); {
+	switch problem := findProblem(m.problems, v1beta1.SinkResolved); {
 	case problem != nil:
 		return LoggedNo, problem.Message
 	case m.Settings.Off && hasURL && m.controller == "":
 		return LoggedNo, "its settings turn logging off"
-	case logged == LoggedYes && slices.Contains(m.truncated, "SinkResolved"):
+	case logged == LoggedYes && slices.Contains(m.truncated, v1beta1.SinkResolved):
 		return LoggedUnknown, m.explainTruncated().Message
 	case logged == LoggedYes && m.SinkRef == nil && !hasURL:
 		return LoggedUnknown, unknownSink.Message
@@ -154,7 +155,7 @@ func judgeLogging(s *Snapshot, m *Model) (_ Logged, reason string) {
 
 // loggedDespite says how much of a model is logged if a step has failed.
 func (m *Model) loggedDespite(failed Step) Logged {
-	isRefused := findProblem(m.problems, "SinkResolved") != nil
+	isRefused := findProblem(m.problems, v1beta1.SinkResolved) != nil
 	switch hasAgent := m.deploysAgent || len(m.Agents) > 0; {
 	case !hasAgent, isRefused, failed == StepOptIn:
 		return LoggedNo

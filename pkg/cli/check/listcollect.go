@@ -18,6 +18,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
 // ListOptions select the models to list.
@@ -100,8 +103,8 @@ func (o *clusterObjects) split() []*Snapshot {
 		}
 		return snapshots[namespace]
 	}
-	distribute(o.InferenceServices, func(n string) *List[InferenceService] { return &in(n).InferenceServices })
-	distribute(o.Bindings, func(n string) *List[Binding] { return &in(n).Bindings })
+	distribute(o.InferenceServices, func(n string) *List[v1beta1.InferenceService] { return &in(n).InferenceServices })
+	distribute(o.Bindings, func(n string) *List[bindingsv1beta1.LoggerBinding] { return &in(n).Bindings })
 	distribute(o.KnativeServices, func(n string) *List[KnativeService] { return &in(n).KnativeServices })
 	distribute(o.Revisions, func(n string) *List[Revision] { return &in(n).Revisions })
 	distribute(o.LLMServices, func(n string) *List[LLMService] { return &in(n).LLMServices })
@@ -148,7 +151,7 @@ func distribute[T any, P objectPointer[T]](from List[T], listIn func(namespace s
 // modelLabels returns the labels of the objects that can be models, by RESOURCE/NAME.
 func (s *Snapshot) modelLabels() map[string]labels.Set {
 	all := make(map[string]labels.Set)
-	addLabels(all, "inferenceservice."+sidenoteGroup, s.InferenceServices)
+	addLabels(all, sidenoteResource, s.InferenceServices)
 	addLabels(all, kserveResource, s.KServeServices)
 	addLabels(all, "llmisvc", s.LLMServices)
 	addLabels(all, "ksvc", s.KnativeServices)

@@ -18,6 +18,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -53,7 +55,7 @@ type LLMService struct {
 	Spec              struct {
 		BaseRefs []loggerspec.ObjectReference `json:"baseRefs"`
 	} `json:"spec"`
-	Status ObjectStatus `json:"status"`
+	Status duckv1.Status `json:"status"`
 }
 
 // owningLLMService returns the name of the LLMInferenceService that a pod or a Deployment belongs to, or "".
@@ -179,11 +181,11 @@ func (m *llmModel) configMap(s *Snapshot) Item[corev1.ConfigMap] {
 	return s.LLMSettings
 }
 
-func (m *llmModel) condition(conditionType string) *Condition {
+func (m *llmModel) condition(conditionType apis.ConditionType) *apis.Condition {
 	if m.service == nil {
 		return nil
 	}
-	return m.service.Status.Condition(conditionType)
+	return m.service.Status.GetCondition(conditionType)
 }
 
 // checkConfig checks that the model refers to Sidenote's LLMInferenceServiceConfig, and that KServe has merged it.

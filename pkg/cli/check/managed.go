@@ -11,12 +11,16 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
 // checkObserved returns nil unless the controller is down, or has not processed the object's latest generation.
-func (m *managedModel) checkObserved(s *Snapshot, object *metav1.ObjectMeta, status *ObjectStatus) []Result {
+func (m *managedModel) checkObserved(s *Snapshot, object *metav1.ObjectMeta, status *duckv1.Status) []Result {
 	if s.isDown(m.controller) {
 		return []Result{blockedBy(StepController)}
 	}
@@ -48,8 +52,9 @@ func lastChange(object *metav1.ObjectMeta) time.Time {
 func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	for _, problem := range m.problems {
 		// Skip NoSink here, because the step "sink" reports its cause.
-		if problem.Type == "SubjectsBound" || (problem.Type == "LoggerReady" && problem.Reason != "NoSink") {
-			return []Result{problem.result(Failure)}
+		if problem.Type == bindingsv1beta1.SubjectsBound ||
+			(problem.Type == v1beta1.LoggerReady && problem.Reason != v1beta1.ReasonNoSink) {
+			return []Result{problemResult(Failure, &problem)}
 		}
 	}
 	if err := cmp.Or(s.KnativeServices.Err, s.Revisions.Err); err != nil {
@@ -75,7 +80,7 @@ func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
 
 // isStarting reports whether Knative still waits for a new Revision, and has seen no failure.
 func (m *managedModel) isStarting(s *Snapshot) bool {
-	return m.service != nil && findFunc(m.service.Status.Conditions, (*Condition).IsFalse) == nil &&
+	return m.service != nil && findFunc(m.service.Status.Conditions, (*apis.Condition).IsFalse) == nil &&
 		s.Time.Sub(lastChange(&m.service.ObjectMeta)) < startGrace
 }
 
@@ -96,10 +101,10 @@ func (m *managedModel) checkServing(s *Snapshot) []Result {
 	}
 
 	// Conditions are ordered so that the first one that is not True best explains the failure.
-	conditions := []*Condition{m.readyCondition}
+	conditions := []*apis.Condition{m.readyCondition}
 	if m.service != nil {
 		status := &m.service.Status
-		conditions = append(conditions, status.Condition("ConfigurationsReady"), status.Condition("Ready"))
+		conditions = append(conditions, status.GetCondition("ConfigurationsReady"), status.GetCondition(apis.ConditionReady))
 	}
 	message := "no Revision serves the model"
 	for _, condition := range conditions {

@@ -12,8 +12,10 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -67,10 +69,10 @@ type Model struct {
 	// controller is the Deployment of the control plane that serves the model, if there is one.
 	controller string
 	// problems are those that the controller reports for this model.
-	problems []Problem
+	problems []v1beta1.ProblemStatus
 	// truncated is set if the binding's size-limited status has no entry for this model. It lists the types of problems
 	// that the status leaves out, any of which may affect this model.
-	truncated []string
+	truncated []apis.ConditionType
 	// matches caches the result of Snapshot.matchTriggers.
 	matches []*triggerMatch
 	// isShared is true if a model of another Resource has the same Name.

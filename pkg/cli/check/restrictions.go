@@ -12,19 +12,21 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
-const configSource = "ConfigMap config-logger"
+const configSource = "ConfigMap " + config.LoggerConfigName
 
 // configRestrictions returns the restrictions that the ConfigMap config-logger is known to have.
 func (s *Snapshot) configRestrictions() (restrictions selection.Restrictions) {
 	for _, configMap := range s.LoggerConfigs.Items {
-		rules, _ := agentconfig.ParseRedact([]byte(configMap.Data["redact"])) // The webhook rejects invalid rules.
+		rules, _ := agentconfig.ParseRedact([]byte(configMap.Data[config.RedactKey])) // The webhook has checked them.
 		events := loggerspec.EventSpec{
-			Payload: agentconfig.Payload(configMap.Data["payload"]),
+			Payload: agentconfig.Payload(configMap.Data[config.PayloadKey]),
 			Redact:  new(loggerspec.Redact(rules)),
 		}
 		restrictions = append(restrictions, selection.NewRestrictions(configSource, events)...)
@@ -77,8 +79,8 @@ func (m *Model) findIgnoredBan(settings admin.SettingsStatus) string {
 
 // reportsCannotRedact reports whether the controller's status already says that a Revision's sidecars are too old.
 func (m *Model) reportsCannotRedact(revision string) bool {
-	return slices.ContainsFunc(m.problems, func(p Problem) bool {
-		return p.Reason == "CannotRedact" && strings.Contains(p.Message, "Revision "+revision+" ")
+	return slices.ContainsFunc(m.problems, func(p v1beta1.ProblemStatus) bool {
+		return p.Reason == v1beta1.ReasonCannotRedact && strings.Contains(p.Message, "Revision "+revision+" ")
 	})
 }
 

@@ -14,11 +14,11 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // guideURL is the page that has a section for each step.
@@ -91,8 +91,8 @@ func notLoggedf(format string, args ...any) Result {
 	return newResult(notLogged, format, args...)
 }
 
-// result returns the problem as a line of a report.
-func (p Problem) result(status Status) Result {
+// problemResult returns a problem as a line of a report.
+func problemResult(status Status, p *v1beta1.ProblemStatus) Result {
 	result := newResult(status, "%s", p.Message)
 	if p.Remedy != "" {
 		result.Remedy = sentence(p.Remedy)

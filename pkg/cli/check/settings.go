@@ -12,7 +12,10 @@ import (
 	"slices"
 	"strings"
 
+	"knative.dev/pkg/apis"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -22,18 +25,18 @@ func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	results := slices.Concat([]Result{m.checkFollowed(s)}, m.checkIgnoredFields(), m.checkArgumentBans(s),
 		m.checkKeys(s))
 	for _, problem := range m.problems {
-		result := problem.result(Warning)
+		result := problemResult(Warning, &problem)
 		switch {
-		case problem.Type == "SinkResolved" || problem.Type == "LoggerReady":
+		case problem.Type == v1beta1.SinkResolved || problem.Type == v1beta1.LoggerReady:
 			continue // The steps sink and agent report these.
-		case problem.Reason == "Behind":
+		case problem.Reason == v1beta1.ReasonBehind:
 			result.Status = Info
-		case problem.Type == "MetadataReady" && problem.Remedy == "":
+		case problem.Type == v1beta1.MetadataReady && problem.Remedy == "":
 			result = result.withRemedy("Correct the model's annotations, or the list in %s.", m.Logger)
 		}
 		results = append(results, result)
 	}
-	if slices.ContainsFunc(m.truncated, func(problemType string) bool { return problemType != "SinkResolved" }) {
+	if slices.ContainsFunc(m.truncated, func(t apis.ConditionType) bool { return t != v1beta1.SinkResolved }) {
 		results = append(results, m.explainTruncated())
 	}
 	return results
@@ -95,8 +98,12 @@ func (m *managedModel) checkIgnoredFields() (results []Result) {
 }
 
 func (m *Model) explainTruncated() Result {
+	var types []string
+	for _, problemType := range m.truncated {
+		types = append(types, string(problemType))
+	}
 	return skippedf("the status of %s omits this model, and problems that may concern it: %s",
-		m.Logger, strings.Join(m.truncated, ", ")).
+		m.Logger, strings.Join(types, ", ")).
 		withRemedy("Fix those that it lists, and run the check again.")
 }
 
@@ -125,7 +132,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 		case settings.Invalid:
 			return warningf("the sidecar rejects its latest settings, and keeps its last ones").
 				withRemedy("Its log says why:\n%s", readLog)
-		case settings.Off && findProblem(m.problems, "SinkResolved") != nil:
+		case settings.Off && findProblem(m.problems, v1beta1.SinkResolved) != nil:
 			// Only inform here, because the step "sink" reports the failure with its cause.
 			return infof("logging is off, because the controller refuses the sink")
 		case settings.Off:

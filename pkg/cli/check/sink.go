@@ -16,6 +16,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -55,14 +56,14 @@ func checkSink(s *Snapshot, m *Model) []Result {
 		found = unknownSink
 	}
 
-	if problem := findProblem(m.problems, "SinkResolved"); problem != nil && found.Status != Failure {
-		result := problem.result(Failure)
+	if problem := findProblem(m.problems, v1beta1.SinkResolved); problem != nil && found.Status != Failure {
+		result := problemResult(Failure, problem)
 		result.Remedy = cmp.Or(result.Remedy, "Correct the sink in "+m.Logger+".")
 		return []Result{result}
 	}
 	// If a sidecar's status is available, the step "delivery" shows whether the sink works.
 	hasAnswered := slices.ContainsFunc(m.Agents, func(agent *Agent) bool { return agent.Status != nil })
-	if found.Status != Failure && slices.Contains(m.truncated, "SinkResolved") && !hasAnswered {
+	if found.Status != Failure && slices.Contains(m.truncated, v1beta1.SinkResolved) && !hasAnswered {
 		return []Result{found, m.explainTruncated()}
 	}
 	return []Result{found}
@@ -169,7 +170,7 @@ func checkKnativeService(objects *NamespaceObjects, d destination, name string) 
 			withRemedy("Create it, or correct the name:\nkubectl -n %s get ksvc", d.namespace)
 	}
 
-	routes := service.Status.Condition("RoutesReady")
+	routes := service.Status.GetCondition("RoutesReady")
 	switch {
 	case routes.IsTrue():
 		return okf("%s is ready", name)

@@ -11,6 +11,9 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/version"
+
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
 // Options select what to check.
@@ -43,11 +46,11 @@ type Snapshot struct {
 	System List[appsv1.Deployment]
 	// LoggerConfigs holds Sidenote's ConfigMap config-logger, from whichever namespace it is in.
 	LoggerConfigs   List[corev1.ConfigMap]
-	ClusterBindings List[Binding]
+	ClusterBindings List[bindingsv1beta1.ClusterLoggerBinding]
 	NamespaceObject Item[corev1.Namespace]
 	// The objects of Options.Namespace that the control plane reads or writes.
-	InferenceServices List[InferenceService]
-	Bindings          List[Binding]
+	InferenceServices List[v1beta1.InferenceService]
+	Bindings          List[bindingsv1beta1.LoggerBinding]
 	KnativeServices   List[KnativeService]
 	// Revisions lists the namespace's Revisions, except those that no Route refers to any longer.
 	Revisions List[Revision]

@@ -36,7 +36,7 @@ func checkSubscribers(s *Snapshot, m *Model) []Result {
 		}
 
 		result := checkReceiver(s, subscriber, name)
-		if result.Status != Failure && match.Status.Condition("SubscriberResolved").IsFalse() {
+		if result.Status != Failure && match.Status.GetCondition("SubscriberResolved").IsFalse() {
 			result = failuref("Knative cannot resolve %s", name).
 				withRemedy("See why:\nkubectl -n %s describe trigger %s", match.Namespace, match.Name)
 		}

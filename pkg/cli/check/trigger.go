@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize/english"
+	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 )
@@ -86,9 +87,9 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 		return failIgnoredFilters(match.Trigger, subject).about(subject).editing(&match.ObjectMeta)
 	}
 
-	ready := match.Status.Condition("Ready")
+	ready := match.Status.GetCondition(apis.ConditionReady)
 	// Leave a missing subscriber to the step "subscriber", which explains it better.
-	isUnready := !ready.IsTrue() && !match.Status.Condition("SubscriberResolved").IsFalse()
+	isUnready := !ready.IsTrue() && !match.Status.GetCondition("SubscriberResolved").IsFalse()
 
 	var result Result
 	switch {
@@ -98,7 +99,7 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 	case !match.getsEvents():
 		result = describeMismatch(s, m, match, isRequired)
 	case isUnready:
-		result = failuref("Trigger %s matches, but is not ready%s", subject, describeUnready(&match.Status.ObjectStatus)).
+		result = failuref("Trigger %s matches, but is not ready%s", subject, describeUnready(&match.Status.Status)).
 			withRemedy("See why:\nkubectl -n %s describe trigger %s", match.Namespace, match.Name)
 		if !ready.IsFalse() && s.Time.Sub(lastChange(&match.ObjectMeta)) < triggerGrace {
 			result = warningf("Trigger %s matches, but is not ready yet", subject).withRemedy("Run the check again.")

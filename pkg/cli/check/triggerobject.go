@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 )
@@ -21,7 +22,7 @@ type Trigger struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              triggerfilter.TriggerSpec `json:"spec"`
 	Status            struct {
-		ObjectStatus
+		duckv1.Status
 		SubscriberURI string `json:"subscriberUri"`
 	} `json:"status"`
 

@@ -11,7 +11,6 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
@@ -77,25 +76,12 @@ func newClusterCandidate(
 	}, true
 }
 
-// Describe returns a binding as package selection takes it. Its name is in meta, and subjectName is empty if it selects
-// by label.
-func Describe(meta *metav1.ObjectMeta, subjectName string, spec *bindingsv1beta1.CommonSpec) selection.Binding {
-	var logger v1beta1.LoggerSpec
-	if spec.Logger != nil {
-		logger = *spec.Logger
-	}
-	hasOtherFields := logger.Sink != nil || logger.URL != nil || logger.Delivery != nil || logger.Spool != nil ||
-		logger.Resources != nil
-	rank := selection.Rank{Namespace: meta.Namespace, Name: meta.Name, SubjectName: subjectName}
-	return selection.NewBinding(rank, logger.EventSpec, hasOtherFields)
-}
-
 // selecting returns the candidates that select object, and their descriptions in the same order.
 func selecting(candidates []candidate, object metav1.Object) (selected []candidate, bindings []selection.Binding) {
 	for _, c := range candidates {
 		if c.selector.Selects(object) {
 			selected = append(selected, c)
-			bindings = append(bindings, Describe(c.meta, c.subjectName, c.spec))
+			bindings = append(bindings, selection.NewBinding(c.meta, c.subjectName, c.spec.Logger))
 		}
 	}
 	return selected, bindings

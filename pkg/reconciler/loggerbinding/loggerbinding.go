@@ -141,7 +141,7 @@ func (b bindingView) isClusterScoped() bool {
 
 // describe omits the name of the subject, which matters only for the order of bindings.
 func (b bindingView) describe() selection.Binding {
-	return binding.Describe(&b.meta, "", b.spec)
+	return selection.NewBinding(&b.meta, "", b.spec.Logger)
 }
 
 func (b bindingView) logger() *v1beta1.LoggerSpec {

@@ -6,8 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 // Package triggerfilter evaluates the filters of a Knative Trigger (spec.filters).
 //
 // Eventing's own implementation, knative.dev/eventing/pkg/eventfilter, imports Knative's API types and the typed
-// Kubernetes clients, which would nearly double the source that the CLI is built from. The tests check that both
-// implementations agree.
+// Kubernetes clients, which take long to compile. The tests check that both implementations agree.
 package triggerfilter
 
 import (

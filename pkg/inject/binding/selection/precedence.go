@@ -10,7 +10,9 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
@@ -84,9 +86,13 @@ type Binding struct {
 	Restrictions Restrictions
 }
 
-// NewBinding describes a binding. The field OnlyRestricts of rank is derived from the logger: events is its EventSpec,
-// and hasOtherFields says whether it has any field outside of that, such as a sink.
-func NewBinding(rank Rank, events loggerspec.EventSpec, hasOtherFields bool) Binding {
+// NewBinding describes a binding. subjectName is empty if it selects by label, and logger may be nil.
+func NewBinding(object metav1.Object, subjectName string, logger *v1beta1.LoggerSpec) Binding {
+	rank := Rank{Namespace: object.GetNamespace(), Name: object.GetName(), SubjectName: subjectName}
+	logger = cmp.Or(logger, new(v1beta1.LoggerSpec))
+	events := logger.EventSpec
+	hasOtherFields := logger.Sink != nil || logger.URL != nil || logger.Delivery != nil || logger.Spool != nil ||
+		logger.Resources != nil
 	if !hasOtherFields && (events.Payload == agentconfig.PayloadNone || events.Redact != nil) {
 		rest := events
 		rest.PayloadOptOutHeader, rest.Redact = "", nil

@@ -10,20 +10,21 @@ import (
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
-	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // parseBinding parses "NAME {logger}". A name in capitals is that of a ClusterLoggerBinding.
 func parseBinding(text string) selection.Binding {
 	name, logger, _ := strings.Cut(text, " ")
-	rank := selection.Rank{Name: name}
+	meta := metav1.ObjectMeta{Name: name}
 	if name != strings.ToUpper(name) {
-		rank.Namespace = "team"
+		meta.Namespace = "team"
 	}
-	spec := fixture.FromYAML[loggerspec.Spec](logger)
-	return selection.NewBinding(rank, spec.EventSpec, spec.URL != nil)
+	return selection.NewBinding(&meta, "", fixture.FromYAML[v1beta1.LoggerSpec](logger))
 }
 
 func TestDecide(t *testing.T) {

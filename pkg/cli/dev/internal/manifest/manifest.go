@@ -14,15 +14,12 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
-
-const predictorComponent = "predictor"
-
-// components are the parts of an InferenceService that each get a Knative Service.
-var components = []string{predictorComponent, "transformer", "explainer"}
 
 var errBinding = errors.New("sidenote dev does not run bindings: " +
 	"put its logger into an InferenceService of serving.kubeflow.org/v1beta1, or leave the binding out")
@@ -68,16 +65,17 @@ func Read(paths []string) (*Manifests, error) {
 	}
 
 	var manifests Manifests
+	bindingsVersion := bindingsv1beta1.SchemeGroupVersion.String()
 	for _, obj := range objects {
 		obj.Metadata.Namespace = cmp.Or(obj.Metadata.Namespace, "default")
 		obj.namespace = namespaces[obj.Metadata.Namespace]
 		switch obj.APIVersion + " " + obj.Kind {
 		case "v1 Namespace": // It only supplies attributes.
-		case "serving.kubeflow.org/v1beta1 InferenceService":
+		case v1beta1.SchemeGroupVersion.String() + " InferenceService":
 			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveLogger))
 		case "serving.kserve.io/v1beta1 InferenceService":
 			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveKServeLogger))
-		case "bindings.sidenote.dev/v1beta1 LoggerBinding", "bindings.sidenote.dev/v1beta1 ClusterLoggerBinding":
+		case bindingsVersion + " LoggerBinding", bindingsVersion + " ClusterLoggerBinding":
 			// Reject a binding instead of ignoring it, or its Triggers would seem to match nothing.
 			errs = append(errs, obj.fieldError("kind", errBinding))
 		case "eventing.knative.dev/v1 Trigger":
@@ -107,11 +105,11 @@ func (m *Manifests) addInferenceService(obj *object, resolve func(*Model, *objec
 
 	var errs []error
 	hasLogger := false
-	for _, name := range components {
+	for _, name := range v1beta1.ComponentTypes() {
 		var component componentSpec
-		if value, exists := spec[name]; exists {
+		if value, exists := spec[string(name)]; exists {
 			if err := json.Unmarshal(value, &component); err != nil {
-				return obj.fieldError("spec."+name, err)
+				return obj.fieldError(name.Path(), err)
 			}
 		}
 		if component.Logger == nil {
@@ -130,17 +128,17 @@ func (m *Manifests) addInferenceService(obj *object, resolve func(*Model, *objec
 }
 
 // newComponentModel returns the model for a component of an InferenceService, without a logger.
-func newComponentModel(inferenceService *object, component string) Model {
+func newComponentModel(inferenceService *object, component v1beta1.ComponentType) Model {
 	name := inferenceService.Metadata.Name
 	model := Model{
 		Name:             name,
 		Namespace:        inferenceService.Metadata.Namespace,
-		Service:          name + "-" + component + "-default",
+		Service:          (&v1beta1.InferenceService{ObjectMeta: inferenceService.Metadata}).ServiceName(component),
 		InferenceService: name,
-		Component:        component,
+		Component:        string(component),
 	}
-	if component != predictorComponent {
-		model.Name += "-" + component
+	if component != v1beta1.PredictorComponent {
+		model.Name += "-" + model.Component
 	}
 	return model
 }
