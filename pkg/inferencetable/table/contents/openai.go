@@ -64,6 +64,9 @@ func (d requestDecoder) decodeOpenAIStyle(body payload.Body, p *payload.Payload)
 	p.User = user.Claim().Value
 
 	for i, value := range values {
+		if !value.Exists() {
+			continue
+		}
 		name, role := PromptFields[i].Name, PromptFields[i].Role
 		if name == "texts" && d.Operation() == payload.OperationEmbeddings {
 			role = llm.RoleUser // There is no query.
