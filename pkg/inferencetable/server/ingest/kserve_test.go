@@ -100,6 +100,8 @@ func TestKServeLoggerResponseType(t *testing.T) {
 		{csvType, "1\n0\n", csvType},
 		{jsonType, "1\n0\n", csvType},
 		{jsonType, "label,score\r\ncat,0.9\r\n", csvType},
+		{jsonType, "label;score\ncat;0.9", csvType},
+		{jsonType, "label;score\ncat;0,9", csvType},
 		{jsonType, "0.9", jsonType},
 		{jsonType, `"cat"`, jsonType},
 		{jsonType, "Internal Server Error", jsonType},
