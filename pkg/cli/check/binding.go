@@ -67,7 +67,8 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 			continue
 		}
 		m := boundModel{managedModel: newManagedModel(s, describeService(service), service)}
-		switch selected, descriptions := s.selecting(service); {
+		selected, descriptions := s.selecting(service)
+		switch {
 		case len(selected) == 0:
 		case s.hasOptedOut():
 			// The namespace has not opted in, so no binding applies. Prefer to report a LoggerBinding over a
@@ -77,7 +78,11 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 			decision := selection.Decide(descriptions)
 			m.binding, m.restrictions, m.overruled = selected[decision.Winner], decision.Restrictions, decision.Overruled
 		}
-		m.resolve(s)
+		if err := s.findMalformedBinding(selected); err != nil {
+			m.skipMalformed(s, err)
+		} else {
+			m.resolve(s)
+		}
 		models = append(models, m.Model)
 	}
 	return models
@@ -273,7 +278,11 @@ func checkIdleBindings(s *Snapshot) []Result {
 		selected := findFunc(s.KnativeServices.Items, func(service *KnativeService) bool {
 			return !selection.IsOwnedBySidenote(service) && selects(binding, service)
 		})
-		if selected == nil {
+		switch err := s.Bindings.findMalformed(binding); {
+		case selected != nil:
+		case err != nil:
+			results = append(results, err.result().about(binding.Name))
+		default:
 			results = append(results, infof("%s selects no Knative Service", bindingName(binding)).about(binding.Name))
 		}
 	}

@@ -157,9 +157,9 @@ func (c *collector) readInstallation(s *Snapshot) {
 }
 
 func (c *collector) readManagedModels(s *Snapshot) {
-	list(c, &s.ClusterBindings, resource{bindings.GroupName, "v1beta1", "clusterloggerbindings"}, "")
-	list(c, &s.Bindings, resource{bindings.GroupName, "v1beta1", "loggerbindings"}, s.Namespace)
-	list(c, &s.InferenceServices, resource{serving.GroupName, "v1beta1", "inferenceservices"}, s.Namespace)
+	listEach(c, &s.ClusterBindings, resource{bindings.GroupName, "v1beta1", "clusterloggerbindings"}, "")
+	listEach(c, &s.Bindings, resource{bindings.GroupName, "v1beta1", "loggerbindings"}, s.Namespace)
+	listEach(c, &s.InferenceServices, resource{serving.GroupName, "v1beta1", "inferenceservices"}, s.Namespace)
 	list(c, &s.KnativeServices, resource{"serving.knative.dev", "v1", "services"}, s.Namespace)
 	listSelected(c, &s.Revisions, resource{"serving.knative.dev", "v1", "revisions"}, s.Namespace,
 		withLabels("serving.knative.dev/routingState!=reserve"))
@@ -245,17 +245,19 @@ func list[T any](c *collector, into *List[T], r resource, namespace string) {
 
 // listSelected starts to list the objects that the selectors in query match, in pages.
 func listSelected[T any](c *collector, into *List[T], r resource, namespace string, query url.Values) {
-	c.reads.Go(func() {
-		items, err := kube.List[T](c.ctx, c.read, r.path(namespace, ""), query)
-		switch {
-		case err == nil:
-			into.Items = items
-		case c.isAbsent(r, err):
-			into.IsAbsent = true
-		default:
-			into.Err = &readError{action: r.action("list", namespace), err: err}
-		}
-	})
+	c.reads.Go(func() { *into = readList[T](c, r, namespace, query) })
+}
+
+func readList[T any](c *collector, r resource, namespace string, query url.Values) List[T] {
+	items, err := kube.List[T](c.ctx, c.read, r.path(namespace, ""), query)
+	switch {
+	case err == nil:
+		return List[T]{Items: items}
+	case c.isAbsent(r, err):
+		return List[T]{IsAbsent: true}
+	default:
+		return List[T]{Err: &readError{action: r.action("list", namespace), err: err}}
+	}
 }
 
 // get reads an object in the background. c.reads tracks its completion.

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package check
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -37,12 +38,26 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 		Metadata: isvc.MetadataObject(),
 		Logger:   "the InferenceService",
 	}
+	if component != v1beta1.PredictorComponent {
+		model.Component = string(component)
+	}
 	service := findFunc(s.KnativeServices.Items, func(k *KnativeService) bool {
 		return k.Name == model.Workload && selection.IsOwnedBySidenote(k)
 	})
 	m := newManagedModel(s, model, service)
 
+	var selected []*anyBinding
+	var bindings []selection.Binding
 	logger := isvc.Spec.Component(component).Logger
+	if logger != nil && !s.hasOptedOut() {
+		selected, bindings = s.selecting(isvc)
+		// Only a ClusterLoggerBinding restricts this logger.
+		selected = slices.DeleteFunc(selected, func(b *anyBinding) bool { return b.Namespace != "" })
+	}
+	if err := cmp.Or(s.InferenceServices.findMalformed(isvc), s.findMalformedBinding(selected)); err != nil {
+		m.skipMalformed(s, err)
+		return model
+	}
 	if logger == nil {
 		model.rules = []rule{always(StepLogger, notLoggedf("the InferenceService has no logger").
 			withRemedy("Add spec.predictor.logger to it."))}
@@ -51,7 +66,6 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 
 	status := isvc.Status.Logger
 	if component != v1beta1.PredictorComponent {
-		model.Component = string(component)
 		status = isvc.Status.Components[component].Logger
 	}
 	if status == nil {
@@ -61,10 +75,7 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 	m.problems = status.Problems
 	m.isReported = true
 	m.reportedRestrictions = status.Restrictions
-	if !s.hasOptedOut() {
-		_, bindings := s.selecting(isvc)
-		m.restrictions = selection.RestrictOwnLogger(bindings)
-	}
+	m.restrictions = selection.RestrictOwnLogger(bindings)
 	m.readyCondition = isvc.Status.GetCondition(component.ReadyCondition())
 	m.setSettings(s, logger, status.Sink)
 	servesTemplate := len(m.routes) > 0 && m.routes[0].revision != nil &&

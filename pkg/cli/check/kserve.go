@@ -62,7 +62,8 @@ type kserveConfig struct {
 }
 
 func (c *collector) readKServe(s *Snapshot) {
-	list(c, &s.KServeServices, resource{kserveGroup, "v1beta1", "inferenceservices"}, s.Namespace)
+	// Only the metadata of these decides anything.
+	listEach(c, &s.KServeServices, resource{kserveGroup, "v1beta1", "inferenceservices"}, s.Namespace)
 	listSelected(c, &s.KServeConfigs, resource{"", "v1", "configmaps"}, allNamespaces,
 		url.Values{"fieldSelector": {"metadata.name=" + kserveConfigName}})
 }

@@ -96,7 +96,7 @@ func describeModel(s *Snapshot, m *Model) ListedModel {
 		}
 	}
 
-	if listed.Logged != LoggedNo && isKnown {
+	if listed.Logged != LoggedNo && isKnown && !m.isMalformed {
 		listed.Bodies = &hasBodies
 	}
 	listed.Reason = sanitize(listed.Reason)

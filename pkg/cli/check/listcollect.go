@@ -91,6 +91,9 @@ func (o *clusterObjects) gaps() (gaps []string) {
 			gaps = append(gaps, sanitize(unread(err).Message))
 		}
 	}
+	for _, err := range slices.Concat(o.ClusterBindings.Malformed, o.Bindings.Malformed) {
+		gaps = append(gaps, sanitize(err.Error()))
+	}
 	return gaps
 }
 

@@ -73,6 +73,8 @@ type Model struct {
 	// truncated is set if the binding's size-limited status has no entry for this model. It lists the types of problems
 	// that the status leaves out, any of which may affect this model.
 	truncated []apis.ConditionType
+	// isMalformed is true if an object that may decide the model's logger could not be decoded.
+	isMalformed bool
 	// matches caches the result of Snapshot.matchTriggers.
 	matches []*triggerMatch
 	// isShared is true if a model of another Resource has the same Name.

@@ -92,6 +92,8 @@ func (s *Snapshot) indexRevisions() {
 // List is the outcome of listing a resource. A step must not conclude anything from Items if Err is set.
 type List[T any] struct {
 	Items []T
+	// Malformed names the items that are decoded only in part. Only listEach keeps such items.
+	Malformed []malformedError
 	// IsAbsent is true if the cluster does not have the resource, because its CRD is not installed. Err is then nil.
 	IsAbsent bool
 	// Err is why the read failed. [unread] turns it into a result.

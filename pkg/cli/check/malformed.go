@@ -1,0 +1,85 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package check
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// listEach is like list, but an object that does not fit its type, as one of a later release may not, does not fail
+// the others. It keeps the fields that do fit, and gets an entry in [List.Malformed].
+func listEach[T any, P objectPointer[T]](c *collector, into *List[T], r resource, namespace string) {
+	c.reads.Go(func() {
+		objects := readList[json.RawMessage](c, r, namespace, nil)
+		*into = List[T]{Items: make([]T, len(objects.Items)), IsAbsent: objects.IsAbsent, Err: objects.Err}
+		for i, data := range objects.Items {
+			object := P(&into.Items[i])
+			err := jsonv2.Unmarshal(data, object, jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
+			if err == nil {
+				continue
+			}
+			_ = jsonv1.Unmarshal(data, object) // Unlike encoding/json, it continues after an invalid URL or quantity.
+			into.Malformed = append(into.Malformed, malformedError{r.plural, objectKey(object), invalidField(err)})
+		}
+	})
+}
+
+// invalidField returns the path of the field that an error of decoding is about.
+func invalidField(err error) string {
+	if semantic, isSemantic := errors.AsType[*jsonv2.SemanticError](err); isSemantic {
+		return strings.Join(slices.Collect(semantic.JSONPointer.Tokens()), ".")
+	}
+	return "a field"
+}
+
+func objectKey(object metav1.Object) string {
+	return strings.TrimPrefix(object.GetNamespace()+"/"+object.GetName(), "/")
+}
+
+// malformedError names a field that does not fit its type. It omits the value, because a URL can hold a secret.
+type malformedError struct {
+	resource, object, field string
+}
+
+func (e *malformedError) Error() string {
+	return fmt.Sprintf("cannot read %s of %s %s", e.field, e.resource, e.object)
+}
+
+func (e *malformedError) result() Result {
+	return unread(e).withRemedy("Correct the field, or use the release of sidenote that the cluster runs.")
+}
+
+// findMalformed returns why an item was decoded only in part, or nil.
+func (l *List[T]) findMalformed(item metav1.Object) *malformedError {
+	return findFunc(l.Malformed, func(e *malformedError) bool { return e.object == objectKey(item) })
+}
+
+// findMalformedBinding returns why one of some bindings was decoded only in part, or nil.
+func (s *Snapshot) findMalformedBinding(bindings []*anyBinding) *malformedError {
+	for _, binding := range bindings {
+		if err := cmp.Or(s.Bindings.findMalformed(binding), s.ClusterBindings.findMalformed(binding)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipMalformed ends the model's steps at its logger, which a malformed object may decide.
+func (m *managedModel) skipMalformed(s *Snapshot, err *malformedError) {
+	result := err.result()
+	result.isConclusion = true
+	m.setSettings(s, nil, nil)
+	m.isMalformed, m.rules = true, []rule{always(StepLogger, result)}
+}
