@@ -136,13 +136,20 @@ func correctResponseType(requestType, body string) string {
 // type could say for certain. The stored type then decides for every reader.
 func isTableOfScores(text string) bool {
 	var last bodyparse.Span
-	for scanner := bodyparse.NewCSVScanner(text); scanner.More(); {
-		for field := range scanner.Record() {
-			last = field
+	var records, cells int
+	scanner := bodyparse.NewCSVScanner(text)
+	// Prose has semicolons and tabs too. Read as cells, "PIN:\t1234" would hide the value's name from redaction.
+	mayBeProse := scanner.Separator != ','
+	for ; scanner.More(); records++ {
+		for last = range scanner.Record() {
+			if cell := strings.TrimSpace(last.In(text)); mayBeProse && strings.TrimRight(cell, ":=") != cell {
+				return false
+			}
+			cells++
 		}
 	}
 	_, err := strconv.ParseFloat(strings.Replace(last.In(text), ",", ".", 1), 64) // It may have a decimal comma.
-	return last.Start > 0 && err == nil
+	return err == nil && cells > 1 && (records > 1 || !mayBeProse)
 }
 
 // hasUnrecognizedAnswer reports whether x holds an LLM response from KServe's logger that could not be decoded without
