@@ -55,10 +55,10 @@ func TestPartsRecordWhatIsInexact(t *testing.T) {
 	} {
 		decoder, body := payload.ForPath(test.path), textBody(test.body)
 		if got := formatParts(contents.Request(decoder, body).Messages); got != test.wantRequest {
-			t.Errorf("%s: DecodeRequest gives %q, want %q", name, got, test.wantRequest)
+			t.Errorf("%s: Request gives %q, want %q", name, got, test.wantRequest)
 		}
 		if got := formatParts(contents.Chat(decoder, body).Messages); got != test.wantChat {
-			t.Errorf("%s: DecodeChat gives %q, want %q", name, got, test.wantChat)
+			t.Errorf("%s: Chat gives %q, want %q", name, got, test.wantChat)
 		}
 	}
 }

@@ -147,7 +147,7 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 }
 
 // ListCompleteness returns the lost-event summaries of the UTC days in a filter's period, newest first. Only conditions
-// on namespace and service apply. It returns nil for a team's query, or if the querier is not a [store.Store].
+// on namespace and service apply. It returns nil for a team's query, or if the querier is not a [wholetable.Table].
 func ListCompleteness(ctx context.Context, querier table.Querier, filter table.Filter) ([]completeness.Summary, error) {
 	store, isStore := querier.(interface {
 		Completeness(context.Context, time.Time) ([]completeness.Summary, error)

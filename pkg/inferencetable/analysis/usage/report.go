@@ -135,7 +135,7 @@ type Row struct {
 }
 
 // NewReport computes a report of the inferences that match. It also asks for lost events and removed rows, if the
-// querier has these methods of [store.Store].
+// querier has these methods of [wholetable.Table].
 //
 // The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
 func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {

@@ -401,7 +401,6 @@ func (l *turnLookup) findListed(
 func (l *turnLookup) sumPartition(
 	ctx context.Context, _ *Partition, set rowset.RowSet, rows rowset.Selection,
 ) ([]*turnTotals, error) {
-
 	totals := make(map[int]*turnTotals)
 	// Point every row at a throwaway total first. In a corrupt file, the scan below can skip a row, which would otherwise
 	// be left with a nil pointer.

@@ -150,7 +150,7 @@ func CutResult(text string) (result llm.Part, rest string, isFound bool) {
 	return result, rest, true
 }
 
-// OwnWords returns [Text] without what a client inserted. See [SplitInserted] and [Message.IsToolMedia].
+// OwnWords returns [Text] without what a client inserted. See [SplitInserted] and [llm.Message.IsToolMedia].
 func OwnWords(m llm.Message) string {
 	if m.IsToolMedia {
 		return ""
