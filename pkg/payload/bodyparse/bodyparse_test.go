@@ -38,6 +38,8 @@ func TestClassify(t *testing.T) {
 		"truncated character":    {"", "caf\xc3", Text, ""},
 		"Latin-1":                {latin1, "caf\xe9", Text, "café"},
 		"UTF-8 as Latin-1":       {latin1, "café", Text, ""},
+		"ISO-2022-JP":            {"text/csv;charset=ISO-2022-JP", "\x1b$B;3ED\x1b(B,1", CSV, "山田,1"},
+		"false ISO-2022-JP":      {"text/csv;charset=ISO-2022-JP", "山田,1", CSV, "山田,1"},
 		"Shift JIS":              {"text/csv;charset=Shift_JIS", "\x8eR\x93c,1", CSV, "山田,1"},
 		"mark against a charset": {latin1, "\xfe\xff\x00[\x00]", JSON, "[]"},
 		"UTF-16":                 {"text/plain; charset=utf-16le", "h\x00i\x00", Text, "hi"},

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/japanese"
 	xunicode "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
@@ -55,7 +56,9 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 
 	hasMark := MarkedCharset(jsonview.View(data)) != nil
 	charset := declaredCharset(contentType)
-	if (charset == nil && !hasMark) || isUTF8(data) || Declared(contentType) == Binary ||
+	// ISO-2022-JP has only ASCII bytes, and shifts to Japanese with an ESC.
+	isShifted := charset == japanese.ISO2022JP && bytes.Contains(data, []byte("\x1b$"))
+	if (charset == nil && !hasMark) || (isUTF8(data) && !isShifted) || Declared(contentType) == Binary ||
 		findBoundary(jsonview.View(data)) >= 0 || LooksBinary(transcode(charset, data[:min(len(data), headBytes)])) {
 		return data, false
 	}

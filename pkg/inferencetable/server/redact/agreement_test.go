@@ -58,6 +58,7 @@ var charsets = []struct {
 	{"iso-8859-2", "Łukasz", charmap.ISO8859_2},
 	{"koi8-r", "Петров", charmap.KOI8R},
 	{"Shift_JIS", "山田表", japanese.ShiftJIS},
+	{"ISO-2022-JP", "山田表", japanese.ISO2022JP},
 	{"utf-16be", "Bäumler", unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)},
 	{"", "山田表", unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)},
 }
