@@ -58,6 +58,8 @@ func TestShapes(t *testing.T) {
 	}{
 		{"a turn", "/ws", turn, `{"type":"codex.rate_limits"}`, "openai-responses chat 0 Hi *"},
 		{"a turn at another API's path", "/api/embed", turn, ``, "openai-responses chat 0 Hi "},
+		{"a turn at a chat's path", "/api/chat", turn, ``, "openai-responses chat 0 Hi "},
+		{"a long one", "/api/chat", `{"x":"` + strings.Repeat("x", 9000) + `",` + turn[1:], ``, "openai-responses chat 0 Hi "},
 		{"a turn without input", "/ws", `{"model":"m","type": "response.create"}`, ``, "openai-responses chat 0 * "},
 		{"a late field", "/x", `{"x":"` + strings.Repeat("x", 9000) + `",` + messages + `}`, ``, "openai-chat chat 0 Hi "},
 		{"a rejected chat", "/invocations", chat, `{"error":{"message":"Too long"}}`, "openai-chat chat 0 Hi Too long"},
