@@ -220,7 +220,7 @@ func TestPanicLosesOnlyEvents(t *testing.T) {
 // bodies instead of being lost.
 func TestBodiesLeaveMemoryForEvents(t *testing.T) {
 	sender := new(fakeSender)
-	recorder := newRecorder(sender, memory.NewLimiter(16<<20), time.Now)
+	recorder := newRecorder(sender, memory.NewLimiter(32<<20), time.Now) // Its headroom fits all events without bodies.
 
 	// No event is built until the end. The bodies get smaller in each round, to fill the memory that is still free.
 	exchanges := 0
@@ -236,6 +236,24 @@ func TestBodiesLeaveMemoryForEvents(t *testing.T) {
 	buildQueuedEvents(recorder)
 	if sender.sent != 2*exchanges || sender.lostToMemory != 0 {
 		t.Errorf("got %d sent and %d lost events, want %d and 0", sender.sent, sender.lostToMemory, 2*exchanges)
+	}
+}
+
+func TestContentLengthIsTrustedAsTheBodyArrives(t *testing.T) {
+	const declared, overhead = 600 << 10, 32 << 10
+	for _, test := range []struct{ arrived, wantBuffer int64 }{{64 << 10, 64 << 10}, {65 << 10, 640 << 10}} {
+		limiter := memory.NewLimiter(16 << 20)
+		model := func(r *http.Request) (*http.Response, error) {
+			for range test.arrived >> 10 {
+				_, _ = io.CopyN(io.Discard, r.Body, 1<<10)
+			}
+			if used := limiter.Used(); used < test.wantBuffer || used > test.wantBuffer+overhead {
+				t.Errorf("after %d bytes, %d are reserved, want about %d", test.arrived, used, test.wantBuffer)
+			}
+			return echo(r)
+		}
+		recorder := newRecorder(new(fakeSender), limiter, time.Now)
+		post(t, recorder, model, predictPath, strings.NewReader(strings.Repeat("x", declared))).Body.Close()
 	}
 }
 
