@@ -30,7 +30,8 @@ const (
 func (n sensitiveNames) findValues(text string) iter.Seq[payload.Span] {
 	return func(yield func(payload.Span) bool) {
 		for i := 0; i < len(text) && len(n) > 0; i++ {
-			isOperator := text[i] == ':' || text[i] == '=' || text[i] == '>' || strings.HasPrefix(text[i:], wideColon)
+			isOperator := text[i] == ':' || text[i] == '=' || text[i] == '>' ||
+				(text[i] == wideColon[0] && strings.HasPrefix(text[i:], wideColon))
 			if !isOperator || !n.endIn(text[max(0, i-maxNameBytes):i]) {
 				continue
 			}

@@ -50,13 +50,16 @@ type walker struct {
 	// parts maps the body offset of each JSON string that is a piece of a longer text to that text's key in splitTexts.
 	parts      map[int]place
 	splitTexts map[place]*splitText
+	// harmless holds short strings that need no edit, each with its field's name, because records repeat them.
+	harmless map[[2]string]bool
 }
 
 func (p *pass) newWalker(text string, nesting int) *walker {
 	return &walker{editor: editor{pass: p, text: text}, nesting: nesting}
 }
 
-func (p *pass) newBodyWalker(text string) *walker {
+// newBodyWalker returns the walker of a whole body, which is JSON unless it consists of server-sent events.
+func (p *pass) newBodyWalker(text string, isEvents bool) *walker {
 	decoder, data := p.source.Decoder, jsonview.Bytes(text)
 	w := p.newWalker(text, maxNesting)
 	w.isBody = true
@@ -65,7 +68,8 @@ func (p *pass) newBodyWalker(text string) *walker {
 	w.structure = sync.OnceValue(func() []payload.Span { return decoder.Structure(data) })
 	w.splitTexts = map[place]*splitText{}
 	w.parts = map[int]place{}
-	hasFrames := !bodyparse.IsJSON(text) || (!p.source.IsRequest && hasSeveralFrames(decoder, text))
+	w.harmless = map[[2]string]bool{}
+	hasFrames := isEvents || (!p.source.IsRequest && hasSeveralFrames(decoder, text))
 	w.isStream = hasFrames && !decoder.Protocol().HasWholeFrames()
 	for i, split := range payload.SplitTexts(data) {
 		// Decide whether to redact these strings as one text. A stream's strings are normally joined across frames instead.
@@ -157,7 +161,13 @@ func (w *walker) walkString(value gjson.Result, s scope) {
 }
 
 func (w *walker) rewriteString(value gjson.Result, key string) {
+	const maxHarmlessBytes, maxHarmless = 64, 1024
+	mayRepeat := w.isBody && len(key)+len(value.Str) <= maxHarmlessBytes
+	if mayRepeat && w.harmless[[2]string{key, value.Str}] {
+		return
+	}
 	edits := w.findInText(value.Str, w.nesting)
+	mayRepeat = mayRepeat && len(edits) == 0
 	// Do not redact by name in a tool's description, where "email: The customer's address" only documents a parameter.
 	if len(edits) > 0 && key == "description" && w.isStructure(value) {
 		w.sparesNames = true
@@ -169,6 +179,8 @@ func (w *walker) rewriteString(value gjson.Result, key string) {
 	}
 	if len(edits) > 0 {
 		w.replaceValue(value, quote(applyToText(value.Str, edits)))
+	} else if mayRepeat && len(w.harmless) < maxHarmless {
+		w.harmless[[2]string{key, value.Str}] = true
 	}
 }
 

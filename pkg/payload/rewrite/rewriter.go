@@ -195,9 +195,9 @@ func clipName(name string) string {
 func (p *pass) findInBody(kind bodyparse.Kind, text string) []edit {
 	switch {
 	case bodyparse.IsJSON(text):
-		return p.newBodyWalker(text).walkDocuments()
+		return p.newBodyWalker(text, false).walkDocuments()
 	case kind == bodyparse.Events:
-		return p.newBodyWalker(text).walkEvents()
+		return p.newBodyWalker(text, true).walkEvents()
 	case kind == bodyparse.JSON && !bodyparse.IsBracketedText(text):
 		p.refuseIfSensitive(text)
 		return nil

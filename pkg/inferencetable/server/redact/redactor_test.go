@@ -188,6 +188,7 @@ func TestValuesInBodies(t *testing.T) {
 	setup{options: allRules, path: predictPath}.checkRequests(t, map[string]string{
 		"numbers":       `{"created":4111111111111111,"embedding":[0.4111111111111111,4111111111111111]}`,
 		"escapes":       `{"a":"«\u0061da\u0040mail.test→<EMAIL_ADDRESS>»"}`,
+		"repeated":      `[{"order":"4155552671"},{"phone":"«4155552671→<PHONE_NUMBER>»"},{"phone":"«4155552671→<PHONE_NUMBER>»"}]`,
 		"label":         `{"phone":"«4155552671→<PHONE_NUMBER>»","client_ip":"«8.8.8.8→<IP_ADDRESS>»","order":"4155552671"}`,
 		"key":           `{"` + email + `":0.9}`,
 		"string":        `"` + email + `"`,

@@ -77,6 +77,7 @@ type Match struct {
 type Finder struct {
 	// rulesByByte maps a token's first byte to the indexes of the rules to try.
 	rulesByByte [256][]int
+	hasKinds    bool
 	patterns    []pattern
 }
 
@@ -88,7 +89,7 @@ type pattern struct {
 // NewFinder returns a Finder for some of Kinds, and for patterns of the form NAME=REGEXP, in RE2 syntax. An error
 // begins with the invalid pattern.
 func NewFinder(kinds, patterns []string) (*Finder, error) {
-	f := &Finder{}
+	f := &Finder{hasKinds: len(kinds) > 0}
 	for index, r := range rules {
 		for b := range f.rulesByByte {
 			if slices.Contains(kinds, r.kind) && isOneOf(byte(b), r.first) {
@@ -169,7 +170,7 @@ func (f *Finder) findPatterns(text string) []Match {
 // appendKinds appends the matches of the built-in rules in text to found, adding offset to their positions.
 func (f *Finder) appendKinds(found []Match, text string, offset int) []Match {
 	var resume [len(rules)]int
-	for i := 0; i < len(text) && len(found) < maxMatches; i = nextToken(text, i) {
+	for i := 0; f.hasKinds && i < len(text) && len(found) < maxMatches; i = nextToken(text, i) {
 		for _, index := range f.rulesByByte[text[i]] {
 			if i < resume[index] {
 				continue
