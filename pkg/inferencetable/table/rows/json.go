@@ -296,10 +296,10 @@ func (p *parser) parseList(name string, list gjson.Result) array {
 // addScalars adds a scalar or a list of scalars to p.cells, and returns the number of new cells.
 func (p *parser) addScalars(list gjson.Result) int {
 	start := len(p.cells)
-	if list.IsArray() {
-		list.ForEach(func(_, element gjson.Result) bool { return p.addCell(p.jsonCell(&element)) })
-	} else {
+	if !list.IsArray() {
 		p.addCell(p.jsonCell(&list))
+	} else if !p.addNumbers(list.Raw) {
+		list.ForEach(func(_, element gjson.Result) bool { return p.addCell(p.jsonCell(&element)) })
 	}
 	return len(p.cells) - start
 }
