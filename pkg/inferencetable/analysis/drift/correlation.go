@@ -13,18 +13,18 @@ import (
 // variable is undefined, such as "below the median" for a row without a number.
 type rowProperty func(row int) (has, applies bool)
 
-// isMissing is the rowProperty "the row contains no value in this column". It is defined for all rows.
-func (c *sampleColumn) isMissing(row int) (has, applies bool) {
-	return math.IsNaN(c.numberAt(row)) && c.codeAt(row) == 0, true
+// isMissing returns the property "the row contains no value in this column", given the column's number in each row.
+func (c *sampleColumn) isMissing(numbers []float64) rowProperty {
+	return func(row int) (bool, bool) { return math.IsNaN(numbers[row]) && c.codeAt(row) == 0, true }
 }
 
 // splitAtMedian returns the property "below the median", or "above the median" if the median is also the minimum.
-// sorted holds the column's numbers, and must not be empty.
-func (c *sampleColumn) splitAtMedian(sorted []float64) rowProperty {
+// numbers is indexed by row. sorted holds them without NaN, and must not be empty.
+func splitAtMedian(numbers, sorted []float64) rowProperty {
 	median := sorted[len(sorted)/2]
 	isLowest := median == sorted[0]
 	return func(row int) (bool, bool) {
-		number := c.numberAt(row)
+		number := numbers[row]
 		if isLowest {
 			return number > median, !math.IsNaN(number)
 		}
@@ -53,14 +53,17 @@ type batchCount struct {
 // correlation estimates the intraclass correlation of a property within requests: 0 if the rows of a request are
 // independent, and 1 if they always agree.
 func (s *Sample) correlation(property rowProperty) float64 {
-	counts := make([]batchCount, s.Rows())
+	counts := make([]batchCount, len(s.batchSizes))
 	for row, batch := range s.batches {
 		has, applies := property(row)
+		// This form compiles without a branch on has, which no processor could predict.
+		var hit uint16
+		if has {
+			hit = 1
+		}
 		if applies {
 			counts[batch].size++
-		}
-		if applies && has {
-			counts[batch].hits++
+			counts[batch].hits += hit
 		}
 	}
 	return intraclassCorrelation(counts)

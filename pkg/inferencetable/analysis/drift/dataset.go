@@ -80,7 +80,7 @@ func (d *Dataset) match(
 		// Read earlier traffic too, to tell a vanished feature from a column that was never sent, such as the label.
 		var earlier reservoir
 		history := Period{Since: result.Period.History()[0].Since, Until: result.Period.Since}
-		if _, _, err := s.visit(ctx, history, earlier.addExchange); err != nil {
+		if _, _, err := s.visit(ctx, history, s.fill(ctx, &earlier)); err != nil {
 			return sides{}, sides{}, err
 		}
 		earlierFeatures, earlierOutputs := earlier.names()
@@ -243,7 +243,9 @@ func (d *Dataset) readSample(ctx context.Context, index int) (packedCells, error
 			return packedCells{}, err
 		}
 		if row == next {
-			column.append(cell)
+			cell.Category = strings.Clone(cell.Category)
+			column.numbers = append(column.numbers, 0)
+			column.set(len(column.numbers)-1, cell)
 			next = d.sampledRow(int64(len(column.numbers)))
 		}
 		row++

@@ -64,35 +64,32 @@ type Result struct {
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
 }
 
-const (
-	// sampleBytes is the memory that a comparison reserves for its samples.
-	sampleBytes = 64 << 20
-	// minThinnedRows is the fewest rows that thinning may leave for a whole report. A change in a tenth of the rows shows
-	// from about 350 rows on, and later if there are many features.
-	minThinnedRows = 500
-)
+// minThinnedRows is the fewest rows that thinning may leave for a whole report. A change in a tenth of the rows shows
+// from about 350 rows on, and later if there are many features.
+const minThinnedRows = 500
 
 // Compare samples up to MaxRows rows of each period, and evaluates the current period. The result is deterministic. The
 // error matches [table.ErrInvalid] if a period does not start before it ends, and is a [*MismatchError] if no column of
 // the reference matches a feature.
 func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
-	memory := membudget.NewScope(ctx)
-	defer memory.Release()
-	if err := memory.Reserve(ctx, sampleBytes); err != nil {
-		return nil, err
+	if query.Baseline == nil {
+		query.Baseline = query.Current.History()
 	}
-
 	s := d.newSampler(query.Service)
+	s.memory = reservation{scope: membudget.NewScope(ctx), periods: 1 + len(query.Baseline)}
+	defer s.memory.scope.Release()
+
 	current := &reservoir{normalizesCategories: query.Reference != nil && query.Reference.IsSpreadsheet}
-	total, sampled, err := s.visit(ctx, query.Current, current.addExchange)
+	total, sampled, err := s.visit(ctx, query.Current, s.fill(ctx, current))
 	if err != nil {
 		return nil, err
 	}
 	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
 	result.UnreadExchanges = s.withoutRows
 	omitted, rowsWithoutOutput := maps.Clone(s.omitted), current.countWithoutOutput()
+	rowCount, sizes := len(current.rows), current.sizes
 	// A change can hide in the exchanges that a small sample has dropped, and in those that count too little.
-	isSmall := sampled < spreadExchanges || len(current.rows) < minThinnedRows
+	isSmall := sampled < spreadExchanges || rowCount < minThinnedRows
 	isThinnedOut := (isSmall && s.thinnedTraffic > minChange*s.traffic) || s.bias > minChange
 
 	var features, outputs sides
@@ -100,8 +97,9 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 		features, outputs, err = query.Reference.match(ctx, s, current, result)
 	} else {
 		features.current, outputs.current = current.summarize(nil)
-		if len(current.rows) > 0 {
-			features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query)
+		s.memory.keep(features.current, outputs.current)
+		if rowCount > 0 {
+			features.reference, outputs.reference, err = s.summarizeEach(ctx, query.Baseline, current)
 		}
 	}
 	if err != nil {
@@ -109,13 +107,13 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	}
 
 	result.Problems, result.Unreadable = s.problems, s.unreadable
-	result.compareFeatures(features, outputs, len(current.rows))
+	result.compareFeatures(features, outputs, rowCount)
 	// With logger.mode request, no responses are logged, so there are no outputs to evaluate.
 	if result.Rows > 0 && result.ReferenceRows > 0 && s.responses > 0 {
 		result.addOutputs(outputs, rowsWithoutOutput)
 	}
 	result.noteIgnoredContent()
-	result.noteLargeRequests(current.sizes)
+	result.noteLargeRequests(sizes)
 	if isThinnedOut {
 		result.skip("The sampling weights differ so much that the sample cannot stand for all of the traffic. " +
 			"Choose a longer period, or select one weight with a filter on sampled_rate.")
@@ -342,11 +340,10 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 	}
 	result := new(Matches)
 	s := d.newSampler(query.Service)
-	var err error
-	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *rows.Batch) {
-		match := query.match(x, r)
+	add := func(x *table.Exchange, batch *rows.Batch) error {
+		match := query.match(x, batch)
 		if match.MatchingRows == 0 {
-			return
+			return nil
 		}
 		result.Total++
 		position, _ := slices.BinarySearchFunc(result.Matches, x, func(m Match, x *table.Exchange) int {
@@ -355,8 +352,10 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 		match.Exchange = table.WithoutBodies.Apply(x)
 		result.Matches = slices.Insert(result.Matches, position, match)
 		result.Matches = result.Matches[:min(len(result.Matches), query.Limit)]
-	})
-	if err != nil {
+		return nil
+	}
+	var err error
+	if result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, add); err != nil {
 		return nil, err
 	}
 	result.Unreadable = s.unreadable

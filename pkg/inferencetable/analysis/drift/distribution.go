@@ -60,28 +60,39 @@ type distribution struct {
 // setNumbers reduces the sorted numbers to about resolution points. It also keeps the minimum, the maximum, and the
 // points that make the counts of common numbers exact.
 func (d *distribution) setNumbers(sorted []float64) {
-	distinct := slices.Compact(slices.Clone(sorted))
+	distinct := min(len(sorted), 1)
+	for i := 1; i < len(sorted); i++ {
+		if sorted[i] != sorted[i-1] {
+			distinct++
+		}
+	}
 	isFraction := func(number float64) bool { return number != math.Trunc(number) }
 	d.numbers = len(sorted)
-	d.serial = len(distinct) == len(sorted) && !slices.ContainsFunc(distinct, isFraction)
+	d.serial = distinct == len(sorted) && !slices.ContainsFunc(sorted, isFraction)
 
 	// With few distinct numbers, each may be a class label, so even a rare number keeps its own point.
-	d.isRounded = len(distinct) > keptCategories
+	d.isRounded = distinct > keptCategories
+	atMost := make([]uint16, 0, 2*resolution)
+	isLowest, lastPoint := true, 0
 	for i, number := range sorted {
 		next := i + 1
 		isLast := next == len(sorted)
 		if !isLast && sorted[next] == number {
 			continue
 		}
-		isLowest := len(d.points) == 0 || math.IsInf(d.points[len(d.points)-1], -1)
 		isHighest := isLast || math.IsInf(sorted[next], 1)
-		rowsSinceLastPoint := next - d.countBefore(len(d.points))
+		rowsSinceLastPoint := next - lastPoint
 		completesQuantile := rowsSinceLastPoint*resolution >= len(sorted) ||
 			(d.hasTails && rowsSinceLastPoint*tailResolution >= min(next, len(sorted)-next))
 		if !d.isRounded || isLowest || isHighest || completesQuantile || isCommon(sorted, next) {
-			d.points = append(d.points, number)
-			d.atMost = append(d.atMost, uint16(next))
+			atMost = append(atMost, uint16(next))
+			isLowest, lastPoint = math.IsInf(number, -1), next
 		}
+	}
+	// The summaries of all days are held at once, so they get no spare capacity.
+	d.points, d.atMost = make([]float64, len(atMost)), make([]uint16, len(atMost))
+	for i, count := range atMost {
+		d.points[i], d.atMost[i] = sorted[count-1], count
 	}
 }
 

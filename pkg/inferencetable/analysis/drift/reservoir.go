@@ -21,6 +21,7 @@ import (
 // reservoir is a bottom-k sample: it keeps the MaxRows rows with the lowest hashes, whatever their order of arrival.
 // The zero value is empty.
 type reservoir struct {
+	// rows is a heap once it is full. Its spare capacity keeps the rows of earlier periods, whose memory is reused.
 	rows rowHeap
 	// featureNames and outputNames are the column names of the last exchange. The next exchange reuses these slices if
 	// its names are equal.
@@ -36,6 +37,8 @@ type reservoir struct {
 	normalizesCategories bool
 	// sizes has an element for each exchange, even if none of its rows was kept.
 	sizes []requestSize
+	// nameBytes is the memory of the lists of names, and categoryBytes that of the rows' strings.
+	nameBytes, categoryBytes int
 }
 
 type requestSize struct {
@@ -95,24 +98,37 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 	if batch.Count > 1 {
 		request = x.Key().String()
 	}
+	isKnown := isOutputKnown(x, batch)
 	for i := range batch.Count {
 		// Start at seed 1, because the hash with seed 0 already selected the exchange for the sample.
 		hash := x.Key().Hash(uint64(i) + 1)
+		isFull := len(r.rows) == MaxRows
 		var row *sampledRow
 		switch {
-		case len(r.rows) < MaxRows:
-			row = new(sampledRow)
+		case !isFull:
+			row = r.rows.grow()
 		case hash < r.rows[0].hash:
-			row = heap.Pop(&r.rows).(*sampledRow)
+			row = r.rows[0]
 		default:
 			continue
 		}
-		row.hash, row.request, row.time = hash, request, x.Time
-		row.isOutputKnown = isOutputKnown(x, batch)
-		row.features.pack(r.featureNames, batch.Features.Row(i), r.normalizesCategories)
-		row.outputs.pack(r.outputNames, batch.Outputs.Row(i), r.normalizesCategories)
-		heap.Push(&r.rows, row)
+		row.hash, row.request, row.time, row.isOutputKnown = hash, request, x.Time, isKnown
+		r.pack(&row.features, r.featureNames, batch.Features.Row(i))
+		r.pack(&row.outputs, r.outputNames, batch.Outputs.Row(i))
+		if isFull {
+			heap.Fix(&r.rows, 0)
+		} else if len(r.rows) == MaxRows {
+			heap.Init(&r.rows)
+		}
 	}
+}
+
+// reset empties the reservoir for another period, and keeps the memory of its rows.
+func (r *reservoir) reset() {
+	for _, row := range r.rows {
+		row.features.names, row.outputs.names = nil, nil
+	}
+	*r = reservoir{rows: r.rows[:0], categoryBytes: r.categoryBytes}
 }
 
 // isOutputKnown reports whether the table shows what the model returned, even if that was nothing. It is false if the
@@ -133,6 +149,7 @@ func (r *reservoir) shareNames(previous, names []string, limit int) []string {
 		return previous
 	}
 	clones := make([]string, len(names))
+	r.nameBytes += len(names) * stringBytes
 	for i, name := range names {
 		clones[i] = r.intern(name[:min(len(name), maxNameBytes+1)])
 	}
@@ -155,40 +172,37 @@ func (r *reservoir) intern(name string) string {
 }
 
 // pack replaces p's contents with the names and the first len(names) cells.
-func (p *namedCells) pack(names []string, cells []rows.Cell, normalizesCategories bool) {
-	p.names = names
-	p.packedCells = packedCells{numbers: slices.Grow(p.numbers[:0], len(names))}
-	for _, cell := range cells[:len(names)] {
-		if normalizesCategories {
-			cell.Category = spreadsheet.Category(cell.Category)
+func (r *reservoir) pack(p *namedCells, names []string, cells []rows.Cell) {
+	r.categoryBytes -= p.categoryBytes()
+	clear(p.categories)
+	p.names, p.numbers, p.categories = names, resize(p.numbers, len(names)), p.categories[:0]
+	for i := range p.numbers {
+		if cells[i].Kind == rows.CellNumber {
+			p.numbers[i] = cells[i].Number
+			continue
 		}
-		p.append(cell)
+		cell := cells[i]
+		if r.normalizesCategories {
+			cell.Category = strings.Clone(spreadsheet.Category(cell.Category))
+		}
+		p.set(i, cell)
 	}
+	r.categoryBytes += p.categoryBytes()
 }
 
-// unpack appends the cells whose names are in included, or all cells if included is nil.
-func (p *namedCells) unpack(cells []Cell, isOutput bool, included map[string]bool) []Cell {
-	for i, name := range p.names {
-		if included == nil || included[name] {
-			cells = append(cells, Cell{Column: Column{Name: name, Output: isOutput}, Value: p.value(i)})
-		}
-	}
-	return cells
-}
-
-func (p *packedCells) append(cell rows.Cell) {
+// set stores a cell after all earlier ones. It keeps a reference to the cell's string, unless that has to be abridged.
+func (p *packedCells) set(i int, cell rows.Cell) {
 	if cell.IsRedacted {
 		cell.Category = redactedCategory
 	}
-	number := math.NaN()
-	if cell.Kind == rows.CellNumber {
-		number = cell.Number
+	p.numbers[i] = math.NaN()
+	switch cell.Kind {
+	case rows.CellNumber:
+		p.numbers[i] = cell.Number
+	case rows.CellCategory:
+		p.categories = append(p.categories, make([]string, i-len(p.categories))...)
+		p.categories = append(p.categories, Category(cell.Category).category)
 	}
-	if cell.Kind == rows.CellCategory {
-		p.categories = append(p.categories, make([]string, len(p.numbers)-len(p.categories))...)
-		p.categories = append(p.categories, strings.Clone(Category(cell.Category).category))
-	}
-	p.numbers = append(p.numbers, number)
 }
 
 func (p *packedCells) value(i int) Value {
@@ -205,29 +219,57 @@ func (r *reservoir) sorted() []*sampledRow {
 	return rows
 }
 
-// summarize returns summaries of the columns in included, or of all columns if included is nil.
+// summarize returns summaries of the columns in included, or of all columns if included is nil. It consumes the rows,
+// so the reservoir must be reset before it is used again.
 func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summary) {
-	var featureSample, outputSample Sample
-	var cells []Cell
 	times := make([]table.Timestamp, len(r.rows))
 	for i, row := range r.rows {
 		times[i] = row.time
 	}
 	slices.Sort(times)
+	// A row's part is the number of these bounds that are before its time.
+	var bounds []table.Timestamp
+	for part := 1; part < periodParts && len(times) > 0; part++ {
+		bounds = append(bounds, times[(part*len(times)-1)/periodParts])
+	}
+
+	featureSample, outputSample := rowSample{included: included}, rowSample{included: included, isOutput: true}
+	featureSample.numbers, outputSample.numbers = make([][]float64, 0, len(times)), make([][]float64, 0, len(times))
 	for _, row := range r.sorted() {
-		rank, _ := slices.BinarySearch(times, row.time)
-		part := uint16(periodParts * rank / len(times))
+		part, _ := slices.BinarySearch(bounds, row.time)
 		// Features that cannot be read are unknown, and must not count as missing.
 		if len(row.features.names) > 0 {
-			cells = row.features.unpack(cells[:0], false, included)
-			featureSample.addToPart(part, row.request, cells)
+			featureSample.addRow(uint16(part), row.request, &row.features)
 		}
 		if row.isOutputKnown {
-			cells = row.outputs.unpack(cells[:0], true, included)
-			outputSample.addToPart(part, row.request, cells)
+			outputSample.addRow(uint16(part), row.request, &row.outputs)
 		}
 	}
 	return featureSample.Summarize(), outputSample.Summarize()
+}
+
+// rowSample is a Sample of the features or of the outputs in a reservoir.
+type rowSample struct {
+	Sample
+	included map[string]bool
+	isOutput bool
+	// lastColumns are the columns for lastNames. Most rows share that slice, and so need no lookups.
+	lastNames   []string
+	lastColumns []*sampleColumn
+}
+
+func (s *rowSample) addRow(part uint16, request string, cells *namedCells) {
+	names := cells.names
+	if isShared := len(names) > 0 && len(names) == len(s.lastNames) && &names[0] == &s.lastNames[0]; !isShared {
+		s.lastNames, s.lastColumns = names, resize(s.lastColumns, len(names))
+		for i, name := range names {
+			s.lastColumns[i] = nil
+			if s.included == nil || s.included[name] {
+				s.lastColumns[i] = s.column(i, Column{Name: name, Output: s.isOutput})
+			}
+		}
+	}
+	s.add(part, s.batch(request), s.lastColumns, &cells.packedCells)
 }
 
 // countWithoutOutput counts the rows whose response is known, but contains no value for any output.
@@ -263,6 +305,16 @@ func (r *reservoir) names() (features, outputs []string) {
 
 // rowHeap implements [heap.Interface], with the highest hash first.
 type rowHeap []*sampledRow
+
+// grow appends a row with arbitrary contents, and returns it.
+func (h *rowHeap) grow() *sampledRow {
+	*h = slices.Grow(*h, 1)[:len(*h)+1]
+	last := &(*h)[len(*h)-1]
+	if *last == nil {
+		*last = new(sampledRow)
+	}
+	return *last
+}
 
 func (h rowHeap) Len() int {
 	return len(h)

@@ -12,6 +12,7 @@ package drift
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -82,8 +83,8 @@ type Cell struct {
 	Value  Value
 }
 
-// Sample collects the rows of one period. The zero value is an empty sample. It takes 8 bytes per number and 2 per
-// category, so hold one Sample at a time, and then keep only its Summary. A Sample is not safe for concurrent use.
+// Sample collects the rows of one period. The zero value is an empty sample. It takes 8 bytes per cell and 2 more
+// per category, so hold one Sample at a time, and then keep only its Summary. It is not safe for concurrent use.
 type Sample struct {
 	columns []*sampleColumn
 	byName  map[Column]*sampleColumn
@@ -92,33 +93,30 @@ type Sample struct {
 	shared int
 	// omitted is true if a column exceeded MaxColumns, maxOutputs or maxNameBytes.
 	omitted bool
-	// batches identifies each row's request, by the index of the request's first row.
-	batches  []uint16
-	requests map[string]uint16
+	// numbers is indexed by row, and then like columns. It holds NaN for a cell without a number, and a row may end early.
+	numbers [][]float64
+	// batches holds the index of each row's request in batchSizes, which counts the rows of the requests.
+	batches, batchSizes []uint16
+	requests            map[string]uint16
 	// parts holds the part of the period that each row falls in. An ID, such as a session's, tends to occur in only one
 	// part, whereas a category recurs.
 	parts []uint16
+	// buffer is reused by add.
+	buffer []float64
 }
 
-// sampleColumn stores one column's values. numbers and codes are indexed by row, and each ends at the last row with a
-// value of its type.
+// sampleColumn stores one column's strings.
 type sampleColumn struct {
 	Column
-	// numbers holds each row's numeric value, or NaN for a row without a number.
-	numbers []float64
-	// codes holds 1 + the index of the row's string in categories, 0 for a row without a string, or otherCode.
+	// index is the position in Sample.columns.
+	index int
+	// codes holds 1 + the index of the row's string in categories, 0 for a row without a string, or otherCode. It ends at
+	// the last row with a string.
 	codes      []uint16
 	categories []string
 	codeOf     map[string]uint16
-	// redacted counts the redacted values, which numbers and codes store as missing.
+	// redacted counts the redacted values, which are stored as missing.
 	redacted int
-}
-
-func (c *sampleColumn) numberAt(row int) float64 {
-	if row >= len(c.numbers) {
-		return math.NaN()
-	}
-	return c.numbers[row]
 }
 
 func (c *sampleColumn) codeAt(row int) uint16 {
@@ -144,29 +142,68 @@ func (s *Sample) Add(request string, cells []Cell) bool {
 	if s.Rows() == MaxRows {
 		return false
 	}
+	columns := make([]*sampleColumn, len(cells))
+	values := packedCells{numbers: make([]float64, len(cells)), categories: make([]string, len(cells))}
+	var isSet [MaxColumns + maxOutputs]bool
+	for i, cell := range cells {
+		// If a row names a column twice, the first value wins.
+		if c := s.column(i, cell.Column); c != nil && !cell.Value.isMissing() && !isSet[c.index] {
+			columns[i], isSet[c.index] = c, true
+		}
+		values.numbers[i], values.categories[i] = math.NaN(), cell.Value.category
+		if cell.Value.isNumber {
+			values.numbers[i] = cell.Value.number
+		}
+	}
 	// IDs are detected as strings that occur in only one time slice (part) of the period. These rows carry no timestamps,
 	// so treat each request as its own slice.
-	s.addToPart(s.batch(request), request, cells)
+	batch := s.batch(request)
+	s.add(batch, batch, columns, &values)
 	return true
 }
 
-func (s *Sample) addToPart(part uint16, request string, cells []Cell) {
-	row := s.Rows()
-	s.batches = append(s.batches, s.batch(request))
-	s.parts = append(s.parts, part)
-	for i, cell := range cells {
-		if column := s.column(i, cell.Column); column != nil {
-			s.set(column, row, cell.Value)
+// add adds a row. columns has the column of each cell, or nil to skip the cell. The sample takes over cells.numbers and
+// may reorder it, because a copy would double the memory.
+func (s *Sample) add(part, batch uint16, columns []*sampleColumn, cells *packedCells) {
+	for i, category := range cells.categories {
+		if category != "" && columns[i] != nil {
+			s.setCategory(columns[i], s.Rows(), category)
 		}
 	}
+	if !slices.Equal(columns, s.columns) {
+		s.buffer = resize(s.buffer, len(s.columns))
+		for i := range s.buffer {
+			s.buffer[i] = math.NaN()
+		}
+		for i, column := range columns {
+			if column != nil {
+				s.buffer[column.index] = cells.numbers[i]
+			}
+		}
+		cells.numbers = resize(cells.numbers, len(s.buffer))
+		copy(cells.numbers, s.buffer)
+	}
+	s.numbers = append(s.numbers, cells.numbers)
+	s.parts = append(s.parts, part)
+	s.batches = append(s.batches, batch)
+	s.batchSizes[batch]++
 }
 
-// batch identifies a request by the index of its first row.
+// resize returns a slice of n arbitrary elements, in the memory of buffer if they fit.
+func resize[T any](buffer []T, n int) []T {
+	if cap(buffer) < n {
+		return make([]T, n)
+	}
+	return buffer[:n]
+}
+
+// batch finds or adds a request, and returns its index in batchSizes.
 func (s *Sample) batch(request string) uint16 {
 	if batch, ok := s.requests[request]; ok {
 		return batch
 	}
-	batch := uint16(s.Rows())
+	batch := uint16(len(s.batchSizes))
+	s.batchSizes = append(s.batchSizes, 0)
 	if request != "" {
 		if s.requests == nil {
 			s.requests = map[string]uint16{}
@@ -201,32 +238,21 @@ func (s *Sample) column(position int, name Column) *sampleColumn {
 		s.byName = map[Column]*sampleColumn{}
 	}
 	name.Name = strings.Clone(name.Name)
-	column := &sampleColumn{Column: name}
+	column := &sampleColumn{Column: name, index: len(s.columns)}
 	s.byName[name] = column
 	s.columns = append(s.columns, column)
 	return column
 }
 
-// set stores a row's value in a column. If a row names the column twice, the first value wins.
-func (s *Sample) set(c *sampleColumn, row int, value Value) {
-	if value.isMissing() || len(c.numbers) > row || len(c.codes) > row {
-		return
-	}
-	if value.category == redactedCategory {
+func (s *Sample) setCategory(c *sampleColumn, row int, category string) {
+	if category == redactedCategory {
 		c.redacted++
-		return
-	}
-	if value.isNumber {
-		for len(c.numbers) < row {
-			c.numbers = append(c.numbers, math.NaN())
-		}
-		c.numbers = append(c.numbers, value.number)
 		return
 	}
 	for len(c.codes) < row {
 		c.codes = append(c.codes, 0)
 	}
-	c.codes = append(c.codes, s.code(c, value.category))
+	c.codes = append(c.codes, s.code(c, category))
 }
 
 func (s *Sample) code(c *sampleColumn, category string) uint16 {

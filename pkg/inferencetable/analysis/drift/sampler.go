@@ -37,6 +37,7 @@ type sampler struct {
 	querier table.Querier
 	service Service
 	reader  rows.Reader
+	memory  reservation
 
 	problems   map[rows.Problem]int
 	unreadable table.UnreadableFiles
@@ -83,13 +84,25 @@ func (p progress) wantedExchanges() float64 {
 	return max(min(wanted, maxReadExchanges, maxDecodedBytes/bytesEach), minExchanges)
 }
 
-// visit calls add for each readable exchange in the sample of a period. The batch is valid only during that call. visit
-// returns the number of exchanges in the period, and the number in the sample.
+// visitor receives an exchange and its rows. The batch is valid only during the call.
+type visitor func(*table.Exchange, *rows.Batch) error
+
+// fill returns a visitor that adds to r within the memory budget.
+func (s *sampler) fill(ctx context.Context, r *reservoir) visitor {
+	return func(x *table.Exchange, batch *rows.Batch) error {
+		err := s.memory.reserveFor(ctx, r, batch)
+		if err == nil {
+			r.addExchange(x, batch)
+		}
+		return err
+	}
+}
+
+// visit calls add for each readable exchange in the sample of a period. It returns the number of exchanges in the
+// period, and the number in the sample.
 //
 // The table does not record the rows per exchange, so the sample grows in steps. Each step samples the whole period.
-func (s *sampler) visit(
-	ctx context.Context, period Period, add func(*table.Exchange, *rows.Batch),
-) (total, sampled int, err error) {
+func (s *sampler) visit(ctx context.Context, period Period, add visitor) (total, sampled int, err error) {
 	// A sample that reaches this share of the wanted size is not worth another pass over the files.
 	const enough = 0.8
 
@@ -141,7 +154,7 @@ func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total 
 }
 
 func (s *sampler) readStep(
-	ctx context.Context, query table.Query, thinning thinning, read *progress, add func(*table.Exchange, *rows.Batch),
+	ctx context.Context, query table.Query, thinning thinning, read *progress, add visitor,
 ) error {
 	for x, err := range table.SkipUnreadable(s.querier.Select(ctx, query), &s.unreadable) {
 		if err != nil {
@@ -165,7 +178,9 @@ func (s *sampler) readStep(
 		s.countProblems(x, batch)
 		if batch.Count > 0 {
 			read.rows += batch.Count
-			add(x, batch)
+			if err := add(x, batch); err != nil {
+				return err
+			}
 		} else {
 			s.withoutRows++
 		}
@@ -197,18 +212,17 @@ func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
 	}
 }
 
-// summarizeBaseline summarizes each period of the baseline, with only one period's rows in memory at a time.
-func (s *sampler) summarizeBaseline(ctx context.Context, query Query) (features, outputs []*Summary, err error) {
-	periods := query.Baseline
-	if periods == nil {
-		periods = query.Current.History()
-	}
+// summarizeEach summarizes each period. It reuses r, so only one period's rows are in memory at a time.
+func (s *sampler) summarizeEach(
+	ctx context.Context, periods []Period, r *reservoir,
+) (features, outputs []*Summary, err error) {
 	for _, period := range periods {
-		var rows reservoir
-		if _, _, err := s.visit(ctx, period, rows.addExchange); err != nil {
+		r.reset()
+		if _, _, err := s.visit(ctx, period, s.fill(ctx, r)); err != nil {
 			return nil, nil, err
 		}
-		periodFeatures, periodOutputs := rows.summarize(nil)
+		periodFeatures, periodOutputs := r.summarize(nil)
+		s.memory.keep(periodFeatures, periodOutputs)
 		features = append(features, periodFeatures)
 		outputs = append(outputs, periodOutputs)
 	}

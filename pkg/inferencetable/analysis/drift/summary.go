@@ -5,10 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 package drift
 
-import (
-	"math"
-	"slices"
-)
+import "math"
 
 // maxRedactedShare is the share of a column's rows that may be redacted before the column is no longer evaluated. Fewer
 // redacted values count as missing, which cannot cause a finding by itself.
@@ -31,14 +28,16 @@ type Summary struct {
 // Summarize reduces the sample to what Compare needs. The summary does not refer to the sample.
 func (s *Sample) Summarize() *Summary {
 	summary := &Summary{rows: s.Rows(), omitted: s.omitted, byName: map[Column]*distribution{}}
-	for _, size := range s.batchSizes() {
-		summary.batchSize += float64(size*size) / float64(s.Rows())
-		if size > 1 && size < s.Rows() {
+	for _, size := range s.batchSizes {
+		summary.batchSize += float64(size) * float64(size) / float64(s.Rows())
+		if size > 1 && int(size) < s.Rows() {
 			summary.batched = true
 		}
 	}
 
-	sorted := make([]float64, 0, s.Rows()) // All columns share this buffer.
+	// All columns share these buffers.
+	numbers := make([]float64, s.Rows())
+	var sorter numberSorter
 	for _, column := range s.columns {
 		summary.columns = append(summary.columns, column.Column)
 		if float64(column.redacted) > maxRedactedShare*float64(s.Rows()) {
@@ -46,9 +45,8 @@ func (s *Sample) Summarize() *Summary {
 			continue
 		}
 
-		sorted = append(sorted[:0], column.numbers...)
-		sorted = slices.DeleteFunc(sorted, math.IsNaN)
-		slices.Sort(sorted)
+		s.copyNumbers(numbers, column)
+		sorted := sorter.sort(numbers)
 		counts := column.countCodes()
 		commonCodes := column.commonCodes(counts)
 
@@ -58,9 +56,11 @@ func (s *Sample) Summarize() *Summary {
 		d.setCategories(column, counts, commonCodes)
 		d.setAllCategories(column, counts, s.parts)
 		if summary.batched {
-			d.missingCorrelation = s.correlation(column.isMissing)
+			if d.present() < d.rows {
+				d.missingCorrelation = s.correlation(column.isMissing(numbers))
+			}
 			if d.numbers > d.strings {
-				d.valueCorrelation = s.correlation(column.splitAtMedian(sorted))
+				d.valueCorrelation = s.correlation(splitAtMedian(numbers, sorted))
 			} else {
 				d.valueCorrelation = s.correlation(column.splitByCommonest(commonCodes))
 			}
@@ -70,13 +70,15 @@ func (s *Sample) Summarize() *Summary {
 	return summary
 }
 
-// batchSizes returns the number of rows of each request, at the index of its first row. Other elements are 0.
-func (s *Sample) batchSizes() []int {
-	sizes := make([]int, s.Rows())
-	for _, batch := range s.batches {
-		sizes[batch]++
+// copyNumbers sets numbers to the column's number in each row, or to NaN.
+func (s *Sample) copyNumbers(numbers []float64, column *sampleColumn) {
+	for i, row := range s.numbers {
+		if column.index < len(row) {
+			numbers[i] = row[column.index] + 0 // The sum drops the sign of -0.
+		} else {
+			numbers[i] = math.NaN()
+		}
 	}
-	return sizes
 }
 
 // Rows returns the number of rows in the sample.
