@@ -38,9 +38,10 @@ func BenchmarkDetector(b *testing.B) {
 				days = append(days, dayOfTraffic(day, 200, drift.MaxRows/200, test.row))
 			}
 			detector, _ := newDetector(days...)
+			query := drift.Query{Service: drift.Service{Name: "churn"}, Current: testPeriod}
 			b.ReportAllocs()
 			for b.Loop() {
-				result, err := detector.Compare(b.Context(), drift.Query{Service: drift.Service{Name: "churn"}, Current: testPeriod})
+				result, err := detector.Compare(b.Context(), query)
 				if err != nil || result.ReferenceRows != drift.HistoryDays*drift.MaxRows {
 					b.Fatalf("got %+v, %v, want full samples", result, err)
 				}

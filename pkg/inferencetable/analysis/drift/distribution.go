@@ -60,15 +60,16 @@ type distribution struct {
 // setNumbers reduces the sorted numbers to about resolution points. It also keeps the minimum, the maximum, and the
 // points that make the counts of common numbers exact.
 func (d *distribution) setNumbers(sorted []float64) {
+	isFraction := func(number float64) bool { return number != math.Trunc(number) }
+	d.numbers, d.serial = len(sorted), !slices.ContainsFunc(sorted, isFraction)
 	distinct := min(len(sorted), 1)
-	for i := 1; i < len(sorted); i++ {
-		if sorted[i] != sorted[i-1] {
+	for i := 1; i < len(sorted) && (d.serial || distinct <= keptCategories); i++ {
+		if sorted[i] == sorted[i-1] {
+			d.serial = false
+		} else {
 			distinct++
 		}
 	}
-	isFraction := func(number float64) bool { return number != math.Trunc(number) }
-	d.numbers = len(sorted)
-	d.serial = distinct == len(sorted) && !slices.ContainsFunc(sorted, isFraction)
 
 	// With few distinct numbers, each may be a class label, so even a rare number keeps its own point.
 	d.isRounded = distinct > keptCategories

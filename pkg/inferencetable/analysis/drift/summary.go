@@ -5,7 +5,10 @@ SPDX-License-Identifier: Apache-2.0
 
 package drift
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // maxRedactedShare is the share of a column's rows that may be redacted before the column is no longer evaluated. Fewer
 // redacted values count as missing, which cannot cause a finding by itself.
@@ -35,17 +38,14 @@ func (s *Sample) Summarize() *Summary {
 		}
 	}
 
-	// All columns share these buffers.
-	numbers := make([]float64, s.Rows())
 	var sorter numberSorter
-	for _, column := range s.columns {
+	for column, numbers := range s.numbersByColumn {
 		summary.columns = append(summary.columns, column.Column)
 		if float64(column.redacted) > maxRedactedShare*float64(s.Rows()) {
 			summary.byName[column.Column] = nil
 			continue
 		}
 
-		s.copyNumbers(numbers, column)
 		sorted := sorter.sort(numbers)
 		counts := column.countCodes()
 		commonCodes := column.commonCodes(counts)
@@ -70,13 +70,28 @@ func (s *Sample) Summarize() *Summary {
 	return summary
 }
 
-// copyNumbers sets numbers to the column's number in each row, or to NaN.
-func (s *Sample) copyNumbers(numbers []float64, column *sampleColumn) {
-	for i, row := range s.numbers {
-		if column.index < len(row) {
-			numbers[i] = row[column.index] + 0 // The sum drops the sign of -0.
-		} else {
-			numbers[i] = math.NaN()
+// numbersByColumn yields each column with its number in each row, or NaN. The numbers are valid until the next column.
+func (s *Sample) numbersByColumn(yield func(*sampleColumn, []float64) bool) {
+	// The rows are scattered in memory, so each pass over them copies as many columns as share a cache line.
+	const width = 8
+
+	rows := s.Rows()
+	buffer := make([]float64, min(width, len(s.columns))*rows)
+	for columns := range slices.Chunk(s.columns, width) {
+		first := columns[0].index
+		for row, numbers := range s.numbers {
+			for i := range columns {
+				number := math.NaN()
+				if first+i < len(numbers) {
+					number = numbers[first+i] + 0 // The sum drops the sign of -0.
+				}
+				buffer[i*rows+row] = number
+			}
+		}
+		for i, column := range columns {
+			if !yield(column, buffer[i*rows:][:rows]) {
+				return
+			}
 		}
 	}
 }
