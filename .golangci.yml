@@ -200,7 +200,8 @@ linters:
           list-mode: lax
           files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/analysis/spreadsheet/**", "!$test"]
           deny:
-            - {pkg: github.com/xuri/, desc: only package spreadsheet knows workbooks}
+            - {pkg: github.com/xuri/, desc: &workbooks only package spreadsheet knows workbooks}
+            - {pkg: github.com/orisano/gosax, desc: *workbooks}
         owner-bbolt:
           list-mode: lax
           files: ["**/cmd/**", "**/pkg/**", "!**/pkg/inferencetable/storage/internal/head/**", "!$test"]

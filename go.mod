@@ -75,7 +75,10 @@ require (
 	sigs.k8s.io/yaml v1.6.0
 )
 
-require github.com/xuri/excelize/v2 v2.11.1
+require (
+	github.com/orisano/gosax v1.1.4
+	github.com/xuri/excelize/v2 v2.11.1
+)
 
 require (
 	cel.dev/expr v0.25.2 // indirect

@@ -7,119 +7,116 @@ package spreadsheet
 
 import (
 	"bytes"
-	"encoding/xml"
 	"errors"
-	"fmt"
 	"io"
-	"path"
 	"regexp"
-	"slices"
+	"strconv"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 
-	"github.com/xuri/excelize/v2"
+	"github.com/orisano/gosax"
 )
 
-// The library's iterator over rows hides merged cells and formulas, and its other calls take many times a sheet's size
-// in memory. So they are looked up in the sheet's XML.
+// markup steps through the tags of a sheet, or of the shared strings. These parts have millions of tags, and package xml
+// allocates for each one.
+type markup struct {
+	reader *gosax.Reader
+	// name is that of the current tag, without a namespace. An empty element has a start and an end.
+	name, attributes []byte
+	isStart          bool
+	// text collects the content of the elements v and t. The caller empties it.
+	text []byte
+	// err is the first error.
+	err error
 
-// sheetMarkup returns the XML of the sheet that has this relationship ID in the workbook.
-func sheetMarkup(book *excelize.File, id string) ([]byte, error) {
-	part := func(name string) []byte {
-		stored, _ := book.Pkg.Load(name)
-		content, _ := stored.([]byte)
-		return content
-	}
-	var parts struct {
-		Relationship []struct {
-			ID     string `xml:"Id,attr"`
-			Target string `xml:",attr"`
-		}
-	}
-	var index []byte // Its name can have a number.
-	for key := range book.Pkg.Range {
-		if name, _ := key.(string); path.Dir(name) == "xl/_rels" && strings.HasPrefix(path.Base(name), "workbook") {
-			index = part(name)
-		}
-	}
-	if err := xml.Unmarshal(index, &parts); err != nil {
-		return nil, err
-	}
-	for _, relationship := range parts.Relationship {
-		if relationship.ID == id {
-			if name, isAbsolute := strings.CutPrefix(relationship.Target, "/"); isAbsolute {
-				return part(name), nil
-			}
-			return part(path.Join("xl", relationship.Target)), nil
-		}
-	}
-	return nil, errors.New("a sheet is missing")
+	depth              int
+	isText, isPhonetic bool
 }
 
-var errNotCalculated = errors.New("its formula has not been calculated: " +
-	"recalculate and save the workbook in a spreadsheet program, or write values")
-
-// checkFormulas fails for a formula without a result, as scripts write them. Some write the result 0 instead, and mark
-// the workbook for calculation, which is what isStale means.
-func checkFormulas(markup []byte, isStale bool) error {
-	if !bytes.Contains(markup, []byte("f>")) {
-		return nil
-	}
-	decoder := xml.NewDecoder(bytes.NewReader(markup))
-	for {
-		token, err := decoder.Token()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		start, isStart := token.(xml.StartElement)
-		if !isStart || start.Name.Local != "c" {
-			continue
-		}
-		var cell struct {
-			Name    string    `xml:"r,attr"`
-			Type    string    `xml:"t,attr"`
-			Formula *struct{} `xml:"f"`
-			Result  *string   `xml:"v"`
-		}
-		if err := decoder.DecodeElement(&cell, &start); err != nil {
-			return err
-		}
-		if cell.Formula == nil {
-			continue
-		}
-		if cell.Result == nil || (*cell.Result == "" && cell.Type != "str") || (*cell.Result == "0" && isStale) {
-			return fmt.Errorf("cell %.20s: %w", cell.Name, errNotCalculated)
-		}
-	}
+func newMarkup(part io.Reader) *markup {
+	reader := gosax.NewReaderSize(part, 64<<10)
+	reader.EmitSelfClosingTag = true
+	return &markup{reader: reader}
 }
 
-var mergedRange = regexp.MustCompile(`mergeCell\s+ref=["'](\w+):(\w+)`)
+// next moves to the next tag. It returns false at the end, and after an error.
+func (m *markup) next() bool {
+	for m.err == nil {
+		var event gosax.Event
+		event, m.err = m.reader.Event()
+		switch kind := event.Type(); {
+		case kind == gosax.EventStart, kind == gosax.EventEnd:
+			m.enter(event)
+			return true
+		case kind == gosax.EventText && m.isText:
+			event.Bytes, m.err = gosax.Unescape(event.Bytes)
+			m.text = append(m.text, event.Bytes...)
+		case kind == gosax.EventCData && m.isText:
+			m.text = append(m.text, bytes.TrimSuffix(bytes.TrimPrefix(event.Bytes, []byte("<![CDATA[")), []byte("]]>"))...)
+		case kind == gosax.EventEOF && m.depth != 0:
+			m.err = io.ErrUnexpectedEOF
+		case kind == gosax.EventEOF:
+			return false
+		}
+	}
+	return false
+}
 
-// fillMergedCells repeats a merged cell in each of the rows that it spans. It fills no further columns, or a title would
-// look like a header. It subtracts the memory from freeBytes.
-func fillMergedCells(rows []Row, markup []byte, freeBytes *int) error {
-	afterRows := markup[bytes.LastIndex(markup, []byte("sheetData>"))+1:]
-	for _, match := range mergedRange.FindAllSubmatch(afterRows, -1) {
-		column, top, topErr := excelize.CellNameToCoordinates(string(match[1]))
-		_, bottom, bottomErr := excelize.CellNameToCoordinates(string(match[2]))
-		if err := errors.Join(topErr, bottomErr); err != nil {
-			return err
-		}
-		first, isFound := slices.BinarySearchFunc(rows, top, func(r Row, line int) int { return r.Line - line })
-		if !isFound || len(rows[first].Cells) < column {
-			continue
-		}
-		value := rows[first].Cells[column-1]
-		for i := first + 1; i < len(rows) && rows[i].Line <= bottom; i++ {
-			missing := max(column-len(rows[i].Cells), 0)
-			if *freeBytes -= bytesPerCell*(missing+1) + len(value); *freeBytes < 0 {
-				return errWorkbookTooLarge
-			}
-			rows[i].Cells = append(rows[i].Cells, make([]string, missing)...)
-			rows[i].Cells[column-1] = value
+func (m *markup) enter(tag gosax.Event) {
+	m.name, m.attributes = gosax.Name(tag.Bytes)
+	m.name = m.name[bytes.LastIndexByte(m.name, ':')+1:]
+	if m.isStart = tag.Type() == gosax.EventStart; m.isStart {
+		m.depth++
+	} else {
+		m.depth--
+	}
+	if string(m.name) == "rPh" { // It says how a Japanese text is pronounced.
+		m.isPhonetic = m.isStart
+	}
+	m.isText = m.isStart && !m.isPhonetic && (string(m.name) == "v" || string(m.name) == "t")
+}
+
+// attribute returns an attribute of the current tag, or nil. It is valid until the next tag.
+func (m *markup) attribute(name string) []byte {
+	for rest := m.attributes; len(rest) > 0 && m.err == nil; {
+		var attribute gosax.Attribute
+		attribute, rest, m.err = gosax.NextAttribute(rest)
+		if quoted := attribute.Value; string(attribute.Key) == name && len(quoted) >= len(`""`) {
+			return quoted[1 : len(quoted)-1]
 		}
 	}
 	return nil
+}
+
+// number returns an attribute that is an integer, or else the default.
+func (m *markup) number(name string, defaultValue int) int {
+	digits := m.attribute(name)
+	if len(digits) == 0 {
+		return defaultValue
+	}
+	var number int
+	number, m.err = strconv.Atoi(string(digits))
+	return number
+}
+
+var escapes = regexp.MustCompile(`(_x[[:xdigit:]]{4}_)+`)
+
+// value returns the collected text without the spaces around it. It reverses [escape].
+func (m *markup) value() string {
+	if !utf8.Valid(m.text) {
+		m.err = errors.New("a text is not in UTF-8")
+	}
+	text := string(m.text)
+	if strings.Contains(text, "_x") {
+		text = escapes.ReplaceAllStringFunc(text, func(run string) string {
+			var units []uint16
+			for ; run != ""; run = run[len("_x0000_"):] {
+				unit, _ := strconv.ParseUint(run[len("_x"):len("_x0000")], 16, 16) // The pattern has checked it.
+				units = append(units, uint16(unit))
+			}
+			return string(utf16.Decode(units))
+		})
+	}
+	return strings.TrimSpace(text)
 }

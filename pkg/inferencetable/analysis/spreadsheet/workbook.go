@@ -6,29 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package spreadsheet
 
 import (
-	"archive/zip"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
-	"slices"
-	"strings"
-
-	"github.com/xuri/excelize/v2"
 )
-
-// The limits of a workbook that is read.
-const (
-	maxPackedBytes   = 128 << 20
-	maxUnpackedBytes = 512 << 20
-)
-
-// bytesPerCell is the memory of a cell without its text.
-const bytesPerCell = 16
-
-var errWorkbookTooLarge = fmt.Errorf("the workbook exceeds %d MiB, or %d MiB unpacked: "+
-	"remove the columns that are not needed, or save it as CSV", maxPackedBytes>>20, maxUnpackedBytes>>20)
 
 // openWorkbook returns the visible sheet that has a key in its header, or else the only one that has a table.
 func openWorkbook(file *io.SectionReader, keys []string) (*Sheet, error) {
@@ -68,40 +50,54 @@ func openWorkbook(file *io.SectionReader, keys []string) (*Sheet, error) {
 	}
 }
 
+// workbook is the part that lists the sheets.
+type workbook struct {
+	Properties struct {
+		Is1904 bool `xml:"date1904,attr"`
+	} `xml:"workbookPr"`
+	Calculation struct {
+		IsStale bool `xml:"fullCalcOnLoad,attr"`
+	} `xml:"calcPr"`
+	Sheets []struct {
+		ID    string `xml:"id,attr"`
+		Name  string `xml:"name,attr"`
+		State string `xml:"state,attr"`
+	} `xml:"sheets>sheet"`
+}
+
 // readWorkbook returns the visible sheets that are not empty, and their names.
 func readWorkbook(file *io.SectionReader, keys []string) (sheets []candidate, names []string, err error) {
-	if err := checkArchive(file); err != nil {
-		return nil, nil, err
-	}
-	// With equal limits, the library writes no temporary file.
-	book, err := excelize.OpenReader(io.NewSectionReader(file, 0, file.Size()),
-		excelize.Options{UnzipSizeLimit: maxUnpackedBytes, UnzipXMLSizeLimit: maxUnpackedBytes})
+	parts, err := openArchive(file)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer book.Close()
-	if len(book.GetSheetList()) == 0 {
+	_, root, err := parts.readLinks("/")
+	if err != nil {
+		return nil, nil, err
+	}
+	var book workbook
+	byID, byType, err := parts.readLinks(root["officeDocument"])
+	if err := cmp.Or(err, parts.unmarshal(root["officeDocument"], &book)); err != nil {
+		return nil, nil, err
+	}
+	if len(book.Sheets) == 0 {
 		return nil, nil, errors.New("it has no sheet")
 	}
-	if err := resetFormats(book); err != nil {
+	reader, err := newCellReader(parts, byType, book)
+	if err != nil {
 		return nil, nil, err
 	}
 
-	freeBytes := maxUnpackedBytes
-	calc := book.WorkBook.CalcPr
-	isStale := calc != nil && calc.FullCalcOnLoad != nil && *calc.FullCalcOnLoad
-	for _, sheet := range book.WorkBook.Sheets.Sheet {
-		name := sheet.Name
-		if isVisible, _ := book.GetSheetVisible(name); !isVisible { // Rows reports an invalid name.
+	for _, sheet := range book.Sheets {
+		if sheet.State != "" && sheet.State != "visible" {
 			continue
 		}
-		rows, rowsErr := readSheet(book, name, &freeBytes)
-		markup, markupErr := sheetMarkup(book, sheet.ID)
-		if err := cmp.Or(rowsErr, markupErr); err != nil {
-			return nil, nil, err
-		}
-		if err := cmp.Or(checkFormulas(markup, isStale), fillMergedCells(rows, markup, &freeBytes)); err != nil {
-			return nil, nil, fmt.Errorf("sheet %q: %w", name, err)
+		var rows []Row
+		if err := parts.read(byID[sheet.ID], func(part io.Reader) (err error) {
+			rows, err = reader.readRows(part)
+			return err
+		}); err != nil {
+			return nil, nil, fmt.Errorf("sheet %.100q: %w", sheet.Name, err)
 		}
 		all := func(yield func(Row, error) bool) {
 			for _, row := range rows {
@@ -111,125 +107,23 @@ func readWorkbook(file *io.SectionReader, keys []string) (sheets []candidate, na
 			}
 		}
 		if c, err := findHeader(all, 0, keys); err == nil { // Otherwise it is empty.
-			sheets, names = append(sheets, c), append(names, name)
+			sheets, names = append(sheets, c), append(names, sheet.Name)
 		}
 	}
 	return sheets, names, nil
 }
 
-// checkArchive checks the sizes before anything is unpacked, and then the checksums, which the library ignores.
-func checkArchive(file *io.SectionReader) error {
-	if file.Size() > maxPackedBytes {
-		return errWorkbookTooLarge
-	}
-	archive, err := zip.NewReader(file, file.Size())
-	if err != nil {
-		return err
-	}
-	var total uint64
-	for _, part := range archive.File {
-		if total += min(part.UncompressedSize64, maxUnpackedBytes+1); total > maxUnpackedBytes {
-			return errWorkbookTooLarge
-		}
-	}
-	for _, part := range archive.File {
-		content, err := part.Open()
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(io.Discard, content)
-		if err = errors.Join(err, content.Close()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// readSheet returns the rows that are not empty. It subtracts their memory from freeBytes, because a few bytes of a file
-// can repeat a long text, or name a distant column.
-func readSheet(book *excelize.File, name string, freeBytes *int) ([]Row, error) {
-	reader, err := book.Rows(name)
-	if err != nil {
-		return nil, err
-	}
-	defer reader.Close()
-	var rows []Row
-	for line := 1; reader.Next(); line++ {
-		cells, err := reader.Columns()
-		if err != nil {
+// newCellReader reads the styles and the shared strings. A workbook need not have them.
+func newCellReader(parts archive, byType map[string]string, book workbook) (*cellReader, error) {
+	var styles styleSheet
+	if key := cmp.Or(byType["styles"], "/xl/styles.xml"); parts[key] != nil {
+		if err := parts.unmarshal(key, &styles); err != nil {
 			return nil, err
 		}
-		for i, cell := range cells {
-			cells[i] = strings.TrimSpace(cell)
-			*freeBytes -= bytesPerCell + len(cell)
-		}
-		if *freeBytes < 0 {
-			return nil, errWorkbookTooLarge
-		}
-		if row := (Row{line, cells}); row.extent() > 0 {
-			rows = append(rows, Row{line, slices.Clone(cells[:row.extent()])})
-		}
 	}
-	return rows, reader.Error()
-}
-
-// formatLiteral matches the parts of a number format that are no placeholders, such as "days", \h and [Red].
-var formatLiteral = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^]]*]`)
-
-// resetFormats makes the library return numbers as they are stored, and dates in ISO 8601, however they are displayed.
-// Its raw values would not do, because only the format tells a date from a number.
-func resetFormats(book *excelize.File) error {
-	if book.Styles == nil || book.Styles.CellXfs == nil {
-		return nil
+	reader := &cellReader{formats: newNumberFormats(styles, book.Properties.Is1904), isStale: book.Calculation.IsStale}
+	if key := cmp.Or(byType["sharedStrings"], "/xl/sharedstrings.xml"); parts[key] != nil {
+		return reader, parts.read(key, reader.readSharedStrings)
 	}
-	codes := make(map[int]string)
-	if book.Styles.NumFmts != nil {
-		for _, format := range book.Styles.NumFmts.NumFmt {
-			codes[format.NumFmtID] = strings.ToLower(formatLiteral.ReplaceAllString(format.FormatCode, ""))
-		}
-	}
-	count := len(book.Styles.CellXfs.Xf)
-	ids := map[string]*int{"": new(-1)} // The library leaves a value alone if it does not know the format.
-	for _, code := range []string{dateFormat, clockFormat, timeFormat} {
-		style, err := book.NewStyle(&excelize.Style{CustomNumFmt: &code})
-		if err != nil {
-			return err
-		}
-		ids[code] = book.Styles.CellXfs.Xf[style].NumFmtID
-	}
-	for i := range count {
-		if style := &book.Styles.CellXfs.Xf[i]; style.NumFmtID != nil {
-			style.NumFmtID = ids[isoFormat(*style.NumFmtID, codes)]
-		}
-	}
-	return nil
-}
-
-// The number formats in which cells are read. The library rounds a time to a second.
-const (
-	dateFormat  = "yyyy-mm-dd"
-	clockFormat = "hh:mm:ss"
-	timeFormat  = "yyyy-mm-dd hh:mm:ss"
-)
-
-// isoFormat returns the replacement for a number format, or "" if it shows no date or time. The built-in formats are
-// those of ECMA-376, part 1, section 18.8.30.
-func isoFormat(id int, codes map[int]string) string {
-	code, isCustom := codes[id]
-	hasDate, hasClock := strings.ContainsAny(code, "yd"), strings.ContainsAny(code, "hs")
-	if !isCustom {
-		isIn := func(first, last int) bool { return first <= id && id <= last }
-		hasClock = isIn(18, 22) || isIn(32, 33) || isIn(45, 47)
-		hasDate = isIn(14, 17) || id == 22 || isIn(27, 31) || isIn(34, 36) || isIn(50, 58)
-	}
-	switch {
-	case hasDate && hasClock:
-		return timeFormat
-	case hasDate:
-		return dateFormat
-	case hasClock:
-		return clockFormat
-	default:
-		return ""
-	}
+	return reader, nil
 }

@@ -189,8 +189,82 @@ func TestFormulaNeedsAResult(t *testing.T) {
 		{`<c t="str"><f>""</f><v></v></c>`, false, true},
 		{`<c><f>1/2</f><v>0.5</v></c><c><v>0</v></c><c/>`, true, true},
 	} {
-		if err := checkFormulas([]byte(test.cell), test.isStale); (err == nil) != test.isValid {
+		reader := cellReader{isStale: test.isStale}
+		if _, err := reader.readRows(strings.NewReader(test.cell)); (err == nil) != test.isValid {
 			t.Errorf("%+v: got the error %v", test, err)
+		}
+	}
+}
+
+// pack returns a workbook with the names that the Open XML SDK gives to its parts. Its style 1 shows a time.
+func pack(t *testing.T, properties, sharedStrings, sheet string) string {
+	t.Helper()
+	var out bytes.Buffer
+	archive := zip.NewWriter(&out)
+	for name, content := range map[string]string{
+		"_rels/.rels":      `<R><Relationship Type="a/officeDocument" Target="/xl/workbook2.xml"/></R>`,
+		"xl/workbook2.xml": `<workbook>` + properties + `<sheets><sheet name="S" r:id="1"/></sheets></workbook>`,
+		"xl/_rels/workbook2.xml.rels": `<R><Relationship Id="1" Target="../xl/sheet.xml"/>` +
+			`<Relationship Type="a/styles" Target="styles2.xml"/><Relationship Type="a/sharedStrings" Target="texts.xml"/></R>`,
+		"xl/styles2.xml": `<styleSheet><cellXfs><xf/><xf numFmtId="22"/></cellXfs></styleSheet>`,
+		`xl\Texts.xml`:   `<sst>` + sharedStrings + `</sst>`,
+		"xl/sheet.xml":   `<?xml version="1.0"?><worksheet><sheetData>` + sheet + `</sheetData></worksheet>`,
+	} {
+		part, err := archive.CreateHeader(&zip.FileHeader{Name: name})
+		check(t, err)
+		_, err = io.WriteString(part, content)
+		check(t, err)
+	}
+	check(t, archive.Close())
+	return out.String()
+}
+
+func TestCellsAsProgramsWriteThem(t *testing.T) {
+	const sharedStrings = `<si/><si><r><t>東</t></r> <r><rPr><b/></rPr><t>京</t></r><rPh><t>とう</t></rPh></si><si><t>b</t></si>`
+	for cells, want := range map[string]string{
+		`<c t="s"><v>0</v></c><c t="s"><v>1</v></c><c t="s"><v>2</v></c>`:       "|東京|b",
+		`<c r="B1"><v>1</v></c><c/><x:c t = 'b'><x:v>0</x:v></x:c><c s="1"/>`:   "|1||FALSE",
+		`<c t="inlineStr"><is><t> &lt;&#xA;<![CDATA[&]]><!--x-->a</t></is></c>`: "<\n&a",
+		`<c t="str"><f>A1</f><v>_x005F_x0041__xD83D__xDE00_</v></c>`:            "_x0041_😀",
+		`<c t="inlineStr" s="1"><v>1</v><is><t>007</t></is></c>`:                "007",
+		`<c><v>0.30000000000000004</v></c><c><v>1E-3</v></c>`:                   "0.3|0.001",
+		`<c><v>1234567890123450</v></c><c><v>1234567890123456</v></c>`:          "1234567890123450|1.23456789012346E+15",
+		`<c s="1"><v>46480.999999</v></c><c s="1"><v>-1</v></c>`:                "2027-04-04 00:00:00|-1",
+		`<c s="1"><v>2958465</v></c><c s="1"><v>2958466</v></c>`:                "9999-12-31 00:00:00|2958466",
+		`<c t="e" s="1"><v>#N/A</v></c><c s="2"><v>5</v></c>`:                   "#N/A|5",
+	} {
+		if got := dump(pack(t, "", sharedStrings, "<row>"+cells+"</row>")); got != want {
+			t.Errorf("%s: got %q, want %q", cells, got, want)
+		}
+	}
+	got := dump(pack(t, `<workbookPr date1904="1"/>`, "", `<row><c s="1"><v>45018</v></c></row>`))
+	if want := "2027-04-03 00:00:00"; got != want {
+		t.Errorf("dates from 1904: got %s, want %s", got, want)
+	}
+}
+
+func TestDamagedSheetIsRefused(t *testing.T) {
+	const first = `<row r="2"><c><v>12345</v></c></row>`
+	for _, rest := range []string{
+		`<row><c t="s"><v>0</v></c></row>`, `<row><c><v>&what;</v></c></row>`, "<row><c><v>\xe4</v></c></row>",
+		`<row><c r="XFE3"/></row>`, `<row><c r="ZZZZZZZZZZZZZZ3"><v>1</v></c></row>`, `<row r="x"/>`, `<row>`, `<row r="`, first,
+	} {
+		if got := dump(pack(t, "", "", first+rest)); !strings.Contains(got, "damaged") {
+			t.Errorf("%s: got %s", rest, got)
+		}
+	}
+	if got := dump(strings.Replace(pack(t, "", "", first), "12345", "12346", 1)); !strings.Contains(got, "checksum") {
+		t.Errorf("a changed byte: got %s", got)
+	}
+}
+
+func TestRepeatedTextCountsTowardsTheLimit(t *testing.T) {
+	const cellBytes = 1 << 20
+	text := "<si><t>" + strings.Repeat("a", cellBytes-bytesPerCell) + "</t></si>"
+	for rows, want := range map[int]error{maxUnpackedBytes/cellBytes - 1: nil, maxUnpackedBytes / cellBytes: errWorkbookTooLarge} {
+		_, err := open(pack(t, "", text, strings.Repeat(`<row><c t="s"><v>0</v></c></row>`, rows)), "id")
+		if !errors.Is(err, want) {
+			t.Errorf("%d rows: got the error %v, want %v", rows, err, want)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (w *Writer) makeEmptyWorkbook() (*zip.Reader, error) {
 	defer book.Close()
 	// With the text format, a cell stays a text when it is edited.
 	textStyle, textErr := book.NewStyle(&excelize.Style{NumFmt: textFormatID})
-	timeStyle, timeErr := book.NewStyle(&excelize.Style{CustomNumFmt: new(timeFormat + ".000")})
+	timeStyle, timeErr := book.NewStyle(&excelize.Style{CustomNumFmt: new("yyyy-mm-dd hh:mm:ss.000")})
 	w.textStyle, w.timeStyle = strconv.Itoa(textStyle), strconv.Itoa(timeStyle)
 	if err := errors.Join(textErr, timeErr,
 		book.SetPanes(sheet, &excelize.Panes{Freeze: true, YSplit: 1, TopLeftCell: "A2", ActivePane: "bottomLeft"}),
