@@ -260,6 +260,8 @@ func (s *Server) handleRoute(pattern string, route route) {
 		switch {
 		case errors.Is(err, table.ErrInvalid) && route.renderInvalid != nil:
 			route.renderInvalid(w, page, err)
+		case errors.Is(err, table.ErrInvalid) && filterErr != nil && r.Method == http.MethodGet:
+			s.renderFilterError(w, page, err)
 		case err != nil:
 			s.renderError(w, page, err)
 		}

@@ -136,3 +136,12 @@ func TestRangeAcceptsWhatPagesPrintOrAdvise(t *testing.T) {
 	c.get("/?since=1m&team=risk").assertContains("no requests at all")
 	c.get("/?since=1h&status=500").assertContains("Searched for status=500")
 }
+
+func TestReversedRangeIsExplainedOnEachPage(t *testing.T) {
+	c := newClient(t, newStore())
+	for _, path := range []string{"/", "/usage", "/replays", "/compare", "/models/losses"} {
+		p := c.do(http.MethodGet, path+"?since=2026-12-21T10:00&until=2026-12-21T09:00", nil)
+		p.assertStatus(http.StatusBadRequest)
+		p.assertContains("Invalid filter", "the start must be before the end")
+	}
+}
