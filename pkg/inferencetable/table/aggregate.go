@@ -54,6 +54,8 @@ type AggregateQuery struct {
 	// CountsUnsearched counts other exchanges than the matches: those that meet [Filter.WithoutTexts], and lack one of the
 	// [Filter.SearchedBodies]. The filter must search a text, and the query cannot group, sum or weight.
 	CountsUnsearched bool
+	// ChecksIDs asks for [Aggregation.HasUnsharedIDs] instead of groups. The query cannot group, sum, weight or count.
+	ChecksIDs bool
 }
 
 const maxSums, maxHistograms = 16, 4
@@ -71,6 +73,9 @@ func (q AggregateQuery) Validate() error {
 	isPlainCount := len(q.GroupBy)+len(q.Sums)+len(q.Histograms) == 0 && q.Step == "" && !q.IsWeighted
 	if q.CountsUnsearched && (!isPlainCount || !q.Filter.ReadsTexts()) {
 		return Invalidf("cannot count the unsearched requests: search for a text, and do not group, sum or weight")
+	}
+	if q.ChecksIDs && (!isPlainCount || q.CountsUnsearched) {
+		return Invalidf("cannot check the IDs: do not group, sum, weight or count the unsearched requests")
 	}
 	for _, name := range q.GroupBy {
 		if err := checkGroupField(name); err != nil {
@@ -133,6 +138,9 @@ type Aggregation struct {
 	// CompleteUntil is the time before which the result includes every received exchange. It is set only for
 	// [EngineTrino], which cannot see unflushed exchanges and scores.
 	CompleteUntil Timestamp `json:"complete_until,omitzero"`
+	// HasUnsharedIDs answers [AggregateQuery.ChecksIDs]. It is true if no request, client request or response ID occurs
+	// in two components, services or namespaces. False can also mean that the querier cannot tell.
+	HasUnsharedIDs bool `json:"has_unshared_ids,omitempty"`
 	// IsLowerBound is true if the result may lack some unflushed exchanges. It is set only by a union of several servers,
 	// for [AggregateQuery.CountsUnsearched].
 	IsLowerBound bool `json:"-"`

@@ -245,9 +245,10 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 		return nil, err
 	}
 	if !r.IgnoresHops {
-		r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests)
-		if err == nil && !r.SamplesHops && r.Filter.Engine != table.EngineTrino {
-			r.mix, err = r.mix.Confirm(ctx, querier, r.Filter, r.origins)
+		if r.SamplesHops || r.Filter.Engine == table.EngineTrino {
+			r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests)
+		} else {
+			r.mix, err = hop.FindExactMix(ctx, querier, r.Filter, r.origins, r.lastRequests)
 		}
 		if err != nil {
 			return nil, err

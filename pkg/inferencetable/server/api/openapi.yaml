@@ -187,6 +187,12 @@ paths:
             Instead of the matches, count the exchanges that meet the filter's other conditions, and have no stored body
             in which to search for its words. It cannot be combined with groups, steps, sums, histograms or weights.
           schema: {type: boolean, default: false}
+        - name: _check_ids
+          in: query
+          description: >-
+            Return `has_unshared_ids` instead of groups. It cannot be combined with groups, steps, sums, histograms,
+            weights or `_unsearched`.
+          schema: {type: boolean, default: false}
         - name: _limit
           in: query
           description: The maximum number of groups. Every 256 bytes of values count as one more group.
@@ -210,6 +216,11 @@ paths:
                     items: {$ref: '#/components/schemas/Group'}
                   unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
                   engine: {type: string, enum: [embedded, trino]}
+                  has_unshared_ids:
+                    type: boolean
+                    description: >-
+                      Only with `_check_ids`, and not from Trino. True if no request, client request or response ID occurs
+                      in two components, services or namespaces. Then no two matches are hops of one request.
                   complete_until:
                     type: string
                     format: date-time

@@ -55,6 +55,7 @@ func aggregateOptions(query *table.AggregateQuery) options {
 		listOption(histogramsParameter, &query.Histograms),
 		flagOption(weightedParameter, &query.IsWeighted),
 		flagOption(unsearchedParameter, &query.CountsUnsearched),
+		flagOption(checkIDsParameter, &query.ChecksIDs),
 		countOption(limitParameter, &query.Limit),
 	}
 }

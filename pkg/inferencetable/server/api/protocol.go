@@ -36,6 +36,7 @@ const (
 	allowUnknownParameter      = "_allow_unknown_fields"
 	asOfParameter              = "_as_of"
 	beforeParameter            = "_before"
+	checkIDsParameter          = "_check_ids"
 	engineParameter            = "_engine"
 	groupByParameter           = "_group_by"
 	histogramsParameter        = "_histograms"

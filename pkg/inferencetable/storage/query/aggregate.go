@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
@@ -245,6 +246,9 @@ func (e *Executor) Aggregate(ctx context.Context, query table.AggregateQuery) (t
 	if err != nil {
 		return table.Aggregation{}, err
 	}
+	if query.ChecksIDs {
+		return e.checkIDs(ctx, query.Filter)
+	}
 	if query.CountsUnsearched {
 		return e.countUnsearched(ctx, query.Filter)
 	}
@@ -261,6 +265,21 @@ func (e *Executor) Aggregate(ctx context.Context, query table.AggregateQuery) (t
 	result := total.Result()
 	result.Unreadable = unreadable
 	return result, nil
+}
+
+func (e *Executor) checkIDs(ctx context.Context, filter table.Filter) (table.Aggregation, error) {
+	ids, unreadable, err := aggregation[*hop.IDSet]{
+		name:          "IDs",
+		compute:       hop.ScanIDs,
+		empty:         func() *hop.IDSet { return new(hop.IDSet) },
+		estimateBytes: hop.EstimateIDSetBytes,
+	}.run(ctx, e, filter)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	return table.Aggregation{
+		Groups: []table.Group{}, HasUnsharedIDs: !ids.IsShared(), Unreadable: unreadable, Engine: table.EngineEmbedded,
+	}, nil
 }
 
 // MetadataKeys implements [table.Querier]. It collects up to 4 MiB of names.

@@ -33,6 +33,18 @@ func TestAggregateBoundsForgedValues(t *testing.T) {
 		"{[many] 0 0 2 max [{max max}] [[{2 max}]]} {[negative] 0 0 2 2 [{0 2}] [[{0 2}]]}]")
 }
 
+func TestIDsAreCheckedAcrossFiles(t *testing.T) {
+	_, executor := newStorage(t,
+		rowset.Rows{{Service: "a", RequestID: "1"}, {Service: "b", RequestID: "2"}},
+		rowset.Rows{{Service: "a", RequestID: "1"}, {Service: "c", ResponseID: "2"}})
+	for range 2 { // The second answer comes from the cache.
+		for excluded, want := range map[string]bool{"a": false, "b": true, "c": true} {
+			query := table.AggregateQuery{Filter: table.Filter{}.Without("service", excluded), ChecksIDs: true}
+			expectEqual(t, "unshared without "+excluded, must(executor.Aggregate(t.Context(), query)).HasUnsharedIDs, want)
+		}
+	}
+}
+
 func TestAggregateOrdersAnyValues(t *testing.T) {
 	var rows rowset.Rows
 	for _, team := range []string{"a\xff", "a\x00", "a\xfe", "a", "", "a\x01"} {

@@ -20,6 +20,26 @@ const (
 	maxSuspects = 2000
 )
 
+// FindExactMix is [FindMix] and then [Mix.Confirm]. It may open each file of the selection, but reads no row if the IDs
+// rule out hops.
+func FindExactMix(
+	ctx context.Context, querier table.Querier, filter table.Filter,
+	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
+) (Mix, error) {
+	var total int64
+	for _, count := range counts {
+		total += count
+	}
+	if len(counts) > 1 && total <= maxConfirmedRows && rulesOutHops(ctx, querier, filter) {
+		return Mix{}, nil
+	}
+	sampled, err := FindMix(ctx, querier, filter, counts, lastRequests)
+	if err != nil {
+		return Mix{}, err
+	}
+	return sampled.Confirm(ctx, querier, filter, counts)
+}
+
 // Confirm returns m if its samples have shown repeats, or there is only one service component. Otherwise it checks every
 // row that can repeat another, or notes in [Mix.Warnings] that there are too many. The arguments are as for [FindMix].
 func (m Mix) Confirm(
@@ -31,6 +51,9 @@ func (m Mix) Confirm(
 	candidates, rows, err := findCandidates(ctx, querier, filter)
 	if m.isUnconfirmed = rows > maxConfirmedRows; err != nil || rows == 0 || m.isUnconfirmed {
 		return m, err
+	}
+	if rulesOutHops(ctx, querier, candidates) {
+		return m, nil
 	}
 
 	var suspects []*table.Exchange

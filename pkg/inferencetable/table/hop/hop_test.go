@@ -16,9 +16,11 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
 // rowsQuerier selects rows in memory, by the filter alone.
@@ -40,6 +42,29 @@ func (q rowsQuerier) Select(_ context.Context, query table.Query) iter.Seq2[*tab
 			}
 		}
 	}
+}
+
+func (q rowsQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	var rows rowset.Rows
+	for x, err := range q.Select(ctx, table.Query{Filter: query.Filter}) {
+		if err != nil {
+			return table.Aggregation{}, err
+		}
+		rows = append(rows, x)
+	}
+	if query.ChecksIDs {
+		ids, err := hop.ScanIDs(ctx, rows, rowset.AllRows(rows))
+		return table.Aggregation{HasUnsharedIDs: err == nil && !ids.IsShared()}, err
+	}
+	aggregator, err := groupby.NewAggregator(query)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	partial, err := aggregator.Aggregate(ctx, rows, rowset.AllRows(rows))
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	return partial.Result(), nil
 }
 
 // parseRows reads one row per line: NAME SERVICE[/COMPONENT] START_MS DURATION_MS|- COLUMN=VALUE...
@@ -290,6 +315,32 @@ type countingQuerier struct {
 func (q countingQuerier) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	*q.queries++
 	return q.rowsQuerier.Select(ctx, query)
+}
+
+func TestRowsAreReadOnlyIfOriginsShareAnID(t *testing.T) {
+	const first = "a a 0 90 request_id=1 client_request_id=2 response_id=LONG input_tokens=9 output_tokens=9\n"
+	counts := map[hop.Origin]int64{{Service: "a"}: 1, {Service: "b"}: 1}
+	for second, isHop := range map[string]bool{
+		"b 1 50 request_id=3":                 false,
+		"a 1 50 request_id=1":                 false,
+		"b 1 50 request_id=1":                 true,
+		"b 1 50 request_id=2":                 true,
+		"b 1 50 client_request_id=1":          true,
+		"b 1 50 response_id=LONG":             true,
+		"a/predictor 1 50 request_id=1":       true,
+		"a 1 50 request_id=1 namespace=other": true,
+	} {
+		var queries int
+		querier := countingQuerier{rowsQuerier{rows: parseRows(first + "b " + second + " input_tokens=9 output_tokens=9")}, &queries}
+		exact, exactErr := hop.FindExactMix(t.Context(), querier, table.Filter{}, counts, nil)
+		confirmed, err := hop.Mix{}.Confirm(t.Context(), querier, table.Filter{}, counts)
+		if exactErr != nil || err != nil {
+			t.Fatal(exactErr, err)
+		}
+		if (len(exact.Conditions) > 0) != isHop || (len(confirmed.Conditions) > 0) != isHop || (queries > 0) != isHop {
+			t.Errorf("%s: got %v and %v after %d queries, want a hop: %t", second, exact, confirmed, queries, isHop)
+		}
+	}
 }
 
 func TestJobWithOneRequestIDIsReadOnce(t *testing.T) {

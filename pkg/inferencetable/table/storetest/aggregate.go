@@ -28,6 +28,7 @@ func (s *suite) checkAggregate() error {
 		{GroupBy: []string{"input"}}, {GroupBy: []string{"metadata"}}, {GroupBy: []string{"service", " model"}},
 		{Sums: []string{"model"}}, {Histograms: []string{TeamAttribute}}, {Histograms: scoreFields},
 		{Limit: -1}, {Limit: table.MaxGroups + 1},
+		{ChecksIDs: true, GroupBy: []string{"model"}},
 		{CountsUnsearched: true}, {CountsUnsearched: true, Filter: table.Filter{Text: "a"}, GroupBy: []string{"model"}},
 		{Step: table.Day, Filter: table.Filter{Since: firstNoon}}, {Step: table.Day, Filter: table.Filter{Until: Now}},
 		{Filter: period, Step: "week"}, {Filter: period, Step: "0s"}, {Filter: period, Step: "1s"},

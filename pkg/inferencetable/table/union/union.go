@@ -66,6 +66,9 @@ func (q querier) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 	if err != nil {
 		return table.Aggregation{}, err
 	}
+	if query.ChecksIDs { // No server sees the IDs that it shares with another.
+		return table.Aggregation{Groups: []table.Group{}, Engine: table.EngineEmbedded}, nil
+	}
 	if query.CountsUnsearched {
 		return q.largestCount(ctx, query)
 	}
