@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package event builds CloudEvents from HTTP exchanges and encodes them with the CloudEvents SDK.
+// Package event builds the CloudEvents SDK's events from HTTP exchanges, and encodes them.
 package event
 
 import (

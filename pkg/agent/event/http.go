@@ -15,8 +15,6 @@ import (
 	"strconv"
 
 	"github.com/cloudevents/sdk-go/v2/binding"
-	"github.com/cloudevents/sdk-go/v2/binding/spec"
-	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
@@ -99,13 +97,9 @@ func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessag
 		e.SetExtension(cloudevent.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
 	}
 
-	var err error
 	if encoding == binding.EncodingBinary && ctx.Value(structuredModeKey{}) == nil {
-		err = message.setBinary(ctx, e)
-	} else {
-		err = message.setStructured(ctx, e)
-	}
-	if err != nil {
+		message.setBinary(e)
+	} else if err := message.setStructured(ctx, e); err != nil {
 		return nil, err
 	}
 
@@ -114,11 +108,23 @@ func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessag
 	return message, nil
 }
 
-func (m *HTTPMessage) setBinary(ctx context.Context, e *Event) error {
-	if _, err := binding.Write(ctx, binding.ToMessage(e), nil, (*binaryWriter)(m)); err != nil {
-		return fmt.Errorf("encode event in binary mode: %w", err)
+// setBinary writes the headers itself, because the SDK copies the extensions and boxes each value to do that.
+func (m *HTTPMessage) setBinary(e *Event) {
+	m.addAttribute("specversion", e.SpecVersion())
+	for name, value := range Attributes(e) {
+		m.addAttribute(name, value)
 	}
-	return nil
+	if contentType := e.DataContentType(); contentType != "" {
+		m.addHeader("Content-Type", contentType)
+	}
+	m.body.data = e.Data()
+}
+
+// addAttribute capitalizes the name as net/http does. It must start with a lowercase letter.
+func (m *HTTPMessage) addAttribute(name, value string) {
+	m.header = append(m.header, attributeHeaderPrefix...)
+	m.header = append(m.header, name[0]-'a'+'A')
+	m.addHeader(name[1:], escapeUnprintable(value))
 }
 
 func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
@@ -169,58 +175,6 @@ func (m *HTTPMessage) Write(w io.Writer) error {
 		_, err := buffers.WriteTo(w)
 		return err
 	}
-}
-
-// binaryWriter is the binding.BinaryWriter for an HTTPMessage. The SDK's own writer needs a net/http request.
-type binaryWriter HTTPMessage
-
-var _ binding.BinaryWriter = (*binaryWriter)(nil)
-
-// Start implements binding.BinaryWriter.
-func (*binaryWriter) Start(context.Context) error { return nil }
-
-// End implements binding.BinaryWriter.
-func (*binaryWriter) End(context.Context) error { return nil }
-
-// SetAttribute implements binding.BinaryWriter.
-func (w *binaryWriter) SetAttribute(attribute spec.Attribute, value any) error {
-	if attribute.Kind() != spec.DataContentType {
-		return w.SetExtension(attribute.Name(), value)
-	}
-
-	contentType, err := types.ToString(value)
-	if err != nil {
-		return fmt.Errorf("attribute %q: %w", attribute.Name(), err)
-	}
-	(*HTTPMessage)(w).addHeader("Content-Type", contentType)
-	return nil
-}
-
-// SetExtension implements binding.BinaryWriter. The name must start with a lowercase letter.
-func (w *binaryWriter) SetExtension(name string, value any) error {
-	formatted, err := types.Format(value)
-	if err != nil {
-		return fmt.Errorf("attribute %q: %w", name, err)
-	}
-
-	// Capitalize the name as net/http does.
-	w.header = append(w.header, attributeHeaderPrefix...)
-	w.header = append(w.header, name[0]-'a'+'A')
-	(*HTTPMessage)(w).addHeader(name[1:], escapeUnprintable(formatted))
-	return nil
-}
-
-// SetData implements binding.BinaryWriter.
-func (w *binaryWriter) SetData(data io.Reader) error {
-	// The SDK wraps an event's data in a bytes.Buffer.
-	if buffer, ok := data.(*bytes.Buffer); ok {
-		w.body.data = buffer.Bytes()
-		return nil
-	}
-
-	var err error
-	w.body.data, err = io.ReadAll(data)
-	return err
 }
 
 // escapeUnprintable percent-encodes the bytes outside printable ASCII, which reach binary mode only with the kserve
