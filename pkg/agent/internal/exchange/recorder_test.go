@@ -257,6 +257,26 @@ func TestContentLengthIsTrustedAsTheBodyArrives(t *testing.T) {
 	}
 }
 
+// Slow uploads must not take the last memory for bytes that have yet to arrive, or other exchanges lose their bodies.
+func TestContentLengthIsNotTrustedIfMemoryIsShort(t *testing.T) {
+	const limit, declared, overhead = 16 << 20, 600 << 10, 32 << 10
+	for taken, wantBuffer := range map[int64]int64{7 << 20: 640 << 10, 8 << 20: 128 << 10, 14<<20 + 512<<10: 128 << 10} {
+		limiter := memory.NewLimiter(limit)
+		limiter.Reserve(taken)
+		model := func(r *http.Request) (*http.Response, error) {
+			for range 65 {
+				_, _ = io.CopyN(io.Discard, r.Body, 1<<10)
+			}
+			if used := limiter.Used() - taken; used < wantBuffer || used > wantBuffer+overhead {
+				t.Errorf("beside %d bytes, %d are reserved, want about %d", taken, used, wantBuffer)
+			}
+			return echo(r)
+		}
+		recorder := newRecorder(new(fakeSender), limiter, time.Now)
+		post(t, recorder, model, predictPath, strings.NewReader(strings.Repeat("x", declared))).Body.Close()
+	}
+}
+
 // A response that arrives after the abort must not modify the failure event, which is already queued.
 func TestResponseAfterAbortIsIgnored(t *testing.T) {
 	sender := new(fakeSender)
