@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/klauspost/compress/flate"
+	"golang.org/x/net/html/charset"
 )
 
 // The limits of a workbook that is read.
@@ -72,7 +73,9 @@ func (a archive) read(key string, consume func(io.Reader) error) error {
 
 func (a archive) unmarshal(key string, target any) error {
 	return a.read(key, func(part io.Reader) error {
-		err := xml.NewDecoder(part).Decode(target)
+		decoder := xml.NewDecoder(part)
+		decoder.CharsetReader = charset.NewReaderLabel
+		err := decoder.Decode(target)
 		if err == nil {
 			_, err = io.Copy(io.Discard, part)
 		}

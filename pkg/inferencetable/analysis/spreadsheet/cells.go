@@ -120,7 +120,9 @@ func (r *cellReader) readCell(m *markup) (string, error) {
 		return "FALSE", nil
 	case kind == "b" && value == "1":
 		return "TRUE", nil
-	default: // An error such as #N/A, and a date in ISO 8601, stay as they are.
+	case kind == "d":
+		return r.formats.formatISODate(value, style), nil
+	default: // An error such as #N/A stays as it is.
 		return r.formats.format(value, style), nil
 	}
 }

@@ -74,16 +74,35 @@ func isoLayout(hasDate, hasClock bool) string {
 	}
 }
 
+// layout returns the layout of a time for a style, or "" if it shows a number. Style 0 is the default of all cells.
+func (f numberFormats) layout(style int) string {
+	if style <= 0 || style >= len(f.layouts) {
+		return ""
+	}
+	return f.layouts[style]
+}
+
+// formatISODate is format for a date that is stored in ISO 8601, as in Strict Open XML.
+func (f numberFormats) formatISODate(stored string, style int) string {
+	if layout := f.layout(style); layout != "" {
+		for _, spelling := range []string{"2006-01-02T15:04:05", time.DateOnly, layout} {
+			if t, err := time.Parse(spelling, strings.TrimSuffix(stored, "Z")); err == nil {
+				return t.Round(time.Second).Format(layout)
+			}
+		}
+	}
+	return f.format(stored, style)
+}
+
 // format returns a number as it is stored, and a date in ISO 8601, however they are displayed. Any other value is unchanged.
 func (f numberFormats) format(stored string, style int) string {
 	number, err := strconv.ParseFloat(stored, 64)
 	if err != nil {
 		return stored
 	}
-	// Style 0 is the default of all cells.
-	if style > 0 && style < len(f.layouts) && f.layouts[style] != "" && number < endOfDates {
+	if layout := f.layout(style); layout != "" && number < endOfDates {
 		if t, err := excelize.ExcelDateToTime(number, f.is1904); err == nil {
-			return t.Round(time.Second).Format(f.layouts[style])
+			return t.Round(time.Second).Format(layout)
 		}
 	}
 	plain := strconv.FormatFloat(number, 'f', -1, 64)

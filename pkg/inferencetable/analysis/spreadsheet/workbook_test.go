@@ -243,6 +243,45 @@ func TestCellsAsProgramsWriteThem(t *testing.T) {
 	}
 }
 
+// Strict Open XML and SheetJS store a date as a text in ISO 8601, where other workbooks have a number.
+func TestDateInISO8601IsReadLikeANumber(t *testing.T) {
+	formats := numberFormats{layouts: []string{"", time.DateOnly, time.DateTime, time.TimeOnly}}
+	for cell, want := range map[string]string{
+		`s="1"><v>2027-04-03T00:00:00.000Z`:          "2027-04-03",
+		`s="2"><v>2027-04-03T14:05:06Z`:              "2027-04-03 14:05:06",
+		`s="2"><v>2027-04-03T14:05:05.9999999999975`: "2027-04-03 14:05:06",
+		`s="2"><v>2027-04-03`:                        "2027-04-03 00:00:00",
+		`s="3"><v>14:05:05.9999999999975`:            "14:05:06",
+		`s="2"><v>14:05:06`:                          "14:05:06",
+		`s="2"><v>2027-04-03T14:05:06+02:00`:         "2027-04-03T14:05:06+02:00",
+		`s="0"><v>2027-04-03T14:05:06Z`:              "2027-04-03T14:05:06Z",
+		`s="1"><v>46480`:                             "2027-04-03",
+	} {
+		reader := cellReader{formats: formats}
+		rows, err := reader.readRows(strings.NewReader(`<row><c t="d" ` + cell + `</v></c></row>`))
+		check(t, err)
+		if got := rows[0].Cells[0]; got != want {
+			t.Errorf("%s: got %s, want %s", cell, got, want)
+		}
+	}
+}
+
+func TestPartMayDeclareAnotherCharset(t *testing.T) {
+	var out bytes.Buffer
+	writer := zip.NewWriter(&out)
+	part, err := writer.Create("book.xml")
+	check(t, err)
+	const declaration = `<?xml version="1.0" encoding="ISO-8859-1"?>`
+	_, err = io.WriteString(part, declaration+`<w><sheets><sheet name="K`+"\xf6"+`ln"/></sheets></w>`)
+	check(t, err, writer.Close())
+	parts, err := openArchive(io.NewSectionReader(bytes.NewReader(out.Bytes()), 0, int64(out.Len())))
+	var book workbook
+	check(t, err, parts.unmarshal("/book.xml", &book))
+	if got := book.Sheets[0].Name; got != "Köln" {
+		t.Errorf("got the sheet %q, want Köln", got)
+	}
+}
+
 func TestDamagedSheetIsRefused(t *testing.T) {
 	const first = `<row r="2"><c><v>12345</v></c></row>`
 	for _, rest := range []string{
