@@ -57,7 +57,7 @@ func TestExampleFilters(t *testing.T) {
 		"400-triggers.yaml fraud-detection":   {"response/other-team", "failure/other-team"},
 		"400-subscriber.yaml ai-platform":     teamEvents,
 		"getting-started.md my-subscriber":    teamResponses,
-		"python.md my-function":               {"response", "response/slow", "response/llm", "response/other-team"},
+		"brokers.md my-function":              {"response", "response/slow", "response/llm", "response/other-team"},
 		"language-models.md tokens":           {"response/llm", "failure/broken-200"},
 		"drift.md ai-platform-drift":          {"drift"},
 		"trigger.yaml ai-platform-drift":      {"drift"},

@@ -24,9 +24,10 @@ func TestReferencedMetricsExist(t *testing.T) {
 	for _, path := range []string{
 		"config/monitoring/rules.yaml",
 		"config/monitoring/dashboards/sidenote.json",
-		"docs/guides/monitoring.md",
+		"docs/guides/check.md",
 		"docs/table/install.md",
 		"docs/table/monitoring.md",
+		"docs/reference/delivery.md",
 		"docs/reference/events.md",
 	} {
 		names := metricName.FindAllString(readFile(t, path), -1)

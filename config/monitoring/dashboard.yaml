@@ -87,7 +87,7 @@ data:
         },
         {
           "id": 3, "title": "Lost events by reason", "type": "timeseries", "gridPos": {"x": 12, "y": 8, "w": 12, "h": 8},
-          "description": "Events lost in the preceding 10 minutes. The reasons are described in docs/reference/events.md.",
+          "description": "Events lost in the preceding 10 minutes. The reasons are described in docs/reference/delivery.md.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [{
             "refId": "A", "legendFormat": "{{namespace}}/{{service}}: {{reason}}",

@@ -21,10 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const (
-	guidePath     = "../../docs/guides/language-models.md"
-	referencePath = "../../docs/reference/llm-apis.md"
-)
+const guidePath = "../../docs/guides/language-models.md"
 
 // serverFileHeader matches the comments at the start of each file in testdata/servers. They name the server, what a
 // client must send to get the usage of a stream, a note for the guide, and the source of the format.
@@ -77,8 +74,8 @@ func TestGuideServerTable(t *testing.T) {
 		}
 		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", header[1], header[2], strings.Join(counts, ", "), header[3])
 	}
-	if !strings.Contains(readFile(t, referencePath), "\n"+table.String()+"\n") {
-		t.Errorf("%s lacks this table:\n%s", referencePath, &table)
+	if !strings.Contains(readFile(t, guidePath), "\n"+table.String()+"\n") {
+		t.Errorf("%s lacks this table:\n%s", guidePath, &table)
 	}
 }
 

@@ -19,8 +19,9 @@ import (
 
 const (
 	contractPath = "../../docs/reference/events.md"
-	// deliveryHeading follows the part of the page that defines event types and attributes.
-	deliveryHeading = "## Delivery"
+	deliveryPath = "../../docs/reference/delivery.md"
+	// omittedHeading follows the part of the contract that defines event types and attributes.
+	omittedHeading = "## Omitted bodies"
 )
 
 // exampleEventPattern matches an example event, which the page shows as one line of JSON.
@@ -75,25 +76,25 @@ func TestDocumentedRoutesMatchCode(t *testing.T) {
 		want += fmt.Sprintf("| %s | %s | %s | `%s` |\n", route.Server, route.Kind, route.Method, paths)
 	}
 
-	page, err := os.ReadFile(contractPath)
+	page, err := os.ReadFile(deliveryPath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(page), want+"\n") {
-		t.Errorf("%s does not have this table:\n%s", contractPath, want)
+		t.Errorf("%s does not have this table:\n%s", deliveryPath, want)
 	}
 }
 
-// readContract returns the reference page up to deliveryHeading.
+// readContract returns the reference page up to omittedHeading.
 func readContract(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile(contractPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	contract, _, ok := strings.Cut(string(page), "\n"+deliveryHeading+"\n")
+	contract, _, ok := strings.Cut(string(page), "\n"+omittedHeading+"\n")
 	if !ok {
-		t.Fatalf("%s has no heading %q", contractPath, deliveryHeading)
+		t.Fatalf("%s has no heading %q", contractPath, omittedHeading)
 	}
 	return contract
 }

@@ -177,7 +177,7 @@ func TestReplaceAnOlderRevision(t *testing.T) {
 	m.deploy("v2", "ads")
 	m.waitUntilServing()
 
-	page, err := os.ReadFile("../../docs/architecture/revisions.md")
+	page, err := os.ReadFile("../../docs/guides/bind-services.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	pythonGuide      = "../../../docs/guides/python.md"
+	pythonGuide      = "../../../docs/guides/brokers.md"
 	pythonTableGuide = "../../../docs/table/python.md"
 )
 
@@ -107,7 +107,7 @@ func TestPythonGuideScores(t *testing.T) {
 	function := startProcess(t, "sh", "-c", `cd "$0" && exec env `+example("LISTEN_ADDRESS"), r.dir)
 	getWithRetry(t, "http://"+address+"/health/readiness")
 
-	manifests := r.save(t, "chat.yaml", example("kind: Trigger"))
+	manifests := r.save(t, "chat.yaml", example("name: my-function"))
 	r.dev = startDev(t, buildBinary(t, "sidenote"), serveCountingModel(t), "-f", manifests)
 	sendRequest(t, r.dev.agentURL, "cut-off", newChat(`"max_tokens":7,`, "Tell me everything"))
 	sendRequest(t, r.dev.agentURL, "complete", newChat("", "Hello"))
