@@ -131,7 +131,7 @@ func (e *environment) startCatalog() error {
 }
 
 // serializeWrites makes commits atomic, as Iceberg requires. SeaweedFS 4.18, from conda-forge, can accept
-// two on one base: see findings/seaweedfs-concurrent-commits.sh.
+// two concurrent commits on one base. It then keeps only one of them, and the rows of the other are lost.
 func serializeWrites(catalog http.Handler) http.HandlerFunc {
 	var mu sync.Mutex
 	return func(w http.ResponseWriter, r *http.Request) {

@@ -57,7 +57,7 @@ func (d headerDecoder) decode(block []byte, list *headerList) error {
 }
 
 // applySizeUpdates returns what follows the table size updates at the start of a block. The decoder of x/net v0.65
-// would refuse a second update, which RFC 7541 allows: see findings/go-hpack-two-size-updates.sh.
+// would refuse a second update, although RFC 7541, section 4.2, requires two if the size fell and rose between blocks.
 func (d headerDecoder) applySizeUpdates(block []byte) []byte {
 	for len(block) > 0 && block[0]&^sizePrefixMask == sizeUpdatePattern {
 		size, rest := uint64(block[0]&sizePrefixMask), block[1:]
