@@ -154,7 +154,7 @@ func validateChartValues(t *testing.T, example string) error {
 }
 
 func TestConfigMapExampleHasValidSettings(t *testing.T) {
-	_, example, _ := strings.Cut(readFile(t, "docs/install/llminferenceservice.md"), "settings: |\n")
+	_, example, _ := strings.Cut(readFile(t, "docs/install/kserve.md"), "settings: |\n")
 	example, _, _ = strings.Cut(example, "```")
 	if len(parseSettingsExample(t, example)) == 0 {
 		t.Error("the page has no example of settings")

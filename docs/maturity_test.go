@@ -15,8 +15,34 @@ import (
 	"testing"
 )
 
-// maturityRow captures the first page that a row of the table of maturity links to, and the row's mark.
-var maturityRow = regexp.MustCompile(`(?m)^\|[^|]*?\]\(([^)#]+)[^|]*\| (Stable|Beta|Alpha) \|`)
+// maturityRow captures the first link in a row of the table of maturity, and the row's mark.
+var maturityRow = regexp.MustCompile(`(?m)^\|[^|]*?\]\(([^)]+)[^|]*\| (Stable|Beta|Alpha) \|`)
+
+// markedPart returns what a row marks, given its link: the whole page if that is alpha, and otherwise what the link
+// names, which can be a section.
+func markedPart(t *testing.T, link string) string {
+	t.Helper()
+	part := path.Join("docs/reference", link)
+	if page, _, _ := strings.Cut(part, "#"); saysAlphaFirst(t, page) {
+		return page
+	}
+	return part
+}
+
+// saysAlphaFirst reports whether the first paragraph of a page, or of the section in its anchor, has the notice.
+func saysAlphaFirst(t *testing.T, part string) bool {
+	t.Helper()
+	page, anchor, hasAnchor := strings.Cut(part, "#")
+	content := readFile(t, page)
+	section := 0
+	if hasAnchor {
+		if section = slices.Index(headingAnchors(content), anchor); section < 0 {
+			t.Fatalf("%s has no heading #%s", page, anchor)
+		}
+	}
+	paragraph, _, _ := strings.Cut(strings.TrimSpace(markdownHeading.Split(content, -1)[section+1]), "\n")
+	return strings.Contains(paragraph, "[alpha](../reference/stability.md)")
+}
 
 func TestIndexesAgreeWithTheTableOfMaturity(t *testing.T) {
 	rows := maturityRow.FindAllStringSubmatch(readFile(t, "docs/reference/stability.md"), -1)
@@ -25,7 +51,7 @@ func TestIndexesAgreeWithTheTableOfMaturity(t *testing.T) {
 	}
 	marks := make(map[string]string)
 	for _, row := range rows {
-		marks[path.Join("docs/reference", row[1])] = strings.ToLower(row[2])
+		marks[markedPart(t, row[1])] = strings.ToLower(row[2])
 	}
 
 	entry := regexp.MustCompile(`\]\(([^)]+)\)(?: \((alpha|beta)\))?`)
@@ -40,17 +66,14 @@ func TestIndexesAgreeWithTheTableOfMaturity(t *testing.T) {
 }
 
 func TestAlphaPagesSaySoFirst(t *testing.T) {
-	const firstLines = 3
 	rows := maturityRow.FindAllStringSubmatch(readFile(t, "docs/reference/stability.md"), -1)
 	if len(rows) == 0 {
 		t.Fatal("the table of maturity has no rows")
 	}
 	for _, row := range rows {
-		page, mark := path.Join("docs/reference", row[1]), row[2]
-		lines := strings.Split(readFile(t, page), "\n")
-		got := strings.Contains(strings.Join(lines[:firstLines], "\n"), "[alpha](../reference/stability.md)")
-		if want := mark == "Alpha"; got != want {
-			t.Errorf("%s: the first %d lines say alpha: got %t, want %t", page, firstLines, got, want)
+		part := markedPart(t, row[1])
+		if got, want := saysAlphaFirst(t, part), row[2] == "Alpha"; got != want {
+			t.Errorf("%s: the first paragraph says alpha: got %t, want %t", part, got, want)
 		}
 	}
 }

@@ -109,7 +109,7 @@ func runUp(ctx context.Context, cfg clusterConfig, addons ...addon) error {
 
 	fmt.Printf("\nThe cluster is up. To use it from this shell:\n\n%s\n", shellExports(cfg, ""))
 	fmt.Println(`or: eval "$(./hack/cluster.sh env)"`)
-	fmt.Printf("\nThe ingress is not on port 80. To reach a model's URL, as in the README, use:\n\n"+
+	fmt.Printf("\nThe ingress is not on port 80. To reach a model's URL, as in the manual, use:\n\n"+
 		"curl --noproxy '*' --connect-to :80:%s ...\n", loopbackAddress(cfg.ingressHostPort))
 	return nil
 }

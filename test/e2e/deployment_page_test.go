@@ -20,24 +20,29 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
-const (
-	deploymentPage       = "docs/install/deployment.md"
-	directProductionPage = "docs/install/production-without-knative.md"
-)
+const deploymentPage = "docs/install/deployment.md"
 
-// TestStandardDeploymentPage follows the installation, the page for production that continues it, and the removal of
+// TestStandardDeploymentPage follows the installation, the steps for production that continue it, and the removal of
 // the sidecar.
 func TestStandardDeploymentPage(t *testing.T) {
 	shell := newCheckoutShell(t)
-	ns := shell.follow(deploymentPage)
+	ns := shell.follow(deploymentPage+"#install-for-a-plain-deployment",
+		verifyModel(t, "my-model", "opt-in", "broker", "trigger")...)
 
 	// The cluster has neither a bucket nor the Prometheus operator. "make stores" and "make alerts" cover those.
 	shell.mustRun("export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test")
-	page := strings.NewReplacer(
+	page := readSteps(t,
+		productionPage+"#in-a-plain-deployment",
+		productionPage+"#store-the-rows-in-a-bucket",
+		productionPage+"#install-the-alerts",
+		productionPage+"#keep-clients-from-bypassing-the-sidecar",
+		productionPage+"#rehearse-an-outage",
+	)
+	page = replaceEach(t, page,
 		"team-a", ns.name,
 		"- --bucket=s3://my-bucket?region=eu-central-1", "",
 		"kubectl apply -f monitoring.yaml", "test -s monitoring.yaml",
-	).Replace(readPage(t, directProductionPage))
+	)
 
 	const rehearsedRequests = 10
 	for _, step := range parsePage(page) {

@@ -17,18 +17,20 @@ import (
 )
 
 func TestKServePage(t *testing.T) {
-	runKServePage(t, "docs/install/kserve.md")
+	runKServePage(t, kservePage+"#with-knative", verifyModel(t, "iris/predictor", "opt-in")...)
 }
 
-// TestKServePageOnKubeflow follows the page for Kubeflow. The cluster has neither Kubeflow nor Istio, so a namespace
+// TestKServePageOnKubeflow follows the steps for Kubeflow. The cluster has neither Kubeflow nor Istio, so a namespace
 // with a profile's Pod Security level stands for the profile.
 func TestKServePageOnKubeflow(t *testing.T) {
-	const createProfile = "   ```sh\n" +
-		"   kubectl create namespace team-a\n" +
-		"   kubectl label namespace team-a pod-security.kubernetes.io/enforce=baseline\n" +
-		"   ```\n"
-	const reference = "1. Take steps 1 and 2 of "
-	kserveSteps, _, _ := strings.Cut(readPage(t, "docs/install/kserve.md"), "\n3. ")
+	const (
+		createNamespace = "   kubectl create namespace team-a\n"
+		labelProfile    = "   kubectl label namespace team-a pod-security.kubernetes.io/enforce=baseline\n"
+		reference       = "3. Deploy the sample model of the section above"
+	)
+	_, deployModel, _ := strings.Cut(readSection(t, kservePage+"#without-knative"), "\n3. ")
+	deployModel, _, _ = strings.Cut(deployModel, "\n4. ")
+	deployModel = replaceEach(t, deployModel, ", serving.kserve.io/deploymentMode: Standard", "")
 
 	address, err := freeport.Reserve()
 	if err != nil {
@@ -38,19 +40,20 @@ func TestKServePageOnKubeflow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runKServePage(t, "docs/install/kubeflow.md", reference, kserveSteps+createProfile+reference, "8000", port)
+	runKServePage(t, kservePage+"#on-kubeflow", append(verifyModel(t, "iris/predictor", "opt-in", "broker", "trigger"),
+		createNamespace, createNamespace+labelProfile, reference, deployModel, "8000", port)...)
 }
 
-// runKServePage runs a page that replaces the image of KServe's agent, and restores the image after the test. That is
+// runKServePage takes steps that replace the image of KServe's agent, and restores the image after the test. That is
 // cluster-wide configuration, so the test must not run in parallel.
-func runKServePage(t *testing.T, path string, replacements ...string) {
+func runKServePage(t *testing.T, link string, replacements ...string) {
 	t.Helper()
 	cluster := &testNamespace{t: t}
 	cluster.preserveConfig(kserveNamespace, "inferenceservice-config", "agent")
 	shell := newCheckoutShell(t)
 	_, image := kserveImages(t)
 	shell.mustRun("echo " + image + " >>images.txt")
-	shell.follow(path, replacements...)
+	shell.follow(link, replacements...)
 }
 
 var buildKServeImages = sync.OnceValues(func() (string, error) {

@@ -15,11 +15,11 @@ import (
 // The pages do not run in parallel with other tests: their steps get one attempt, which a busy webhook could fail.
 
 func TestLoggerBindingPage(t *testing.T) {
-	runPage(t, "docs/install/loggerbinding.md")
+	runPage(t, knativePage+"#log-a-knative-service")
 }
 
 func TestInferenceServicePage(t *testing.T) {
-	runPage(t, "docs/install/inferenceservice.md")
+	runPage(t, knativePage+"#deploy-an-inferenceservice", verifyModel(t, "my-model/predictor", "opt-in")...)
 }
 
 // TestQueueProxyPage changes cluster-wide configuration, so it must not run in parallel.
@@ -28,8 +28,7 @@ func TestQueueProxyPage(t *testing.T) {
 	cluster.preserveConfig(servingNamespace, "config-features", "queueproxy.mount-podinfo")
 	cluster.preserveConfig(servingNamespace, "config-deployment", "queue-sidecar-image")
 
-	_, bindingSteps, _ := strings.Cut(readPage(t, "docs/install/loggerbinding.md"), "\n3. ")
-	namespace := runPage(t, "docs/install/queue-proxy.md", "4. Continue with step 3 of", bindingSteps)
+	namespace := runPage(t, knativePage+"#log-from-queue-proxy")
 
 	images := cluster.kubectlIn(namespace, "get", "ksvc/my-model",
 		"--output=jsonpath={.spec.template.spec.containers[*].image}")

@@ -110,7 +110,7 @@ func TestKServeBatchedModel(t *testing.T) {
 	_, image := kserveImages(t)
 	ns.overrideKServeAgentImage(image)
 	const batcher = "batcher: {maxBatchSize: 8, maxLatency: 50}"
-	_, settings, _ := strings.Cut(readPage(t, "docs/install/kserve.md"), "/default#sidenote=")
+	_, settings, _ := strings.Cut(readSection(t, kservePage+"#settings"), "/default#sidenote=")
 	settings, _, _ = strings.Cut(settings, `"`)
 
 	logged := ns.deployWithAgent("logged", "#sidenote="+settings, batcher)

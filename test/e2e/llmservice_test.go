@@ -29,7 +29,8 @@ func TestLLMServicePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runPage(t, "docs/install/llminferenceservice.md", "8080", port)
+	runPage(t, kservePage+"#llminferenceservice", append(verifyModel(t, "my-llm", "opt-in", "broker", "trigger"),
+		`{"instances":[[1,1],[-1,-1]]}`, "Hello", `{"predictions":[0.8,0.2]}`, "Hi", "8080", port)...)
 }
 
 // TestLLMServiceFaults deploys models that KServe accepts, but whose requests are not logged. sidenote check must name

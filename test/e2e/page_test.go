@@ -42,9 +42,9 @@ type pageStep struct {
 }
 
 // runPage follows an installation page with the manifests and the CLI of this checkout. See pageShell.follow.
-func runPage(t *testing.T, path string, replacements ...string) (namespace string) {
+func runPage(t *testing.T, link string, replacements ...string) (namespace string) {
 	t.Helper()
-	return newCheckoutShell(t).follow(path, replacements...).name
+	return newCheckoutShell(t).follow(link, replacements...).name
 }
 
 // newCheckoutShell returns a shell with the manifests and the CLI of this checkout.
@@ -74,7 +74,7 @@ func readPage(t *testing.T, path string) string {
 	return string(page)
 }
 
-// follow takes the numbered steps of an installation page, given by its path from the repository root.
+// follow takes the numbered steps of an installation, given by a link to its section. See readSteps.
 //
 // It runs each "sh" block that is indented in a list item. A "text" block is the output of the commands before it, and
 // the last one must come from "sidenote check". The first step that shows output and all later ones are repeated until
@@ -82,25 +82,25 @@ func readPage(t *testing.T, path string) string {
 //
 // replacements holds pairs of old and new text. The page creates the namespace team-a, which is then replaced by the
 // namespace that follow returns.
-func (s *pageShell) follow(path string, replacements ...string) *testNamespace {
+func (s *pageShell) follow(link string, replacements ...string) *testNamespace {
 	t := s.t
 	t.Helper()
 	ns := reserveNamespace(t)
-	page := strings.NewReplacer(replacements...).Replace(readPage(t, path))
+	page := replaceEach(t, readSteps(t, link), replacements...)
 	steps := parsePage(strings.ReplaceAll(page, "team-a", ns.name))
 
 	firstShown := slices.IndexFunc(steps, func(step pageStep) bool { return step.output != "" })
 	if firstShown < 0 || !steps[len(steps)-1].isCheck() || steps[len(steps)-1].output == "" {
-		t.Fatalf("%s: the steps must end with sidenote check and its output", path)
+		t.Fatalf("%s: the steps must end with sidenote check and its output", link)
 	}
 
 	for _, step := range steps[:firstShown] {
 		if err := s.run(step); err != nil {
-			t.Fatalf("%s: %v", path, err)
+			t.Fatalf("%s: %v", link, err)
 		}
 	}
 	// An ingress and a Trigger report that they are ready a moment before they work.
-	ns.waitFor("the output that "+path+" shows", func() error {
+	ns.waitFor("the output that "+link+" shows", func() error {
 		for _, step := range steps[firstShown:] {
 			if err := s.run(step); err != nil {
 				return err

@@ -65,7 +65,7 @@ func TestProductionPage(t *testing.T) {
 	model := ns.deployOnePod()
 
 	shell := newCheckoutShell(t)
-	steps := parsePage(strings.ReplaceAll(readPage(t, productionPage), "team-a", ns.name))
+	steps := parsePage(strings.ReplaceAll(readSteps(t, productionPage+"#in-knative-services"), "team-a", ns.name))
 	check := steps[len(steps)-1]
 	for _, step := range steps[:len(steps)-1] {
 		if err := shell.run(step); err != nil {

@@ -28,18 +28,20 @@ import (
 // readmeBlock captures the language and the body of a fenced block.
 var readmeBlock = regexp.MustCompile("(?ms)^```(sh|yaml|text|json)\n(.*?)^```$")
 
-// TestReadme runs the README's commands for a cluster, and compares its excerpts with what the cluster then has.
+// TestReadme runs the example to which the README links, and compares the excerpts of both pages with what the cluster
+// then has. It then applies the README's LoggerBinding.
 func TestReadme(t *testing.T) {
 	t.Parallel()
 	ns := reserveNamespace(t)
 	inNamespace := strings.NewReplacer("sidenote-quickstart", ns.name).Replace
 
 	blocks := make(map[string][]string)
-	for _, match := range readmeBlock.FindAllStringSubmatch(inNamespace(readPage(t, "README.md")), -1) {
+	pages := readPage(t, "README.md") + readSection(t, "docs/getting-started.md#on-a-cluster")
+	for _, match := range readmeBlock.FindAllStringSubmatch(inNamespace(pages), -1) {
 		blocks[match[1]] = append(blocks[match[1]], match[2])
 	}
-	if len(blocks["sh"]) != 1 || len(blocks["yaml"]) != 2 || len(blocks["text"]) != 1 || len(blocks["json"]) != 1 {
-		t.Fatalf("got the blocks %q, want the commands, two manifests, the arguments and the event", blocks)
+	if len(blocks["sh"]) != 1 || len(blocks["yaml"]) != 3 || len(blocks["text"]) != 1 || len(blocks["json"]) != 1 {
+		t.Fatalf("got the blocks %q, want the commands, three manifests, the arguments and the event", blocks)
 	}
 
 	dir := t.TempDir()
@@ -79,15 +81,39 @@ func TestReadme(t *testing.T) {
 		response = events[i]
 		return nil
 	})
-	if events := ns.receivedEvents("fraud-detection"); len(events) > 0 {
-		t.Errorf("the other team's subscriber: got events %v, want none", events)
-	}
 
-	for _, excerpt := range blocks["yaml"] {
+	binding, excerpts := blocks["yaml"][0], blocks["yaml"][1:]
+	for _, excerpt := range excerpts {
 		assertExcerpt(t, excerpt, inNamespace(sample))
 	}
 	ns.assertMetadataArguments("my-model-predictor-default", strings.Fields(blocks["text"][0]))
 	assertSameEvent(t, blocks["json"][0], response)
+
+	ns.assertBindingCopiesAnnotations(binding)
+	if events := ns.receivedEvents("fraud-detection"); len(events) > 0 {
+		t.Errorf("the other team's subscriber: got events %v, want none", events)
+	}
+}
+
+// assertBindingCopiesAnnotations applies the README's LoggerBinding, and verifies that the events of a selected service
+// reach the sample's subscriber, with only the listed annotations.
+func (ns *testNamespace) assertBindingCopiesAnnotations(binding string) {
+	ns.t.Helper()
+	ns.kubectl("label", "namespace", ns.name, "bindings.sidenote.dev/include=true")
+	ns.apply(binding)
+	// Once the binding is Ready, the webhook has seen it too.
+	ns.waitForReady("loggerbinding/payloads")
+
+	model := ns.applyKnativeService(knativeServiceOptions{
+		name:        "bound",
+		labels:      `logged: "yes"`,
+		annotations: "team: ai-platform, owner: ml-ops, version: v2.1.0",
+	})
+	model.waitUntilServing()
+	events := model.sendUntilReceived("ai-platform", []string{"request", "response"}, model.tryPrediction)
+	for _, kind := range []string{"request", "response"} {
+		assertAttributes(ns.t, events[kind], map[string]string{"team": "ai-platform", "owner": "ml-ops", "version": ""})
+	}
 }
 
 // readSample returns all documents of samples/quickstart.

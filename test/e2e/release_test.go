@@ -22,17 +22,17 @@ const (
 // one with the charts. It then upgrades and uninstalls both installations under load.
 func TestRelease(t *testing.T) {
 	shell := newPageShell(t, releaseDir)
-	for _, step := range parsePage(readPage(t, "docs/install/release.md")) {
+	for _, step := range parsePage(readSection(t, installPage+"#get-the-release")) {
 		shell.expect(step.commands, step.output)
 	}
 	checkReleaseFiles(shell)
 
 	cluster := &testNamespace{t: t}
 	cluster.preserveConfig(kserveNamespace, "inferenceservice-config", "agent")
-	withManifests := shell.follow("docs/install/kserve.md")
-	withCharts := shell.follow("docs/install/loggerbinding.md",
-		"kubectl apply -f release.yaml", findCommand(t, "docs/install/loggerbinding.md", "helm install sidenote "),
-		"kubectl -n team-a apply -f table.yaml", findCommand(t, "docs/install/loggerbinding.md", "helm install table "))
+	withManifests := shell.follow(kservePage+"#with-knative", verifyModel(t, "iris/predictor", "opt-in")...)
+	withCharts := shell.follow(knativePage+"#log-a-knative-service",
+		"kubectl apply -f release.yaml", findCommand(t, knativePage, "helm install sidenote "),
+		"kubectl -n team-a apply -f table.yaml", findCommand(t, installPage, "helm install table "))
 	models := []*testModel{
 		{t: t, ns: withManifests, gvr: knativeServiceGVR, name: "iris-predictor", serviceName: "iris-predictor"},
 		{t: t, ns: withCharts, gvr: knativeServiceGVR, name: "my-model", serviceName: "my-model"},
@@ -48,14 +48,12 @@ func TestRelease(t *testing.T) {
 
 	sent := underLoad(models, func() {
 		next := newPageShell(t, upgradeDir)
-		next.mustRun(findCommand(t, "docs/install/control-plane.md", "helm upgrade sidenote "))
+		next.mustRun(findCommand(t, knativePage, "helm upgrade sidenote "))
 		upgradeTable := findCommand(t, "docs/table/install.md", "helm upgrade table ")
 		next.mustRun(strings.ReplaceAll(upgradeTable, "team-a", withCharts.name))
 		next.mustRun("kubectl apply -f table.yaml -n " + withManifests.name)
-		for _, step := range parsePage(readPage(t, "docs/install/kserve.md")) {
-			if strings.Contains(step.commands, "inferenceservice-config") {
-				next.mustRun(step.commands)
-			}
+		for _, step := range parsePage(readSection(t, kservePage+"#replace-the-image-of-kserves-agent")) {
+			next.mustRun(step.commands)
 		}
 
 		withManifests.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
@@ -70,12 +68,12 @@ func TestRelease(t *testing.T) {
 	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.1", "webhook v0.1.1")
 
 	underLoad(models, func() {
-		shell.mustRun(findCommand(t, "docs/install/control-plane.md", "kubectl delete loggerbindings"))
+		shell.mustRun(findCommand(t, knativePage, "kubectl delete loggerbindings"))
 		deleteTable := findCommand(t, "docs/table/install.md", "kubectl -n team-a delete -f table.yaml ")
 		shell.mustRun(strings.ReplaceAll(deleteTable, "team-a", withManifests.name))
 		shell.expect("kubectl get pvc sidenote-table -n "+withManifests.name, "Bound")
 		shell.mustRun("helm uninstall table -n " + withCharts.name)
-		shell.mustRun(findCommand(t, "docs/install/control-plane.md", "helm uninstall sidenote "))
+		shell.mustRun(findCommand(t, knativePage, "helm uninstall sidenote "))
 		withCharts.waitForNoPods(systemNamespace, "")
 	})
 	if got := shell.mustRun(listRevisions); got != revisions {

@@ -95,7 +95,7 @@ func TestTwinProbes(t *testing.T) {
 	ns := newTestNamespace(t)
 	ns.preserveConfig(servingNamespace, "config-features", "multi-container-probing")
 	step := regexp.MustCompile(`(?m)^kubectl .*multi-container-probing.*$`)
-	if _, err := runCommand(step.FindString(readPage(t, "docs/install/control-plane.md")), "bash"); err != nil {
+	if _, err := runCommand(step.FindString(readPage(t, knativePage)), "bash"); err != nil {
 		t.Fatal(err)
 	}
 
