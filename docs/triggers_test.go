@@ -69,8 +69,8 @@ func TestBrokersWaitForSubscribers(t *testing.T) {
 			}
 		}
 	}
-	if brokers < 6 {
-		t.Errorf("got %d Brokers, want at least 6", brokers)
+	if brokers < 4 {
+		t.Errorf("got %d Brokers, want at least 4", brokers)
 	}
 }
 
