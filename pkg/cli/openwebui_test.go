@@ -63,7 +63,7 @@ func openWebUIChat(t *testing.T, headerTemplate string) recordedCase {
 }
 
 func TestOpenWebUIGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/table/open-webui.md")
+	guide, err := os.ReadFile("../../docs/table/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -81,7 +81,6 @@ func TestEvaluators(t *testing.T) {
 
 // TestScoresGuide runs the commands of the guide, and then the evaluators on its file.
 func TestScoresGuide(t *testing.T) {
-	const guide = "../../../docs/table/scores.md"
 	e := newEvaluation(t)
 	model := agenttest.Serve(t, &scriptedModel{steps: []step{
 		{text: "Order 1042 is on its way."},
@@ -92,7 +91,7 @@ func TestScoresGuide(t *testing.T) {
 	e.env = append(e.env, "BROKER_URL="+dev.brokerURL)
 	follow := func(command string) string {
 		script := strings.NewReplacer("http://localhost:9081", dev.agentURL, "http://localhost:11434", modelURL).
-			Replace(guideExample(t, guide, command))
+			Replace(guideExample(t, scoresGuide, command))
 		sidenote := fmt.Sprintf(`sidenote() { %s "$@" --from '%s' || echo "exit status $?"; }`, dev.sidenoteBinary, dev.uiURL)
 		return e.run(t, sidenote+"\n"+script)
 	}

@@ -33,7 +33,7 @@ import (
 )
 
 const (
-	gatewayGuide = "../../../docs/table/gateways.md"
+	gatewayGuide = "../../../docs/table/conversations.md"
 	// gatewayKey is the header for the master_key of the guide.
 	gatewayKey = "Authorization: Bearer sk-example"
 
@@ -188,7 +188,8 @@ func startLiteLLM(t *testing.T) *chain {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
+	_, section, _ := strings.Cut(string(guide), "\n## Gateways\n")
+	files := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(files) != 3 {
 		t.Fatalf("got %d files from the guide, want 3", len(files))
 	}

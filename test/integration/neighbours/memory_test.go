@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const memoryGuide = "../../../docs/table/memory.md"
+const memoryGuide = "../../../docs/table/recipes.md"
 
 // serveMemoryModel serves a chat model that extracts one fact for mem0, and gives all texts the same embedding.
 func serveMemoryModel(t *testing.T) (url string) {
@@ -44,7 +44,7 @@ func TestMemoryGuidePinsTheTestedPackages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := strings.Replace(guideExample(t, memoryGuide, "pip install"), "pip install", "install_venv mem0", 1)
+	want := strings.Replace(guideExample(t, memoryGuide, "pip install mem0"), "pip install", "install_venv mem0", 1)
 	if !strings.Contains(string(script), want) {
 		t.Errorf("install.sh lacks %q", want)
 	}
@@ -55,7 +55,9 @@ func TestMemoryGuideErasesEveryCall(t *testing.T) {
 	const herRequests, hisRequests = 10, 4
 
 	r := &pythonReader{guideReader: guideReader{dir: t.TempDir()}, python: requireInstalled(t, "mem0/bin/python")}
-	manifest := r.save(t, "llama.yaml", guideExample(t, memoryGuide, "kind: InferenceService"))
+	// The guide reuses the manifest for Open WebUI, with another header.
+	forOpenWebUI := guideExample(t, memoryGuide, "kind: InferenceService")
+	manifest := r.save(t, "llama.yaml", strings.Replace(forOpenWebUI, "X-OpenWebUI-User-Id", "X-User", 1))
 	r.dev = startDev(t, buildBinary(t, "sidenote"), serveMemoryModel(t), "-f", manifest)
 	r.save(t, "shop.py", guideExample(t, memoryGuide, "def add_caller"))
 	t.Setenv("MEM0_DIR", filepath.Join(r.dir, "mem0"))

@@ -17,7 +17,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -29,7 +28,7 @@ import (
 )
 
 const (
-	predictiveGuide   = "../../../docs/table/predictive-models.md"
+	predictiveGuide   = "../../../docs/table/recipes.md"
 	predictiveSamples = "../../../samples/predictive"
 
 	// Each run of send.py sends this many.
@@ -48,9 +47,7 @@ var brokenFeatures = map[string]drift.Reason{
 	"area":      drift.ReasonMissing,
 }
 
-var pythonCodeBlock = regexp.MustCompile("(?s)```python\n(.*?)```")
-
-// TestPredictiveGuide follows docs/table/predictive-models.md with the files in samples/predictive, for each server
+// TestPredictiveGuide follows docs/table/recipes.md with the files in samples/predictive, for each server
 // and protocol.
 func TestPredictiveGuide(t *testing.T) {
 	requireInstallDir(t)
@@ -117,16 +114,8 @@ func followPredictiveGuide(t *testing.T, dev *devSession, clientPython, protocol
 		reader.sidenote(t, 0, "export", "--labels", "labels.csv", "--output", "rows.parquet")
 		reader.sidenote(t, 0, "export", "--since", release, "--output", "broken.parquet")
 
-		guide, err := os.ReadFile(predictiveGuide)
-		if err != nil {
-			t.Fatal(err)
-		}
-		blocks := pythonCodeBlock.FindAllStringSubmatch(string(guide), -1)
-		if len(blocks) != 2 {
-			t.Fatalf("got %d blocks of Python in %s, want 2", len(blocks), predictiveGuide)
-		}
-		reader.assertAccuracy(t, python, blocks[0][1])
-		reader.assertEvidentlyReport(t, python, blocks[1][1])
+		reader.assertAccuracy(t, python, guideExample(t, predictiveGuide, "import duckdb"))
+		reader.assertEvidentlyReport(t, python, guideExample(t, predictiveGuide, "from evidently"))
 	})
 }
 

@@ -27,7 +27,8 @@ import (
 
 const (
 	pythonGuide      = "../../../docs/guides/brokers.md"
-	pythonTableGuide = "../../../docs/table/python.md"
+	pythonTableGuide = "../../../docs/table/export.md"
+	scoresGuide      = "../../../docs/table/scores.md"
 )
 
 // pythonReader runs the examples of the Python guide in a directory of its own.
@@ -116,7 +117,7 @@ func TestPythonGuideScores(t *testing.T) {
 	})
 
 	t.Setenv("BROKER_URL", r.dev.brokerURL)
-	r.run(t, 0, r.python, "-c", guideExample(t, pythonTableGuide, "def send_score"))
+	r.run(t, 0, r.python, "-c", guideExample(t, scoresGuide, "def send_score"))
 	for filter, want := range map[string]string{"score.complete=0": "everything", "score.helpful=0": "Hello"} {
 		// find refuses the name of a score until the first one is attached.
 		agenttest.Eventually(t, "a request with "+filter, func() bool {

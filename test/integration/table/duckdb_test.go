@@ -25,11 +25,30 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
-const inferenceTableGuide = "../../../docs/table/sql.md"
+const exportGuide = "../../../docs/table/export.md"
 
 var sqlCodeBlock = regexp.MustCompile("(?s)```sql\n(.*?)```")
 
-// TestDocumentedQueries runs every SQL code block of the SQL guide in DuckDB.
+// guideQueries returns the SQL code blocks in a section of the guide, which must have wantCount of them.
+func guideQueries(t *testing.T, heading string, wantCount int) []string {
+	t.Helper()
+	guide, err := os.ReadFile(exportGuide)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(guide), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var queries []string
+	for _, codeBlock := range sqlCodeBlock.FindAllStringSubmatch(section, -1) {
+		queries = append(queries, codeBlock[1])
+	}
+	if len(queries) != wantCount {
+		t.Fatalf("got %d SQL code blocks under %q in %s, want %d", len(queries), heading, exportGuide, wantCount)
+	}
+	return queries
+}
+
+// TestDocumentedQueries runs every code block of the guide's section on SQL in DuckDB.
 func TestDocumentedQueries(t *testing.T) {
 	server := newTestServer(t)
 	server.addEvents(sampleEvents(time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC))...)
@@ -68,22 +87,12 @@ func TestDocumentedQueries(t *testing.T) {
 		{"What came? A kettle Hi", `<nil> {"label":"cat"} Hi`},
 	}
 
-	guide, err := os.ReadFile(inferenceTableGuide)
-	if err != nil {
-		t.Fatal(err)
-	}
-	codeBlocks := sqlCodeBlock.FindAllStringSubmatch(string(guide), -1)
-	if len(codeBlocks) != len(wantRows) {
-		t.Fatalf("got %d SQL code blocks in %s, want %d", len(codeBlocks), inferenceTableGuide, len(wantRows))
-	}
-
 	db := openDuckDB(t)
 	if _, err := db.Exec("SET TimeZone = 'UTC'"); err != nil {
 		t.Fatal(err)
 	}
 	placeholders := strings.NewReplacer("my-table", server.dir, "my-replay", replayDir)
-	for i, codeBlock := range codeBlocks {
-		query := codeBlock[1]
+	for i, query := range guideQueries(t, "SQL", len(wantRows)) {
 		got := queryRows(t, db, placeholders.Replace(query))
 		// An ORDER BY in a window or a subquery does not order the result.
 		if lines := strings.Split(strings.TrimSpace(query), "\n"); !strings.Contains(lines[len(lines)-1], "ORDER BY") {

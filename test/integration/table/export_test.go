@@ -43,15 +43,6 @@ func TestExportedRows(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	guide, err := os.ReadFile("../../../docs/table/export.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	codeBlocks := sqlCodeBlock.FindAllStringSubmatch(string(guide), -1)
-	if len(codeBlocks) != 1 {
-		t.Fatalf("got %d SQL code blocks in the guide, want 1", len(codeBlocks))
-	}
-
 	db := openDuckDB(t)
 	if _, err := db.Exec("SET TimeZone = 'UTC'"); err != nil {
 		t.Fatal(err)
@@ -68,7 +59,7 @@ func TestExportedRows(t *testing.T) {
 			"2026-12-22 14:02:00.123456+00 order-2 0 <nil> 1 2.5 <nil> 1 1",
 		},
 		"SELECT request_id FROM 'rows.parquet' WHERE city = 'Zürich' AND feature_Time < 2": {"order-1"},
-		codeBlocks[0][1]: {"2026-12-21 00:00:00 2 0.5", "2026-12-22 00:00:00 1 1"},
+		guideQueries(t, "Rows", 1)[0]: {"2026-12-21 00:00:00 2 0.5", "2026-12-22 00:00:00 1 1"},
 	} {
 		if got := queryRows(t, db, strings.ReplaceAll(query, "rows.parquet", file.Name())); !slices.Equal(got, want) {
 			t.Errorf("%s\ngot  %q\nwant %q", query, got, want)

@@ -8,7 +8,6 @@ package table
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -27,12 +26,10 @@ func TestWarehouseEqualsTable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	guide, err := os.ReadFile("../../../docs/table/warehouse.md")
-	check(err)
 	ctx := t.Context()
 	now := time.Date(2026, 12, 31, 12, 0, 0, 0, time.UTC)
 	options := db.Options{Dir: t.TempDir(), Now: func() time.Time { return now }}
-	script := strings.ReplaceAll(sqlCodeBlock.FindStringSubmatch(string(guide))[1], "my-table", options.Dir)
+	script := strings.ReplaceAll(guideQueries(t, "Load the table into a warehouse", 1)[0], "my-table", options.Dir)
 	store, err := db.Open(options)
 	check(err)
 	defer func() { check(store.Close()) }()
