@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -20,77 +21,148 @@ import (
 // podFieldPrefix starts the description that hack/schema gives to the fields of a PodSpec.
 const podFieldPrefix = "See kubectl explain pod.spec."
 
+// loggerPath is where an InferenceService has the logger that both kinds of binding share.
+const loggerPath = "spec.predictor.logger"
+
 func renderInferenceServiceFields(out *bytes.Buffer) error {
-	out.WriteString("# InferenceService and logger fields\n\n" +
-		"This page describes Sidenote's InferenceService, not KServe's. A binding's `logger` has the same fields. " +
-		"`kubectl explain inferenceservice.spec.predictor.logger` shows the same descriptions. " +
+	out.WriteString("# Logger and InferenceService fields\n\n" +
+		"[A binding](loggerbinding.md) has the logger in `spec.logger`, and Sidenote's InferenceService in `" +
+		loggerPath + "`. `kubectl explain` shows the same descriptions.\n\n")
+	fields, err := readFields("config/300-inferenceservice.yaml")
+	if err != nil {
+		return err
+	}
+
+	var loggerFields []field
+	for _, f := range fields {
+		if name, ok := strings.CutPrefix(f.path, loggerPath+"."); ok {
+			loggerFields = append(loggerFields, field{path: name, schema: f.schema})
+		}
+	}
+	out.WriteString("## Logger\n\n")
+	fieldTable(loggerFields).writeTo(out)
+
+	out.WriteString("\n## InferenceService\n\n" +
+		"This is Sidenote's InferenceService, not KServe's. " +
 		"`spec.predictor` also accepts the Pod fields that Knative Serving supports.\n\n")
-	return renderCRD(out, "config/300-inferenceservice.yaml", "spec.transformer", "spec.explainer")
+	fieldTable(withoutChildren(fields, loggerPath, "spec.transformer", "spec.explainer")).writeTo(out)
+	return nil
 }
 
 func renderBindingFields(out *bytes.Buffer) error {
 	out.WriteString("# LoggerBinding and ClusterLoggerBinding fields\n\n" +
 		"`kubectl explain loggerbinding.spec` shows the same descriptions. " +
-		"`spec.logger` has the fields of [a Sidenote InferenceService's logger](fields.md). " +
-		"See also the [status conditions](conditions.md).\n\n" +
+		"Another page has the fields of [`spec.logger`](fields.md#logger) and " +
+		"[`status.conditions`](fields.md#inferenceservice), and a third [the types of conditions](conditions.md).\n\n" +
 		"## LoggerBinding\n\n")
-	if err := renderCRD(out, "config/300-loggerbinding.yaml", "spec.logger"); err != nil {
-		return err
-	}
-
-	out.WriteString("\n## ClusterLoggerBinding\n\nThe status has the same fields as a LoggerBinding's.\n\n")
-	return renderCRD(out, "config/300-clusterloggerbinding.yaml", "spec.logger", "status")
-}
-
-// renderCRD writes a table of the spec and status fields of a CRD. The children of collapsedPaths are omitted,
-// because they are documented elsewhere.
-func renderCRD(out *bytes.Buffer, filename string, collapsedPaths ...string) error {
-	content, err := os.ReadFile(filename)
+	fields, err := readFields("config/300-loggerbinding.yaml")
 	if err != nil {
 		return err
 	}
-	var crd apiextensionsv1.CustomResourceDefinition
-	if err := yaml.Unmarshal(content, &crd); err != nil {
-		return fmt.Errorf("parse %s: %w", filename, err)
-	}
-	if len(crd.Spec.Versions) != 1 {
-		return fmt.Errorf("%s has %d versions, want 1", filename, len(crd.Spec.Versions))
-	}
+	fieldTable(withoutChildren(fields, "spec.logger", "status.conditions[]")).writeTo(out)
 
-	root := crd.Spec.Versions[0].Schema.OpenAPIV3Schema
-	rows := markdownTable{{"Field", "Type", "Description"}}
-	for _, name := range []string{"spec", "status"} {
-		rows = append(rows, fieldRows(name, root.Properties[name], collapsedPaths)...)
+	out.WriteString("\n## ClusterLoggerBinding\n\n" +
+		"The status has the same fields as a LoggerBinding's, and both selectors those of `spec.subject.selector`.\n\n")
+	fields, err = readFields("config/300-clusterloggerbinding.yaml")
+	if err != nil {
+		return err
 	}
-	rows.writeTo(out)
+	fieldTable(withoutChildren(fields, "spec.logger", "spec.selector", "spec.namespaceSelector", "status")).writeTo(out)
 	return nil
 }
 
-// fieldRows returns one row for each field below a schema, depth first and sorted by name.
-func fieldRows(parentPath string, parent apiextensionsv1.JSONSchemaProps, collapsedPaths []string) markdownTable {
-	if slices.Contains(collapsedPaths, parentPath) {
-		return nil
+// field is one field of a CRD.
+type field struct {
+	path   string
+	schema apiextensionsv1.JSONSchemaProps
+}
+
+// children returns the fields of an object, or of each object in a list or a map, and the path that precedes them.
+func (f field) children() (prefix string, properties map[string]apiextensionsv1.JSONSchemaProps) {
+	switch schema := f.schema; {
+	case schema.Items != nil && schema.Items.Schema != nil:
+		return f.path + "[].", schema.Items.Schema.Properties
+	case schema.AdditionalProperties != nil && schema.AdditionalProperties.Schema != nil:
+		return f.path + "{}.", schema.AdditionalProperties.Schema.Properties
+	default:
+		return f.path + ".", schema.Properties
+	}
+}
+
+// descendants returns all fields below f, depth first and sorted by name.
+func (f field) descendants() []field {
+	var fields []field
+	prefix, properties := f.children()
+	for _, name := range slices.Sorted(maps.Keys(properties)) {
+		child := field{path: prefix + name, schema: properties[name]}
+		if !strings.HasPrefix(child.schema.Description, podFieldPrefix) {
+			fields = append(append(fields, child), child.descendants()...)
+		}
+	}
+	return fields
+}
+
+// readFields returns the fields in the spec and the status of a CRD.
+func readFields(filename string) ([]field, error) {
+	content, err := os.ReadFile(filename)
+	if err != nil {
+		return nil, err
+	}
+	var crd apiextensionsv1.CustomResourceDefinition
+	if err := yaml.Unmarshal(content, &crd); err != nil {
+		return nil, fmt.Errorf("parse %s: %w", filename, err)
+	}
+	if len(crd.Spec.Versions) != 1 {
+		return nil, fmt.Errorf("%s has %d versions, want 1", filename, len(crd.Spec.Versions))
 	}
 
-	var rows markdownTable
-	for _, name := range slices.Sorted(maps.Keys(parent.Properties)) {
-		field := parent.Properties[name]
-		if strings.HasPrefix(field.Description, podFieldPrefix) {
+	var fields []field
+	for _, name := range []string{"spec", "status"} {
+		root := field{path: name, schema: crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties[name]}
+		fields = append(fields, root.descendants()...)
+	}
+	return fields, nil
+}
+
+// withoutChildren omits the fields below the objects at some paths, which are documented elsewhere.
+func withoutChildren(fields []field, paths ...string) []field {
+	return slices.DeleteFunc(slices.Clone(fields), func(f field) bool {
+		return slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(f.path, path+".") })
+	})
+}
+
+// fieldTable has a row for each field. If several fields have the same children, it lists those only once.
+func fieldTable(fields []field) markdownTable {
+	rows := markdownTable{{"Field", "Type", "Description"}}
+	var repeatedPrefixes []string
+	for _, f := range fields {
+		if slices.ContainsFunc(repeatedPrefixes, func(prefix string) bool { return strings.HasPrefix(f.path, prefix) }) {
 			continue
 		}
-		path := parentPath + "." + name
-		fieldType := field.Type
-		if field.XIntOrString {
+		fieldType := f.schema.Type
+		if f.schema.XIntOrString {
 			fieldType = "quantity"
 		}
-		rows = append(rows, []string{code(path), fieldType, escapeMarkup(field.Description)})
-		rows = append(rows, fieldRows(path, field, collapsedPaths)...)
-		if field.Items != nil && field.Items.Schema != nil {
-			rows = append(rows, fieldRows(path+"[]", *field.Items.Schema, collapsedPaths)...)
+		description := escapeMarkup(f.schema.Description)
+		if twin := shortestTwin(fields, f); twin != f.path {
+			description += " It has the same fields as " + code(twin) + "."
+			prefix, _ := f.children()
+			repeatedPrefixes = append(repeatedPrefixes, prefix)
 		}
-		if field.AdditionalProperties != nil && field.AdditionalProperties.Schema != nil {
-			rows = append(rows, fieldRows(path+"{}", *field.AdditionalProperties.Schema, collapsedPaths)...)
-		}
+		rows = append(rows, []string{code(f.path), fieldType, description})
 	}
 	return rows
+}
+
+// shortestTwin returns the shortest path of the fields that have the same children as f, which is one of them.
+func shortestTwin(fields []field, f field) string {
+	prefix, properties := f.children()
+	if !slices.ContainsFunc(fields, func(other field) bool { return strings.HasPrefix(other.path, prefix) }) {
+		return f.path
+	}
+	twins := slices.DeleteFunc(slices.Clone(fields), func(other field) bool {
+		_, otherProperties := other.children()
+		return !reflect.DeepEqual(otherProperties, properties)
+	})
+	return slices.MinFunc(twins, func(a, b field) int { return len(a.path) - len(b.path) }).path
 }

@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -23,13 +24,13 @@ func renderAgentFlags(out *bytes.Buffer) error {
 		"You need them only to run the sidecar yourself, " +
 		"as [the LLMInferenceService config](../install/llminferenceservice.md) does.\n\n" +
 		"The sidecar never refuses to start because of an invalid flag. It logs the error, counts it in " +
-		"`sidenote_settings_errors_total`, and uses the default. `--settings` has [its own page](settings.md).\n\n" +
+		"`sidenote_settings_errors_total`, and uses the default. `--settings` has [its own table](pod.md#settings).\n\n" +
 		"When it [replaces KServe's agent](../install/kserve.md), it accepts KServe's flags instead.\n\n" +
 		"With `--version` as its only argument, it prints its version. Each line of its log has the version too.\n\n")
 
 	flags := pflag.NewFlagSet("agent", pflag.ContinueOnError)
 	flags.AddGoFlagSet(agentconfig.FlagSet())
-	flagTable(flags).writeTo(out)
+	flagTable(describeFlags(flags)).writeTo(out)
 	return nil
 }
 
@@ -46,7 +47,7 @@ func renderCLI(out *bytes.Buffer) error {
 		"`check`, `dev` and `ui`, and none of kubectl's flags. " +
 		"It adds `--bucket`, `--catalog` and `--trino` to `table`, and accepts a bucket URL in `--from`: " +
 		"see [buckets](../table/install.md#store-the-files-in-a-bucket) " +
-		"and [Iceberg catalogs](../table/iceberg-catalog.md).\n\n")
+		"and [Iceberg catalogs](../table/scale-out.md).\n\n")
 
 	commands := cli.NewCommand("", out, out).Commands()
 	index := markdownTable{{"Command", "Description"}}
@@ -56,27 +57,78 @@ func renderCLI(out *bytes.Buffer) error {
 	}
 	index.writeTo(out)
 
+	shared := sharedFlags(commands)
+	out.WriteString("\n## Shared flags\n\nEach command below says which of these it accepts.\n\n")
+	flagTable(shared).writeTo(out)
+
 	for _, command := range commands {
-		renderCommand(out, command)
+		renderCommand(out, command, shared)
 	}
 	return nil
 }
 
-func renderCommand(out *bytes.Buffer, command *cobra.Command) {
+// minSharingCommands is how many commands must have a flag before the page lists it only once.
+const minSharingCommands = 3
+
+// sharedFlags returns the flags that many commands have, with the same default and description.
+func sharedFlags(commands []*cobra.Command) []flagHelp {
+	var shared []flagHelp
+	counts := make(map[flagHelp]int)
+	for _, command := range commands {
+		for _, flag := range describeFlags(command.Flags()) {
+			counts[flag]++
+			if counts[flag] == minSharingCommands {
+				shared = append(shared, flag)
+			}
+		}
+	}
+	return shared
+}
+
+func renderCommand(out *bytes.Buffer, command *cobra.Command, shared []flagHelp) {
 	fmt.Fprintf(out, "\n## %s\n\n", command.CommandPath())
 	fmt.Fprintf(out, "%s\n\n", escapeMarkup(command.Long))
-	fmt.Fprintf(out, "```\n%s\n```\n\n", command.UseLine())
+	fmt.Fprintf(out, "```\n%s\n```\n", command.UseLine())
 	if command.Example != "" {
-		fmt.Fprintf(out, "Examples:\n\n```\n%s\n```\n\n", command.Example)
+		fmt.Fprintf(out, "\nExamples:\n\n```\n%s\n```\n", command.Example)
 	}
-	flagTable(command.Flags()).writeTo(out)
+
+	var own []flagHelp
+	var sharedNames []string
+	for _, flag := range describeFlags(command.Flags()) {
+		if slices.Contains(shared, flag) {
+			sharedNames = append(sharedNames, code("--"+flag.name))
+		} else {
+			own = append(own, flag)
+		}
+	}
+	if len(own) > 0 {
+		out.WriteString("\n")
+		flagTable(own).writeTo(out)
+	}
+	if len(sharedNames) > 0 {
+		fmt.Fprintf(out, "\n[Shared flags](#shared-flags): %s.\n", strings.Join(sharedNames, ", "))
+	}
+}
+
+// flagHelp is what the help says about one flag.
+type flagHelp struct {
+	name, syntax, defaultValue, usage string
+}
+
+func flagTable(flags []flagHelp) markdownTable {
+	rows := markdownTable{{"Flag", "Default", "Description"}}
+	for _, flag := range flags {
+		rows = append(rows, []string{code(flag.syntax), code(flag.defaultValue), escapeMarkup(flag.usage)})
+	}
+	return rows
 }
 
 // zeroDefaults are the default values that a flag's help does not show.
 var zeroDefaults = []string{"", "0", "0s", "false", "[]"}
 
-func flagTable(flags *pflag.FlagSet) markdownTable {
-	rows := markdownTable{{"Flag", "Default", "Description"}}
+func describeFlags(flags *pflag.FlagSet) []flagHelp {
+	var described []flagHelp
 	flags.VisitAll(func(flag *pflag.Flag) {
 		placeholder, usage := pflag.UnquoteUsage(flag)
 		syntax := "--" + flag.Name
@@ -91,7 +143,7 @@ func flagTable(flags *pflag.FlagSet) markdownTable {
 		if slices.Contains(zeroDefaults, defaultValue) {
 			defaultValue = ""
 		}
-		rows = append(rows, []string{code(syntax), code(defaultValue), escapeMarkup(usage)})
+		described = append(described, flagHelp{flag.Name, syntax, defaultValue, usage})
 	})
-	return rows
+	return described
 }
