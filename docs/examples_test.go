@@ -165,7 +165,8 @@ func TestSettingsReferenceHasEveryField(t *testing.T) {
 	// Only a controller has a use for these.
 	settings := []string{"older", "templateID", "sinkRefused", "deniedHeaders", "moreOptOutHeaders"}
 	var loggerFields []string
-	for _, row := range settingRow.FindAllStringSubmatch(readFile(t, "docs/reference/settings.md"), -1) {
+	_, section, _ := strings.Cut(readFile(t, "docs/reference/pod.md"), "\n## Settings\n")
+	for _, row := range settingRow.FindAllStringSubmatch(section, -1) {
 		for name := range parseSettingsExample(t, row[1]) {
 			settings = append(settings, name)
 		}

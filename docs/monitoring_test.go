@@ -26,8 +26,9 @@ func TestReferencedMetricsExist(t *testing.T) {
 		"config/monitoring/dashboards/sidenote.json",
 		"docs/guides/check.md",
 		"docs/table/install.md",
-		"docs/table/monitoring.md",
 		"docs/reference/delivery.md",
+		"docs/table/operate.md",
+		"docs/table/api.md",
 		"docs/reference/events.md",
 	} {
 		names := metricName.FindAllString(readFile(t, path), -1)

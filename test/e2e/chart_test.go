@@ -28,7 +28,7 @@ extraVolumes: [{name: company, configMap: {name: company}}]
 extraVolumeMounts: [{name: company, mountPath: /etc/company}]
 `
 
-// TestTableChart installs the chart with Helm, and then runs the CronJob of docs/table/company-cluster.md.
+// TestTableChart installs the chart with Helm, and then runs the CronJob of docs/table/install.md.
 func TestTableChart(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
@@ -67,7 +67,7 @@ func TestTableChart(t *testing.T) {
 		}
 	}
 
-	_, job, _ := strings.Cut(readPage(t, "docs/table/company-cluster.md"), "## Keep one team")
+	_, job, _ := strings.Cut(readPage(t, "docs/table/install.md"), "## Keep one team")
 	_, job, _ = strings.Cut(job, "```yaml\n")
 	job, _, _ = strings.Cut(job, "```")
 	cliImage := strings.TrimSpace(shell.mustRun("grep /sidenote: images.txt"))

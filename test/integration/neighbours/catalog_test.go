@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const catalogGuide = "../../../docs/table/iceberg-catalog.md"
+const catalogGuide = "../../../docs/table/scale-out.md"
 
 var (
 	// sparkSQLArgument matches the query in a spark-sql command line.
@@ -28,7 +28,7 @@ var (
 	sqlCodeBlock     = regexp.MustCompile("(?s)```sql\n(.*?)```")
 )
 
-// TestIcebergCatalogGuide follows docs/table/iceberg-catalog.md with the files in samples/analysts. An analyst of team
+// TestIcebergCatalogGuide follows docs/table/scale-out.md with the files in samples/analysts. An analyst of team
 // A can query that team's table in Spark, and cannot see team B's. Like the guide, it uses SeaweedFS's default ports.
 func TestIcebergCatalogGuide(t *testing.T) {
 	weed := requireInstalled(t, "weed")

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-"""Measures ClickHouse on the busy day of tablebench, for docs/table/benchmarks.md.
+"""Measures ClickHouse on the busy day of tablebench, for the targets in report.go.
 
     pip install chdb==4.5.1 chdb-core==26.11.1
     python clickhouse.py bin/tablebench/1000000/baseline/day

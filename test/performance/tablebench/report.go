@@ -81,7 +81,7 @@ const (
 // reportRow is a figure and its targets. A target is 0 if there is none.
 type reportRow struct {
 	name string
-	// clickHouse is the figure for which the target was set, on the machine of docs/table/benchmarks.md.
+	// clickHouse is the figure for which the target was set, on the machine of docs/reference/benchmarks.md.
 	// clickhouse.py measures it again. The search's figure is for an absent part of a word, with the text index.
 	clickHouse float64
 	// maxClickHouseRatio is relative to clickHouse.

@@ -28,7 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-// These are the URLs of docs/table/install.md and docs/table/iceberg-catalog.md.
+// These are the URLs of docs/table/install.md and docs/table/scale-out.md.
 const (
 	minioQuery  = "?region=us-east-1&use_path_style=true&endpoint=http://127.0.0.1:9000"
 	garageQuery = "?region=garage&use_path_style=true&endpoint=http://127.0.0.1:3900"

@@ -231,7 +231,7 @@ func searchAsInGuide(t *testing.T, namespace string) (count int) {
 	t.Helper()
 	guide, err := os.ReadFile("../../../../docs/table/scale-out.md")
 	check(t, err)
-	statement := regexp.MustCompile("(?s)```sql\n(.*?);\n```").FindSubmatch(guide)[1]
+	statement := regexp.MustCompile("(?s)# Search all teams in SQL\n.*?```sql\n(.*?);\n```").FindSubmatch(guide)[1]
 	names := strings.NewReplacer("'sidenote'", "'"+namespace+"'", "invoice", strings.ToUpper(person))
 
 	database, err := lab.openSQL()

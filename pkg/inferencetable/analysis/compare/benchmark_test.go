@@ -48,7 +48,7 @@ type rollout struct {
 	failureRate, slowdown, hangRate float64
 }
 
-// BenchmarkErrorRates prints the gate's table in test/README.md, and fails if a row misses its target.
+// BenchmarkErrorRates prints the gate's table in docs/reference/benchmarks.md, and fails if a row misses its target.
 func BenchmarkErrorRates(b *testing.B) {
 	const runs = 1000
 	fmt.Println("\n| Canary | Job starts after | Passes | Worse | Undecided | Target |\n|---|---|---|---|---|---|")

@@ -30,7 +30,7 @@ func sampleAnswer(random *rand.Rand, refusalRate float64) *table.Exchange {
 	return &table.Exchange{Path: chatPath, Request: chatRequest, Response: chatResponse(text), Output: text}
 }
 
-// BenchmarkErrorRates prints the table of replays in test/README.md, and fails if the identical model
+// BenchmarkErrorRates prints the table of replays in docs/reference/benchmarks.md, and fails if the identical model
 // misses its target. It runs all of a replay with a baseline but the HTTP requests.
 func BenchmarkErrorRates(b *testing.B) {
 	const runs, maxFalseAlarmPercent = 1000, 4

@@ -13,7 +13,7 @@ import (
 )
 
 func TestGuideStatesTheThresholdForTrino(t *testing.T) {
-	const bytesPerChat = 539 // From docs/table/benchmarks.md.
+	const bytesPerChat = 539 // From docs/reference/benchmarks.md.
 	guide, err := os.ReadFile("../../../../docs/table/scale-out.md")
 	check(t, err)
 	specification, err := os.ReadFile("../../server/api/openapi.yaml")
