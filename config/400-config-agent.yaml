@@ -15,7 +15,7 @@ metadata:
 data:
   # The container image of the sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
-  # The image of Sidenote's queue-proxy. See docs/install/queue-proxy.md.
+  # The image of Sidenote's queue-proxy. See docs/install/knative.md#log-from-queue-proxy.
   queue-proxy-image: ko://github.com/sidenote-dev/sidenote/cmd/queue-proxy
   _example: |
     ################################

@@ -15,7 +15,7 @@ export KUBECONFIG=${KUBECONFIG:-$HOME/.kube/config}
 [[ -n ${KO_DOCKER_REPO:-} ]] || fail 'set KO_DOCKER_REPO to a registry from which the cluster can pull images'
 check_external_cluster
 kubectl get crd loggerbindings.bindings.sidenote.dev >/dev/null ||
-  fail "Sidenote's control plane must be installed in the cluster: see docs/install/control-plane.md"
+  fail "Sidenote's control plane must be installed in the cluster: see docs/install/knative.md"
 
 log_step "Testing the event contract in the context $(kubectl config current-context)"
 go_test -tags=e2e -count=1 -timeout=30m -v -run='^TestEventContract$' ./test/e2e "$@"

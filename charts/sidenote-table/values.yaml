@@ -86,7 +86,7 @@ prices: {}
 sink: ""
 
 # Send each exchange to the sink as one event, with its request and response, for a judge
-# (docs/table/judge.md). Requires sink, or a SinkBinding.
+# (docs/table/scores.md#score-with-an-llm-judge). Requires sink, or a SinkBinding.
 exchangeEvents: false
 
 # The table server checks the features of predictive models for drift, and counts them in a metric.
@@ -113,7 +113,7 @@ serviceAccount:
   # If false, a service account of this name must exist.
   create: true
   name: sidenote-table
-  # For workload identity (docs/table/company-cluster.md).
+  # For workload identity (docs/table/install.md#credentials).
   annotations: {}
 
 # Each table server's volume. It holds the data that has not yet been written to the bucket or

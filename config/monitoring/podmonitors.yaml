@@ -68,7 +68,7 @@ spec:
       targetLabel: component
 ---
 # Scrapes the table servers in all namespaces. Their NetworkPolicy must allow Prometheus: see
-# docs/guides/monitoring.md.
+# docs/guides/check.md#monitoring.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -28,7 +28,7 @@ spec:
         description: >-
           About {{ $value | printf "%.0f" }} events were lost in the last 10 minutes (reason: {{ $labels.reason }}).
           The model is not affected.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventslost
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoteeventslost
     - alert: SidenoteBodiesOmitted
       # A new counter counts in full, as above.
       expr: |
@@ -47,7 +47,7 @@ spec:
         description: >-
           About {{ $value | printf "%.0f" }} events of the last 10 minutes were sent without their body. The model is
           not affected. If the sink is healthy, raise resources.limits.memory of the logger, or of a hand-written sidecar.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotebodiesomitted
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotebodiesomitted
     - alert: SidenoteConnectionsUnsplit
       # A new counter counts in full, as above.
       expr: |
@@ -66,7 +66,7 @@ spec:
         description: >-
           The messages of about {{ $value | printf "%.0f" }} WebSockets or gRPC streams of the last 10 minutes were not
           logged one by one (reason: {{ $labels.reason }}). The model is not affected.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteconnectionsunsplit
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoteconnectionsunsplit
     - alert: SidenoteRequestsDelayed
       # A new counter counts in full, as above.
       expr: |
@@ -86,7 +86,7 @@ spec:
           About {{ $value | printf "%.0f" }} requests of the last 10 minutes waited at the sidecar's request limit,
           where the model's queue and its metrics do not show them. Raise resources.limits.memory of the logger, or of
           a hand-written sidecar.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoterequestsdelayed
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoterequestsdelayed
     - alert: SidenoteSinkFailing
       expr: max by (namespace, service) (sidenote_sink_failing_seconds) > 300
       labels: {severity: warning}
@@ -96,7 +96,7 @@ spec:
           The sink has not accepted any events for {{ $value | humanizeDuration }}: it is down, or refuses the
           sidecar with 401 or 403. Events are buffered, and exchanges are shed once the sidecar's memory or
           spool is nearly full.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfailing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotesinkfailing
     - alert: SidenoteEventsDelayed
       # An outage is left to the alert above, which lets a restart of the sink pass. A slow sink fails only for moments.
       expr: |
@@ -109,7 +109,7 @@ spec:
         description: >-
           The sink answers too slowly or keeps failing some events, and the oldest has waited for
           {{ $value | humanizeDuration }}. Exchanges are shed once the sidecar's memory or spool is nearly full.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsdelayed
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoteeventsdelayed
     - alert: SidenoteControlPlaneDown
       # Only components that were seen in the last day count, because not every cluster runs all of
       # them.
@@ -125,7 +125,7 @@ spec:
           No replica can be scraped. Models keep serving and sending events. Changes to loggers and models are
           delayed while a controller is down, and rejected while the webhook is down. Without their controller, new
           pods send no bodies.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotecontrolplanedown
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotecontrolplanedown
     - alert: SidenoteReconcileErrors
       # A failed reconciliation is retried with a backoff of up to 17 minutes.
       expr: |
@@ -137,7 +137,7 @@ spec:
       annotations:
         summary: Sidenote's {{ $labels.component }} is failing to reconcile.
         description: Reconciliation has been failing or stuck for 30 minutes. Sidecars keep their last settings.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcileerrors
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotereconcileerrors
     - alert: SidenoteServicesNotLogged
       # The range bridges a restart of the controller or a change of leader. With it, the alert needs 10 minutes.
       expr: |
@@ -156,7 +156,7 @@ spec:
         description: >-
           Services that it does not log: {{ $value }} (reason: {{ $labels.reason }}). Its status names them, with a
           remedy.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoteservicesnotlogged
     - alert: SidenoteSettingsFrozen
       expr: max by (namespace) (sidenote_settings_frozen_services) > 0
       for: 5m
@@ -167,7 +167,7 @@ spec:
           The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Sidecars keep their last settings,
           and new pods send no bodies. Restore the Secret, or create a new Revision of each service whose condition
           AgentCurrent is false.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsfrozen
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotesettingsfrozen
     - alert: SidenoteSettingsUnreachable
       # Two polls may fail while a controller restarts. The range bridges the gaps of a model that scales to zero.
       # With it, the alert needs 5 minutes of failures.
@@ -177,7 +177,7 @@ spec:
       annotations:
         summary: A sidecar of {{ $labels.namespace }}/{{ $labels.service }} cannot get its settings.
         description: It keeps its last settings, and may send bodies that have been turned off since.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsunreachable
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotesettingsunreachable
     - alert: SidenoteSettingsMissing
       # A new counter counts in full, as above. With profile: kserve, the events are lost instead.
       expr: |
@@ -196,7 +196,7 @@ spec:
         description: >-
           About {{ $value | printf "%.0f" }} events of the last 10 minutes were sent without their body, because the
           controller has not answered. The model is not affected. "sidenote check" names the cause.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsmissing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotesettingsmissing
     - alert: SidenoteSettingsWithheld
       # The range has two samples even if a scrape is missed. With it, the alert needs 10 minutes of withholding.
       expr: sum by (namespace, component) (increase(sidenote_settings_withheld_total[5m])) > 0
@@ -207,7 +207,7 @@ spec:
         description: >-
           The API server does not confirm what a replica has cached. Running sidecars keep their last settings,
           and new pods send no bodies.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingswithheld
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenotesettingswithheld
   - name: sidenote-table
     rules:
     - alert: SidenoteTableDown
@@ -223,7 +223,7 @@ spec:
         description: >-
           It is down or gone, or a NetworkPolicy blocks Prometheus. If it is down, the Broker drops events when its
           retries run out.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetabledown
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetabledown
     # Servers that share a table count the same events, each below its own watermark. A watermark steps back when a late
     # event reaches another server, and hides known losses until that server flushes. So only the count at the latest
     # watermark of the last hours is recorded. While no server has reached it, the alerts keep the last recorded count.
@@ -265,7 +265,7 @@ spec:
         summary: The inference table lacks events of {{ $labels.model_namespace }}/{{ $labels.service }}.
         description: >-
           {{ $value | printf "%.0f" }} events were found missing in the last hour. Retries have not brought them.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenoteeventsmissing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenoteeventsmissing
     - alert: SidenoteEventsStopped
       # If no event arrives at all, there is no gap to count. The comparison is the same as in SidenoteEventsMissing.
       expr: |
@@ -285,7 +285,7 @@ spec:
         description: >-
           {{ $value | printf "%.0f" }} sidecars were found silent in the last hour, without a final report. They were
           killed, or none of their events reaches the table.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenoteeventsstopped
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenoteeventsstopped
     - alert: SidenoteTableCountFailing
       expr: max by (namespace, server) (sidenote_table_missing_events_unknown) > 0
       for: 15m
@@ -293,7 +293,7 @@ spec:
       annotations:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot count the missing events.
         description: SidenoteEventsMissing and SidenoteEventsStopped cannot fire until it can.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablecountfailing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetablecountfailing
     - alert: SidenoteTableWatermarkStalled
       # In health, another server holds the watermark back by its flush interval, a tenth of that to publish it, and the
       # join timeout of an unpaired event, which is two hours with restarts. A step back is no stall.
@@ -308,7 +308,7 @@ spec:
         description: >-
           Another server is down or does not flush, or the journal cannot be read. Events that are lost after the
           watermark are not counted, and raise no alert.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablewatermarkstalled
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetablewatermarkstalled
     - alert: SidenoteTableRefusingEvents
       # Each of these events may be lost. Some can be refused before the first scrape, so a new counter counts in full.
       expr: |
@@ -335,7 +335,7 @@ spec:
         description: >-
           About {{ $value | printf "%.0f" }} events were refused in the last 10 minutes (reason: {{ $labels.reason }}).
           They are not retried.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablerefusingevents
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetablerefusingevents
     - alert: SidenoteTableRejectingEvents
       # Senders retry, so a few rejections among many accepted events lose nothing.
       expr: |
@@ -349,7 +349,7 @@ spec:
         description: >-
           About {{ $value | printf "%.0f" }} deliveries were rejected in the last 5 minutes. The Broker drops events
           when its retries run out.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablerejectingevents
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetablerejectingevents
     - alert: SidenoteTableFlushFailing
       # A failed flush is retried at least once a minute, but an attempt can take minutes to time out.
       expr: sum by (namespace, server) (increase(sidenote_table_flush_failures_total[5m])) > 0
@@ -359,7 +359,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} is failing to flush.
         description: >-
           Rows stay in the head, which grows until the volume is full. No event is lost until then.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableflushfailing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetableflushfailing
     - alert: SidenoteTableBlocksDiverted
       # By default a table server flushes once an hour.
       expr: sum by (namespace, server) (increase(sidenote_table_diverted_blocks_total[2h])) > 0
@@ -368,7 +368,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot write to one Iceberg table.
         description: >-
           That team's files are stored outside the catalog. The web UI shows them, but other engines do not.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableblocksdiverted
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetableblocksdiverted
     - alert: SidenoteTableFlushOverdue
       expr: |
         max by (namespace, server) (
@@ -381,7 +381,7 @@ spec:
         description: >-
           A row has waited {{ $value | humanizeDuration }} for its flush. The web UI shows it, but readers of the
           files do not see it.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableflushoverdue
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetableflushoverdue
     - alert: SidenoteTableRetentionDelayed
       expr: max by (namespace, server) (sidenote_table_retention_delay_seconds) > 0
       for: 10m
@@ -391,7 +391,7 @@ spec:
         description: >-
           The clock is {{ $value | humanizeDuration }} ahead of the server's own record, so retention is held back. If
           the clock is wrong, correct it before the server believes it and deletes data early.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableretentiondelayed
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetableretentiondelayed
     - alert: SidenoteTableRetentionBlocked
       expr: max by (namespace, server) (sidenote_table_retention_blocked_files) > 0
       for: 15m
@@ -400,7 +400,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} keeps expired data.
         description: >-
           Retention fails on {{ $value }} files, so their expired rows or bodies remain. The server's log says why.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableretentionblocked
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetableretentionblocked
     - alert: SidenoteTableRetentionMissing
       expr: max by (namespace, server, flag) (sidenote_table_retention_missing) > 0
       for: 10m
@@ -410,7 +410,7 @@ spec:
         description: >-
           The server once ran with --{{ $labels.flag }}, and now runs without it, so expired data remains. Set the flag
           again, or give it an empty value.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableretentionmissing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetableretentionmissing
     - alert: SidenoteTableDataCorrupt
       # What is found at startup is counted before the first scrape, so a new counter counts in full.
       expr: |
@@ -428,7 +428,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} has found corrupt data in its head.
         description: >-
           Acknowledged events may be lost. The Models page counts them as lost in storage.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetabledatacorrupt
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetabledatacorrupt
     - alert: SidenoteTableHeadLarge
       # The limit is a fifth of the default volume.
       expr: max by (namespace, server) (sidenote_table_head_bytes) > 2 * 1024 ^ 3
@@ -438,7 +438,7 @@ spec:
         summary: The head of the table server {{ $labels.namespace }}/{{ $labels.server }} is large.
         description: >-
           It takes {{ $value | humanize1024 }}B. When the volume is full, the table server rejects events.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetableheadlarge
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetableheadlarge
     - alert: SidenoteTableVolumeFilling
       # Without a bucket, the Parquet files fill the volume while the head stays small.
       expr: |
@@ -453,7 +453,7 @@ spec:
         summary: The volume {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is almost full.
         description: >-
           {{ $value | humanizePercentage }} of it is free. When it is full, the table server rejects events.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotetablevolumefilling
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotetablevolumefilling
     - alert: SidenoteModelDrifting
       # The gauge is absent after a restart and after midnight, which must not resolve the alert at once.
       expr: |
@@ -469,7 +469,7 @@ spec:
         summary: The features of {{ $labels.model_namespace }}/{{ $labels.service }} are drifting.
         description: >-
           Features and outputs that differ from the days before: {{ $value }}. "sidenote drift" names them.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotemodeldrifting
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotemodeldrifting
     - alert: SidenoteDriftCheckFailing
       # This outlasts two rounds at the default interval. Some models never have rows, or always have a redacted
       # column, so these results count only if they are new since yesterday.
@@ -491,7 +491,7 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot check some models for drift.
         description: >-
           Their drift would go unnoticed.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotedriftcheckfailing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotedriftcheckfailing
     - alert: SidenoteDriftEventsUndelivered
       expr: max by (namespace, server) (sidenote_table_drift_events_pending) > 0
       for: 30m
@@ -500,4 +500,4 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot deliver drift events.
         description: >-
           Events that wait for the sink: {{ $value }}. They are retried.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenotedrifteventsundelivered
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenotedrifteventsundelivered

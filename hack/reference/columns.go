@@ -33,8 +33,9 @@ func renderTableColumns(out *bytes.Buffer) error {
 	out.WriteString("# Inference table columns\n\n" +
 		"Each row is one exchange. The Parquet files, the Iceberg tables and `sidenote find -o json` " +
 		"all use these names. JSON omits NULL, and false in a column that is never NULL. " +
-		"See the guide for [example queries](sql.md). " +
-		"The ID is the column's Iceberg field ID. A [text search](search.md#search), and so an erasure by text, " +
+		"See the guide for [example queries](export.md#sql). " +
+		"The ID is the column's Iceberg field ID. " +
+		"A [text search](search.md#full-text-search), and so an erasure by text, " +
 		"reads the columns that are marked as searched.\n\n")
 
 	comments, err := exchangeFieldComments()

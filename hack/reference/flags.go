@@ -22,7 +22,7 @@ func renderAgentFlags(out *bytes.Buffer) error {
 	out.WriteString("# Sidecar flags\n\n" +
 		"The control plane sets these flags when it injects the sidecar. " +
 		"You need them only to run the sidecar yourself, " +
-		"as [the LLMInferenceService config](../install/llminferenceservice.md) does.\n\n" +
+		"as [the LLMInferenceService config](../install/kserve.md#llminferenceservice) does.\n\n" +
 		"The sidecar never refuses to start because of an invalid flag. It logs the error, counts it in " +
 		"`sidenote_settings_errors_total`, and uses the default. `--settings` has [its own table](pod.md#settings).\n\n" +
 		"When it [replaces KServe's agent](../install/kserve.md), it accepts KServe's flags instead.\n\n" +

@@ -30,16 +30,16 @@ import (
 
 func renderMetrics(out *bytes.Buffer) error {
 	out.WriteString("# Metrics\n\n" +
-		"[Monitoring and alerts](../guides/monitoring.md) explains how to scrape these metrics, " +
+		"[Monitoring and alerts](../guides/check.md#monitoring) explains how to scrape these metrics, " +
 		"and when to act on them. Counters restart at 0 with each container. " +
 		"The table server has [its own metrics](../table/metrics.md).\n\n")
 
 	out.WriteString("## Sidecar\n\n" +
 		"The sidecar serves these at `:9082/metrics`. " +
-		"[Inside queue-proxy](../install/queue-proxy.md#differences-from-the-sidecar), " +
+		"[Inside queue-proxy](../install/knative.md#differences-from-the-sidecar), " +
 		"they are exported with Knative's request metrics, except for those that are marked as sidecar only. " +
-		"The values of `reason` are listed under [lost events](events.md#lost-events), " +
-		"[filtered events](events.md#filtered-events) and the attribute [`omitted`](events.md#attributes).\n\n")
+		"The values of `reason` are listed under [lost events](delivery.md#lost-events), " +
+		"[filtered events](delivery.md#filtered-events) and the attribute [`omitted`](events.md#attributes).\n\n")
 	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
 	for _, metric := range admin.Metrics {
 		description := escapeMarkup(metric.Help)
@@ -57,7 +57,7 @@ func renderMetrics(out *bytes.Buffer) error {
 		{"Metric", "Type", "Description"},
 		{code("sidenote_binding_unlogged_services"), "gauge",
 			"Number of Knative Services that a binding selects and does not log, by `binding_namespace`, " +
-				"`binding` and [`reason`](../guides/monitoring.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
+				"`binding` and [`reason`](../guides/check.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +
 				"itself, services that another binding governs, and rollouts in progress. Only the leader reports it, " +
 				"and only above 0."},
 		{code("sidenote_inferenceservice_unlogged_services"), "gauge",

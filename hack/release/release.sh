@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Builds the release VERSION: pushes its images to KO_DOCKER_REPO, and writes its files to dist.
-# docs/install/release.md lists them.
+# docs/install/README.md#get-the-release lists them.
 #
 #   ./hack/release/release.sh             everything, signed
 #   ./hack/release/release.sh manifests   only the images, the manifests and the charts
@@ -114,4 +114,4 @@ if [[ ${1:-} != manifests ]]; then
   log_step 'Signing'
   sign
 fi
-log_step "The files of $VERSION are in dist. Next, see docs/install/release.md"
+log_step "The files of $VERSION are in dist. Next, see docs/install/README.md#get-the-release"

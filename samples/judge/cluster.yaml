@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The judge on a cluster. The table server needs --exchange-events: see docs/table/judge.md.
+# The judge on a cluster. The table server needs --exchange-events: see docs/table/scores.md#score-with-an-llm-judge.
 apiVersion: serving.knative.dev/v1
 kind: Service
 metadata:

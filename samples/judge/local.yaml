@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# A model and a judge for "sidenote dev": see docs/table/judge.md.
+# A model and a judge for "sidenote dev": see docs/table/scores.md#score-with-an-llm-judge.
 apiVersion: serving.kubeflow.org/v1beta1
 kind: InferenceService
 metadata:

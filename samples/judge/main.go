@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Judge asks an OpenAI-compatible model whether an answer was helpful, and replies with a score. See
-// docs/table/judge.md.
+// docs/table/scores.md.
 package main
 
 import (

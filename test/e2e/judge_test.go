@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// TestJudge follows docs/table/judge.md: it sends a request, and finds it by the score of the sample judge. The table
+// TestJudge follows docs/table/scores.md: it sends a request, and finds it by the score of the sample judge. The table
 // server has a route, and the judge asks the model that it judges.
 func TestJudge(t *testing.T) {
 	t.Parallel()

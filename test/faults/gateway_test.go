@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-// TestErasureWithForwardedUser holds what docs/table/gateways.md promises: if each hop takes the user from a header,
+// TestErasureWithForwardedUser holds what docs/table/conversations.md promises: if each hop reads the user in a header,
 // an erasure does not depend on the gateway's rows.
 func TestErasureWithForwardedUser(t *testing.T) {
 	t.Parallel()

@@ -33,7 +33,7 @@ SPDX-License-Identifier: Apache-2.0
 //   - Its text does not name the model, so that the results of many models merge. A command uses workloadName.
 //   - It prints a sink or a subscriber with Snapshot.describe, because the path of a URL can be a secret.
 //
-// docs/architecture/development.md says how to add a fault.
+// docs/architecture/README.md#make-a-change says how to add a fault.
 package check
 
 import (

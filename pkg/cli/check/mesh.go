@@ -34,7 +34,7 @@ func (s *Snapshot) meshAdvice(m *Model) string {
 		return ""
 	}
 	return "The pods use Istio, so first check mTLS, AuthorizationPolicies and Sidecar resources " +
-		"(docs/install/platforms.md). "
+		"(docs/install/README.md#istio). "
 }
 
 // isProxyAnswer reports whether a failure to deliver directly to a table server has a status that did not come from that

@@ -46,7 +46,7 @@ func startJudge(t *testing.T, modelURL string) string {
 	return waitForMatch(t, log, `listening on (\S+)\n`)
 }
 
-// TestSampleJudge follows docs/table/judge.md. The judge asks the model that it judges, through the agent.
+// TestSampleJudge follows docs/table/scores.md. The judge asks the model that it judges, through the agent.
 func TestSampleJudge(t *testing.T) {
 	if testing.Short() {
 		t.Skip("would compile the judge without the race detector, and so miss the build cache")

@@ -66,7 +66,7 @@ func isFieldParameter(name string) bool {
 	return name != TextParameter && name != SearchParameter && name != SinceParameter && name != UntilParameter
 }
 
-// ParseFilter is the one parser of filters, and the inverse of [Filter.Values]. docs/table/filters.md has the
+// ParseFilter is the one parser of filters, and the inverse of [Filter.Values]. docs/table/search.md#filters has the
 // grammar. A time without an offset is in the time zone of now. Conditions on the time become Since and Until, except
 // with [NotEqual]. It ignores no parameter, not even a blank one, because an erasure would then delete too much. The
 // error matches [ErrInvalid].

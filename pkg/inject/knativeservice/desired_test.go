@@ -102,7 +102,7 @@ func withQueueProxy(image string) clusterOption {
 	}
 }
 
-// Each Revision starts new model pods and may need an additional GPU. docs/architecture/revisions.md lists the changes
+// Each Revision starts new model pods and may need an additional GPU. docs/guides/bind-services.md lists the changes
 // that create one.
 func TestChangesThatCreateRevision(t *testing.T) {
 	tests := map[string]struct {

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	referenceURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/reference/settings.md"
+	referenceURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/reference/pod.md#settings"
 	// maxUnknownFields is the maximum number of unknown fields that ParseSettings reports.
 	maxUnknownFields = 8
 )

@@ -89,7 +89,7 @@ tests:
         summary: The binding audit selects services that are not logged.
         description: >-
           Services that it does not log: 2 (reason: obstacle). Its status names them, with a remedy.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoteservicesnotlogged
 
 - name: the sink of an InferenceService is refused
   interval: 1m
@@ -105,7 +105,7 @@ tests:
         summary: The InferenceService a/iris has services that are not logged.
         description: >-
           Services that it does not log: 1 (reason: sink_refused). Its status names them, with a remedy.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteservicesnotlogged
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoteservicesnotlogged
 
 - name: a late event fills the gap
   interval: 1m
@@ -241,7 +241,7 @@ tests:
       exp_annotations:
         summary: The inference table lacks events of team-a/chat.
         description: 76 events were found missing in the last hour. Retries have not brought them.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/monitoring.md#sidenoteeventsmissing
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/table/operate.md#sidenoteeventsmissing
   - {alertname: SidenoteEventsMissing, eval_time: 100m, exp_alerts: *oneLoss}
   - {alertname: SidenoteEventsMissing, eval_time: 125m, exp_alerts: []}
 

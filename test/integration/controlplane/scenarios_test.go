@@ -528,7 +528,7 @@ func (tn *tenant) setServingConfig(configMap, key, value string) {
 		fmt.Sprintf(`--patch={"data": {%q: %q}}`, key, value))
 }
 
-// testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/queue-proxy.md
+// testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/knative.md
 // describes. It then switches back, as a Knative upgrade would. Running services must not change until their next
 // deployment.
 func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
@@ -630,7 +630,7 @@ func testOptOutWithSpoolWhileWebhookDown(t *testing.T, tn *tenant) {
 	tn.deployUntilAgentRemoved()
 }
 
-// testUninstall deletes Sidenote's manifests but skips the other uninstall steps in docs/install/control-plane.md.
+// testUninstall deletes Sidenote's manifests but skips the other uninstall steps in docs/install/knative.md.
 // Tenants must still be able to deploy.
 func testUninstall(t *testing.T, tn *tenant) {
 	tn.deployWithAgent()

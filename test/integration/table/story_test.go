@@ -35,7 +35,7 @@ const (
 	rightAmount = "49.9"
 )
 
-// TestDebugAgentAndShareResult follows docs/table/agents.md with the mouse and the keyboard: it finds the tool result
+// TestDebugAgentAndShareResult follows docs/table/recipes.md with the mouse and the keyboard: it finds the tool result
 // that caused a wrong refund, compares two models, and opens the downloaded files as a colleague would.
 //
 // The requests were recorded from pydantic-ai and LangGraph by test/integration/neighbours. The models are scripted,
