@@ -73,26 +73,35 @@ func TestDocumentedQueries(t *testing.T) {
 		{"Hello Hi"},
 		{"5"},
 		{"2026-12-21 14:02:00 Hello Hi", "2026-12-21 14:03:00 What came? A kettle"},
-		{"risk 6 4", "search <nil> <nil>"},
-		{"2026-12-21 14:02:00 1 2 Hello", "2026-12-21 14:03:00 1 2 What came?"},
-		{
-			`2026-12-21 14:04:00 my-model 1000 {"instances":[1]}`,
-			"2026-12-21 14:02:00 my-model 30 Hello",
-			"2026-12-21 14:03:00 my-model 20 What came?",
-			"2026-12-21 14:05:00 my-model 10 <nil>",
-			`2026-12-21 14:06:00 iris <nil> ["request"]`,
-		},
 		{"2026-12-21 14:00:00 my-model 1"},
 		{"Hello helpful 0 Curt", "Hello helpful 0.5 <nil>"},
 		{"What came? A kettle Hi", `<nil> {"label":"cat"} Hi`},
 	}
+	// No query of the guide reads the metadata, the durations or the conversations.
+	queries := append(guideQueries(t, "SQL", len(wantRows)),
+		"SELECT metadata['team'], sum(input_tokens * sampled_rate), sum(output_tokens * sampled_rate) "+
+			"FROM exchanges GROUP BY ALL",
+		"SELECT count(*), min(input) FROM exchanges WHERE conversation_id IS NOT NULL GROUP BY conversation_id",
+		"SELECT time, service, duration_ms, input FROM exchanges",
+	)
+	wantRows = append(wantRows,
+		[]string{"risk 6 4", "search <nil> <nil>"},
+		[]string{"1 Hello", "1 What came?"},
+		[]string{
+			"2026-12-21 14:02:00 my-model 30 Hello",
+			"2026-12-21 14:03:00 my-model 20 What came?",
+			`2026-12-21 14:04:00 my-model 1000 {"instances":[1]}`,
+			"2026-12-21 14:05:00 my-model 10 <nil>",
+			`2026-12-21 14:06:00 iris <nil> ["request"]`,
+		},
+	)
 
 	db := openDuckDB(t)
 	if _, err := db.Exec("SET TimeZone = 'UTC'"); err != nil {
 		t.Fatal(err)
 	}
 	placeholders := strings.NewReplacer("my-table", server.dir, "my-replay", replayDir)
-	for i, query := range guideQueries(t, "SQL", len(wantRows)) {
+	for i, query := range queries {
 		got := queryRows(t, db, placeholders.Replace(query))
 		// An ORDER BY in a window or a subquery does not order the result.
 		if lines := strings.Split(strings.TrimSpace(query), "\n"); !strings.Contains(lines[len(lines)-1], "ORDER BY") {
