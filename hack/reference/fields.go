@@ -24,10 +24,20 @@ const podFieldPrefix = "See kubectl explain pod.spec."
 // loggerPath is where an InferenceService has the logger that both kinds of binding share.
 const loggerPath = "spec.predictor.logger"
 
+// standardTypes names the types that Knative and Kubernetes document, by the path of a field that has one.
+var standardTypes = map[string]string{
+	"spec.subject.selector":       "a Kubernetes LabelSelector",
+	"status.address":              "a Knative Addressable",
+	"status.components{}.traffic": "a Knative TrafficTarget",
+	"status.conditions":           "a Knative Condition",
+	"status.sink":                 "a Knative Addressable",
+}
+
 func renderInferenceServiceFields(out *bytes.Buffer) error {
 	out.WriteString("# Logger and InferenceService fields\n\n" +
 		"[A binding](loggerbinding.md) has the logger in `spec.logger`, and Sidenote's InferenceService in `" +
-		loggerPath + "`. `kubectl explain` shows the same descriptions.\n\n")
+		loggerPath + "`. `kubectl explain` shows each resource's own descriptions: " +
+		"in a binding, a reference without a namespace is in that of the logged service.\n\n")
 	fields, err := readFields("config/300-inferenceservice.yaml")
 	if err != nil {
 		return err
@@ -53,21 +63,24 @@ func renderBindingFields(out *bytes.Buffer) error {
 	out.WriteString("# LoggerBinding and ClusterLoggerBinding fields\n\n" +
 		"`kubectl explain loggerbinding.spec` shows the same descriptions. " +
 		"Another page has the fields of [`spec.logger`](fields.md#logger) and " +
-		"[`status.conditions`](fields.md#inferenceservice), and a third [the types of conditions](conditions.md).\n\n" +
+		"[a problem](fields.md#inferenceservice), and a third [the types of conditions](conditions.md).\n\n" +
 		"## LoggerBinding\n\n")
 	fields, err := readFields("config/300-loggerbinding.yaml")
 	if err != nil {
 		return err
 	}
-	fieldTable(withoutChildren(fields, "spec.logger", "status.conditions[]")).writeTo(out)
+	fieldTable(withoutChildren(fields, "spec.logger", "status.problems[]")).writeTo(out)
 
 	out.WriteString("\n## ClusterLoggerBinding\n\n" +
-		"The status has the same fields as a LoggerBinding's, and both selectors those of `spec.subject.selector`.\n\n")
-	fields, err = readFields("config/300-clusterloggerbinding.yaml")
+		"It has the fields of a LoggerBinding, with two label selectors in place of `spec.subject`.\n\n")
+	clusterFields, err := readFields("config/300-clusterloggerbinding.yaml")
 	if err != nil {
 		return err
 	}
-	fieldTable(withoutChildren(fields, "spec.logger", "spec.selector", "spec.namespaceSelector", "status")).writeTo(out)
+	clusterFields = slices.DeleteFunc(clusterFields, func(f field) bool {
+		return slices.ContainsFunc(fields, func(other field) bool { return other.path == f.path })
+	})
+	fieldTable(withoutChildren(clusterFields, "spec.selector", "spec.namespaceSelector")).writeTo(out)
 	return nil
 }
 
@@ -131,12 +144,13 @@ func withoutChildren(fields []field, paths ...string) []field {
 	})
 }
 
-// fieldTable has a row for each field. If several fields have the same children, it lists those only once.
+// fieldTable has a row for each field. If several fields have the same children, it lists those only once. It only
+// names the children of a standard type.
 func fieldTable(fields []field) markdownTable {
 	rows := markdownTable{{"Field", "Type", "Description"}}
-	var repeatedPrefixes []string
+	var omittedPrefixes []string
 	for _, f := range fields {
-		if slices.ContainsFunc(repeatedPrefixes, func(prefix string) bool { return strings.HasPrefix(f.path, prefix) }) {
+		if slices.ContainsFunc(omittedPrefixes, func(prefix string) bool { return strings.HasPrefix(f.path, prefix) }) {
 			continue
 		}
 		fieldType := f.schema.Type
@@ -144,10 +158,14 @@ func fieldTable(fields []field) markdownTable {
 			fieldType = "quantity"
 		}
 		description := escapeMarkup(f.schema.Description)
-		if twin := shortestTwin(fields, f); twin != f.path {
+		prefix, properties := f.children()
+		if standardType, ok := standardTypes[f.path]; ok {
+			names := strings.Join(slices.Sorted(maps.Keys(properties)), "`, `")
+			description += " Its fields are those of " + standardType + ": " + code(names) + "."
+			omittedPrefixes = append(omittedPrefixes, prefix)
+		} else if twin := shortestTwin(fields, f); twin != f.path {
 			description += " It has the same fields as " + code(twin) + "."
-			prefix, _ := f.children()
-			repeatedPrefixes = append(repeatedPrefixes, prefix)
+			omittedPrefixes = append(omittedPrefixes, prefix)
 		}
 		rows = append(rows, []string{code(f.path), fieldType, description})
 	}

@@ -8,6 +8,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -20,9 +21,8 @@ import (
 
 func renderAgentFlags(out *bytes.Buffer) error {
 	out.WriteString("# Sidecar flags\n\n" +
-		"The control plane sets these flags when it injects the sidecar. " +
-		"You need them only to run the sidecar yourself, " +
-		"as [the LLMInferenceService config](../install/kserve.md#llminferenceservice) does.\n\n" +
+		"You need these flags only to run the sidecar yourself, " +
+		"as in [a plain Deployment](../install/deployment.md).\n\n" +
 		"The sidecar never refuses to start because of an invalid flag. It logs the error, counts it in " +
 		"`sidenote_settings_errors_total`, and uses the default. `--settings` has [its own table](pod.md#settings).\n\n" +
 		"When it [replaces KServe's agent](../install/kserve.md), it accepts KServe's flags instead.\n\n" +
@@ -44,7 +44,7 @@ func renderCLI(out *bytes.Buffer) error {
 		"or lost events |\n" +
 		"| 2 | It could not run or finish, for example because of an invalid flag or an unreachable server |\n\n" +
 		"The table server's image contains `sidenote-table`, which has the same commands except " +
-		"`check`, `dev` and `ui`, and none of kubectl's flags. " +
+		"`check`, `dev`, `list` and `ui`, and none of kubectl's flags. " +
 		"It adds `--bucket`, `--catalog` and `--trino` to `table`, and accepts a bucket URL in `--from`: " +
 		"see [buckets](../table/install.md#store-the-files-in-a-bucket) " +
 		"and [Iceberg catalogs](../table/scale-out.md).\n\n")
@@ -61,33 +61,54 @@ func renderCLI(out *bytes.Buffer) error {
 	out.WriteString("\n## Shared flags\n\nEach command below says which of these it accepts.\n\n")
 	flagTable(shared).writeTo(out)
 
+	users := commandsByParagraph(commands)
+	for _, paragraph := range slices.Sorted(maps.Keys(users)) {
+		if names := users[paragraph]; len(names) > 1 {
+			fmt.Fprintf(out, "\nThis applies to %s:\n\n%s\n", strings.Join(names, ", "), escapeMarkup(paragraph))
+		}
+	}
+
 	for _, command := range commands {
-		renderCommand(out, command, shared)
+		renderCommand(out, command, shared, users)
 	}
 	return nil
 }
 
-// minSharingCommands is how many commands must have a flag before the page lists it only once.
-const minSharingCommands = 3
-
-// sharedFlags returns the flags that many commands have, with the same default and description.
+// sharedFlags returns the flags that several commands have with the same default and description. A name must stand
+// for one flag, so a flag is shared only if most of the commands that use its name agree on it.
 func sharedFlags(commands []*cobra.Command) []flagHelp {
-	var shared []flagHelp
 	counts := make(map[flagHelp]int)
+	countsByName := make(map[string]int)
 	for _, command := range commands {
 		for _, flag := range describeFlags(command.Flags()) {
 			counts[flag]++
-			if counts[flag] == minSharingCommands {
-				shared = append(shared, flag)
-			}
+			countsByName[flag.name]++
 		}
 	}
-	return shared
+	maps.DeleteFunc(counts, func(flag flagHelp, count int) bool {
+		return count == 1 || 2*count <= countsByName[flag.name]
+	})
+	return slices.SortedFunc(maps.Keys(counts), func(a, b flagHelp) int { return strings.Compare(a.name, b.name) })
 }
 
-func renderCommand(out *bytes.Buffer, command *cobra.Command, shared []flagHelp) {
+// commandsByParagraph maps each paragraph of the help texts to the names of the commands that have it, as inline code.
+func commandsByParagraph(commands []*cobra.Command) map[string][]string {
+	users := make(map[string][]string)
+	for _, command := range commands {
+		for paragraph := range strings.SplitSeq(command.Long, "\n\n") {
+			users[paragraph] = append(users[paragraph], code(command.Name()))
+		}
+	}
+	return users
+}
+
+func renderCommand(out *bytes.Buffer, command *cobra.Command, shared []flagHelp, users map[string][]string) {
 	fmt.Fprintf(out, "\n## %s\n\n", command.CommandPath())
-	fmt.Fprintf(out, "%s\n\n", escapeMarkup(command.Long))
+	for paragraph := range strings.SplitSeq(command.Long, "\n\n") {
+		if len(users[paragraph]) == 1 {
+			fmt.Fprintf(out, "%s\n\n", escapeMarkup(paragraph))
+		}
+	}
 	fmt.Fprintf(out, "```\n%s\n```\n", command.UseLine())
 	if command.Example != "" {
 		fmt.Fprintf(out, "\nExamples:\n\n```\n%s\n```\n", command.Example)

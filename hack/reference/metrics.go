@@ -30,7 +30,7 @@ import (
 
 func renderMetrics(out *bytes.Buffer) error {
 	out.WriteString("# Metrics\n\n" +
-		"[Monitoring and alerts](../guides/check.md#monitoring) explains how to scrape these metrics, " +
+		"[The guide to monitoring](../guides/check.md#monitoring) explains how to scrape these metrics, " +
 		"and when to act on them. Counters restart at 0 with each container. " +
 		"The table server has [its own metrics](../table/metrics.md).\n\n")
 
@@ -39,7 +39,7 @@ func renderMetrics(out *bytes.Buffer) error {
 		"[Inside queue-proxy](../install/knative.md#differences-from-the-sidecar), " +
 		"they are exported with Knative's request metrics, except for those that are marked as sidecar only. " +
 		"The values of `reason` are listed under [lost events](delivery.md#lost-events), " +
-		"[filtered events](delivery.md#filtered-events) and the attribute [`omitted`](events.md#attributes).\n\n")
+		"[filtered events](delivery.md#filtered-events) and the attribute [`omitted`](events.md#omitted-bodies).\n\n")
 	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
 	for _, metric := range admin.Metrics {
 		description := escapeMarkup(metric.Help)
