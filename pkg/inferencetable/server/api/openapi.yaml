@@ -736,7 +736,7 @@ components:
         erasure: {$ref: '#/components/schemas/Erasure'}
     Score:
       type: object
-      description: How good an exchange was. It has a value, a label or both. See docs/reference/events.md.
+      description: How good an exchange was. It has a value, a label or both. See docs/table/api.md.
       additionalProperties: false
       required: [name, id]
       properties:

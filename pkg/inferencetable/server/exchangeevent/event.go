@@ -88,7 +88,7 @@ func (r *row) encode() ([]byte, error) {
 	}
 }
 
-// newEvent returns the event as docs/reference/events.md specifies it.
+// newEvent returns the event as docs/table/api.md specifies it.
 func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
 	data, err := r.encode()
 	if err != nil {

@@ -9,7 +9,7 @@ SPDX-License-Identifier: Apache-2.0
 //	monitor.go      checks each model, and runs the loops
 //	metrics.go      one series per service, from the last round only
 //	attributes.go   which attributes belong to the model
-//	event.go        the event, as docs/reference/events.md specifies it
+//	event.go        the event, as docs/table/api.md specifies it
 //	delivery.go     repeats, retries and limits
 package monitor
 
