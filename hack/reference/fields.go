@@ -36,8 +36,8 @@ var standardTypes = map[string]string{
 func renderInferenceServiceFields(out *bytes.Buffer) error {
 	out.WriteString("# Logger and InferenceService fields\n\n" +
 		"[A binding](loggerbinding.md) has the logger in `spec.logger`, and Sidenote's InferenceService in `" +
-		loggerPath + "`. `kubectl explain` shows each resource's own descriptions: " +
-		"in a binding, a reference without a namespace is in that of the logged service.\n\n")
+		loggerPath + "`. `kubectl explain` shows the same descriptions. " +
+		"In a binding, `sink.ref.namespace` defaults to the namespace of the bound service.\n\n")
 	fields, err := readFields("config/300-inferenceservice.yaml")
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func renderBindingFields(out *bytes.Buffer) error {
 	out.WriteString("# LoggerBinding and ClusterLoggerBinding fields\n\n" +
 		"`kubectl explain loggerbinding.spec` shows the same descriptions. " +
 		"Another page has the fields of [`spec.logger`](fields.md#logger) and " +
-		"[a problem](fields.md#inferenceservice), and a third [the types of conditions](conditions.md).\n\n" +
+		"[`problems`](fields.md#inferenceservice), and a third [the types of conditions](conditions.md).\n\n" +
 		"## LoggerBinding\n\n")
 	fields, err := readFields("config/300-loggerbinding.yaml")
 	if err != nil {

@@ -36,7 +36,9 @@ func renderAgentFlags(out *bytes.Buffer) error {
 
 func renderCLI(out *bytes.Buffer) error {
 	out.WriteString("# The sidenote CLI\n\n" +
-		"`make quickstart` builds `bin/sidenote`, and `sidenote COMMAND --help` prints the same text as this page.\n\n" +
+		"`sidenote COMMAND --help` prints the same text as this page, with examples. " +
+		"The guides to [troubleshooting](../guides/check.md) and [the inference table](../table/README.md) " +
+		"show the commands in use.\n\n" +
 		"Every command exits with one of these statuses:\n\n" +
 		"| Status | Meaning |\n|---|---|\n" +
 		"| 0 | It did all its work, and found nothing. `find` exits with 0 even if no request matches |\n" +
@@ -64,7 +66,7 @@ func renderCLI(out *bytes.Buffer) error {
 	users := commandsByParagraph(commands)
 	for _, paragraph := range slices.Sorted(maps.Keys(users)) {
 		if names := users[paragraph]; len(names) > 1 {
-			fmt.Fprintf(out, "\nThis applies to %s:\n\n%s\n", strings.Join(names, ", "), escapeMarkup(paragraph))
+			fmt.Fprintf(out, "\nFor the commands %s:\n\n%s\n", strings.Join(names, ", "), escapeMarkup(paragraph))
 		}
 	}
 
@@ -110,9 +112,6 @@ func renderCommand(out *bytes.Buffer, command *cobra.Command, shared []flagHelp,
 		}
 	}
 	fmt.Fprintf(out, "```\n%s\n```\n", command.UseLine())
-	if command.Example != "" {
-		fmt.Fprintf(out, "\nExamples:\n\n```\n%s\n```\n", command.Example)
-	}
 
 	var own []flagHelp
 	var sharedNames []string
