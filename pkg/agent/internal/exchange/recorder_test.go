@@ -220,7 +220,7 @@ func TestPanicLosesOnlyEvents(t *testing.T) {
 // bodies instead of being lost.
 func TestBodiesLeaveMemoryForEvents(t *testing.T) {
 	sender := new(fakeSender)
-	recorder := newRecorder(sender, memory.NewLimiter(32<<20), time.Now) // Its headroom fits all events without bodies.
+	recorder := newRecorder(sender, memory.NewLimiter(16<<20), time.Now)
 
 	// No event is built until the end. The bodies get smaller in each round, to fill the memory that is still free.
 	exchanges := 0
