@@ -10,6 +10,7 @@ package format
 import (
 	"fmt"
 	"math"
+	"math/big"
 	"strings"
 	"time"
 
@@ -26,7 +27,8 @@ type Number interface {
 func Count[N Number](count N) string {
 	// A float64 would lose the last digits of a large integer.
 	if isInteger := N(1)/2 == 0; isInteger {
-		return humanize.Comma(int64(count))
+		integer, _ := new(big.Int).SetString(fmt.Sprint(count), 10) // It may be too large for an int64.
+		return humanize.BigComma(integer)
 	}
 	return humanize.Commaf(math.RoundToEven(float64(count)))
 }

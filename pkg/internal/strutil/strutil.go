@@ -9,11 +9,13 @@ package strutil
 import (
 	"encoding/json"
 	"fmt"
+	"math/big"
 	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 )
 
@@ -82,7 +84,8 @@ func Abridge(s string, maxRunes int) string {
 
 // Count returns a number with a noun, such as "1 file" or "2,000 bodies". The noun must have a regular plural.
 func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
-	return english.Plural(int(number), noun, "")
+	integer, _ := new(big.Int).SetString(fmt.Sprint(number), 10) // It may be too large for an int64.
+	return humanize.BigComma(integer) + " " + english.PluralWord(int(number), noun, "")
 }
 
 // NonBlank returns s unchanged, or "" if s has only white space.
