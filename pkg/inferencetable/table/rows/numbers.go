@@ -11,31 +11,36 @@ import (
 )
 
 // addNumbers adds a valid JSON list of numbers and nulls to p.cells, which is most of the work for a matrix. It adds
-// nothing and returns false if the list has any other element, a large integer, or too many cells.
+// nothing and returns false if the list has any other element, or a large integer.
 func (p *parser) addNumbers(list string) bool {
-	cells := p.cells
-	for i := 1; i < len(list) && len(cells) < p.maxCells && !p.hasFailed(); {
+	start := len(p.cells)
+	for i := 1; i < len(list); {
+		var cell Cell
 		switch c := list[i]; {
 		case c == '-' || isDigit(c):
 			number, length := parseNumber(list[i:])
 			if math.Abs(number) >= maxExactInteger {
+				p.cells = p.cells[:start]
 				return false
 			}
-			cells = append(cells, Cell{Kind: CellNumber, Number: number})
+			cell = Cell{Kind: CellNumber, Number: number}
 			i += length
 		case c == ',' || c <= ' ':
 			i++
+			continue
 		case c == 'n':
-			cells = append(cells, Cell{})
 			i += len("null")
 		case c == ']':
-			p.cells = cells
 			return true
 		default:
+			p.cells = p.cells[:start]
 			return false
 		}
+		if !p.addCell(cell) {
+			break
+		}
 	}
-	return false
+	return true
 }
 
 // parseNumber returns the JSON number at the start of text, and its length in bytes.
