@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package rewrite
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,7 +14,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
 
-// findInCSV returns the edits that redact text as CSV. Column names come from its first line or Source.FeatureNames.
+const csvSeparators = ",;\t"
+
+// findInCSV returns the edits that redact text as CSV. Column names come from its headers or Source.FeatureNames.
 // isCSV says that the format is known. If it is not, text is treated as CSV only if a column name is sensitive.
 func (p *pass) findInCSV(text string, isCSV bool, nesting int) (edits []edit, isTable bool) {
 	rows := csvEditor{editor: editor{pass: p, text: text}, scanner: bodyparse.NewCSVScanner(text)}
@@ -27,12 +30,7 @@ func (p *pass) findInCSV(text string, isCSV bool, nesting int) (edits []edit, is
 
 	var sensitive columns
 	if rows.hasMore() && (isCSV || len(header) > 1) {
-		sensitive = p.findHeader(header)
-		// A remark below the header makes a table look like one column. Its rows are then masked whole.
-		isSeparator := func(r rune) bool { return r == ';' || r == '\t' }
-		if len(header) == 1 && p.findHeader(strings.FieldsFunc(rows.row[0].In(text), isSeparator)) != nil {
-			sensitive = columns{true}
-		}
+		sensitive = rows.findNames()
 	}
 	switch {
 	case sensitive != nil:
@@ -47,13 +45,39 @@ func (p *pass) findInCSV(text string, isCSV bool, nesting int) (edits []edit, is
 	}
 
 	for rows.hasMore() {
+		widthAbove := len(rows.row)
 		rows.scanRow()
 		if isProse := !isCSV && p.features == nil && len(rows.row) != len(header); isProse {
 			return nil, false
 		}
 		rows.rewriteRow(sensitive, nesting)
+		// The rows above may be a title or another table. As this row may also be data, it only adds to what is masked.
+		if !rows.isData(widthAbove) {
+			sensitive = sensitive.union(rows.findNames())
+		}
 	}
 	return rows.edits, true
+}
+
+// findBelowTitle returns the edits for a table that ends a text of unknown format.
+func (p *pass) findBelowTitle(text string, nesting int) []edit {
+	const maxAttempts = 16 // Each may read the rest of the text.
+
+	start, attempts := 0, 0
+	for line := range strings.Lines(text) {
+		if start > 0 && strings.ContainsAny(line, csvSeparators) && p.rules.HasName(line) {
+			if edits, isTable := p.findInCSV(text[start:], false, nesting); isTable {
+				var whole editor
+				whole.addAt(start, edits)
+				return whole.edits
+			}
+			if attempts++; attempts == maxAttempts {
+				break
+			}
+		}
+		start += len(line)
+	}
+	return nil
 }
 
 // csvEditor collects the edits of a table, row by row.
@@ -62,6 +86,8 @@ type csvEditor struct {
 	scanner bodyparse.CSVScanner
 	// row holds the spans of the fields of the latest row, with their quotes.
 	row []payload.Span
+	// extent is the number of columns in which the rows above the latest one have values.
+	extent int
 }
 
 func (s *csvEditor) hasMore() bool {
@@ -71,6 +97,7 @@ func (s *csvEditor) hasMore() bool {
 func (s *csvEditor) scanRow() {
 	const fieldBytes = 32
 
+	s.extent = max(s.extent, s.rowExtent())
 	s.row = s.row[:0]
 	for field := range s.scanner.Record() {
 		if len(s.row) == cap(s.row) && !s.spend(len(s.row)*fieldBytes) {
@@ -78,6 +105,53 @@ func (s *csvEditor) scanRow() {
 		}
 		s.row = append(s.row, field)
 	}
+}
+
+// rowExtent returns the number of fields up to the last one that has a value.
+func (s *csvEditor) rowExtent() int {
+	n := len(s.row)
+	for n > 0 && strings.Trim(s.row[n-1].In(s.text), `" `) == "" {
+		n--
+	}
+	return n
+}
+
+// isData reports whether the latest row has a number, and continues the table above it. A title is narrower than its
+// header, or is filled up with empty fields.
+func (s *csvEditor) isData(widthAbove int) bool {
+	isNumber := func(field payload.Span) bool {
+		text := strings.Trim(field.In(s.text), `"+-., `)
+		return text != "" && strings.Trim(text, "0123456789.,") == ""
+	}
+	return len(s.row) == widthAbove && s.rowExtent() <= s.extent && slices.ContainsFunc(s.row, isNumber)
+}
+
+// findNames returns the sensitive columns of the latest row, read as a header.
+func (s *csvEditor) findNames() columns {
+	if len(s.row) == 0 {
+		return nil
+	}
+	line := s.text[s.row[0].Start:s.row[len(s.row)-1].End]
+	if !s.rules.HasName(line) {
+		return nil
+	}
+	names := make([]string, len(s.row))
+	hasOtherSeparator := false
+	for i, field := range s.row {
+		names[i], _ = bodyparse.UnquoteCSV(field.In(s.text))
+		name := strings.TrimSpace(names[i])
+		isQuoted := len(names[i]) < field.End-field.Start && !strings.Contains(name, `"`)
+		// A name may well have a comma, as in "weight, kg".
+		if !isQuoted && (strings.ContainsAny(name, ";\t") || (len(s.row) == 1 && strings.Contains(name, ","))) {
+			hasOtherSeparator = true
+		}
+	}
+	// A title or a remark can hide the separator from the scanner. The rows are then masked whole.
+	isSeparator := func(r rune) bool { return strings.ContainsRune(csvSeparators, r) }
+	if hasOtherSeparator && s.findHeader(strings.FieldsFunc(line, isSeparator)) != nil {
+		return columns{true}
+	}
+	return s.findHeader(names)
 }
 
 func (s *csvEditor) rewriteRow(sensitive columns, nesting int) {

@@ -212,7 +212,7 @@ func (p *pass) findInFile(kind bodyparse.Kind, text string) (edits []edit) {
 	} else if inTable, isTable := p.findInCSV(text, kind == bodyparse.CSV, maxNesting); isTable {
 		edits = inTable
 	} else {
-		return p.findInText(text, maxNesting)
+		return merge(append(p.findInText(text, maxNesting), p.findBelowTitle(text, maxNesting)...))
 	}
 	// If a client does not escape its fields, a separator can cut through a character reference or a data URL.
 	mayCutValue := strings.Contains(text, ";base64,") || (strings.Contains(text, "&") && strings.Contains(text, ";"))
@@ -259,6 +259,20 @@ func (p *pass) findHeader(cells []string) columns {
 		}
 	}
 	return p.findColumns(cells)
+}
+
+// union returns the columns that are in c or in other, which it may overwrite. If the widths differ, that is all columns.
+func (c columns) union(other columns) columns {
+	switch {
+	case other == nil:
+		return c
+	case c != nil && len(c) != len(other):
+		return columns{true}
+	}
+	for i, isSensitive := range c {
+		other[i] = other[i] || isSensitive
+	}
+	return other
 }
 
 // covers reports whether the element at index is in a sensitive column, in a flat list of rows. If length is not a
