@@ -23,9 +23,16 @@ type CSVScanner struct {
 
 // NewCSVScanner returns a scanner for the separator that divides the first two records alike, or else divides both at
 // all. Of several, the first in the text wins. A single record is no evidence against a comma, so there the comma wins.
+// But decimal commas, as in 1,5;2, are no separators.
 func NewCSVScanner(text string) CSVScanner {
 	start := len(text) - len(strings.TrimPrefix(text, jsonview.ByteOrderMark))
 	best := CSVScanner{Separator: ',', text: text, position: start}
+	for _, separator := range []byte(";\t") {
+		if trial := (CSVScanner{Separator: separator, text: text, position: start}); trial.skipDecimalCommas() {
+			best.Separator = separator
+			return best
+		}
+	}
 	var bestFit, bestEnd int
 	for _, separator := range []byte(",;\t") {
 		trial := CSVScanner{Separator: separator, text: text, position: start}
@@ -48,6 +55,29 @@ func NewCSVScanner(text string) CSVScanner {
 		}
 	}
 	return best
+}
+
+// skipDecimalCommas reports whether the next record has several fields, commas only as decimal marks, and the width of
+// the record after it, if there is one.
+func (s *CSVScanner) skipDecimalCommas() bool {
+	width, hasComma := 0, false
+	for field := range s.Record() {
+		if whole, fraction, isCut := strings.Cut(field.In(s.text), ","); isCut {
+			if fraction == "" || strings.Trim(whole, "0123456789.+- ") != "" || strings.Trim(fraction, "0123456789") != "" {
+				return false
+			}
+			hasComma = true
+		}
+		width++
+	}
+	if !hasComma || width < 2 {
+		return false
+	}
+	if !s.More() {
+		return true
+	}
+	nextWidth, _ := s.skipRecord()
+	return nextWidth == width
 }
 
 // skipRecord returns the number of fields in the next record, and the end of the first one.
