@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package spreadsheet
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -15,19 +16,24 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 	"golang.org/x/text/width"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/decimalmark"
 )
 
-// habit is a set of spellings that the unambiguous cells of a column use. They decide how its other cells are read.
-type habit uint8
+// habit has the spellings that the unambiguous cells of a column use. They decide how its other cells are read.
+type habit struct {
+	marks  decimalmark.Set
+	orders dateOrder
+}
+
+// dateOrder is a set of orders of the day and the month.
+type dateOrder uint8
 
 const (
-	decimalPoint habit = 1 << iota
-	decimalComma
-	dayFirst
+	dayFirst dateOrder = 1 << iota
 	monthFirst
 
-	decimalMarks = decimalPoint | decimalComma
-	dateOrders   = dayFirst | monthFirst
+	dateOrders = dayFirst | monthFirst
 )
 
 // habitOf returns the habit of a column. The first call reads all rows.
@@ -40,12 +46,12 @@ func (s *Sheet) habitOf(column int) habit {
 			}
 			for i, cell := range row.Cells {
 				if !s.assumesPoint() || strings.Contains(cell, ",") { // Other cells would not change decideMark's result.
-					if fits := numberSpellings(cell); fits != decimalMarks {
-						s.habits[i] |= fits
+					if fits := decimalmark.Of(cell); fits != decimalmark.Both {
+						s.habits[i].marks |= fits
 					}
 				}
 				if fits := dateSpellings(cell); fits != dateOrders {
-					s.habits[i] |= fits
+					s.habits[i].orders |= fits
 				}
 			}
 		}
@@ -53,26 +59,8 @@ func (s *Sheet) habitOf(column int) habit {
 	return s.habits[column]
 }
 
-var (
-	pointNumber = regexp.MustCompile(`^[-+−]?([1-9]\d{0,2}([,'’\p{Zs}]\d{3})+|\d*)(\.\d+)?([eE][-+]?\d+)?$`)
-	commaNumber = regexp.MustCompile(`^[-+−]?([1-9]\d{0,2}([.'’\p{Zs}]\d{3})+|\d*)(,\d+)?([eE][-+]?\d+)?$`)
-	// amount matches a number with a percent or currency sign.
-	amount = regexp.MustCompile(`^[-+−(]?(\p{Sc}\p{Zs}?-?\d[\d.,\p{Zs}]*|\d[\d.,\p{Zs}]*[%\p{Sc}])\)?$`)
-)
-
-// numberSpellings returns the decimal marks with which a cell is a number.
-func numberSpellings(cell string) (fits habit) {
-	if cell == "" || isNotDigit(rune(cell[len(cell)-1])) || cell[0] == 'e' || cell[0] == 'E' {
-		return 0
-	}
-	if pointNumber.MatchString(cell) {
-		fits |= decimalPoint
-	}
-	if commaNumber.MatchString(cell) {
-		fits |= decimalComma
-	}
-	return fits
-}
+// amount matches a number with a percent or currency sign.
+var amount = regexp.MustCompile(`^[-+−(]?(\p{Sc}\p{Zs}?-?\d[\d.,\p{Zs}]*|\d[\d.,\p{Zs}]*[%\p{Sc}])\)?$`)
 
 func isNotDigit(char rune) bool {
 	return char < '0' || char > '9'
@@ -80,7 +68,7 @@ func isNotDigit(char rune) bool {
 
 // IsNumber reports whether a cell is a number in some spelling.
 func IsNumber(cell string) bool {
-	return numberSpellings(cell) != 0
+	return decimalmark.Of(cell) != 0
 }
 
 // Number returns a cell with a decimal point and without grouped digits, if it is a number, and otherwise unchanged. It
@@ -93,31 +81,20 @@ func (s *Sheet) Number(cell string, column int) (string, error) {
 	if narrow := width.Fold.String(cell); narrow != cell && IsNumber(narrow) {
 		return s.Number(narrow, column)
 	}
-	mark := numberSpellings(cell)
+	mark := decimalmark.Of(cell)
 	if mark == 0 {
 		if amount.MatchString(cell) {
 			return "", fmt.Errorf("%.100q has a unit: write a plain number, such as 0.5", cell)
 		}
 		return cell, nil
 	}
-	if mark == decimalMarks && strings.ContainsAny(cell, ".,") {
+	if mark == decimalmark.Both && strings.ContainsAny(cell, ".,") {
 		if mark = s.decideMark(cell, column); mark == 0 {
 			return "", fmt.Errorf("%q can be %s or a fraction: write it without a separator of thousands, or as %s0",
 				cell, strings.NewReplacer(".", "", ",", "").Replace(cell), cell)
 		}
 	}
-	return strings.Map(func(char rune) rune {
-		switch {
-		case char == '.' && mark == decimalPoint, char == ',' && mark == decimalComma:
-			return '.'
-		case char == '−':
-			return '-'
-		case strings.ContainsRune("0123456789-+eE", char):
-			return char
-		default:
-			return -1
-		}
-	}, cell), nil
+	return decimalmark.Normalize(cell, mark), nil
 }
 
 // assumesPoint is true for a workbook, whose numbers are read with a point, and for cells that commas separate.
@@ -126,32 +103,15 @@ func (s *Sheet) assumesPoint() bool {
 }
 
 // decideMark returns the decimal mark for a cell such as 1,234 or 1.234, or 0 if the file does not tell.
-func (s *Sheet) decideMark(cell string, column int) habit {
-	if s.assumesPoint() {
-		if strings.Contains(cell, ",") || s.habitOf(column)&decimalComma != 0 {
-			return 0
+func (s *Sheet) decideMark(cell string, column int) decimalmark.Set {
+	inColumn := s.habitOf(column).marks
+	var inTable decimalmark.Set
+	if inColumn == 0 && !s.assumesPoint() { // Otherwise the other columns do not count.
+		for _, other := range s.habits {
+			inTable |= other.marks
 		}
-		return decimalPoint
 	}
-	if marks := s.habitOf(column) & decimalMarks; marks != 0 {
-		if marks == decimalMarks {
-			return 0
-		}
-		return marks
-	}
-	// The other columns and the separator are weaker evidence. They suffice to take the cell's mark for a decimal one.
-	var marks habit
-	for _, other := range s.habits {
-		marks |= other & decimalMarks
-	}
-	own, usual := decimalPoint, s.separator == '\t'
-	if strings.Contains(cell, ",") {
-		own, usual = decimalComma, s.separator == ';'
-	}
-	if marks == own || (usual && marks != decimalMarks&^own) {
-		return own
-	}
-	return 0
+	return decimalmark.Decide(cell, cmp.Or(s.separator, ','), inColumn, inTable)
 }
 
 // CheckResult fails for what a spreadsheet program saves in place of a formula that has failed.
@@ -195,12 +155,12 @@ var (
 )
 
 // dateSpellings returns the orders in which a cell can start with a day and a month.
-func dateSpellings(cell string) (fits habit) {
+func dateSpellings(cell string) (fits dateOrder) {
 	if len(cell) < len("1/1/27") || isNotDigit(rune(cell[0])) || !strings.ContainsAny(cell[1:3], "-/") {
 		return 0
 	}
 	if match := yearLast.FindStringSubmatch(cell); match != nil && len(match[3]) == 4 {
-		for i, order := range []habit{monthFirst, dayFirst} {
+		for i, order := range []dateOrder{monthFirst, dayFirst} {
 			if month, _ := strconv.Atoi(match[1+i]); month <= 12 {
 				fits |= order
 			}
@@ -232,7 +192,7 @@ func (s *Sheet) Time(cell string, column int) (t time.Time, isTime bool, err err
 		date = strings.ReplaceAll(date, "-", "/")
 		numbers := strings.Split(date, "/")
 		if order == dateOrders && strings.TrimLeft(numbers[0], "0") != strings.TrimLeft(numbers[1], "0") {
-			if order = s.habitOf(column) & dateOrders; order == 0 || order == dateOrders {
+			if order = s.habitOf(column).orders; order == 0 || order == dateOrders {
 				return time.Time{}, false, fmt.Errorf("%.100q %w", cell, ErrAmbiguousDate)
 			}
 		}
