@@ -41,6 +41,7 @@ var formats = []struct {
 	{"commas", "text/csv", "who,age\n%s,41\n", bodyparse.CSV, true},
 	{"semicolons", "text/csv", "who;age\r\n\"%s\";41\r\n", bodyparse.CSV, true},
 	{"tabs", "Text/CSV", "who\tage\n%s\t41", bodyparse.CSV, true},
+	{"decimal commas", "text/csv", "who;age\n%s;41,5\n", bodyparse.CSV, true},
 	{"events", "text/event-stream", "data: {\"who\":\"%s\",\"age\":41}\n\n", bodyparse.Events, false},
 	{"events as JSON", "application/json", "id: 1\ndata: {\"who\":\"%s\",\"age\":41}\n\n", bodyparse.Events, false},
 	{"form", "application/x-www-form-urlencoded", "who=%s&age=41", bodyparse.URLEncoded, false},

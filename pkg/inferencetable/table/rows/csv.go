@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/decimalmark"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 )
@@ -37,7 +38,55 @@ func (p *parser) parseCSV(text string) layouts {
 	if p.hasFailed() {
 		return noLayout(p.problem)
 	}
+	if slices.ContainsFunc(p.cells, isNumberWithComma) {
+		p.readDecimalCommas(text, len(firstLine))
+	}
 	return csvLayouts(firstLine, p.cells)
+}
+
+func isNumberWithComma(cell Cell) bool {
+	return strings.Contains(cell.Category, ",") && decimalmark.Of(strings.TrimSpace(cell.Category)) != 0
+}
+
+// readDecimalCommas corrects the cells of a table in which numbers have commas. A number that can be read in two ways,
+// such as 1,234 or 1.234, becomes a category unless the table shows its decimal mark.
+func (p *parser) readDecimalCommas(text string, width int) {
+	type number struct {
+		index int
+		field string
+		fits  decimalmark.Set
+	}
+	var numbers []number
+	var inTable decimalmark.Set
+	inColumns := make([]decimalmark.Set, width)
+	scanner := bodyparse.NewCSVScanner(text)
+	for index := 0; scanner.More(); {
+		for span := range scanner.Record() {
+			field, _ := bodyparse.UnquoteCSV(span.In(text))
+			if field = strings.TrimSpace(field); strings.ContainsAny(field, ".,") {
+				fits := decimalmark.Of(field)
+				numbers = append(numbers, number{index: index, field: field, fits: fits})
+				// Several points are no evidence of a decimal comma: 10.100.200.250 is an address.
+				if fits == decimalmark.Point || (fits == decimalmark.Comma && strings.Contains(field, ",")) {
+					inColumns[index%width] |= fits
+					inTable |= fits
+				}
+			}
+			index++
+		}
+	}
+
+	for _, n := range numbers {
+		mark, inColumn, hasComma := n.fits, inColumns[n.index%width], strings.Contains(n.field, ",")
+		if mark == decimalmark.Both && (hasComma || inTable&decimalmark.Comma != 0) {
+			if mark = decimalmark.Decide(n.field, rune(scanner.Separator), inColumn, inTable); mark == 0 {
+				p.cells[n.index] = p.textCell(n.field)
+			}
+		}
+		if mark != 0 && (hasComma || inColumn == decimalmark.Comma) {
+			p.cells[n.index] = p.csvCell(decimalmark.Normalize(n.field, mark))
+		}
+	}
 }
 
 // csvLayouts decides whether the first line is a header. cells has all lines, including the first. The first of several
