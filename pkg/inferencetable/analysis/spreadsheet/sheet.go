@@ -57,10 +57,14 @@ type Sheet struct {
 //
 // A workbook is held in memory. CSV is read from file each time that the rows are iterated.
 func Open(file *io.SectionReader, keys ...string) (*Sheet, error) {
-	start := make([]byte, 4)
+	start := make([]byte, 128)
 	_, _ = file.ReadAt(start, 0) // The reader of CSV meets the same error.
-	switch string(start) {
+	switch string(start[:4]) {
 	case "PK\x03\x04":
+		// Such an archive begins with its media type, uncompressed.
+		if bytes.Contains(start, []byte("application/vnd.oasis.opendocument")) {
+			return nil, errors.New("the file is in an OpenDocument format, such as .ods: save it as .xlsx or CSV")
+		}
 		return openWorkbook(file, keys)
 	case "\xd0\xcf\x11\xe0":
 		return nil, errors.New("the file is an .xls workbook, or has a password: save it as .xlsx, without a password")

@@ -282,6 +282,23 @@ func TestPartMayDeclareAnotherCharset(t *testing.T) {
 	}
 }
 
+func TestOpenDocumentIsNotCalledDamaged(t *testing.T) {
+	for mediaType, want := range map[string]string{
+		"application/vnd.oasis.opendocument.spreadsheet": ".ods: save it as .xlsx or CSV",
+		"application/epub+zip":                           "no Excel workbook",
+	} {
+		var out bytes.Buffer
+		archive := zip.NewWriter(&out)
+		part, err := archive.CreateHeader(&zip.FileHeader{Name: "mimetype", Method: zip.Store})
+		check(t, err)
+		_, err = part.Write([]byte(mediaType))
+		check(t, err, archive.Close())
+		if got := dump(out.String()); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", mediaType, got, want)
+		}
+	}
+}
+
 func TestDamagedSheetIsRefused(t *testing.T) {
 	const first = `<row r="2"><c><v>12345</v></c></row>`
 	for _, rest := range []string{
