@@ -58,6 +58,8 @@ func TestExtentOfMaskInCSV(t *testing.T) {
 		{"text/csv", "Weight, kg;Salary\n70;71001\n", "Weight, kg;Salary\n70;***\n"},
 		{"text/csv", "\"a;b\",Salary\n1,71001\n", "\"a;b\",Salary\n1,***\n"},
 		{"text/csv", "Salary,Topic\nhigh,salary\nlow,rent\n", "Salary,Topic\n***,salary\n***,***\n"},
+		{"text/csv", "Age,Annual gross salary in EUR\n31,71001\n", "Age,Annual gross salary in EUR\n31,***\n"},
+		{"text/csv", "31,Is my salary late again\n32,Hi\n", "31,Is my salary late again\n32,Hi\n"},
 		{"text/plain", "Staff\nAge;Salary\n31;71001\n", "Staff\nAge;Salary\n31;***\n"},
 	} {
 		if got := redactSalary(t, test.contentType, test.text); got != test.want {

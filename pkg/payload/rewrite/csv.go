@@ -32,6 +32,10 @@ func (p *pass) findInCSV(text string, isCSV bool, nesting int) (edits []edit, is
 	if rows.hasMore() && (isCSV || len(header) > 1) {
 		sensitive = rows.findNames()
 	}
+	// The first row of a known table may have names that read like sentences, such as "Annual gross salary in EUR".
+	if sensitive == nil && isCSV && p.features == nil && len(header) > 1 && !rows.hasNumber() {
+		sensitive = p.findColumns(header)
+	}
 	switch {
 	case sensitive != nil:
 		rows.rewriteRow(nil, nesting)
@@ -119,11 +123,14 @@ func (s *csvEditor) rowExtent() int {
 // isData reports whether the latest row has a number, and continues the table above it. A title is narrower than its
 // header, or is filled up with empty fields.
 func (s *csvEditor) isData(widthAbove int) bool {
-	isNumber := func(field payload.Span) bool {
+	return len(s.row) == widthAbove && s.rowExtent() <= s.extent && s.hasNumber()
+}
+
+func (s *csvEditor) hasNumber() bool {
+	return slices.ContainsFunc(s.row, func(field payload.Span) bool {
 		text := strings.Trim(field.In(s.text), `"+-., `)
 		return text != "" && strings.Trim(text, "0123456789.,") == ""
-	}
-	return len(s.row) == widthAbove && s.rowExtent() <= s.extent && slices.ContainsFunc(s.row, isNumber)
+	})
 }
 
 // findNames returns the sensitive columns of the latest row, read as a header.
