@@ -183,8 +183,8 @@ func (s *simulatedTable) Select(_ context.Context, query table.Query) iter.Seq2[
 // Aggregate always groups by the Revision and the outcome.
 func (s *simulatedTable) Aggregate(_ context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	var result table.Aggregation
-	if slices.ContainsFunc(query.GroupBy, table.IsScore) {
-		return result, nil
+	if slices.ContainsFunc(query.GroupBy, table.IsScore) || len(query.Filter.Where["unsplit"]) > 0 {
+		return result, nil // No request has a score, and none is a WebSocket.
 	}
 	var sides [2]struct {
 		open, failed, succeeded int
