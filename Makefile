@@ -163,6 +163,13 @@ stress: export GOGC := 400
 stress: ## Look for flaky tests: repeat the short tests, or those of PACKAGES, in ROUNDS (default 5) random orders.
 	@packages=$(call with-tests,.,$(PACKAGES)) && ./hack/stress.sh $(ROUNDS) $$packages
 
+.PHONY: simulation
+simulation: FIRST := 1
+simulation: SEEDS := 30000
+simulation: ## Check the promises of delivery in SEEDS (default 30000) random worlds, from the seed FIRST.
+	go test -v -count=1 -timeout=2h -run='^TestRandomWorlds$$' ./pkg/agent/internal/delivery \
+		-worlds.first=$(FIRST) -worlds.count=$(SEEDS) -worlds.shrink
+
 .PHONY: soak
 soak: SOAK_TIME ?= 1h
 soak: ## Repeat the fuzz and fault tests for SOAK_TIME (default 1h).

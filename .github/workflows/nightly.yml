@@ -17,7 +17,7 @@ jobs:
         # GitHub ends a job after six hours, so the suites are divided. test/integration/ci checks that none is missing.
         suites:
         - vulncheck portability kafka trino stores scale
-        - race-cloud stress fuzz soak
+        - race-cloud stress fuzz simulation soak
         - neighbours llminferenceservice
         - quickstart-cluster e2e bench-check
         - e2e-kserve e2e-standard e2e-llm

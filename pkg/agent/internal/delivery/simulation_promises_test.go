@@ -1,0 +1,278 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+)
+
+// fullestForm returns the size of the fullest permitted form of e that the sink takes when it is healthy, or -1.
+func (w *world) fullestForm(e *tracked) int {
+	switch {
+	case e.isPoisoned, e.kind == w.forbidden:
+		return -1
+	case w.banAt < e.wholeAt && w.isKServe:
+		return -1
+	case w.banAt < e.wholeAt:
+		return 0
+	case w.fits(e.body.bytes):
+		return e.body.bytes
+	case w.isKServe:
+		return -1
+	case e.body.chat != nil && w.fits(e.body.chat.shortenedBytes):
+		return e.body.chat.shortenedBytes
+	default:
+		return 0
+	}
+}
+
+// failuresOf returns the failures that would affect e.
+func (w *world) failuresOf(e *tracked) []failure {
+	failures := slices.Clone(w.outages)
+	if w.selects(e) {
+		failures = append(failures, w.subscriber)
+	}
+	if e.isPartitioned {
+		failures = append(failures, w.partition)
+	}
+	return failures
+}
+
+func overlapping(failures []failure, from, to time.Duration) int {
+	return slices.IndexFunc(failures, func(f failure) bool { return f.overlaps(from, to) })
+}
+
+// healthyFrom returns the first time from which none of the failures occurs for the duration of patience.
+func healthyFrom(failures []failure, at time.Duration) time.Duration {
+	for i := overlapping(failures, at, at+patience); i >= 0; i = overlapping(failures, at, at+patience) {
+		at = failures[i].to
+	}
+	return at
+}
+
+// countAround returns the number of events that were created within patience of a time.
+func (h *history) countAround(at time.Duration) int {
+	index := func(at time.Duration) int {
+		return sort.Search(len(h.events), func(i int) bool { return h.events[i].at >= at })
+	}
+	return index(at+patience) - index(at-patience)
+}
+
+func (h *history) wasCrowded(from, to time.Duration) bool {
+	i, _ := slices.BinarySearch(h.crowdedAt, from)
+	return i < len(h.crowdedAt) && h.crowdedAt[i] <= to
+}
+
+// check returns the broken promises, each with its first example.
+func (h *history) check() map[string]string {
+	broken := map[string]string{}
+	report := func(promise, format string, args ...any) {
+		if broken[promise] == "" {
+			broken[promise] = fmt.Sprintf(format, args...) + fmt.Sprintf(" (exit at %s, lost %v, spooled %d)",
+				tenths(h.exitAt), h.stats.Lost, h.stats.Spooled)
+		}
+	}
+	h.checkCounters(report)
+	h.checkAttempts(report)
+
+	mayHoldShutdown := overlapping(append(slices.Clip(h.outages), h.subscriber, h.partition), h.shutdownAt, forGood) >= 0
+	for _, e := range h.events {
+		if e.isLeaked {
+			report("restricted", "%s had its body after the ban", e)
+		}
+		if e.kind == cloudevent.KindReport {
+			continue
+		}
+		if fullest := h.fullestForm(e); fullest >= 0 {
+			h.checkEvent(e, fullest, report)
+		}
+		mayHoldShutdown = mayHoldShutdown || h.mayHoldShutdown(e)
+	}
+	// The manual allows 90 s to correct a policy.
+	limit := patience
+	if h.forbidden != "" {
+		limit += 90 * time.Second
+	}
+	if h.tooLarge == hangs {
+		limit += 2 * patience
+	}
+	if !mayHoldShutdown && h.exitAt-h.shutdownAt > limit {
+		report("exits", "the shutdown took %s", tenths(h.exitAt-h.shutdownAt))
+	}
+	return broken
+}
+
+type reporter func(promise, format string, args ...any)
+
+// mayHoldShutdown reports whether a sidecar may still be waiting for e although the sink is healthy.
+func (h *history) mayHoldShutdown(e *tracked) bool {
+	isTooLarge := !h.fits(e.body.bytes)
+	isNeverTaken := e.isPoisoned || isTooLarge || e.kind == h.forbidden
+	metFailure := overlapping(h.failuresOf(e), e.at, e.wholeAt) >= 0
+	switch {
+	case h.hasDeadLetterSink && !h.takesDeadLetter(e) && (isNeverTaken || metFailure):
+		return true
+	case e.isPoisoned && h.poison != "400":
+		return true
+	case isTooLarge && h.tooLarge[0] != '4':
+		return h.isKServe || h.tooLarge == "500" || h.tooLarge == hangs
+	default:
+		return metFailure && h.hasOwnBackoff(e) && healthyFrom(h.failuresOf(e), e.at)+longestBackoff > h.shutdownAt
+	}
+}
+
+// failsAmongItsType reports whether the sink has failed e while it may have accepted other events of that type.
+func (h *history) failsAmongItsType(e *tracked) bool {
+	isSelected := h.selectsCalls && h.selects(e) && h.subscriber.overlaps(e.at, e.wholeAt)
+	return isSelected || (e.isPartitioned && h.partition.overlaps(e.at, e.wholeAt))
+}
+
+// hasOwnBackoff reports whether e has a limited number of retries, and so waits for the time of each.
+func (h *history) hasOwnBackoff(e *tracked) bool {
+	return h.retry != nil || (h.hasDeadLetterSink && h.failsAmongItsType(e))
+}
+
+func (h *history) takesDeadLetter(e *tracked) bool {
+	return h.hasDeadLetterSink && !h.deadLetterOutage.overlaps(e.at, forGood) &&
+		(!h.limitsDeadLetters || h.fits(e.body.bytes))
+}
+
+// looksTooLarge reports whether no attempt can tell the failures of e from a size limit.
+func (h *history) looksTooLarge(e *tracked) bool {
+	if e.body.class() == "small" {
+		return false
+	}
+	if h.isKServe && h.hasDeadLetterSink && overlapping(h.failuresOf(e)[len(h.outages):], e.at, e.wholeAt) >= 0 {
+		return true
+	}
+	return h.failsAmongItsType(e) && (h.isKServe || h.selectsWhole)
+}
+
+func (h *history) checkEvent(e *tracked, fullest int, report reporter) {
+	failures := h.failuresOf(e)
+	metFailure := overlapping(failures, e.at, e.wholeAt) >= 0
+	mayBeGivenUp := h.looksTooLarge(e) || (metFailure && h.hasOwnBackoff(e))
+	hadRoom := !h.wasCrowded(e.at, e.wholeAt)
+	h.checkIndependence(e, fullest, report)
+	if mayBeGivenUp && !h.takesDeadLetter(e) {
+		return
+	}
+
+	healthyAt := healthyFrom(failures, e.at)
+	deadline := healthyAt + patience
+	if mayBeGivenUp {
+		deadline += longestBackoff
+	}
+	isTooLarge := !h.fits(e.body.bytes)
+	if isTooLarge && (h.tooLarge == hangs || (h.hasDeadLetterSink && h.deadLetterOutage.answer == hangs)) {
+		deadline += 2 * patience // Each attempt with the whole body takes the timeout.
+	}
+	isDue := deadline <= h.exitAt || overlapping(failures, max(h.shutdownAt-patience, e.at), h.exitAt) < 0
+	// Events that a subscriber fails may be given up in a full buffer, so that the others get through.
+	mayGiveWay := !hadRoom && overlapping(failures[len(h.outages):], e.at, e.arrivedAt) >= 0
+	switch {
+	case e.arrivedAt == forGood && isDue && !mayGiveWay:
+		report("arrives", "%s never arrived, although the sink would take it from %s", e, tenths(healthyAt))
+	case e.arrivedAt != forGood && e.arrivedAt > deadline:
+		report("arrives", "%s arrived %s after the sink would take it", e, tenths(e.arrivedAt-healthyAt))
+	}
+
+	switch {
+	case e.arrivedAt == forGood, e.acceptedBytes >= fullest, !hadRoom, mayBeGivenUp:
+	case e.isDeadLetter && !isTooLarge:
+		report("whole", "%s became a dead letter", e)
+	case !e.isDeadLetter && isDue:
+		report("whole", "%s arrived with %d bytes, although %d fit", e, e.acceptedBytes, fullest)
+	}
+}
+
+func (h *history) checkIndependence(e *tracked, fullest int, report reporter) {
+	hasMetOutage := overlapping(h.outages, e.at, e.at+patience) >= 0 ||
+		(e.isPartitioned && h.partition.overlaps(e.at, e.reachedAt))
+	isBusy := h.subscriber.answer == hangs && h.countAround(e.at) > maxHangingEvents
+	savesRetries := h.retry != nil && !h.hasDeadLetterSink
+	switch {
+	case !h.subscriber.overlaps(e.at, e.at+patience), fullest < e.body.bytes:
+	case hasMetOutage, isBusy, savesRetries, h.wasCrowded(e.at, e.reachedAt):
+	case e.reachedAt == forGood:
+		report("independent", "%s never reached the healthy subscriber", e)
+	case e.reachedAt > e.at+patience:
+		report("independent", "%s reached the healthy subscriber after %s", e, tenths(e.reachedAt-e.at))
+	}
+}
+
+func (h *history) checkCounters(report reporter) {
+	var sent, deadLettered, lost uint64
+	for _, e := range h.events {
+		if e.isDeadLetter {
+			deadLettered++
+		} else if e.acceptedBytes >= 0 {
+			sent++
+		}
+		if e.isRepeated {
+			report("counted", "%s was sent again after it was accepted", e)
+		}
+	}
+	for _, count := range h.stats.Lost {
+		lost += count
+	}
+	s, total := h.stats, uint64(len(h.events)+h.shed)
+	isExact := s.Numbered == total && s.Sent == sent && s.DeadLettered == deadLettered
+	if !isExact || sent+deadLettered+lost+s.Spooled != total || s.Lost[event.LostPanic] > 0 {
+		report("counted", "of %d events, %d were accepted and %d dead-lettered, but the counters are %+v",
+			total, sent, deadLettered, s)
+	}
+	if s.Pending == 0 && h.limiter.Used() != 0 {
+		report("counted", "%d bytes stay reserved", h.limiter.Used())
+	}
+}
+
+// checkAttempts allows a failing sink 150 attempts, and one a second. If it may have reached a subscriber, each event
+// gets two more. An event that has its own backoff gets one for each step of that, and one in structured mode.
+func (h *history) checkAttempts(report reporter) {
+	for i, f := range append(slices.Clip(h.outages), h.subscriber) {
+		perEvent := 2
+		if i == len(h.outages) && (h.selectsCalls || h.retry != nil) {
+			perEvent = 14
+		} else if f.answer == noConnection || f.answer == asksForPause {
+			perEvent = 0
+		}
+		attempts, events := 0, map[*tracked]bool{}
+		for _, r := range h.requests {
+			hasOtherCause := r.event.isPoisoned || r.event.isPartitioned || !h.fits(r.bytes)
+			if f.overlaps(r.at, r.at) && r.answer == f.answer && (perEvent == 0 || !hasOtherCause) {
+				attempts++
+				events[r.event] = true
+			}
+		}
+		duration := min(f.to, h.exitAt) - f.from
+		if attempts > 150+max(int(duration.Seconds()), 0)+perEvent*len(events) {
+			report("gentle", "%d events took %d failed attempts in %s", len(events), attempts, tenths(duration))
+		}
+	}
+}
+
+// measure returns sums that no promise fixes, so that a change cannot keep the promises at their expense unseen.
+func (h *history) measure() map[string]int {
+	m := map[string]int{"events": len(h.events), "attempts": len(h.requests), "shed": h.shed}
+	m["shutdownSeconds"] = int((h.exitAt - h.shutdownAt).Seconds())
+	for _, e := range h.events {
+		switch fullest := h.fullestForm(e); {
+		case fullest < 0, e.kind == cloudevent.KindReport, healthyFrom(h.failuresOf(e), e.at) >= forGood:
+		case e.arrivedAt == forGood:
+			m["missing"]++
+		case e.acceptedBytes < fullest && !e.isDeadLetter:
+			m["reduced"]++
+		}
+	}
+	return m
+}

@@ -1,0 +1,267 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	firstSeed  = flag.Uint64("worlds.first", 1, "the first seed of TestRandomWorlds")
+	seedCount  = flag.Uint64("worlds.count", 0, "the number of seeds; the default is 500, or 50 with -short")
+	shrinks    = flag.Bool("worlds.shrink", false, "group the failures, and shrink one of each group")
+	traceLines = flag.Int("worlds.trace", 0, "print this many attempts of each shrunk world")
+	tolerance  = flag.Uint64("worlds.tolerance", 400, "how many worlds in 1000 may break a promise")
+	printsEach = flag.Bool("worlds.each", false, "print one line for each seed, to compare two commits")
+)
+
+// TestRandomWorlds runs a real Sender in random worlds, on a simulated clock. It sees only what a user sees: the
+// requests at the sinks, the counters, and the time of the exit. Only connect knows the Sender's inside.
+//
+// Each promise holds "whatever other events do":
+//
+//	counted      Each event is delivered, dead-lettered, spooled or counted as lost, exactly once.
+//	arrives      Once the sink would take an event in a permitted form for a minute, it has arrived.
+//	whole        While the buffer has room, the sink gets the fullest form that it would take.
+//	independent  A healthy subscriber gets each event within a minute, although another one is down.
+//	gentle       A failing sink gets a bounded number of attempts.
+//	exits        A shutdown with a healthy sink ends within a minute.
+//	restricted   No attempt has a body once bodies are banned.
+//
+// Some worlds look the same to a sidecar. A promise then yields:
+//
+//   - A sink that hangs or answers 5xx may be down, or may have reached a healthy subscriber. So gentle allows attempts
+//     for each event, and independent excuses an event that met an outage.
+//   - A Broker that waits for a subscriber looks like one that is overloaded. So independent excuses busy models then.
+//   - A subscriber that is down for good looks like an outage that will end. So nothing is promised to shed events.
+//   - An event that always fails looks like a subscriber that is down. So it may hold a shutdown. So may an event that
+//     is too large for a sink that answers 500 or hangs, until the sink accepts another event of its type.
+//   - If only some events of a type fail, each looks like one that always fails. So it is retried with its own backoff,
+//     and goes to the dead letter sink, if there is one, after ten retries.
+//   - Such an event also looks too large, if it cannot be tested with a smaller copy, or if that matches no Trigger.
+//
+// With delivery.retry, the owner has chosen to give up on events. Only those that meet no failure must then reach the
+// sink, and the others a dead letter sink that works.
+//
+// A seed fixes the world, the latencies and the jitter, but not the order of timers that fire at the same instant.
+func TestRandomWorlds(t *testing.T) {
+	if *seedCount == 0 {
+		if *seedCount = 500; testing.Short() {
+			*seedCount = 50
+		}
+	}
+	type group struct {
+		seeds []uint64
+		world world
+	}
+	groups, byPromise, totals := map[[2]string]*group{}, map[string]int{}, map[string]int{}
+	var failedSeeds []uint64
+	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
+		w := drawWorld(seed)
+		h := w.run(t)
+		broken, measures := h.check(), h.measure()
+		for name, value := range measures {
+			totals[name] += value
+		}
+		if *printsEach {
+			fmt.Println("seed", seed, slices.Sorted(maps.Keys(broken)), w.ingredients(), measures)
+		}
+		if len(broken) > 0 {
+			failedSeeds = append(failedSeeds, seed)
+		}
+		for promise := range broken {
+			byPromise[promise]++
+			if !*shrinks {
+				continue
+			}
+			simpler := w.shrink(t, promise, world.withFewerIngredients).shrink(t, promise, world.withFewerIngredients)
+			key := [2]string{promise, fmt.Sprint(simpler.ingredients())}
+			if *printsEach {
+				fmt.Println("cause", seed, key[0], key[1])
+			}
+			if groups[key] == nil {
+				groups[key] = &group{world: simpler}
+			} else if len(simpler.calls) < len(groups[key].world.calls) {
+				groups[key].world = simpler
+			}
+			groups[key].seeds = append(groups[key].seeds, seed)
+		}
+	}
+
+	t.Logf("totals of %d worlds: %v", *seedCount, totals)
+	t.Logf("worlds with a broken promise: %v, such as the seeds %v", byPromise, failedSeeds[:min(len(failedSeeds), 20)])
+	isNeverTolerated := byPromise["counted"]+byPromise["restricted"] > 0
+	if isNeverTolerated || uint64(len(failedSeeds))*1000 > *tolerance**seedCount {
+		t.Error("too many worlds break a promise: see why with -worlds.shrink -worlds.trace=100")
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(groups), func(a, b [2]string) int {
+		return cmp.Or(cmp.Compare(a[0], b[0]), len(groups[b].seeds)-len(groups[a].seeds), cmp.Compare(a[1], b[1]))
+	}) {
+		g := groups[key]
+		h := g.world.shrink(t, key[0], world.withLessTraffic).run(t)
+		t.Logf("%s %s: %d worlds, such as %v\n%s=> %s%s", key[0], key[1], len(g.seeds), g.seeds[:min(len(g.seeds), 5)],
+			h.world, h.check()[key[0]], h.trace(*traceLines))
+	}
+}
+
+// shrink returns a simpler world that still breaks the promise.
+func (w world) shrink(t *testing.T, promise string, simplify func(world) []world) world {
+	for i, runs := 0, 0; i < len(simplify(w)) && runs < 60; runs++ {
+		if candidate := simplify(w)[i]; candidate.run(t).check()[promise] != "" {
+			w = candidate
+		} else {
+			i++
+		}
+	}
+	return w
+}
+
+func (w world) withFewerIngredients() (worlds []world) {
+	add := func(applies bool, change func(*world)) {
+		if simpler := w; applies {
+			simpler.calls, simpler.outages = slices.Clone(w.calls), slices.Clone(w.outages)
+			change(&simpler)
+			worlds = append(worlds, simpler)
+		}
+	}
+	add(w.hasSpool, func(w *world) { w.hasSpool = false })
+	add(w.hasDeadLetterSink, func(w *world) { w.hasDeadLetterSink = false })
+	add(w.isKServe, func(w *world) { w.isKServe = false })
+	add(w.hasSmallMemory, func(w *world) { w.hasSmallMemory = false })
+	add(w.retry != nil, func(w *world) { w.retry = nil })
+	add(w.banAt != forGood, func(w *world) { w.banAt = forGood })
+	add(w.deadLetterOutage.answer != "", func(w *world) { w.deadLetterOutage = failure{} })
+	add(w.limitsDeadLetters, func(w *world) { w.limitsDeadLetters = false })
+	add(w.selectsCalls, func(w *world) { w.selectsCalls = false })
+	add(w.selectsWhole, func(w *world) { w.selectsWhole = false })
+	add(w.forbidden != "", func(w *world) { w.forbidden = "" })
+	add(w.poison != "", func(w *world) { w.poison = "" })
+	for i := range w.outages {
+		add(true, func(w *world) { w.outages = slices.Delete(w.outages, i, i+1) })
+	}
+	add(w.partition.answer != "", func(w *world) { w.partition = failure{} })
+	add(w.tooLarge != "", func(w *world) { w.tooLarge = "" })
+	add(w.subscriber.answer != "", func(w *world) { w.subscriber, w.subscribedKinds = failure{}, nil })
+	for _, class := range []string{"large", "medium"} {
+		add(w.hasBodies(class), func(w *world) {
+			for i := range w.calls {
+				for side, b := range w.calls[i].bodies {
+					if b.class() == class {
+						w.calls[i].bodies[side] = body{bytes: 1001}
+					}
+				}
+			}
+		})
+	}
+	return worlds
+}
+
+// withLessTraffic returns w without a half of its calls, a quarter, and so on.
+func (w world) withLessTraffic() (worlds []world) {
+	for size := len(w.calls) / 2; size > 0 && len(worlds) < 30; size /= 2 {
+		for from := 0; from < len(w.calls); from += size {
+			simpler := w
+			simpler.calls = slices.Delete(slices.Clone(w.calls), from, min(from+size, len(w.calls)))
+			worlds = append(worlds, simpler)
+		}
+	}
+	return worlds
+}
+
+func (w world) hasBodies(class string) bool {
+	return slices.ContainsFunc(w.calls, func(c call) bool {
+		return c.bodies[0].class() == class || c.bodies[1].class() == class
+	})
+}
+
+// ingredients names what is in a world, without its numbers.
+func (w world) ingredients() (names []string) {
+	subscriber := "subscriber"
+	if len(w.subscribedKinds) == 1 {
+		subscriber = "subscriber-of-one-type"
+	}
+	for name, isPresent := range map[string]bool{
+		"spool": w.hasSpool, "dead-letters": w.hasDeadLetterSink, "kserve": w.isKServe, "small-memory": w.hasSmallMemory,
+		"retry": w.retry != nil, "ban": w.banAt != forGood, "some-calls": w.selectsCalls, "only-whole": w.selectsWhole,
+		"dead-letter-outage": w.deadLetterOutage.answer != "", "dead-letter-limit": w.limitsDeadLetters,
+		"403": w.forbidden != "", "poison": w.poison != "", "outage": len(w.outages) > 0,
+		"partition": w.partition.answer != "", "large": w.hasBodies("large"), "medium": w.hasBodies("medium"),
+		"limit:" + strings.Fields(string(w.tooLarge) + " -")[0]: w.tooLarge != "",
+		subscriber + ":" + string(w.subscriber.answer):          w.subscriber.answer != "",
+	} {
+		if isPresent {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func tenths(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
+
+func (b body) String() string {
+	if b.chat != nil {
+		return fmt.Sprintf("%d KB (%s)", b.bytes/1000, b.chat.name)
+	}
+	return fmt.Sprintf("%d KB", (b.bytes+999)/1000)
+}
+
+func (e *tracked) String() string {
+	return fmt.Sprintf("%s %s of %s from %s", e.kind, e.id, e.body, tenths(e.at))
+}
+
+func (w world) String() string {
+	var story strings.Builder
+	fmt.Fprintf(&story, "seed %d: %d calls, shutdown at %s\n", w.seed, len(w.calls), tenths(w.shutdownAt))
+	for _, c := range w.calls[:min(len(w.calls), 4)] {
+		fmt.Fprintf(&story, "  %s: %s, answered with %s", tenths(c.at), c.bodies[0], c.bodies[1])
+		if c.poisoned != "" && w.poison != "" {
+			fmt.Fprintf(&story, "; the %s always gets %s", c.poisoned, w.poison)
+		}
+		story.WriteString("\n")
+	}
+	for _, f := range w.outages {
+		fmt.Fprintf(&story, "  outage (%s) from %s to %s\n", f.answer, tenths(f.from), tenths(f.to))
+	}
+	if f := w.subscriber; f.answer != "" {
+		fmt.Fprintf(&story, "  a subscriber of %v fails (%s) from %s to %s\n",
+			w.subscribedKinds, f.answer, tenths(f.from), tenths(f.to))
+	}
+	if f := w.partition; f.answer != "" {
+		fmt.Fprintf(&story, "  a third of the calls fails (%s) from %s to %s\n", f.answer, tenths(f.from), tenths(f.to))
+	}
+	if w.tooLarge != "" {
+		fmt.Fprintf(&story, "  bodies above %d KB get %s\n", w.maxBytes/1000, w.tooLarge)
+	}
+	if w.forbidden != "" {
+		fmt.Fprintf(&story, "  each %s gets 403\n", w.forbidden)
+	}
+	if f := w.deadLetterOutage; f.answer != "" {
+		fmt.Fprintf(&story, "  the dead letter sink fails (%s) from %s to %s\n", f.answer, tenths(f.from), tenths(f.to))
+	}
+	if w.retry != nil {
+		fmt.Fprintf(&story, "  delivery.retry is %d\n", *w.retry)
+	}
+	if w.banAt != forGood {
+		fmt.Fprintf(&story, "  bodies are banned from %s\n", tenths(w.banAt))
+	}
+	return story.String()
+}
+
+func (h *history) trace(lines int) string {
+	var trace strings.Builder
+	for _, r := range h.requests[:min(len(h.requests), lines)] {
+		fmt.Fprintf(&trace, "\n  %8.2fs %s %s, %d bytes: %s", r.at.Seconds(), r.event.kind, r.event.id, r.bytes, r.answer)
+	}
+	return trace.String()
+}
