@@ -87,7 +87,8 @@ func TestOversizedEventGoesWholeToDeadLetterSink(t *testing.T) {
 	h.Post(predictPath, body)
 	h.WaitIdle()
 
-	checkEvents(t, eventsWithoutReports(h.Sink), "response statuscode=200 application/json {}")
+	// The copy without data has shown that the sink is up.
+	checkEvents(t, eventsWithoutReports(h.Sink), "request omitted=size", "response statuscode=200 application/json {}")
 	deadLetters := deadLetterSink.Events()
 	if len(deadLetters) != 1 || string(deadLetters[0].Data()) != body {
 		t.Errorf("got %d dead letters, want one with the whole request body", len(deadLetters))

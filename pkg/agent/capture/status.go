@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
 // Status returns a snapshot of the event statistics and the memory usage. The fields that describe the proxy, such as
@@ -27,9 +26,6 @@ func (c *Capture) Status() admin.Status {
 	omitted := c.recorder.OmittedCounts()
 	for reason, count := range stats.OmittedLater {
 		omitted[reason] += count
-	}
-	if stats.OmittedForSize > 0 {
-		omitted[event.OmittedSize] += stats.OmittedForSize
 	}
 
 	return admin.Status{

@@ -16,10 +16,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
-// IsLarge reports whether e has a body that exceeds maxPayloadBytes and is offered to the sink all the same. It is
-// false for a nil Builder.
+// IsLarge reports whether e has a body that exceeds maxPayloadBytes and is sent to the sink all the same.
 func (b *Builder) IsLarge(e *Event) bool {
-	return b != nil && b.settings.OffersLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
+	return b.settings.OffersLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
 }
 
 // CanShorten is false for the kserve profile, whose subscribers expect every event to have its whole body.
@@ -30,6 +29,13 @@ func CanShorten(e *Event) bool {
 // OmittedReason returns the attribute omitted, or an empty string.
 func OmittedReason(e *Event) string {
 	return extension(e, cloudevent.Omitted)
+}
+
+// Strip returns a copy of e without its data, with the given Omitted* reason and the IDs that the body had. CanShorten
+// must be true for e.
+func (b *Builder) Strip(e *Event, reason string) *Event {
+	withoutData, _ := OmitData(e, reason)
+	return b.KeepClaims(e, withoutData)
 }
 
 // Shorten returns a copy of a large event as it would have been built with the limit maxPayloadBytes. If nothing of the
@@ -50,8 +56,7 @@ func (b *Builder) Shorten(e *Event, reason string) *Event {
 		b.cut(&c, decoder, e)
 	}
 	if c.data == nil {
-		withoutData, _ := OmitData(e, reason)
-		return b.KeepClaims(e, withoutData)
+		return b.Strip(e, reason)
 	}
 
 	attributes, omitted := splitAttributes(e)

@@ -34,8 +34,8 @@ func TestOversizedEvent(t *testing.T) {
 		deadLetterSink := agenttest.NewSink(t)
 		status, events := sendAmongSmallEvents(t, launch, body, agenttest.WithDeadLetterSink(deadLetterSink))
 
-		if event, ok := events[oversizedSequence]; ok {
-			t.Errorf("the subscriber received a copy with omitted=%q, want none", event.Attribute("omitted"))
+		if event, ok := events[oversizedSequence]; !ok || event.Attribute("omitted") != "size" {
+			t.Error("the subscriber did not receive the copy without data that proves the limit")
 		}
 		deadLetters := deadLetterSink.Events()
 		if len(deadLetters) != 1 || status.Events.DeadLettered != 1 {

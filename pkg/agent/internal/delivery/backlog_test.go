@@ -51,7 +51,7 @@ func TestBacklogIsVisible(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var config Config
+				config := Config{Builder: newDefaultBuilder(), MaxConnsPerSink: initialConcurrency}
 				if test.hasSpool {
 					config.SpoolDir = t.TempDir()
 				}

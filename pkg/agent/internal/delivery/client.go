@@ -37,7 +37,7 @@ func newClient(destination agentconfig.Destination, config Config, tokenFile str
 	if err != nil {
 		// Every attempt fails as retryable, so events stay queued until the settings have a valid URL.
 		return senderFunc(func(context.Context, *event.Event) protocol.Result {
-			return fmt.Errorf("parse sink URL: %w", err)
+			return fmt.Errorf("%w: parse its URL: %w", errNoConnection, err)
 		})
 	}
 	return senderFunc(newHTTPClient(sinkURL, destination, config, tokenFile).post)

@@ -109,6 +109,13 @@ func newConcurrencyLimiter(limit, maxLimit int) concurrencyLimiter {
 	return concurrencyLimiter{limit: min(limit, maxLimit), maxLimit: maxLimit}
 }
 
+// restart lowers the limit after a pause.
+func (c *concurrencyLimiter) restart() {
+	if c.limit > initialConcurrency {
+		*c = newConcurrencyLimiter(initialConcurrency, c.maxLimit)
+	}
+}
+
 // recordAttempt records the start of an attempt. inFlight includes it.
 func (c *concurrencyLimiter) recordAttempt(now time.Time, inFlight int) {
 	if c.round.startedAt.IsZero() {

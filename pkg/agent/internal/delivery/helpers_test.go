@@ -157,7 +157,8 @@ func startSender(t *testing.T, config delivery.Config) *testSender {
 }
 
 func newConfig(sinkURL string) delivery.Config {
-	return delivery.Config{Sink: agentconfig.Destination{URL: sinkURL}}
+	builder := event.NewBuilder(agentconfig.Config{}.SettingsFor(nil), event.Pod{})
+	return delivery.Config{Sink: agentconfig.Destination{URL: sinkURL}, Builder: builder}
 }
 
 // newEvent returns an event that is sent in binary mode, provided that id has no special characters.

@@ -439,7 +439,7 @@ func TestResponseBeforeEndOfRequest(t *testing.T) {
 	sender := startSender(t, config)
 	sender.Enqueue(newEvent("a", make([]byte, bodyBytes)), event.Origin{}, nil)
 
-	if stats := sender.drainAndCheckMemory(); stats.OmittedForSize != 1 || stats.Sent != 1 {
+	if stats := sender.drainAndCheckMemory(); stats.OmittedLater["size"] != 1 || stats.Sent != 1 {
 		t.Errorf("got %+v, want 1 event sent without its data", stats)
 	}
 }

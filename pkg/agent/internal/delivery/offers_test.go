@@ -34,7 +34,7 @@ func TestSpoolDoesNotDelayDeadLetters(t *testing.T) {
 		const eventsPerSecond = 50
 		limiter := memory.NewLimiter(4 << 20)
 		delivery := agentconfig.Delivery{Retry: new(3), DeadLetterSink: &agentconfig.Destination{}}
-		sender := New(Config{Delivery: delivery, SpoolDir: t.TempDir()}, limiter, zap.NewNop())
+		sender := New(Config{Builder: newDefaultBuilder(), Delivery: delivery, SpoolDir: t.TempDir()}, limiter, zap.NewNop())
 		sender.scheduler.sinkQueue.client = fixedStatus(http.StatusServiceUnavailable)
 		sender.scheduler.deadLetterQueue.client = fixedStatus(http.StatusAccepted)
 		go sender.Run(t.Context())

@@ -30,54 +30,39 @@ func (s *Sender) Resume() {
 	})
 }
 
-// restrict applies the current restrictions to an event in flight, and reports whether it is still to be sent.
-func (s *Sender) restrict(e *entry) (isSendable bool) {
-	// The restrictions may change again while a large body is redacted.
-	for !s.permits(e) {
-		if !s.restrictOnce(e) {
-			return false
-		}
-	}
-	return true
-}
-
 func (s *Sender) permits(e *entry) bool {
 	builder := s.restrictions.Load()
 	return builder == nil || builder.Permits(e.event, e.origin)
 }
 
-func (s *Sender) restrictOnce(e *entry) (isSendable bool) {
+// restrict applies the current restrictions to an event in flight, and reports whether it is still to be sent.
+func (s *Sender) restrict(e *entry) (isSendable bool) {
 	s.restrictMu.Lock()
 	defer s.restrictMu.Unlock()
 	restricted := s.restrictions.Load().Restrict(e.event, e.origin)
-	s.withLock(func(time.Time) { isSendable = s.scheduler.applyRestriction(e, restricted) })
+	s.withLock(func(now time.Time) { isSendable = s.scheduler.applyRestriction(now, e, restricted) })
 	return isSendable
 }
 
 // applyRestriction replaces an event in flight by its restricted form. If there is none, it ends the attempt and
 // returns false.
-func (s *scheduler) applyRestriction(e *entry, restricted event.Restricted) (isSendable bool) {
-	if _, ok := s.inFlight[e]; !ok {
+func (s *scheduler) applyRestriction(now time.Time, e *entry, restricted event.Restricted) (isSendable bool) {
+	if !s.isInFlight(e) {
 		return false // The scheduler was closed, and the spooler may be reading the event.
 	}
 	if restricted.Event == nil {
-		delete(s.inFlight, e)
-		s.queueFor(e).breaker.recordWithdrawal(e)
-		s.markLost(e, restricted.Omitted) // Each of these reasons is also a Lost* reason.
+		s.endAttempt(e)
+		s.abandon(now, e, restricted.Omitted) // Each of these reasons is also a Lost* reason.
 		return false
 	}
 
 	s.replaceEvent(e, restricted.Event)
 	e.origin = restricted.Origin
-	e.lastSinkResult.body = nil // The sink's error may quote the event, and a dead letter would repeat it.
-	if e.size.withoutData != nil && len(e.event.Data()) > 0 {
-		e.size.withoutData, _ = s.omitData(e.event)
-	} else {
-		e.size.withoutData = nil
+	e.sinkError = nil // The sink's error may quote the event, and a dead letter would repeat it.
+	if len(e.event.Data()) == 0 {
+		e.attempt.copyForm = formWhole // There is no smaller form to test.
 	}
-	if restricted.Omitted != "" {
-		s.stats.OmittedLater[restricted.Omitted]++
-	}
+	s.countOmission(restricted.Omitted)
 	return true
 }
 
@@ -86,9 +71,6 @@ func (s *scheduler) replaceEvent(e *entry, replacement *event.Event) {
 	freedBytes := int64(cap(e.event.Data()) - cap(replacement.Data()))
 	if reservedBytes := e.reservation.Bytes(); reservedBytes > event.MinOverhead {
 		e.reservation.Resize(max(reservedBytes-freedBytes, event.MinOverhead))
-		if !e.isOnlyInMemory() {
-			s.restoredBytes -= reservedBytes - e.reservation.Bytes()
-		}
 	}
 	e.event = replacement
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -18,6 +19,9 @@ const (
 	defaultBackoffDelay = 200 * time.Millisecond
 
 	maxBackoff = 10 * time.Minute
+
+	// deadLetterMaxAge is how long an event waits for a dead letter sink that is down.
+	deadLetterMaxAge = 2 * time.Minute
 
 	// noMaxAge lets events wait indefinitely for a destination that is down.
 	noMaxAge time.Duration = 0
@@ -29,9 +33,13 @@ const (
 type retryPolicy struct {
 	// maxRetries is the number of attempts after the first.
 	maxRetries int
-	// countAllFailures counts every failure toward maxRetries. Otherwise a failure counts only if the destination has
-	// accepted another event since the event's previous failure, so that an outage does not use up its retries.
+	// isUnlimited ignores maxRetries, because the owner has not set it, and an event would be lost after its last retry.
+	isUnlimited bool
+	// countAllFailures counts every failure toward maxRetries. Otherwise an outage uses up no retry: see countFailure.
 	countAllFailures bool
+	// savesRetries is true if every failure counts, and an event is lost after its last retry. Any retryable failure then
+	// counts toward the circuit breaker, because only an open breaker keeps an outage from losing all events.
+	savesRetries bool
 
 	// isLinear selects linear instead of exponential backoff.
 	isLinear     bool
@@ -47,6 +55,7 @@ func newRetryPolicy(delivery agentconfig.Delivery) retryPolicy {
 		isLinear:     delivery.BackoffPolicy == agentconfig.BackoffLinear,
 		backoffDelay: defaultBackoffDelay,
 		maxAge:       noMaxAge,
+		isUnlimited:  delivery.Retry == nil && delivery.DeadLetterSink == nil,
 	}
 	if delivery.BackoffDelay != nil {
 		policy.backoffDelay = *delivery.BackoffDelay
@@ -57,12 +66,44 @@ func newRetryPolicy(delivery agentconfig.Delivery) retryPolicy {
 
 	policy.maxRetries = *delivery.Retry
 	policy.countAllFailures = true
+	policy.savesRetries = delivery.DeadLetterSink == nil
 	if delivery.DeadLetterSink != nil {
-		// During an outage, the circuit breaker blocks most attempts. Dead-letter an event after the time that its
+		// During an outage, most retries are held back. Dead-letter an event after the time that its
 		// retries would have taken.
 		policy.maxAge = max(policy.totalBackoff(), maxAgeFloor)
 	}
 	return policy
+}
+
+// forDeadLetters returns the policy of the dead letter sink.
+func (p retryPolicy) forDeadLetters() retryPolicy {
+	p.isUnlimited, p.savesRetries, p.maxAge = false, p.countAllFailures, deadLetterMaxAge
+	return p
+}
+
+func (p retryPolicy) allowsRetry(e *entry) bool {
+	return p.isUnlimited || e.retries.failureCount <= p.maxRetries
+}
+
+// countFailure decides whether a retryable failure of e uses up a retry, and lengthens its backoff.
+func (q *queue) countFailure(e *entry, result sendResult) {
+	typeAcceptedAt, _ := q.typeAcceptedAt(e.event.Type())
+	var counts bool
+	switch {
+	case result.reason == egress.ReasonNoAddress, e.size.hasAcceptedCopy():
+	case q.policy.countAllFailures && result.mayBeSize:
+		counts = q.acceptedAt.After(e.enqueuedAt) && !q.isDown()
+	case q.policy.countAllFailures:
+		// A first attempt in a failing lane is only for the sake of the subscribers that work.
+		counts = e.retries.hasFailed || !q.isThrottled(e.attempt.lane)
+	default:
+		// Without a limit, the count only sets the backoff.
+		slowsDown := q.policy.isUnlimited && (result.mayHaveArrived() || e.isOvertaken())
+		counts = slowsDown || typeAcceptedAt.After(e.failedAt)
+	}
+	if counts {
+		e.retries.failureCount++
+	}
 }
 
 // backoff returns the delay after the given number of failures, which is at least 1.

@@ -361,7 +361,7 @@ func TestSegmentLargerThanMemoryLimitIsDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, size := range []int{1, 2 << 20} {
-		if err := existingSpool.Write([]spool.Record{{Event: newEvent("a", make([]byte, size))}}); err != nil {
+		if _, err := existingSpool.Write([]spool.Record{{Event: newEvent("a", make([]byte, size))}}); err != nil {
 			t.Fatal(err)
 		}
 	}

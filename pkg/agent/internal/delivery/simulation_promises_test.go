@@ -124,7 +124,7 @@ func (h *history) mayHoldShutdown(e *tracked) bool {
 	case e.isPoisoned && h.poison != "400":
 		return true
 	case isTooLarge && h.tooLarge[0] != '4':
-		return h.isKServe || h.tooLarge == "500" || h.tooLarge == hangs
+		return h.fullestForm(e) < 0 || h.tooLarge == "500" || h.tooLarge == hangs
 	default:
 		return metFailure && h.hasOwnBackoff(e) && healthyFrom(h.failuresOf(e), e.at)+longestBackoff > h.shutdownAt
 	}
@@ -167,6 +167,9 @@ func (h *history) checkEvent(e *tracked, fullest int, report reporter) {
 		return
 	}
 
+	if metFailure && h.selectsCalls && slices.Contains(h.subscribedKinds, e.kind) {
+		failures = append(failures, h.subscriber) // Having failed, it looks like the events that the Trigger selects.
+	}
 	healthyAt := healthyFrom(failures, e.at)
 	deadline := healthyAt + patience
 	if mayBeGivenUp {
@@ -211,12 +214,15 @@ func (h *history) checkIndependence(e *tracked, fullest int, report reporter) {
 }
 
 func (h *history) checkCounters(report reporter) {
-	var sent, deadLettered, lost uint64
+	var sent, copies, deadLettered, lost uint64
 	for _, e := range h.events {
 		if e.isDeadLetter {
 			deadLettered++
 		} else if e.acceptedBytes >= 0 {
 			sent++
+		}
+		if !e.isDeadLetter && e.acceptedBytes >= 0 && e.acceptedBytes < e.body.bytes {
+			copies++
 		}
 		if e.isRepeated {
 			report("counted", "%s was sent again after it was accepted", e)
@@ -226,6 +232,9 @@ func (h *history) checkCounters(report reporter) {
 		lost += count
 	}
 	s, total := h.stats, uint64(len(h.events)+h.shed)
+	if s.Sent < sent && sent-s.Sent <= min(copies, s.Spooled) {
+		sent = s.Sent // The whole forms of these copies are still in the spool.
+	}
 	isExact := s.Numbered == total && s.Sent == sent && s.DeadLettered == deadLettered
 	if !isExact || sent+deadLettered+lost+s.Spooled != total || s.Lost[event.LostPanic] > 0 {
 		report("counted", "of %d events, %d were accepted and %d dead-lettered, but the counters are %+v",

@@ -21,7 +21,7 @@ var (
 	seedCount  = flag.Uint64("worlds.count", 0, "the number of seeds; the default is 500, or 50 with -short")
 	shrinks    = flag.Bool("worlds.shrink", false, "group the failures, and shrink one of each group")
 	traceLines = flag.Int("worlds.trace", 0, "print this many attempts of each shrunk world")
-	tolerance  = flag.Uint64("worlds.tolerance", 400, "how many worlds in 1000 may break a promise")
+	tolerance  = flag.Uint64("worlds.tolerance", 1, "how many worlds in 1000 may break a promise")
 	printsEach = flag.Bool("worlds.each", false, "print one line for each seed, to compare two commits")
 )
 
@@ -47,7 +47,8 @@ var (
 //   - An event that always fails looks like a subscriber that is down. So it may hold a shutdown. So may an event that
 //     is too large for a sink that answers 500 or hangs, until the sink accepts another event of its type.
 //   - If only some events of a type fail, each looks like one that always fails. So it is retried with its own backoff,
-//     and goes to the dead letter sink, if there is one, after ten retries.
+//     and goes to the dead letter sink, if there is one, after ten retries. An event of that type that has met an
+//     outage looks like one of them, and waits for its turn.
 //   - Such an event also looks too large, if it cannot be tested with a smaller copy, or if that matches no Trigger.
 //
 // With delivery.retry, the owner has chosen to give up on events. Only those that meet no failure must then reach the
@@ -101,7 +102,8 @@ func TestRandomWorlds(t *testing.T) {
 	t.Logf("totals of %d worlds: %v", *seedCount, totals)
 	t.Logf("worlds with a broken promise: %v, such as the seeds %v", byPromise, failedSeeds[:min(len(failedSeeds), 20)])
 	isNeverTolerated := byPromise["counted"]+byPromise["restricted"] > 0
-	if isNeverTolerated || uint64(len(failedSeeds))*1000 > *tolerance**seedCount {
+	// The tolerance is rounded up, because timers that fire at the same instant make a few seeds unrepeatable.
+	if isNeverTolerated || uint64(len(failedSeeds)) > (*tolerance**seedCount+999)/1000 {
 		t.Error("too many worlds break a promise: see why with -worlds.shrink -worlds.trace=100")
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(groups), func(a, b [2]string) int {

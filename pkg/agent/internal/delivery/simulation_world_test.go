@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
+	"bytes"
 	"cmp"
 	"math"
 	"math/rand/v2"
@@ -133,7 +134,7 @@ var largeChats = sync.OnceValue(func() []*chat {
 	return chats
 })
 
-var opaqueData = make([]byte, 3<<20)
+var opaqueData = bytes.Repeat([]byte("x"), 3<<20)
 
 // data has an odd capacity, which keeps it out of the buffer pool.
 func (b body) data() []byte {

@@ -19,7 +19,7 @@ import (
 func readSingleRecord(t *testing.T, directory string) spool.Record {
 	t.Helper()
 	s := openSpool(t, directory, largeLimit)
-	segment, maxBytes := s.Next()
+	segment := newestUnread(s)
 	if segment == nil {
 		t.Fatal("got no segment, want one")
 	}
@@ -27,8 +27,8 @@ func readSingleRecord(t *testing.T, directory string) spool.Record {
 	if len(records) != 1 {
 		t.Fatalf("got %d records, want 1", len(records))
 	}
-	if got := records[0].Bytes(); got > maxBytes {
-		t.Errorf("got a record of %d bytes, want at most the %d that Next returned", got, maxBytes)
+	if got := records[0].Bytes(); got > segment.MemoryBytes() {
+		t.Errorf("got a record of %d bytes, want at most the %d that Next returned", got, segment.MemoryBytes())
 	}
 	return records[0]
 }
@@ -78,7 +78,7 @@ func TestRecordRoundTrip(t *testing.T) {
 			event.SetSequence(want, 42)
 			directory := t.TempDir()
 			s := openSpool(t, directory, largeLimit)
-			if err := s.Write([]spool.Record{{Sequence: 42, Event: want}}); err != nil {
+			if _, err := s.Write([]spool.Record{{Sequence: 42, Event: want}}); err != nil {
 				t.Fatal(err)
 			}
 

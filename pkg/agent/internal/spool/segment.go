@@ -53,6 +53,14 @@ func (s *Segment) RefusedAt() time.Time { return s.refusedAt }
 // IsRefused reports whether the sink has refused the segment's events.
 func (s *Segment) IsRefused() bool { return s.isRefused }
 
+// OldestCreatedAt returns the earliest Record.CreatedAt, or the time of the file if an earlier process wrote it.
+func (s *Segment) OldestCreatedAt() time.Time { return s.oldestCreatedAt }
+
+// MemoryBytes returns an upper bound for the sum of Record.Bytes over the segment's records.
+func (s *Segment) MemoryBytes() int64 {
+	return s.size + int64(s.eventCount)*event.Overhead(maxExtensions)
+}
+
 func (s *Segment) fileName() string {
 	suffix := ".events"
 	if s.isRefused {

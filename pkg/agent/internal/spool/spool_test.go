@@ -57,9 +57,16 @@ func openSpool(t *testing.T, directory string, maxBytes int64) *spool.Spool {
 
 func writeSegment(t *testing.T, s *spool.Spool, sequences ...uint64) {
 	t.Helper()
-	if err := s.Write(newRecords(1000, sequences...)); err != nil {
+	if _, err := s.Write(newRecords(1000, sequences...)); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func newestUnread(s *spool.Spool) *spool.Segment {
+	if unread := s.Unread(); len(unread) > 0 {
+		return unread[len(unread)-1]
+	}
+	return nil
 }
 
 // readAllRecords reads, verifies and acknowledges all records, and returns their sequence numbers.
@@ -67,7 +74,7 @@ func readAllRecords(t *testing.T, s *spool.Spool) []uint64 {
 	t.Helper()
 	var sequences []uint64
 	for {
-		segment, maxBytes := s.Next()
+		segment := newestUnread(s)
 		if segment == nil {
 			return sequences
 		}
@@ -79,8 +86,8 @@ func readAllRecords(t *testing.T, s *spool.Spool) []uint64 {
 			sequences = append(sequences, record.Sequence)
 			s.Ack(segment)
 		}
-		if totalBytes > maxBytes {
-			t.Fatalf("got records of %d bytes, want at most the %d that Next returned", totalBytes, maxBytes)
+		if maxBytes := segment.MemoryBytes(); totalBytes > maxBytes {
+			t.Fatalf("got records of %d bytes, want at most the %d of MemoryBytes", totalBytes, maxBytes)
 		}
 	}
 }
@@ -101,7 +108,7 @@ func listSegmentFiles(t *testing.T, directory string) []string {
 	return paths
 }
 
-func TestNewestSegmentIsReadFirst(t *testing.T) {
+func TestAcknowledgedSegmentsAreRemoved(t *testing.T) {
 	directory := t.TempDir()
 	s := openSpool(t, directory, largeLimit)
 	writeSegment(t, s, 1, 2)
@@ -125,10 +132,10 @@ func TestOpenRecoversUnacknowledgedSegments(t *testing.T) {
 	writeSegment(t, s, 6, 7)
 
 	// Acknowledge one event of the newest segment, and both events of the middle one.
-	newest, _ := s.Next()
+	newest := newestUnread(s)
 	s.Read(newest)
 	s.Ack(newest)
-	middle, _ := s.Next()
+	middle := newestUnread(s)
 	s.Read(middle)
 	s.Ack(middle)
 	s.Ack(middle)
@@ -148,7 +155,10 @@ func TestFullSpoolKeepsWhatItHas(t *testing.T) {
 	const maxBytes = 100_000
 	s := openSpool(t, t.TempDir(), maxBytes)
 	written := 0
-	for ; s.Write(newRecords(10_000, uint64(written))) == nil; written++ {
+	for ; ; written++ {
+		if _, err := s.Write(newRecords(10_000, uint64(written))); err != nil {
+			break
+		}
 		if got := s.Stats().Bytes; got > maxBytes {
 			t.Fatalf("got %d bytes on disk, want at most %d", got, maxBytes)
 		}
@@ -221,7 +231,7 @@ func TestWriteRecoversFromDiskError(t *testing.T) {
 	if err := os.RemoveAll(directory); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Write(newRecords(10, 2)); err == nil {
+	if _, err := s.Write(newRecords(10, 2)); err == nil {
 		t.Error("got no error from Write without a directory, want one")
 	}
 
@@ -270,7 +280,7 @@ func TestWritesSurviveKill(t *testing.T) {
 func writeUntilKilled(t *testing.T, directory string) {
 	s := openSpool(t, directory, largeLimit)
 	for sequence := uint64(os.Getpid()) << 20; ; sequence++ {
-		if err := s.Write(newRecords(rand.IntN(50_000), sequence)); err != nil {
+		if _, err := s.Write(newRecords(rand.IntN(50_000), sequence)); err != nil {
 			t.Fatal(err)
 		}
 		fmt.Println("wrote", sequence)

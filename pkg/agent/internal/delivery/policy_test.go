@@ -13,11 +13,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 func newDefaultScheduler() *scheduler {
-	config := Config{Builder: event.NewBuilder(agentconfig.Config{}.SettingsFor(nil), event.Pod{})}
+	config := Config{Builder: newDefaultBuilder()}
 	return newScheduler(config, memory.NewLimiter(simulatedMemoryBytes), func() float64 { return 0 })
 }
 
@@ -46,14 +47,15 @@ func TestRefusedSizeIsTriedAgain(t *testing.T) {
 		now := simulationStart.Add(step.at)
 		addEvent(s, now, cloudevent.TypeRequest, step.size)
 		e := s.startAttempt(now)
-		if got := e.attempt.shortener == nil; got != step.wantWhole {
+		if got := e.size.reduceTo == formWhole; got != step.wantWhole {
 			t.Errorf("step %d: got whole=%t, want %t", i, got, step.wantWhole)
 		}
 		if !step.wantWhole {
-			s.replaceLarge(e, s.builder.Shorten(e.event, event.OmittedSize))
+			s.applyReduction(now, e, e.render(formShortened))
+			e.attempt.recordOutgoing(e.event)
 		}
 		s.finishAttempt(now, e, sendResult{status: step.status})
-		s.discardUnspooled()
+		s.discardUnspooled(now)
 	}
 }
 
@@ -66,33 +68,46 @@ func TestLargeEventsLetOthersPass(t *testing.T) {
 	for s.startAttempt(now) != nil {
 		now = now.Add(time.Millisecond)
 	}
-	if _, isSent := s.inFlight[small]; !isSent || len(s.inFlight) != initialConcurrency/2+1 {
-		t.Errorf("got %d attempts, want half of the large events and the small one", len(s.inFlight))
+	if _, isSent := s.inFlight[small]; !isSent || len(s.inFlight) != initialConcurrency {
+		t.Errorf("got %d attempts, want the small event among the first", len(s.inFlight))
 	}
 }
 
 // A Broker accepts the events that no Trigger matches while its subscriber is down.
-func TestOtherTypesUseUpNoRetry(t *testing.T) {
-	for accepted, wantLost := range map[string]uint64{
-		cloudevent.TypeReport: 0, cloudevent.TypeRequest: 0, cloudevent.TypeResponse: 1,
+func TestOnlyItsTypeUsesUpRetries(t *testing.T) {
+	for _, test := range []struct {
+		accepted          string
+		hasDeadLetterSink bool
+		want              state
+	}{
+		{cloudevent.TypeReport, true, statePending},
+		{cloudevent.TypeRequest, true, statePending},
+		{cloudevent.TypeResponse, true, stateDeadLetter},
+		{cloudevent.TypeResponse, false, statePending},
 	} {
 		s, now := newDefaultScheduler(), simulationStart
+		if test.hasDeadLetterSink {
+			s.configure(Config{Builder: s.builder, Delivery: agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}}})
+		}
 		failing := addEvent(s, now, cloudevent.TypeResponse, 0)
 		for range 30 {
-			now = now.Add(time.Minute)
-			addEvent(s, now, accepted, 0)
-			for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
-				status := http.StatusAccepted
-				if e == failing {
-					status = http.StatusInternalServerError
-				}
-				s.finishAttempt(now, e, sendResult{status: status})
+			now = now.Add(2 * time.Minute)
+			addEvent(s, now, test.accepted, 0)
+			for e := s.startAttempt(now); e != nil && !e.goesToDeadLetterSink(); e = s.startAttempt(now) {
+				s.finishAttempt(now.Add(time.Second), e, failIf(e == failing))
 			}
 		}
-		if got := s.stats.Lost[event.LostRetries]; got != wantLost {
-			t.Errorf("with %s accepted: got %d lost events, want %d", accepted, got, wantLost)
+		if failing.state != test.want {
+			t.Errorf("%+v: got the state %d", test, failing.state)
 		}
 	}
+}
+
+func failIf(fails bool) sendResult {
+	if fails {
+		return sendResult{status: http.StatusInternalServerError}
+	}
+	return sendResult{status: http.StatusAccepted}
 }
 
 // A subscriber may fail every event of one type, for ever.
@@ -103,10 +118,11 @@ func TestEventOfAFailingTypeGivesWay(t *testing.T) {
 		isBufferFull bool
 		wantLost     uint64
 	}{
-		"room and time": {cloudevent.TypeRequest, maxOvertakenAge - time.Hour, false, 0},
-		"too old":       {cloudevent.TypeRequest, maxOvertakenAge, false, 1},
+		"room and time": {cloudevent.TypeRequest, maxFailingAge - time.Hour, false, 0},
+		"too old":       {cloudevent.TypeRequest, maxFailingAge, false, 1},
 		"buffer full":   {cloudevent.TypeRequest, 0, true, 1},
-		"only reports":  {cloudevent.TypeReport, maxOvertakenAge, true, 0},
+		"its own type":  {cloudevent.TypeFailure, 0, true, 1},
+		"only reports":  {cloudevent.TypeReport, maxFailingAge, true, 0},
 	} {
 		s, now := newDefaultScheduler(), simulationStart
 		if test.isBufferFull {
@@ -121,19 +137,33 @@ func TestEventOfAFailingTypeGivesWay(t *testing.T) {
 			now = now.Add(time.Second)
 			addEvent(s, now, test.accepted, 0)
 			for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
-				status := http.StatusAccepted
 				if e == failing {
-					status = http.StatusInternalServerError
 					attempts++
 				}
-				s.finishAttempt(now, e, sendResult{status: status})
+				s.finishAttempt(now, e, failIf(e == failing))
 			}
+			s.expire(now)
 		}
 		if got := s.stats.Lost[event.LostRetries]; got != test.wantLost {
 			t.Errorf("%s: got %d lost events, want %d", name, got, test.wantLost)
 		}
-		if test.accepted != cloudevent.TypeReport && attempts > seconds/5 {
+		if test.accepted != cloudevent.TypeReport && attempts > seconds/4 {
 			t.Errorf("%s: got %d attempts, want them to slow down", name, attempts)
+		}
+	}
+}
+
+// A connection that times out is no Broker that waits for a subscriber.
+func TestUnreachableSinkHoldsBackFirstAttempts(t *testing.T) {
+	for isUnsent, wantAttempt := range map[bool]bool{true: false, false: true} {
+		s, now := newDefaultScheduler(), simulationStart
+		for range minFailuresToTrip {
+			addEvent(s, now, cloudevent.TypeRequest, 0)
+			s.finishAttempt(now, s.startAttempt(now), sendResult{reason: egress.ReasonTimeout, isUnsent: isUnsent})
+		}
+		addEvent(s, now, cloudevent.TypeRequest, 0)
+		if got := s.startAttempt(now) != nil; got != wantAttempt {
+			t.Errorf("with isUnsent=%t: got an attempt: %t, want %t", isUnsent, got, wantAttempt)
 		}
 	}
 }

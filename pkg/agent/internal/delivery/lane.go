@@ -1,0 +1,231 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+const (
+	// backlogAge is how long the oldest unsent event must have waited for a lane to count as backlogged.
+	backlogAge = time.Second
+	// partnerDistance is how many of the newest events are searched for the other event of an exchange.
+	partnerDistance = 64
+
+	// minHangAge is the least time after which an attempt counts as hanging.
+	minHangAge = 500 * time.Millisecond
+	// latencySmoothing is the weight of the past in a lane's latency, against 1 for the latest result.
+	latencySmoothing = 7
+
+	// minRecoveryInterval limits how often a lane retries all its events ahead of their backoff.
+	minRecoveryInterval = 30 * time.Second
+)
+
+// sizeClass divides the events of one type, so that those which a sink may find too large throttle no others.
+type sizeClass uint8
+
+const (
+	classSmall sizeClass = iota
+	classMedium
+	classLarge
+	// classCopied holds the events of any size that have failed although the destination has accepted a smaller copy.
+	classCopied
+)
+
+// laneKey is a kind of event. A Trigger selects by type and a sink limits the size, so events tend to fail by kind.
+type laneKey struct {
+	eventType string
+	class     sizeClass
+}
+
+func (e *entry) laneKey() laneKey {
+	key := laneKey{eventType: e.event.Type()}
+	switch {
+	case e.size.hasAcceptedCopy():
+		key.class = classCopied
+	case e.dataBytes() > agentconfig.FallbackPayloadBytes:
+		key.class = classLarge
+	case e.dataBytes() >= minSuspectBytes:
+		key.class = classMedium
+	}
+	return key
+}
+
+// lane holds the waiting events of one kind.
+//
+// After minFailuresToTrip consecutive failures, a lane is failing. Its events still get their first attempts, because
+// a Broker that fails an event may have delivered it to all subscribers but one. Its retries would only be duplicates
+// for those subscribers, so they are throttled to one probe at a time, until the lane delivers an event.
+type lane struct {
+	key laneKey
+
+	// newEntries have not been attempted at this destination, from oldest to newest. Neither have restoredEntries, which
+	// come from the spool.
+	newEntries, restoredEntries []*entry
+	// retryEntries are ordered by notBefore.
+	retryEntries []*entry
+	// prefersNew alternates with each pop, so that recent events do not have to wait behind a backlog.
+	prefersNew bool
+
+	// activeCount and hangingCount divide the attempts in flight.
+	activeCount, hangingCount int
+	// turn orders the lanes by their latest attempt, which began at lastAttemptAt.
+	turn          uint64
+	lastAttemptAt time.Time
+	// lastHangAt and lastDeliveredAttemptAt are the starts of the latest attempts that hung and that delivered an event.
+	lastHangAt, lastDeliveredAttemptAt time.Time
+
+	// acceptedAt is when the lane last delivered an event, and wholeAcceptedAt one from which nothing was omitted.
+	acceptedAt, wholeAcceptedAt time.Time
+	// latency is a moving average over the delivered events.
+	latency time.Duration
+
+	consecutiveFailures int
+	// failingSince is zero unless the lane is failing.
+	failingSince time.Time
+	// overtakenCount is how many of the consecutive failures followed a further acceptance in another lane, the latest
+	// of which was at overtakenAt.
+	overtakenCount int
+	overtakenAt    time.Time
+	// nextProbeAt is when a retry may start although the lane is failing, or no retry is due.
+	nextProbeAt time.Time
+	// recoveredAt is when the lane last delivered an event that had been failing for a while. Events that failed before
+	// that are due.
+	recoveredAt time.Time
+
+	// prefersFallback is true if the latest attempt in structured mode has delivered its event.
+	prefersFallback bool
+}
+
+func (l *lane) isFailing() bool {
+	return !l.failingSince.IsZero()
+}
+
+// hangAge returns the age at which an attempt counts as hanging. A sink that is only slow keeps answering, and the age
+// follows its latency.
+func (l *lane) hangAge(now time.Time) time.Duration {
+	age := toleratedLatencyRatio * l.latency
+	if now.Sub(l.acceptedAt) > age {
+		return minHangAge
+	}
+	return max(age, minHangAge)
+}
+
+func (l *lane) lists() entryLists {
+	return entryLists{&l.retryEntries, &l.restoredEntries, &l.newEntries}
+}
+
+// addRetry adds an event behind all that are due at the same time or earlier.
+func (l *lane) addRetry(e *entry) {
+	index := sort.Search(len(l.retryEntries), func(i int) bool { return l.retryEntries[i].notBefore.After(e.notBefore) })
+	l.retryEntries = slices.Insert(l.retryEntries, index, e)
+}
+
+// pop removes the next event. There must be one that has had no attempt, or hasRetry must be true.
+//
+// New events alternate with the others. They are sent oldest first, but with a backlog every second pop returns the
+// newest one, for which isOvertaking is true.
+func (l *lane) pop(now time.Time, hasRetry bool) (e *entry, isOvertaking bool) {
+	l.prefersNew = !l.prefersNew
+	prefersOld := len(l.newEntries) == 0 || !l.prefersNew
+	switch {
+	case prefersOld && len(l.restoredEntries) > 0:
+		return popFront(&l.restoredEntries), false
+	case prefersOld && hasRetry:
+		return popFront(&l.retryEntries), false
+	case l.prefersNew && now.Sub(l.newEntries[0].enqueuedAt) > backlogAge:
+		return popBack(&l.newEntries), true
+	default:
+		return popFront(&l.newEntries), false
+	}
+}
+
+// advanceLeastFailed makes the latest event with the fewest failures the next retry. It is the likeliest to pass.
+func (l *lane) advanceLeastFailed() {
+	e := slices.MinFunc(l.retryEntries, func(a, b *entry) int {
+		return cmp.Or(cmp.Compare(a.retries.failureCount, b.retries.failureCount), b.failedAt.Compare(a.failedAt))
+	})
+	e.notBefore = l.retryEntries[0].notBefore
+	copy(l.retryEntries[1:], l.retryEntries[:slices.Index(l.retryEntries, e)])
+	l.retryEntries[0] = e
+}
+
+// popPartner removes and returns a recent event of the given exchange, or returns nil.
+func (l *lane) popPartner(correlationID string) *entry {
+	for i := max(len(l.newEntries)-partnerDistance, 0); i < len(l.newEntries); i++ {
+		if e := l.newEntries[i]; event.CorrelationID(e.event) == correlationID {
+			l.newEntries = slices.Delete(l.newEntries, i, i+1)
+			return e
+		}
+	}
+	return nil
+}
+
+// scheduleProbe sets the time of the next probe. The cooldown grows with the time that the lane has been failing.
+func (l *lane) scheduleProbe(now time.Time, jitter float64) {
+	cooldown := maxCooldown
+	if l.isFailing() {
+		cooldown = min(max(now.Sub(l.failingSince), initialCooldown), maxCooldown)
+	}
+	l.nextProbeAt = now.Add(withJitter(cooldown, jitter))
+}
+
+// recordFailure records that the attempt of e has failed, and may throttle the lane.
+func (l *lane) recordFailure(now time.Time, e *entry, jitter float64) {
+	l.consecutiveFailures++
+	if e.attempt.othersAcceptedAt.After(l.overtakenAt) {
+		l.overtakenAt = e.attempt.othersAcceptedAt
+		if l.isFailing() && l.overtakenAt.After(l.failingSince) {
+			l.overtakenCount++
+		}
+	}
+	// Right after a delivery, the destination is more likely to be overloaded.
+	isStillAccepting := now.Sub(l.acceptedAt) < min(toleratedLatencyRatio*l.latency, minFailingDuration)
+	if l.consecutiveFailures >= minFailuresToTrip && !isStillAccepting {
+		l.throttle(now, jitter)
+	}
+}
+
+func (l *lane) throttle(now time.Time, jitter float64) {
+	if !l.isFailing() {
+		l.failingSince = now
+		l.scheduleProbe(now, jitter)
+	}
+}
+
+func (l *lane) unthrottle() {
+	l.consecutiveFailures, l.overtakenCount, l.failingSince = 0, 0, time.Time{}
+}
+
+// recordAcceptance records that the attempt of e has delivered it.
+func (l *lane) recordAcceptance(now time.Time, e *entry) {
+	latency := now.Sub(e.attempt.startedAt)
+	if l.acceptedAt.IsZero() {
+		l.latency = latency
+	}
+	l.latency = (latencySmoothing*l.latency + latency) / (latencySmoothing + 1)
+	l.acceptedAt = now
+	l.lastDeliveredAttemptAt = later(l.lastDeliveredAttemptAt, e.attempt.startedAt)
+}
+
+// recordRecovery makes all retries due, because whatever failed them may be repaired.
+func (l *lane) recordRecovery(now time.Time) {
+	if now.Sub(l.recoveredAt) < minRecoveryInterval {
+		return
+	}
+	l.recoveredAt = now
+	for _, e := range l.retryEntries {
+		if e.notBefore.After(now) {
+			e.notBefore = now
+		}
+	}
+}

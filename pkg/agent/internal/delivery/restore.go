@@ -1,0 +1,183 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
+)
+
+const (
+	// laneReadAheadDivisor lets the loaded events of one lane hold 1/16 of the memory, and again as much if they have
+	// failed before. readAheadDivisor limits all lanes together to 1/4, apart from one segment each.
+	laneReadAheadDivisor = 16
+	readAheadDivisor     = 4
+	// maxShelvedFailures is a number of failures by which the default backoff has reached maxBackoff.
+	maxShelvedFailures = 13
+)
+
+// shelfKey is what all events of a segment have in common. Only the memory has it, so the spool's files do not depend on
+// the policy. The events of an earlier process have no lane and no past.
+type shelfKey struct {
+	lane      laneKey
+	isRefused bool
+	progress  progress
+}
+
+func (e *entry) shelfKey() shelfKey {
+	if e.wasRefused() {
+		return shelfKey{isRefused: true}
+	}
+	return shelfKey{lane: e.laneKey(), progress: e.progress}
+}
+
+// shelf holds unread segments with one key, from oldest to newest. It is never empty.
+type shelf struct {
+	key      shelfKey
+	segments []storedSegment
+}
+
+type storedSegment struct {
+	*spool.Segment
+	// failedAt is the latest failure of one of its events.
+	failedAt time.Time
+}
+
+// readAheadKey names a budget for loaded events.
+type readAheadKey struct {
+	lane                 laneKey
+	isRefused, hasFailed bool
+}
+
+func (k shelfKey) readAheadKey() readAheadKey {
+	return readAheadKey{lane: k.lane, isRefused: k.isRefused, hasFailed: k.progress.retries.hasFailed}
+}
+
+func (s *scheduler) shelve(key shelfKey, segment storedSegment) {
+	if s.sinkQueue.policy.isUnlimited {
+		key.progress.retries.failureCount = min(key.progress.retries.failureCount, maxShelvedFailures)
+	}
+	index := slices.IndexFunc(s.shelves, func(sh *shelf) bool { return sh.key == key })
+	if index < 0 {
+		index, s.shelves = len(s.shelves), append(s.shelves, &shelf{key: key})
+	}
+	s.shelves[index].segments = append(s.shelves[index].segments, segment)
+}
+
+// restoreChoice is a segment that is to be loaded.
+type restoreChoice struct {
+	storedSegment
+	shelf *shelf
+	// isNewest is false for the shelf's oldest segment.
+	isNewest bool
+}
+
+func (sh *shelf) oldest() restoreChoice {
+	return restoreChoice{storedSegment: sh.segments[0], shelf: sh}
+}
+
+func (sh *shelf) newest() restoreChoice {
+	return restoreChoice{storedSegment: sh.segments[len(sh.segments)-1], shelf: sh, isNewest: true}
+}
+
+// unshelve removes a segment that is about to be read or dropped.
+func (s *scheduler) unshelve(choice restoreChoice) {
+	sh := choice.shelf
+	if choice.isNewest {
+		sh.segments = sh.segments[:len(sh.segments)-1]
+	} else {
+		sh.segments = sh.segments[1:]
+	}
+	s.shelves = slices.DeleteFunc(s.shelves, func(sh *shelf) bool { return len(sh.segments) == 0 })
+}
+
+// oldestRefused returns the oldest unread segment of refused events.
+func (s *scheduler) oldestRefused() (choice restoreChoice, ok bool) {
+	for _, sh := range s.shelves {
+		if sh.key.isRefused {
+			return sh.oldest(), true
+		}
+	}
+	return restoreChoice{}, false
+}
+
+// chooseSegment returns the segment to load next. The budget with the least memory goes first, and within it the
+// events that have waited longest since their last failure.
+func (s *scheduler) chooseSegment(now time.Time) (best restoreChoice, ok bool) {
+	if s.isClosed || len(s.shelves) == 0 {
+		return best, false
+	}
+	var totalBytes, bestBytes int64
+	for _, bytes := range s.restoredBytes {
+		totalBytes += bytes
+	}
+
+	limit := s.limiter.Limit()
+	for _, sh := range s.shelves {
+		bytes := s.restoredBytes[sh.key.readAheadKey()]
+		choice, isNeeded := s.chooseFromShelf(now, sh)
+		hasRoom := bytes < limit/laneReadAheadDivisor && totalBytes < limit/readAheadDivisor
+		// One segment is always loaded, for the probes.
+		if bytes > 0 && (!isNeeded || !hasRoom) {
+			continue
+		}
+		if !ok || bytes < bestBytes || (bytes == bestBytes && choice.failedAt.Before(best.failedAt)) {
+			best, bestBytes, ok = choice, bytes, true
+		}
+	}
+	return best, ok
+}
+
+// chooseFromShelf returns the next segment of a shelf, and whether its events could leave now. If the sink takes them,
+// the newest go first, so that recent events do not wait behind the backlog of a long outage.
+func (s *scheduler) chooseFromShelf(now time.Time, sh *shelf) (choice restoreChoice, isNeeded bool) {
+	if sh.key.isRefused {
+		return sh.oldest(), true
+	}
+	q, past := &s.sinkQueue, sh.key.progress.retries
+	l, oldest := q.lane(sh.key.lane), sh.oldest()
+	age := now.Sub(oldest.OldestCreatedAt())
+	isDue := func(c restoreChoice) bool { return !s.notBefore(c).After(now) }
+
+	switch {
+	case s.makesOffers(now, l) && age >= q.policy.maxAge:
+		return oldest, true
+	case (age >= maxFailingAge || s.isSpoolCrowded()) && s.givesWay(l.key, past):
+		return oldest, true
+	case !past.hasFailed:
+		return sh.newest(), !q.breaker.isTripped()
+	case !q.downSince(l).IsZero():
+		return oldest, false
+	case isDue(sh.newest()):
+		return sh.newest(), true
+	default:
+		return oldest, isDue(oldest)
+	}
+}
+
+// notBefore returns when the events of a segment are due for a retry.
+func (s *scheduler) notBefore(choice restoreChoice) time.Time {
+	key, q := choice.shelf.key, &s.sinkQueue
+	if !key.progress.retries.hasFailed || choice.failedAt.Before(q.lane(key.lane).recoveredAt) {
+		return choice.failedAt
+	}
+	return choice.failedAt.Add(q.policy.backoff(max(key.progress.retries.failureCount, 1)))
+}
+
+// restore takes ownership of an event that was loaded from the chosen segment.
+func (s *scheduler) restore(now time.Time, e *entry, choice restoreChoice) {
+	key := choice.shelf.key
+	e.segment, e.restoredAt, e.readAhead = choice.Segment, now, key.readAheadKey()
+	e.progress, e.failedAt, e.notBefore = key.progress, choice.failedAt, s.notBefore(choice)
+	e.enqueuedAt, e.refusedAt = now, choice.RefusedAt()
+	s.track(e)
+	e.readAheadBytes = e.reservation.Bytes()
+	s.restoredCount++
+	s.restoredBytes[e.readAhead] += e.readAheadBytes
+	s.putBack(e)
+}
