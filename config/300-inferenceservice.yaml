@@ -896,9 +896,9 @@ spec:
                       delivery:
                         description: Delivery configures retries, backoff, the request
                           timeout and the dead letter sink. By default, an event is
-                          retried 10 times with exponential backoff starting at 200
-                          ms, and is then dropped and counted as lost. The format
-                          field is not supported.
+                          retried with exponential backoff starting at 200 ms, for
+                          as long as the buffer has room. The format field is not
+                          supported.
                         properties:
                           backoffDelay:
                             description: BackoffDelay is the delay before the first
@@ -964,8 +964,8 @@ spec:
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
-                              the limit is 10, and failures do not count while the
-                              sink accepts no events at all.
+                              there is no limit. With a dead letter sink, it is 10,
+                              and failures in an outage do not count.
                             format: int32
                             type: integer
                           retryAfterMax:
@@ -3540,9 +3540,9 @@ spec:
                       delivery:
                         description: Delivery configures retries, backoff, the request
                           timeout and the dead letter sink. By default, an event is
-                          retried 10 times with exponential backoff starting at 200
-                          ms, and is then dropped and counted as lost. The format
-                          field is not supported.
+                          retried with exponential backoff starting at 200 ms, for
+                          as long as the buffer has room. The format field is not
+                          supported.
                         properties:
                           backoffDelay:
                             description: BackoffDelay is the delay before the first
@@ -3608,8 +3608,8 @@ spec:
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
-                              the limit is 10, and failures do not count while the
-                              sink accepts no events at all.
+                              there is no limit. With a dead letter sink, it is 10,
+                              and failures in an outage do not count.
                             format: int32
                             type: integer
                           retryAfterMax:
@@ -5852,9 +5852,9 @@ spec:
                       delivery:
                         description: Delivery configures retries, backoff, the request
                           timeout and the dead letter sink. By default, an event is
-                          retried 10 times with exponential backoff starting at 200
-                          ms, and is then dropped and counted as lost. The format
-                          field is not supported.
+                          retried with exponential backoff starting at 200 ms, for
+                          as long as the buffer has room. The format field is not
+                          supported.
                         properties:
                           backoffDelay:
                             description: BackoffDelay is the delay before the first
@@ -5920,8 +5920,8 @@ spec:
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
-                              the limit is 10, and failures do not count while the
-                              sink accepts no events at all.
+                              there is no limit. With a dead letter sink, it is 10,
+                              and failures in an outage do not count.
                             format: int32
                             type: integer
                           retryAfterMax:

@@ -23,7 +23,7 @@ const (
 // loggerDescriptions is keyed by the path relative to a logger.
 var loggerDescriptions = map[string]string{
 	"delivery.retry": "Retry is the maximum number of retries after the first attempt, from 0 to 1000. If it is not " +
-		"set, the limit is 10, and failures do not count while the sink accepts no events at all.",
+		"set, there is no limit. With a dead letter sink, it is 10, and failures in an outage do not count.",
 	"delivery.backoffPolicy": "BackoffPolicy determines the delay before the nth retry: backoffDelay * 2^(n-1) for " +
 		"exponential, or backoffDelay * n for linear. Defaults to exponential.",
 	"delivery.backoffDelay": "BackoffDelay is the delay before the first retry, as an ISO 8601 duration such as " +

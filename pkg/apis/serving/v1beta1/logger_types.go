@@ -29,8 +29,8 @@ type LoggerSpec struct {
 	// +optional
 	URL *apis.URL `json:"url,omitempty"`
 	// Delivery configures retries, backoff, the request timeout and the dead letter sink. By default, an event is
-	// retried 10 times with exponential backoff starting at 200 ms, and is then dropped and counted as lost. The format
-	// field is not supported.
+	// retried with exponential backoff starting at 200 ms, for as long as the buffer has room. The format field is not
+	// supported.
 	// +optional
 	Delivery *eventingduckv1.DeliverySpec `json:"delivery,omitempty"`
 
