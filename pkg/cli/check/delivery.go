@@ -102,8 +102,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		result = warningf("the sink has not answered for %s", formatAge(waiting)).
 			withRemedy("%s%s", s.meshAdvice(m), deliveryRemedy(s, m, failure, readLog))
 	case status.Events.FailingSeconds > 0:
-		// The sidecar's circuit breaker is open, so report a failure even though the last delivery succeeded. That delivery
-		// started before the breaker opened.
+		// The last delivery may succeed although the sink fails most events, or the circuit breaker has just opened.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
 			withRemedy("The sidecar's log has the status:\n%s", readLog)
 	case status.Shedding:
