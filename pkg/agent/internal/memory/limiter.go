@@ -90,19 +90,9 @@ func (l *Limiter) FreeWithHeadroom() int64 {
 //
 // The available memory is what open streams, connections and delivery attempts leave, but at least 1/8 of the limit.
 func (l *Limiter) Backlog() float64 {
-	undelivered, room := l.backlog()
+	undelivered := l.undelivered.Load()
+	room := max(undelivered+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
 	return float64(undelivered) / float64(room)
-}
-
-// UndeliveredAbove returns how many bytes undelivered events must free for Backlog to fall to the given value.
-func (l *Limiter) UndeliveredAbove(backlog float64) int64 {
-	undelivered, room := l.backlog()
-	return undelivered - int64(backlog*float64(room))
-}
-
-func (l *Limiter) backlog() (undelivered, room int64) {
-	undelivered = l.undelivered.Load()
-	return undelivered, max(undelivered+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
 }
 
 // Reserve reserves size bytes. It returns nil if that would exceed the limit.
@@ -112,6 +102,15 @@ func (l *Limiter) Reserve(size int64) *Reservation {
 		return nil
 	}
 	return reservation
+}
+
+// UndeliveredAbove returns how many bytes undelivered events must free for Backlog to fall to target, or 0.
+func (l *Limiter) UndeliveredAbove(target float64) int64 {
+	backlog := l.Backlog()
+	if backlog <= target {
+		return 0
+	}
+	return int64(float64(l.undelivered.Load()) * (1 - target/backlog))
 }
 
 // Reservation is the share of a Limiter that one body or event holds. Its ownership moves with the data, and the last
