@@ -34,8 +34,10 @@ const (
 	// no retry, and their backoff starts at sizeBackoffDelay, to free memory soon.
 	failuresBeforeTrial = 5
 	sizeBackoffDelay    = 50 * time.Millisecond
-	// trialInterval is how long an event waits for another trial after all its copies have failed.
-	trialInterval = 20 * time.Second
+	// trialInterval is how long an event waits for another trial after all its copies have failed. A lane
+	// repeats at most one such trial in laneTrialInterval.
+	trialInterval     = 20 * time.Second
+	laneTrialInterval = 5 * time.Second
 	// maxProofDelay is how long an acceptance shows that the destination is up.
 	maxProofDelay = time.Second
 
@@ -158,8 +160,7 @@ func (s *scheduler) mayBeSize(now time.Time, e *entry, result sendResult) bool {
 	case e.state == stateRefused, e.state == stateSettled, size < minSuspectBytes:
 		return false
 	case result.outcome() == outcomePermanentFailure:
-		// An event that cannot be shortened would go to the dead letter sink in either case.
-		isWorthTrial := isLargest && event.CanShorten(e.event) && !result.refusesSender() && !s.hasDeadLetterSink
+		isWorthTrial := isLargest && event.CanShorten(e.event) && !result.refusesSender()
 		return isWorthTrial || s.canShorten(e)
 	case result.provesLimitIfRepeated():
 		return isLargest || (event.CanShorten(e.event) && s.mayHaveLowerLimit(now, e))
@@ -229,6 +230,7 @@ func (q *queue) isSmallLaneFailing(e *entry) bool {
 }
 
 func (s *scheduler) deservesTrial(now time.Time, e *entry, result sendResult, keepsFailing bool) bool {
+	q := e.attempt.queue
 	switch {
 	case !event.CanShorten(e.event):
 		return false
@@ -236,9 +238,12 @@ func (s *scheduler) deservesTrial(now time.Time, e *entry, result sendResult, ke
 		return true
 	case now.Before(e.nextTrialAt), e.size.hasAcceptedCopy() && result.mayBeSubscriber():
 		return false
+	case !e.nextTrialAt.IsZero() && now.Before(e.attempt.lane.nextTrialAt):
+		return false
 	case result.isTimeout():
 		// If every event hangs, a copy would only be accepted ahead of its whole form, when the subscriber returns.
-		return e.attempt.queue.acceptedAt.After(e.attempt.startedAt)
+		hangsAlone := e.retries.hasFailed && q.acceptedAt.After(e.createdAt) && !q.isSmallLaneFailing(e)
+		return hangsAlone || q.acceptedAt.After(e.attempt.startedAt)
 	default:
 		return keepsFailing
 	}
@@ -282,7 +287,7 @@ func (s *scheduler) finishTrial(now time.Time, e *entry, result sendResult) {
 		q.followUps = append(q.followUps, e)
 	default:
 		q.size.suspectBytes = 0
-		e.nextTrialAt = now.Add(trialInterval)
+		e.nextTrialAt, e.attempt.lane.nextTrialAt = now.Add(trialInterval), now.Add(laneTrialInterval)
 		// If the event was rejected, a copy that meets an outage may still pass later.
 		if result.outcome() != outcomeRetryable {
 			result = e.lastResult

@@ -98,6 +98,8 @@ type lane struct {
 	overtakenAt    time.Time
 	// nextProbeAt is when a retry may start although the lane is failing, or no retry is due.
 	nextProbeAt time.Time
+	// nextTrialAt is when a trial of smaller copies that has failed may be repeated.
+	nextTrialAt time.Time
 	// recoveredAt is when the lane last delivered an event that had been failing for a while. Events that failed before
 	// that are due.
 	recoveredAt time.Time

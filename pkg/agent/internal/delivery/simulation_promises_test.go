@@ -247,6 +247,7 @@ func (h *history) checkCounters(report reporter) {
 
 // checkAttempts allows a failing sink 150 attempts, and one a second. If it may have reached a subscriber, each event
 // gets two more. An event that has its own backoff gets one for each step of that, and one in structured mode.
+// One that may be too large gets five more, to test that.
 func (h *history) checkAttempts(report reporter) {
 	for i, f := range append(slices.Clip(h.outages), h.subscriber) {
 		perEvent := 2
@@ -255,16 +256,19 @@ func (h *history) checkAttempts(report reporter) {
 		} else if f.answer == noConnection || f.answer == asksForPause {
 			perEvent = 0
 		}
-		attempts, events := 0, map[*tracked]bool{}
+		attempts, allowed, events := 0, 0, map[*tracked]bool{}
 		for _, r := range h.requests {
 			hasOtherCause := r.event.isPoisoned || r.event.isPartitioned || !h.fits(r.bytes)
 			if f.overlaps(r.at, r.at) && r.answer == f.answer && (perEvent == 0 || !hasOtherCause) {
 				attempts++
+				if !events[r.event] && perEvent > 0 && r.event.body.class() != "small" {
+					allowed += 5
+				}
 				events[r.event] = true
 			}
 		}
 		duration := min(f.to, h.exitAt) - f.from
-		if attempts > 150+max(int(duration.Seconds()), 0)+perEvent*len(events) {
+		if attempts > allowed+150+max(int(duration.Seconds()), 0)+perEvent*len(events) {
 			report("gentle", "%d events took %d failed attempts in %s", len(events), attempts, tenths(duration))
 		}
 	}
