@@ -1,0 +1,107 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"net/http"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+const (
+	// requestCopyBytes is the memory of a copied request without its URL and headers, and headerCopyBytes that of one
+	// header value without its text.
+	requestCopyBytes = 1 << 10
+	headerCopyBytes  = 64
+)
+
+// earlyExchange is an exchange that began during the pause. Only the goroutine of Recorder.Run changes it.
+type earlyExchange struct {
+	// request is a copy without the body. It is nil once the exchange has its settings.
+	request  *http.Request
+	recorded *configSnapshot
+
+	config *configSnapshot
+	info   *event.Exchange
+	// filtered is the event.Filtered* reason if config excludes the whole exchange.
+	filtered string
+}
+
+// newEarlyExchange copies what later settings may read of a request, and adds its memory to info. It returns nil unless
+// config is that of a pause.
+func newEarlyExchange(request *http.Request, config *configSnapshot, info *event.Exchange) *earlyExchange {
+	if !config.isEarly {
+		return nil
+	}
+	info.RetainedBytes = int64(requestCopyBytes + 2*len(request.RequestURI))
+	for name, values := range request.Header {
+		for _, value := range values {
+			info.RetainedBytes += int64(headerCopyBytes + len(name) + len(value))
+		}
+	}
+	return &earlyExchange{recorded: config, request: &http.Request{
+		Method:        request.Method,
+		URL:           new(*request.URL),
+		RequestURI:    request.RequestURI,
+		Host:          request.Host,
+		Header:        request.Header.Clone(),
+		ContentLength: request.ContentLength,
+	}}
+}
+
+// settle gives the job of an early exchange the current settings. It returns the event.Filtered* reason if they exclude
+// the event. Both events of an exchange get the same settings.
+func (r *Recorder) settle(job *eventJob) (filtered string) {
+	x := job.early
+	if x.request != nil {
+		x.configure(r.config.Load(), job)
+	}
+	wasSampled, isRequest := job.info.Sampled, job.response == nil
+	job.info, job.builder = x.info, x.config.builder
+	if limit := x.config.LargestBody(); limit < x.recorded.LargestBody() && job.body.CapturedBytes() > limit {
+		job.body.Omitted = event.OmittedSize
+	}
+
+	switch {
+	case x.filtered != "":
+		return x.filtered
+	case isRequest && x.config.Mode == agentconfig.ModeResponse, !isRequest && x.config.Mode == agentconfig.ModeRequest:
+		return event.FilteredMode
+	case isRequest && wasSampled && !x.info.Sampled:
+		x.info.HasNoRequest = true // A failure is still logged.
+		return event.FilteredSampling
+	default:
+		return ""
+	}
+}
+
+// configure applies config to the exchange, given its first job.
+func (x *earlyExchange) configure(config *configSnapshot, job *eventJob) {
+	request := x.request
+	x.request = nil
+	x.config = config.forRequest(request)
+	if x.recorded.Payload != agentconfig.PayloadAll {
+		x.config = config.withoutBodies()
+	}
+	x.info = x.config.builder.Adopt(job.info, request)
+
+	if percent := x.recorded.Sampling.Percent; percent == 0 || percent == 100 {
+		var rate int
+		x.info.Sampled, rate = sample(config.Sampling.Percent, config.builder.SamplingKey(request))
+		if rate > 0 {
+			x.info.SampledRate = rate * max(x.info.SampledRate, 1)
+		}
+	}
+
+	decision := filterRequest(request, &config.Settings)
+	switch {
+	case decision == skipRequest, decision == logRequestIfNotEmpty && job.response == nil && job.body.Size == 0:
+		x.filtered = event.FilteredPath
+	case config.Off:
+		x.filtered = event.FilteredOff
+	}
+}
