@@ -60,7 +60,7 @@ func checkPrivate(t *testing.T, sink *agenttest.Sink, want ...string) {
 
 func waitForHeldEvents(t *testing.T, h *agenttest.Harness) {
 	t.Helper()
-	waitForStatus(t, h, "both events wait", func(s admin.Status) bool { return s.Settings.HeldEvents == 2 })
+	waitForStatus(t, h, "both events wait", func(s admin.Status) bool { return s.Settings.Waiting && s.Unbuilt.Count == 2 })
 }
 
 // When a Revision scales from zero, its arguments may be long outdated.
@@ -133,6 +133,24 @@ func TestNewPodShutsDownWithoutSettings(t *testing.T) {
 	if logs := h.Logs.String(); strings.Contains(logs, "secret-key") {
 		t.Errorf("got the key in the log:\n%s", logs)
 	}
+}
+
+// The first poll hangs until the shutdown cancels it, so only a poll after that can get the settings.
+func TestNewPodPollsOnceMoreAtShutdown(t *testing.T) {
+	server := newFakeSettingsServer(t)
+	server.setSettings("metadata: {team: ads}")
+	server.impostor.Store(new(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		server.impostor.Store(nil)
+		<-r.Context().Done()
+	})))
+	h := newHarness(t, privateModel, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	postPrivate(h)
+	agenttest.Eventually(t, "the first poll hangs", func() bool { return server.impostor.Load() == nil })
+
+	h.Terminate()
+	h.Wait()
+
+	checkPrivate(t, h.Sink, "request team=ads sessionid=s-1 body", "response team=ads sessionid=s-1 body")
 }
 
 func TestRestrictionsReachWaitingEvents(t *testing.T) {

@@ -26,7 +26,7 @@ func TestClusterRedactsAfterScaleFromZero(t *testing.T) {
 		salary  = "81234.56"
 		address = "ada@example.com"
 		privacy = "clusterloggerbinding/a-privacy"
-		// delay is how long the pod serves before the controller starts. A sidecar waits for a minute.
+		// delay is how long the pod serves before the controller starts. A sidecar waits for five minutes.
 		delay = 5 * time.Second
 	)
 	ns := newTestNamespace(t)

@@ -54,6 +54,11 @@ type Status struct {
 	Model string `json:"model"`
 	// Events are the delivery statistics.
 	Events EventStats `json:"events"`
+	// Unbuilt describes the events that wait for the first settings, or to be built and redacted. They have no sequence
+	// number yet, so Events does not include them.
+	Unbuilt UnbuiltEvents `json:"unbuilt,omitzero"`
+	// Backlog is the event.Backlog* cause while exchanges are shed or events have waited for a minute, or else empty.
+	Backlog string `json:"backlog,omitempty"`
 	// Reports counts the agent's own report events. They are included in Events, whose other events come from requests.
 	Reports uint64 `json:"reports"`
 	// Sink holds the last delivery and the last delivery error.
@@ -93,6 +98,17 @@ type Status struct {
 	DroppedConnections uint64 `json:"droppedConnections"`
 }
 
+// Pending returns the number of events that wait, for whatever cause.
+func (s Status) Pending() uint64 {
+	return s.Events.Pending + s.Unbuilt.Count
+}
+
+// UnbuiltEvents describes the events that have yet to be built.
+type UnbuiltEvents struct {
+	Count         uint64  `json:"count"`
+	OldestSeconds float64 `json:"oldestSeconds"`
+}
+
 // SettingsSource is where the settings in effect come from.
 type SettingsSource string
 
@@ -127,10 +143,9 @@ type SettingsStatus struct {
 	Polling bool `json:"polling"`
 	// PollsFile is true if the agent polls a file, and not a controller.
 	PollsFile bool `json:"pollsFile,omitempty"`
-	// Waiting is true while the events of a new pod wait for the controller's first answer. HeldEvents counts them.
-	// Status.Events does not include them yet.
-	Waiting    bool `json:"waiting,omitempty"`
-	HeldEvents int  `json:"heldEvents,omitempty"`
+	// Waiting is true while the events of a new pod wait for its first settings. WaitingSeconds is since when.
+	Waiting        bool    `json:"waiting,omitempty"`
+	WaitingSeconds float64 `json:"waitingSeconds,omitempty"`
 	// Polls holds the last successful and the last failed poll.
 	Polls egress.History `json:"polls,omitzero"`
 	// Invalid is true while the agent ignores the latest dynamic settings because they are invalid.

@@ -99,16 +99,29 @@ var Metrics = []Metric{
 	{
 		Name: "sidenote_events_pending",
 		Type: TypeGauge,
-		Help: "Current number of events that are queued or being delivered, including those in the spool.",
-		Read: func(s Status) map[string]float64 {
-			return singleSample(s.Events.Pending + uint64(s.Settings.HeldEvents))
-		},
+		Help: "Current number of events that wait for settings, for redaction or for the sink, including the spool.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Pending()) },
 	},
 	{
 		Name: "sidenote_oldest_pending_event_age_seconds",
 		Type: TypeGauge,
-		Help: "Age of the oldest event that is queued or being delivered, including the spool. It is 0 if there is none.",
-		Read: func(s Status) map[string]float64 { return singleSample(s.Events.OldestPendingSeconds) },
+		Help: "Longest time for which a pending event has waited for its current cause. It is 0 if none is pending.",
+		Read: func(s Status) map[string]float64 {
+			return singleSample(max(s.Events.OldestPendingSeconds, s.Unbuilt.OldestSeconds))
+		},
+	},
+	{
+		Name:  "sidenote_backlog",
+		Type:  TypeGauge,
+		Help:  "1 while exchanges are shed or events have waited for a minute, by cause: settings, redaction, cpu or sink.",
+		Label: "cause",
+		Read: func(s Status) map[string]float64 {
+			samples := labeledSamples(nil, event.BacklogCauses...)
+			if s.Backlog != "" {
+				samples[s.Backlog] = 1
+			}
+			return samples
+		},
 	},
 	{
 		Name: "sidenote_retries_total",

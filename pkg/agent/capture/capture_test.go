@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package capture_test
 
 import (
-	"bytes"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -286,54 +284,5 @@ func TestInitialPollFailureIsLoggedOnce(t *testing.T) {
 
 	if got := logs.FilterMessageSnippet("failed to poll dynamic settings").Len(); got != 1 {
 		t.Errorf("got %d log entries about the failed polls, want 1", got)
-	}
-}
-
-type echoTransport struct{}
-
-func (echoTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	body, err := io.ReadAll(r.Body)
-	return &http.Response{StatusCode: http.StatusOK, ContentLength: -1, Body: io.NopCloser(bytes.NewReader(body))}, err
-}
-
-// A controller that cannot reach the API server answers 503 at once. This URL fails as quickly, without a socket.
-func TestEventsWaitOneMinuteForSettings(t *testing.T) {
-	for _, profile := range []agentconfig.Profile{agentconfig.ProfileSidenote, agentconfig.ProfileKServe} {
-		synctest.Test(t, func(t *testing.T) {
-			config := agentconfig.Default()
-			config.Settings = agentconfig.Settings{Profile: profile, Sink: agentconfig.Destination{URL: agentconfig.Unresolved}}
-			config.SettingsURL = "http://127.0.0.1:99999/models/m"
-			c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop(), Pod: event.Pod{Service: "models/m"}})
-			start := time.Now()
-			go c.Run(t.Context())
-			defer c.Drain()
-
-			<-c.SettingsSynced()
-			request := httptest.NewRequest(http.MethodPost, "/predict", strings.NewReader("{}"))
-			response, err := c.Transport(echoTransport{}).RoundTrip(request)
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, _ = io.Copy(io.Discard, response.Body)
-			response.Body.Close()
-			if waited := time.Since(start); waited != 0 {
-				t.Errorf("%s: the request waited for %v on the fake clock, want no wait", profile, waited)
-			}
-
-			time.Sleep(59 * time.Second)
-			if status := c.Status(); status.Settings.HeldEvents != 2 || status.Events.Numbered != 0 {
-				t.Errorf("%s: got %+v after 59 s, want both events held", profile, status)
-			}
-
-			time.Sleep(2 * time.Second)
-			status := c.Status()
-			counts := status.Omitted
-			if profile == agentconfig.ProfileKServe {
-				counts = status.Events.Lost
-			}
-			if status.Settings.Waiting || counts["settings"] != 2 {
-				t.Errorf("%s: got %+v after 61 s, want both events counted for the reason settings", profile, status)
-			}
-		})
 	}
 }

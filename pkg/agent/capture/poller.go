@@ -36,6 +36,14 @@ const (
 // errRejected marks a settings response that arrived, but was too large or not validly signed.
 var errRejected = errors.New("rejected the response from --settings-url")
 
+var errTooLarge = fmt.Errorf("%w: the settings must not exceed %d bytes", errRejected, maxSettingsBytes)
+
+// isAbsent reports whether the poll of a file URL has found no file. The file transport redirects for a directory,
+// which is what the kubelet mounts for a missing subPath.
+func isAbsent(err error) bool {
+	return errors.Is(err, statusError(http.StatusNotFound)) || errors.Is(err, statusError(http.StatusMovedPermanently))
+}
+
 type statusError int
 
 func (e statusError) Error() string {
@@ -111,6 +119,9 @@ func (p *settingsPoller) poll(ctx context.Context) (settingsYAML []byte, modifie
 	}
 }
 
+// isFetching reports whether the next poll continues an earlier fetch.
+func (p *settingsPoller) isFetching() bool { return p.pending != nil }
+
 func (p *settingsPoller) startFetch(ctx context.Context) chan fetchResult {
 	results := make(chan fetchResult, 1)
 	go func() {
@@ -153,7 +164,7 @@ func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 
 	settingsYAML, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, maxSettingsBytes))
 	if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
-		return fetchResult{err: fmt.Errorf("%w: the settings must not exceed %d bytes", errRejected, maxSettingsBytes)}
+		return fetchResult{err: errTooLarge}
 	}
 	if err != nil {
 		return fetchResult{err: fmt.Errorf("read response: %w", err)}

@@ -64,12 +64,7 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 // pollAtStartup polls until the first success, or for startupPollPeriod.
 func (c *Capture) pollAtStartup(ctx context.Context, interval time.Duration) {
 	deadline := time.Now().Add(startupPollPeriod)
-	markSynced := sync.OnceFunc(func() {
-		if !c.config.HasController() {
-			c.resume() // A settings file is optional, and is mounted before the sidecar starts.
-		}
-		close(c.settingsSynced)
-	})
+	markSynced := sync.OnceFunc(func() { close(c.settingsSynced) })
 	if c.config.HasController() {
 		markSynced()
 	}
@@ -109,46 +104,60 @@ func (c *Capture) pollSettings(ctx context.Context, kind pollKind) {
 	}
 
 	settingsYAML, modified, err := c.poller.poll(ctx)
-	if err != nil && kind == pollFirstAgain {
-		// Do not count the quick retries at startup as failed polls. The alert on failed polls and "sidenote check"
-		// assume that each failure stands for a whole poll interval.
-		return
-	}
-	if ctx.Err() == nil {
-		c.settingsStatus.recordPoll(time.Now(), err)
-	}
-	if errors.Is(err, errRejected) {
-		c.recordRejection(err)
-		return
-	}
-	c.lastRejection = ""
-	if ctx.Err() == nil { // A poll that is canceled by the shutdown has not failed.
-		c.logPollResult(err)
-	}
-	if !modified {
-		return
+	// Do not count the quick retries at startup as failed polls. The alert on failed polls and "sidenote check" assume
+	// that each failure stands for a whole poll interval. A poll that is canceled by the shutdown has not failed either.
+	if err == nil || (kind != pollFirstAgain && ctx.Err() == nil) {
+		c.recordPoll(err)
 	}
 
-	defer c.resume()
-	previous := c.settingsStore.Current()
+	switch {
+	case modified:
+		defer c.resume()
+		c.updateSettings(settingsYAML, kind != pollPeriodic || c.fileState != fileKnown)
+	case c.config.HasController():
+	case errors.Is(err, errTooLarge) && c.fileState != fileTooLarge:
+		defer c.resume()
+		c.setFileState(fileTooLarge)
+		c.applySettings()
+	case isAbsent(err) && c.fileState == fileUnread:
+		defer c.resume()
+		c.setFileState(fileKnown) // A settings file is optional, and is mounted before the sidecar starts.
+		c.applySettings()
+	}
+}
+
+// updateSettings applies polled settings. isFirst is true if there are no earlier ones to keep.
+func (c *Capture) updateSettings(settingsYAML []byte, isFirst bool) {
+	previous := c.currentSettings()
+	c.setFileState(fileKnown)
 	changed, err := c.settingsStore.Update(settingsYAML)
 	switch {
 	case changed:
 		c.settingsSource = admin.SourceDynamic
-	case err == nil:
-		return
-	case kind != pollPeriodic:
-		// The first dynamic settings are invalid. Omit payloads, in case these settings were meant to turn them off.
+	case err != nil && isFirst:
+		// Omit payloads, in case these invalid settings were meant to turn them off.
 		c.settingsStore.OmitPayloads()
 	}
-	c.settingsStatus.setInvalid(!changed)
+	if changed || err != nil {
+		c.settingsStatus.setInvalid(!changed)
+	}
 	// Even rejected settings can turn off payloads.
-	if changed || !reflect.DeepEqual(previous, c.settingsStore.Current()) {
+	if changed || !reflect.DeepEqual(previous, c.currentSettings()) {
 		c.applySettings()
 	}
 	if err != nil {
 		c.recordSettingsError(err)
 	}
+}
+
+func (c *Capture) recordPoll(err error) {
+	c.settingsStatus.recordPoll(time.Now(), err)
+	if errors.Is(err, errRejected) {
+		c.recordRejection(err)
+		return
+	}
+	c.lastRejection = ""
+	c.logPollResult(err)
 }
 
 // logPollResult logs the result of the first poll, and after that only changes between success and failure.
@@ -171,7 +180,7 @@ func (c *Capture) logPollResult(err error) {
 func (c *Capture) recordRejection(err error) {
 	c.settingsErrors.Add(1)
 	if err.Error() != c.lastRejection {
-		c.logger.Error("ignoring untrusted dynamic settings; keeping the current settings", zap.Error(err))
+		c.logger.Error("ignoring untrusted or oversized dynamic settings", zap.Error(err))
 	}
 	c.lastRejection = err.Error()
 }
@@ -183,7 +192,7 @@ func (c *Capture) recordSettingsError(err error) {
 
 // applySettings reconfigures the recorder and the sender with the current settings.
 func (c *Capture) applySettings() {
-	settings := c.settingsStore.Current()
+	settings := c.currentSettings()
 	builder := event.NewBuilder(settings, c.env.Pod)
 	// Restrict first, because the same settings may bring the address that the pending events wait for.
 	c.restrictPending(settings)
@@ -203,7 +212,7 @@ func (c *Capture) applySettings() {
 }
 
 func (c *Capture) deliveryConfig() delivery.Config {
-	settings := c.settingsStore.Current()
+	settings := c.currentSettings()
 	c.caFile.reload()
 	settings.Sink.CACerts += c.caFile.certs
 	return delivery.Config{

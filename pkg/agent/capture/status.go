@@ -21,8 +21,10 @@ func (c *Capture) Status() admin.Status {
 	openRequests := c.recorder.InFlight()
 	memoryUsed := c.limiter.Used()
 	settings := c.settingsStatus.snapshot()
-	settings.HeldEvents, settings.Waiting = c.recorder.Held()
+	unbuilt := c.recorder.Unbuilt()
+	settings.Waiting, settings.WaitingSeconds = unbuilt.Cause == event.BacklogSettings, unbuilt.PausedFor.Seconds()
 	stats := c.sender.Stats()
+	isShedding := c.recorder.IsShedding()
 	omitted := c.recorder.OmittedCounts()
 	for reason, count := range stats.OmittedLater {
 		omitted[reason] += count
@@ -32,13 +34,15 @@ func (c *Capture) Status() admin.Status {
 		Time:              time.Now(),
 		Revision:          c.env.Pod.Revision,
 		Events:            stats,
+		Unbuilt:           admin.UnbuiltEvents{Count: uint64(unbuilt.Events), OldestSeconds: unbuilt.OldestAge.Seconds()},
+		Backlog:           backlogCause(unbuilt, stats, isShedding, c.recorder.OverloadCause()),
 		Reports:           c.reports.Load(),
 		Sink:              c.sender.SinkStatus(),
 		Settings:          settings,
 		Omitted:           omitted,
 		OmittedAttributes: c.recorder.OmittedAttributes(),
 		Unsplit:           c.recorder.UnsplitCounts(),
-		Shedding:          c.recorder.IsShedding(),
+		Shedding:          isShedding,
 		LastLoss:          stats.LastLoss,
 		SpoolFailing:      stats.IsSpoolFailing,
 		MemoryUsed:        memoryUsed,

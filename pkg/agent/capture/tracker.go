@@ -22,12 +22,16 @@ import (
 type settingsTracker struct {
 	mu     sync.Mutex
 	status admin.SettingsStatus
+	// isTooLarge is true while the settings file cannot be read for its size.
+	isTooLarge bool
 }
 
 func (t *settingsTracker) snapshot() admin.SettingsStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.status
+	status := t.status
+	status.Invalid = status.Invalid || t.isTooLarge
+	return status
 }
 
 func (t *settingsTracker) recordApplied(now time.Time, settings agentconfig.Settings, source admin.SettingsSource) {
@@ -52,6 +56,12 @@ func (t *settingsTracker) setInvalid(isInvalid bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.status.Invalid = isInvalid
+}
+
+func (t *settingsTracker) setTooLarge(isTooLarge bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isTooLarge = isTooLarge
 }
 
 func (t *settingsTracker) recordPoll(now time.Time, err error) {

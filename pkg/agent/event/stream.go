@@ -56,6 +56,9 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 	mayDecode := response.Stream != nil || exchange.decoder.MayDecode(c.data)
 
 	switch {
+	case body.ScannedMetadata != nil:
+		c.decoded = *body.ScannedMetadata
+		return
 	case response.Stream != nil:
 		c.stream = response.Stream
 		isDecodedInFull = true

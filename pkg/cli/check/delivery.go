@@ -94,6 +94,8 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	var failure egress.Failure
 	var result Result
 	switch {
+	case status.Settings.Waiting && (status.Unbuilt.Count > 0 || status.Backlog != ""):
+		return describeSettingsWait(status)
 	case agent.deliveries().IsFailing():
 		failure = status.Sink.LastError
 		result = describeFailing(agent).withRemedy("%s%s", s.meshAdvice(m), deliveryRemedy(s, m, failure, readLog))
@@ -105,15 +107,21 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		// The last delivery may succeed although the sink fails most events, or the circuit breaker has just opened.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
 			withRemedy("The sidecar's log has the status:\n%s", readLog)
+	case status.Backlog == event.BacklogRedaction:
+		return new(warningf("redaction does not keep up, so %s", describeBacklog(status)).
+			withRemedy("Give the sidecar more CPU, use fewer patterns in redact, or log less with sampling."))
+	case status.Backlog == event.BacklogCPU:
+		return new(warningf("the sidecar lacks the CPU time to build events, so %s", describeBacklog(status)).
+			withRemedy("Give the sidecar more CPU, or log less with sampling."))
 	case status.Shedding:
-		pending := strutil.Count(status.Events.Pending, "event")
+		pending := strutil.Count(status.Pending(), "event")
 		return new(warningf("the sink does not keep up, so the sidecar sheds requests; %s pending", pending).
 			withRemedy("Make the sink faster, or log less with sampling."))
 	case status.SpoolFailing:
 		return new(warningf("the sidecar cannot use its spool, so events wait only in memory").
 			withRemedy("Give each pod a writable directory of its own, with free space. The log has the error:\n%s", readLog))
 	case isBufferFull(status):
-		pending := strutil.Count(status.Events.Pending, "event")
+		pending := strutil.Count(status.Pending(), "event")
 		return new(warningf("the sidecar's buffer is nearly full, with %s pending", pending).
 			withRemedy("Make the sink faster, or give the sidecar more memory or a spool."))
 	default:
@@ -127,6 +135,25 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		result.Message += "; a subscriber of the Broker probably fails"
 	}
 	return &result
+}
+
+// describeSettingsWait describes the events of a sidecar without settings. The step settings rates a long wait.
+func describeSettingsWait(status *admin.Status) *Result {
+	result := infof("events wait for the sidecar's first settings; %d pending", status.Pending())
+	if status.Shedding {
+		result = warningf("the sidecar sheds requests while it waits for its first settings; %d pending", status.Pending()).
+			withRemedy("Let the sidecar get its settings, as the step settings says.")
+	}
+	return &result
+}
+
+// describeBacklog describes the effect of a backlog of events that have yet to be built.
+func describeBacklog(status *admin.Status) string {
+	effect := "events wait for " + formatAge(seconds(status.Unbuilt.OldestSeconds))
+	if status.Shedding {
+		effect = "the sidecar sheds requests"
+	}
+	return effect + "; " + strutil.Count(status.Pending(), "event") + " pending"
 }
 
 func isBufferFull(status *admin.Status) bool {
@@ -171,7 +198,7 @@ func describeFailing(agent *Agent) Result {
 		result.Message += ", but accepts other events"
 	}
 
-	if pending := status.Events.Pending; pending > 0 {
+	if pending := status.Pending(); pending > 0 {
 		result.Message += fmt.Sprintf("; %d pending", pending)
 	}
 	return result
@@ -343,7 +370,8 @@ func describeCounts(m *Model, agents []*Agent, lost losses) Result {
 		status := agent.Status
 		sent += status.Events.Sent
 		deadLettered += status.Events.DeadLettered
-		pending += status.Events.Pending
+		pending += status.Pending()
+		fromRequests += status.Unbuilt.Count
 		fromRequests += status.Events.Recovered + status.Events.Numbered - min(status.Reports, status.Events.Numbered)
 		addCounts(filtered, status.Events.Filtered)
 		if success := status.Sink.LastSuccess; !success.IsZero() {

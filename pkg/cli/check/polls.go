@@ -8,6 +8,7 @@ package check
 import (
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
@@ -50,6 +51,11 @@ func (m *managedModel) lacksKey(args []string) bool {
 // isRootMismatch reports whether a poll has failed because the sidecar and the controller have different root keys.
 func isRootMismatch(failure egress.Failure) bool {
 	return failure.Reason == egress.ReasonUntrusted || failure.Status == http.StatusUnauthorized
+}
+
+// isWaitOverdue reports whether a sidecar has waited for its first settings for longer than a controller's restart takes.
+func isWaitOverdue(settings admin.SettingsStatus) bool {
+	return seconds(settings.WaitingSeconds) >= time.Minute
 }
 
 // lacksBodies reports whether a sidecar has given up waiting for its first settings, and omits bodies for that reason.

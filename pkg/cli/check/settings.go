@@ -125,7 +125,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 		settings := agent.Status.Settings
 		readLog := agent.logCommand()
 		switch {
-		case m.cannotPoll(settings):
+		case m.cannotPoll(settings), isWaitOverdue(settings):
 			return m.explainFailedPoll(s, settings, readLog)
 		case settings.Polling && settings.Polls.LastSuccess.IsZero() && settings.Source == admin.SourceArguments:
 			continue // The agent has just started.
@@ -163,12 +163,17 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 	reason := string(failure.Reason)
 	if failure.Reason == egress.ReasonStatus {
 		reason = fmt.Sprintf("HTTP %d", failure.Status)
+	} else if !settings.Polls.IsFailing() {
+		reason = "the first poll is slow"
 	}
 	result := warningf("the sidecar cannot get its settings (%s), and keeps its last ones", reason)
 	if settings.Off {
 		result = failuref("the sidecar cannot get its settings (%s), and logs nothing", reason)
+	} else if isWaitOverdue(settings) {
+		result = failuref("the sidecar has had no settings for %s (%s), and sends no events while it waits",
+			formatAge(seconds(settings.WaitingSeconds)), reason)
 	} else if settings.Waiting {
-		result = warningf("the sidecar cannot get its settings (%s), and holds its events for up to a minute", reason)
+		result = warningf("the sidecar cannot get its settings (%s), and its events wait for them", reason)
 	} else if lacksBodies(settings) && settings.Profile == agentconfig.ProfileKServe {
 		result = failuref("the sidecar has never got its settings (%s), and loses every event until it does", reason)
 	} else if lacksBodies(settings) {
@@ -179,7 +184,7 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 	if m.controller == "" {
 		return result.withRemedy("Check the sidecar's --settings-url. Its log has the error:\n%s", readLog)
 	}
-	if failure.Status == http.StatusNotFound && lacksBodies(settings) {
+	if failure.Status == http.StatusNotFound && (lacksBodies(settings) || isWaitOverdue(settings)) {
 		return result.withRemedy("The controller serves no settings for an invalid logger. Correct the logger in %s.", m.Logger)
 	}
 	if isRootMismatch(failure) {

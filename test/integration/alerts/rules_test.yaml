@@ -550,6 +550,42 @@ tests:
     eval_time: 45m
     exp_samples: [{labels: '{service="blocked"}', value: 1}]
 
+- name: a backlog raises only the alert of its cause
+  interval: 1m
+  input_series:
+  - series: sidenote_oldest_pending_event_age_seconds{service="new-pod"}
+    values: 5 65 125 0x10
+  - series: sidenote_backlog{service="new-pod", cause="settings"}
+    values: 0 1 1 0x10
+  - series: sidenote_backlog{service="new-pod", cause="sink"}
+    values: 0x13
+  - series: sidenote_oldest_pending_event_age_seconds{service="patterns"}
+    values: 5 65 125 0x10
+  - series: sidenote_backlog{service="patterns", cause="redaction"}
+    values: 0 1 1 0x10
+  - series: sidenote_oldest_pending_event_age_seconds{service="slow-sink"}
+    values: 5 65 125 0x10
+  - series: sidenote_backlog{service="slow-sink", cause="sink"}
+    values: 0 1 1 0x10
+  - series: sidenote_backlog{service="slow-sink", cause="redaction"}
+    values: 0x13
+  promql_expr_test:
+  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+    eval_time: 0m
+    exp_samples: []
+  - expr: count by (alertname, service) (ALERTS{alertstate="firing"})
+    eval_time: 1m
+    exp_samples:
+    - {labels: '{alertname="SidenoteSettingsMissing", service="new-pod"}', value: 1}
+    - {labels: '{alertname="SidenoteSidecarOverloaded", service="patterns"}', value: 1}
+    - {labels: '{alertname="SidenoteEventsDelayed", service="slow-sink"}', value: 1}
+  - expr: count by (service, cause) (ALERTS{alertname="SidenoteSidecarOverloaded", alertstate="firing"})
+    eval_time: 5m
+    exp_samples: [{labels: '{service="patterns", cause="redaction"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteSidecarOverloaded", alertstate="firing"})
+    eval_time: 8m
+    exp_samples: []
+
 - name: a backlog alerts unless the sink is down
   interval: 1m
   input_series:

@@ -69,7 +69,7 @@ func (r *Recorder) settle(job *eventJob) (filtered string) {
 	switch {
 	case x.filtered != "":
 		return x.filtered
-	case isRequest && x.config.Mode == agentconfig.ModeResponse, !isRequest && x.config.Mode == agentconfig.ModeRequest:
+	case x.config.excludesByMode(job):
 		return event.FilteredMode
 	case isRequest && wasSampled && !x.info.Sampled:
 		x.info.HasNoRequest = true // A failure is still logged.

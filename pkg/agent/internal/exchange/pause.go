@@ -7,76 +7,210 @@ package exchange
 
 import (
 	"context"
+	"slices"
+	"sort"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 const (
-	// maxSpeculativeBacklog is the backlog up to which a pause copies bodies although the arguments forbid them.
-	maxSpeculativeBacklog = 0.25
+	// maxPausedBodyShare is the share of the memory for events above which waiting events give up their bodies.
+	maxPausedBodyShare = 0.5
+	// A pause must end at maxPausedBacklog, which leaves room to build its events before any exchange is shed, and at
+	// maxPausedShare of the memory. Open exchanges can fill the memory without raising the backlog.
+	maxPausedBacklog = 0.7
+	maxPausedShare   = 0.97
+	// A body of up to maxKeptBodyBytes is never given up, because the rest of its event takes about as much memory.
+	maxKeptBodyBytes = minBufferBytes
 )
 
-// pause is the time in which a Recorder does not know its settings yet.
+// pause is the time in which a Recorder does not know its settings yet. It costs no exchange: the waiting events give
+// up their bodies as the memory fills, and the pause ends if they fill it even so.
 type pause struct {
-	// config records whatever the settings may turn out to ask for.
-	config *configSnapshot
-	// expectsBan is true if the arguments forbid bodies.
-	expectsBan bool
+	// arguments are the settings that the pod has started with, and config records whatever later ones may ask for.
+	arguments, config *configSnapshot
+	startedAt         time.Time
+	onFull            func()
 	// resumed is closed when the pause ends.
 	resumed chan struct{}
+
+	// The fields below belong to the goroutine of Recorder.Run.
+
+	jobs []*eventJob
+	// forbidden and allowed are the jobs that can give up a body, by what the arguments say about it. Both are sorted by
+	// size.
+	forbidden, allowed []*eventJob
 }
 
 // Pause makes the Recorder copy exchanges, but build no event until Resume is called. The settings of that moment then
-// apply to them. Only the limits of arguments hold meanwhile: sampling, and how much of a body is kept. Pause must be
-// called before Run and the first request.
-func (r *Recorder) Pause(arguments agentconfig.Settings) {
+// apply to them. Only two limits of the arguments apply meanwhile: sampling, and how much of a body is kept.
+//
+// Run calls onFull if a longer pause would cost exchanges. onFull must call Resume. Pause must be called before Run and
+// the first request.
+func (r *Recorder) Pause(arguments agentconfig.Settings, onFull func()) {
 	settings := arguments
 	settings.Off, settings.Mode, settings.Payload = false, agentconfig.ModeAll, agentconfig.PayloadAll
 	settings.Paths = agentconfig.PathFilter{"*"}
 	config := newConfigSnapshot(settings, event.NewBuilder(settings, event.Pod{}))
 	config.isEarly = true
 	r.pause.Store(&pause{
-		config:     config,
-		expectsBan: arguments.Payload != agentconfig.PayloadAll,
-		resumed:    make(chan struct{}),
+		arguments: newConfigSnapshot(arguments, config.builder),
+		config:    config,
+		startedAt: time.Now(),
+		onFull:    onFull,
+		resumed:   make(chan struct{}),
 	})
 }
 
-// Resume ends a Pause. Without one, it does nothing.
-func (r *Recorder) Resume() {
-	if p := r.pause.Swap(nil); p != nil {
+// Resume ends a Pause, and reports whether there was one.
+func (r *Recorder) Resume() (wasPaused bool) {
+	p := r.pause.Swap(nil)
+	if p != nil {
 		close(p.resumed)
 	}
-}
-
-// Held returns the number of events that wait for Resume. isPaused is false if none has to wait.
-func (r *Recorder) Held() (count int, isPaused bool) {
-	if r.pause.Load() == nil {
-		return 0, false
-	}
-	return len(r.jobs), true
-}
-
-func (r *Recorder) waitForResume(ctx context.Context) {
-	if p := r.pause.Load(); p != nil {
-		select {
-		case <-p.resumed:
-		case <-ctx.Done():
-		}
-	}
+	return p != nil
 }
 
 // currentConfig returns the configuration for an exchange that begins now.
 func (r *Recorder) currentConfig() *configSnapshot {
-	p := r.pause.Load()
-	switch {
-	case p == nil:
-		return r.config.Load()
-	case p.expectsBan && r.sender.Backlog() > maxSpeculativeBacklog:
-		// Bodies that are probably forbidden must not crowd out events.
-		return p.config.withoutBodies()
-	default:
+	if p := r.pause.Load(); p != nil {
 		return p.config
 	}
+	return r.config.Load()
+}
+
+// keepsBodies reports whether the waiting events must keep their bodies, because their format has no event without one.
+func (p *pause) keepsBodies() bool {
+	return p.arguments.Profile == agentconfig.ProfileKServe
+}
+
+// endsWhenFull reports whether an early end saves exchanges. It is false if that would lose every waiting event, which
+// is worse than shedding. p may be nil.
+func (p *pause) endsWhenFull() bool {
+	return p != nil && (!p.keepsBodies() || p.arguments.Payload != agentconfig.PayloadAll)
+}
+
+// waitForResume collects the jobs of a pause, and returns them when it ends or ctx is done.
+func (r *Recorder) waitForResume(ctx context.Context) []*eventJob {
+	p := r.pause.Load()
+	if p == nil {
+		return nil
+	}
+	for {
+		select {
+		case <-p.resumed:
+			return p.takeJobs()
+		case <-ctx.Done():
+			return p.takeJobs()
+		case job := <-r.jobs:
+			if len(p.jobs) == 0 {
+				r.unbuilt.setOldest(job.queuedAt)
+			}
+			p.add(job)
+			for len(r.jobs) > 0 {
+				p.add(<-r.jobs)
+			}
+			r.relievePause(p)
+		}
+	}
+}
+
+func (p *pause) add(job *eventJob) {
+	p.jobs = append(p.jobs, job)
+	if job.heldRequest != nil {
+		job.heldRequest.reservation.Commit() // Only the request of an open exchange can be reclaimed.
+	}
+	size := job.releasableBytes()
+	if p.keepsBodies() || size == 0 {
+		return
+	}
+	list := &p.allowed
+	if p.forbidsBody(job) {
+		list = &p.forbidden
+	}
+	index := sort.Search(len(*list), func(i int) bool { return (*list)[i].releasableBytes() > size })
+	*list = slices.Insert(*list, index, job)
+}
+
+// releasableBytes returns the memory that releaseBody would free.
+func (j *eventJob) releasableBytes() (size int64) {
+	if j.bodyBytes() > maxKeptBodyBytes {
+		size = j.bodyBytes()
+	}
+	if j.heldRequest != nil {
+		size += j.heldRequest.releasableBytes()
+	}
+	return size
+}
+
+// forbidsBody reports whether the body of a job would stay in the pod if the settings were those of the arguments.
+func (p *pause) forbidsBody(job *eventJob) bool {
+	request := job.early.request
+	config := p.arguments.forRequest(request)
+	return config.Off || config.Payload != agentconfig.PayloadAll || config.excludesByMode(job) || !job.info.Sampled ||
+		filterRequest(request, &config.Settings) == skipRequest
+}
+
+// takeLargest returns the next job to give up its body, or nil if there is none.
+func (p *pause) takeLargest() *eventJob {
+	for _, list := range []*[]*eventJob{&p.forbidden, &p.allowed} {
+		if last := len(*list) - 1; last >= 0 {
+			job := (*list)[last]
+			*list = slices.Delete(*list, last, last+1)
+			return job
+		}
+	}
+	return nil
+}
+
+func (p *pause) takeJobs() []*eventJob {
+	jobs := p.jobs
+	p.jobs, p.forbidden, p.allowed = nil, nil, nil
+	return jobs
+}
+
+// relievePause gives up as few bodies as it must, and ends the pause if that is not enough.
+func (r *Recorder) relievePause(p *pause) {
+	exceeds := func(share float64) bool { return float64(r.limiter.Committed()) > share*float64(r.limiter.Limit()) }
+	for exceeds(maxPausedBodyShare) && r.pause.Load() != nil {
+		job := p.takeLargest()
+		if job == nil {
+			break
+		}
+		before := job.reservation.Bytes()
+		r.releaseBody(job, p.config.withoutBodies().builder)
+		r.unbuilt.bytes.Add(job.reservation.Bytes() - before)
+	}
+
+	isFull := r.limiter.Backlog() > maxPausedBacklog || exceeds(maxPausedShare)
+	if isFull && p.endsWhenFull() && len(r.jobs) == 0 { // A further job may have a body to give up.
+		p.onFull()
+	}
+}
+
+// releaseBody frees the bodies of a job, and keeps what its events need of them. reader must not merge streams.
+func (r *Recorder) releaseBody(job *eventJob, reader *event.Builder) {
+	defer func() {
+		if recover() != nil {
+			r.panics.Log("recovered from a panic while giving up a body")
+		}
+	}()
+
+	if job.heldRequest != nil {
+		r.releaseBody(job.heldRequest, reader)
+	}
+	if job.bodyBytes() <= maxKeptBodyBytes {
+		return
+	}
+	r.prepareBody(job)
+	var retainedBytes int64
+	if job.response == nil {
+		retainedBytes = job.builder.ReleaseRequest(job.info, job.body)
+	} else {
+		retainedBytes = reader.ReleaseResponse(job.info, job.response)
+	}
+	job.streamReservation.Release()
+	job.reservation.Resize(job.info.EventOverhead(job.body) + retainedBytes)
 }

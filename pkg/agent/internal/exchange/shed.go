@@ -76,14 +76,14 @@ func (w *shedWeights) passTo(info *event.Exchange) {
 
 // IsShedding reports whether the backlog is so large that new exchanges may be shed.
 func (r *Recorder) IsShedding() bool {
-	return r.sender.Backlog() > memory.FullBacklog
+	return r.backlog() > memory.FullBacklog
 }
 
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
 // events fit in memory. If they do, it returns true even for a dropped exchange that is unsampled. Such an exchange
 // counts as lost only if it fails, so its outcome must still be observed.
 func (r *Recorder) shouldRecord(info *event.Exchange, mode agentconfig.Mode, hasMemory bool) bool {
-	if hasMemory && rand.Float64() < admittedShare(r.sender.Backlog()) {
+	if hasMemory && rand.Float64() < admittedShare(r.backlog()) {
 		r.shedWeights.passTo(info)
 		return true
 	}
@@ -118,4 +118,15 @@ func (r *Recorder) recordShedExchange(info *event.Exchange, mode agentconfig.Mod
 func (r *Recorder) recordShedEvent() {
 	r.sender.RecordLost(event.LostShed)
 	r.shedWeights.addEvent()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.shedEvents++
+	r.lastShedCause = r.OverloadCause()
+}
+
+// ShedEvents returns the number of events that were shed, and the OverloadCause at the time of the last one.
+func (r *Recorder) ShedEvents() (count uint64, lastCause string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.shedEvents, r.lastShedCause
 }

@@ -48,6 +48,13 @@ func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
 	return c.Mode != agentconfig.ModeResponse && info.Sampled
 }
 
+func (c *configSnapshot) excludesByMode(job *eventJob) bool {
+	if job.response == nil {
+		return c.Mode == agentconfig.ModeResponse
+	}
+	return c.Mode == agentconfig.ModeRequest
+}
+
 func (c *configSnapshot) mayHaveRequestEvent(info *event.Exchange) bool {
 	return c.hasRequestEvent(info) || c.holdsRequest(info)
 }

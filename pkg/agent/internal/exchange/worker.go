@@ -8,6 +8,7 @@ package exchange
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -34,18 +35,35 @@ type eventJob struct {
 	heldRequest *eventJob
 	// early is nil unless the exchange began during a pause.
 	early *earlyExchange
+	// queuedAt is a result of unbuiltCounter.now.
+	queuedAt time.Duration
 }
 
 // Run builds events until ctx is done. It then processes the jobs that are still queued and returns.
 func (r *Recorder) Run(ctx context.Context) {
-	r.waitForResume(ctx)
+	earlyJobs := r.waitForResume(ctx)
+	resumedAt := r.unbuilt.now()
+	processQueued := func(job *eventJob) {
+		r.unbuilt.setOldest(max(job.queuedAt, resumedAt)) // The pause does not count as a slow build.
+		size := job.reservation.Bytes()
+		r.process(job)
+		r.unbuilt.add(-1, -size)
+		if len(r.jobs) == 0 {
+			r.unbuilt.setOldest(0)
+		}
+	}
+
+	for i, job := range earlyJobs {
+		earlyJobs[i] = nil
+		processQueued(job)
+	}
 	for {
 		select {
 		case job := <-r.jobs:
-			r.process(job)
+			processQueued(job)
 		case <-ctx.Done():
 			for len(r.jobs) > 0 {
-				r.process(<-r.jobs)
+				processQueued(<-r.jobs)
 			}
 			return
 		}
@@ -56,10 +74,13 @@ func (r *Recorder) Run(ctx context.Context) {
 // far as possible. If the memory limit is reached or the queue is full, the event is lost.
 func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation) {
 	if job.reserve(eventsReservation) {
+		job.queuedAt = r.unbuilt.now()
+		r.unbuilt.add(1, job.reservation.Bytes())
 		select {
 		case r.jobs <- job:
 			return
 		default:
+			r.unbuilt.add(-1, -job.reservation.Bytes())
 		}
 	}
 	job.reservation.Release()
@@ -92,25 +113,7 @@ func (r *Recorder) process(job *eventJob) {
 		}
 	}
 
-	job.packed.unpack(job.body, job.reservation, func(tryReserve func() bool) bool {
-		return job.info.Sampled && r.reclaimFrames(tryReserve)
-	})
-	// Decompressing or merging a body needs additional memory.
-	if job.body.IsCompressed() || job.body.MessageEncoding != "" {
-		job.body.RoomBytes = r.roomForLargeBody()
-	}
-	reservedBytes := job.reservation.Bytes()
-	job.body.TryReserve = func(extraBytes int64) bool {
-		tryReserve := func() bool { return job.reservation.ResizeWithHeadroom(reservedBytes + extraBytes) }
-		if tryReserve() {
-			return true
-		}
-		if job.streamReservation == nil {
-			return false
-		}
-		return r.reclaimFrames(tryReserve)
-	}
-
+	r.prepareBody(job)
 	e, reason := job.buildEvent()
 	if e == nil {
 		job.reservation.Release()
@@ -132,6 +135,33 @@ func (r *Recorder) process(job *eventJob) {
 	r.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
 	job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
 	r.sender.Enqueue(e, job.info.Origin(), job.reservation)
+}
+
+// prepareBody makes the body of a job ready to be decoded.
+func (r *Recorder) prepareBody(job *eventJob) {
+	job.packed.unpack(job.body, job.reservation, func(tryReserve func() bool) bool {
+		return job.info.Sampled && r.reclaimFrames(tryReserve)
+	})
+	// Decompressing or merging a body needs additional memory.
+	if job.body.IsCompressed() || job.body.MessageEncoding != "" {
+		job.body.RoomBytes = r.roomForLargeBody()
+	}
+	reservedBytes := job.reservation.Bytes()
+	job.body.TryReserve = func(extraBytes int64) bool {
+		tryReserve := func() bool { return job.reservation.ResizeWithHeadroom(reservedBytes + extraBytes) }
+		if tryReserve() {
+			return true
+		}
+		if job.streamReservation == nil {
+			return false
+		}
+		return r.reclaimFrames(tryReserve)
+	}
+}
+
+// bodyBytes returns the memory that the job's body takes, in all its forms.
+func (j *eventJob) bodyBytes() int64 {
+	return j.packed.memoryBytes + int64(cap(j.body.Data)) + j.streamReservation.Bytes()
 }
 
 // reserve reserves memory for the job's event, counts it toward the delivery backlog, and reports whether it fits. It

@@ -90,9 +90,13 @@ func (l *Limiter) FreeWithHeadroom() int64 {
 //
 // The available memory is what open streams, connections and delivery attempts leave, but at least 1/8 of the limit.
 func (l *Limiter) Backlog() float64 {
-	undelivered := l.undelivered.Load()
-	room := max(undelivered+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
-	return float64(undelivered) / float64(room)
+	return l.BacklogShare(l.undelivered.Load())
+}
+
+// BacklogShare returns the part of Backlog that is due to some of the undelivered bytes.
+func (l *Limiter) BacklogShare(bytes int64) float64 {
+	room := max(l.undelivered.Load()+l.FreeWithHeadroom(), l.Limit()/minBacklogRoomDivisor, 1)
+	return float64(bytes) / float64(room)
 }
 
 // Reserve reserves size bytes. It returns nil if that would exceed the limit.

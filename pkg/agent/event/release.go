@@ -1,0 +1,53 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// ReleaseRequest frees the data of a finished request whose event has yet to be built. The event keeps the attributes
+// that come from the body, and has OmittedMemory. ReleaseRequest returns the size of what body holds instead.
+func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes int64) {
+	body.omitForMemory()
+	c := b.decodeRequest(exchange, body)
+	body.ScannedClaims, body.ScannedFields = new(c.claims), make(payload.FieldValues, len(c.fields))
+	retainedBytes = int64(len(c.claims.User.Value) + len(c.claims.Session.Value))
+	for path, value := range c.fields {
+		body.ScannedFields[path] = strings.Clone(value) // The value points into the data.
+		retainedBytes += int64(len(value))
+	}
+	return retainedBytes + body.releaseData(&c)
+}
+
+// ReleaseResponse is ReleaseRequest for a response. It also frees response.Stream. The outcome of the exchange stays
+// the same.
+func (b *Builder) ReleaseResponse(exchange *Exchange, response *Response) (retainedBytes int64) {
+	response.omitForMemory()
+	c := b.decodeResponse(exchange, response)
+	response.Stream = nil
+	return response.releaseData(&c)
+}
+
+// omitForMemory sets OmittedMemory, unless the event would lack its data anyway.
+func (b *Body) omitForMemory() {
+	if b.IsCapturedInFull() && (b.Omitted == "" || isShortened(b.Omitted)) {
+		b.Omitted = OmittedMemory
+	}
+}
+
+// releaseData replaces Data by what c has found in it, and returns the size of that.
+func (b *Body) releaseData(c *content) (retainedBytes int64) {
+	b.Data, b.ContentEncoding, b.MessageEncoding = nil, "", ""
+	b.Size, b.Complete, b.Omitted = c.bodyBytes-b.UnseenBytes, c.isComplete, c.omittedReason
+	b.ScannedMetadata = new(c.decoded)
+	for _, value := range c.decoded.Attributes() {
+		retainedBytes += int64(len(value))
+	}
+	return retainedBytes
+}
