@@ -253,6 +253,7 @@ func TestSettingsReachAnOpenConnection(t *testing.T) {
 	server.setSettings("payload: All")
 	waitForStatus(t, h, "logging is on", func(s admin.Status) bool { return !s.Settings.Off })
 	takeTurn(t, conn, createRequest("logged"), events)
+	h.Sink.WaitForEvents(2) // The ban would also reach events that still wait.
 
 	server.setSettings("payload: None")
 	waitForStatus(t, h, "payloads are off", func(s admin.Status) bool { return s.Settings.Payload == "None" })
