@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
 // TestBrokenSubscriber verifies that a subscriber that is down costs the two others no event, and that "sidenote check"
@@ -76,6 +78,47 @@ func TestCheckWaitingBroker(t *testing.T) {
 		model.predict()
 		return errors.Join(want.verify(r), r.expectResult("broker", "warning", "durable Broker"))
 	})
+}
+
+// TestUndoAsyncBroker removes async-handler from a Broker, which does nothing, and then runs the remedy that
+// "sidenote check" names. The test is not parallel, because it restarts the dispatcher.
+func TestUndoAsyncBroker(t *testing.T) {
+	ns := newTestNamespace(t)
+	ns.createAsyncBroker()
+	ns.subscribeURL("broken", "http://127.0.0.1:1")
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name: "my-model", predictor: "minReplicas: 1, maxReplicas: 1, logger: {}",
+	})
+
+	ns.kubectl("annotate", "broker/default", "messaging.knative.dev/async-handler-")
+	report := ns.waitForReport(func(r *checkReport) error {
+		return r.expectResult("broker", "warning", "its channel still has")
+	})
+	model.predictTimes(5)
+	model.waitForAgent("events that count as sent", func(s admin.Status) bool { return s.Events.Sent >= 10 })
+
+	for _, result := range report.withStatus("warning") {
+		for line := range strings.Lines(result.Remedy) {
+			if args, isCommand := strings.CutPrefix(line, "kubectl "); isCommand && result.Step == "broker" {
+				t.Log(line)
+				if _, err := runCommand("", "kubectl", strings.Fields(args)...); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	ns.kubectlIn("knative-eventing", "rollout", "status", "deployment/imc-dispatcher", "--timeout=4m")
+
+	// Only a Broker that waits for its subscriber keeps an attempt open for this long.
+	ns.waitFor("events to wait in the sidecar", func() error {
+		model.predict()
+		status, err := model.agentStatus()
+		if err == nil && status.Sink.WaitingSeconds < 15 {
+			err = fmt.Errorf("got %+v and %+v, want an attempt that hangs", status.Events, status.Sink)
+		}
+		return err
+	})
+	ns.waitForReport(func(r *checkReport) error { return r.expectResult("broker", "ok", "only for evaluation") })
 }
 
 // subscribeURL creates a Trigger that delivers every event to a URL.

@@ -30,7 +30,9 @@ const (
 const dispatcherName = "imc-dispatcher"
 
 // asyncAnnotationKey makes an in-memory Broker answer before it calls its subscribers. The dispatcher reads the
-// annotation only when it first sees the Broker (reconcile in Eventing's pkg/reconciler/inmemorychannel/dispatcher).
+// annotation from the Broker's channel, and only when it first sees that channel (reconcile in Eventing's
+// pkg/reconciler/inmemorychannel/dispatcher). The channel keeps an annotation that is removed from the Broker
+// (reconcileChannel in pkg/reconciler/broker).
 const asyncAnnotationKey = "messaging.knative.dev/async-handler"
 
 // Channel is an InMemoryChannel of Knative Eventing.
@@ -64,14 +66,26 @@ func (b *Broker) isInMemory() bool {
 	return b != nil && b.Status.Annotations["knative.dev/channelKind"] == "InMemoryChannel"
 }
 
-// waitsForSubscribers reports whether the Broker answers a sender only after its subscribers have, and passes their
-// failures on.
-func (b *Broker) waitsForSubscribers() bool {
-	if !b.isInMemory() {
+// findChannel returns the channel of an in-memory Broker, or nil if it is missing or unreadable.
+func (s *Snapshot) findChannel(broker *Broker) *Channel {
+	return findNamed(s.objectsIn(broker.Namespace).Channels.Items, broker.Status.Annotations["knative.dev/channelName"])
+}
+
+// waitsForSubscribers reports whether a Broker, which may be nil, answers a sender only after its subscribers have, and
+// passes their failures on.
+func (s *Snapshot) waitsForSubscribers(broker *Broker) bool {
+	if !broker.isInMemory() {
 		return false
 	}
-	isAsync, _ := strconv.ParseBool(b.Annotations[asyncAnnotationKey])
-	return !isAsync
+	if channel := s.findChannel(broker); channel != nil {
+		return !isAsync(channel.Annotations)
+	}
+	return !isAsync(broker.Annotations)
+}
+
+func isAsync(annotations map[string]string) bool {
+	value, _ := strconv.ParseBool(annotations[asyncAnnotationKey])
+	return value
 }
 
 // systemNamespace returns the namespace of an in-memory Broker's ingress, filter and dispatcher.
@@ -120,21 +134,34 @@ func checkBroker(s *Snapshot, m *Model) []Result {
 			withRemedy("Set the sink in %s to %s", m.Logger, broker.Status.Address.URL.String())}
 	}
 	if broker.isInMemory() {
-		if remedy, isDown := diagnoseDispatcher(s, broker); isDown {
-			return []Result{failuref("%s cannot deliver: its dispatcher, %s, has no ready pod", name, dispatcherName).
-				withRemedy("%s", remedy)}
-		}
-	}
-	if triggers := len(s.triggersFor(sink)); triggers > 1 && broker.waitsForSubscribers() {
-		return []Result{warningf("%s is in memory, only for evaluation, and has %d Triggers: "+
-			"one subscriber that fails stops all", name, triggers).
-			withRemedy("Move to a durable Broker, such as Kafka's, which retries for each subscriber separately: " +
-				"see brokers.md#move-to-another-broker.")}
-	}
-	if broker.isInMemory() {
-		return []Result{okf("%s is ready; it is in memory, so use it only for evaluation", name)}
+		return []Result{checkInMemoryBroker(s, broker, sink)}
 	}
 	return []Result{okf("%s is ready", name)}
+}
+
+func checkInMemoryBroker(s *Snapshot, broker *Broker, sink destination) Result {
+	name, triggers, waits := s.describe(sink), len(s.triggersFor(sink)), s.waitsForSubscribers(broker)
+	remedy, isDown := diagnoseDispatcher(s, broker)
+	switch {
+	case isDown:
+		return failuref("%s cannot deliver: its dispatcher, %s, has no ready pod", name, dispatcherName).
+			withRemedy("%s", remedy)
+	case !waits && !isAsync(broker.Annotations):
+		return warningf("%s can lose events without a count: its channel still has %s", name, asyncAnnotationKey).
+			withRemedy("Removing the annotation from the Broker does not change the channel. Run these commands. "+
+				"The restart drops the events that the dispatcher is still retrying.\n"+
+				"kubectl -n %s annotate broker %s %s=false --overwrite\n%s",
+				broker.Namespace, broker.Name, asyncAnnotationKey, broker.restartDispatcherCommand())
+	case !waits:
+		return okf("%s is ready; it is in memory and asynchronous, so nothing counts the events that it loses", name)
+	case triggers > 1:
+		return warningf("%s is in memory, only for evaluation, and has %d Triggers: "+
+			"while one subscriber fails, the others get duplicates", name, triggers).
+			withRemedy("Move to a durable Broker, such as Kafka's, which retries for each subscriber separately: " +
+				"see brokers.md#move-to-another-broker.")
+	default:
+		return okf("%s is ready; it is in memory, so use it only for evaluation", name)
+	}
 }
 
 // diagnoseDispatcher reports whether the dispatcher of an in-memory Broker is known to be down. The Broker stays ready
@@ -149,8 +176,7 @@ func diagnoseDispatcher(s *Snapshot, broker *Broker) (remedy string, isDown bool
 	}
 
 	// The dispatcher's Deployment is gone or unreadable, so use the conditions of the Broker's channel instead.
-	channels := s.objectsIn(broker.Namespace).Channels.Items
-	channel := findNamed(channels, broker.Status.Annotations["knative.dev/channelName"])
+	channel := s.findChannel(broker)
 	if channel == nil {
 		return "", false
 	}

@@ -131,7 +131,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	if cause := findLaterCause(s, m, failure); cause != "" {
 		return new(infof("%s; the step %s names the cause", result.Message, cause))
 	}
-	if mayBePassedOn(failure) && s.findBroker(s.sinkDestination(m)).waitsForSubscribers() {
+	if mayBePassedOn(failure) && s.waitsForSubscribers(s.findBroker(s.sinkDestination(m))) {
 		result.Message += "; a subscriber of the Broker probably fails"
 	}
 	return &result
@@ -234,7 +234,7 @@ func findLaterCause(s *Snapshot, m *Model, failure egress.Failure) Step {
 	}
 
 	isRefusedByBroker := failure.Reason == egress.ReasonStatus && failure.Status < http.StatusInternalServerError
-	isPassedOn := s.findBroker(sink).waitsForSubscribers() && !isRefusedByBroker && !isUnreachable(failure)
+	isPassedOn := s.waitsForSubscribers(s.findBroker(sink)) && !isRefusedByBroker && !isUnreachable(failure)
 	switch {
 	case isPassedOn && hasFailure(checkSubscribers(s, m)):
 		return StepSubscriber
@@ -270,7 +270,7 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 		return "Let " + s.describe(sink) + " accept events from the model's pods. Its log should say why it does not."
 	case isProxyAnswer(s, server, failure):
 		return "A proxy gave this answer, not the table server. Check that no NetworkPolicy blocks the way."
-	case mayBePassedOn(failure) && broker.waitsForSubscribers():
+	case mayBePassedOn(failure) && s.waitsForSubscribers(broker):
 		return "This Broker fails if a subscriber does. After a fix, this error can take a minute to clear. " +
 			"Check that no NetworkPolicy or AuthorizationPolicy blocks the way to the Broker or to the subscribers, " +
 			"and read their logs." + subscriberCommands(s, m)
@@ -320,7 +320,7 @@ func subscriberCommands(s *Snapshot, m *Model) string {
 // suspectsSubscriber reports whether the model's Broker may be passing on the failure of a subscriber.
 func suspectsSubscriber(s *Snapshot, m *Model) bool {
 	broker := s.findBroker(s.sinkDestination(m))
-	return broker.waitsForSubscribers() && slices.ContainsFunc(m.Agents, func(agent *Agent) bool {
+	return s.waitsForSubscribers(broker) && slices.ContainsFunc(m.Agents, func(agent *Agent) bool {
 		if agent.Status == nil {
 			return false
 		}

@@ -51,7 +51,7 @@ func checkSubscribers(s *Snapshot, m *Model) []Result {
 	}
 	// Report an unreadable mt-broker-filter log only for an asynchronous in-memory Broker. A synchronous Broker returns
 	// subscriber failures to the sidecars, so those failures are visible without the log.
-	if broker := s.findBroker(sink); s.FilterLog.Err != nil && broker.isInMemory() && !broker.waitsForSubscribers() {
+	if broker := s.findBroker(sink); s.FilterLog.Err != nil && broker.isInMemory() && !s.waitsForSubscribers(broker) {
 		results = append(results, unread(s.FilterLog.Err))
 	}
 
