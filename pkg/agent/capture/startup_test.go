@@ -210,3 +210,18 @@ func TestAbsentFileKeepsBodies(t *testing.T) {
 		}
 	}
 }
+
+// A link to itself fails to open even for root, unlike a file without permissions.
+func TestUnreadableFileOmitsBodies(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "settings")
+	if err := os.Symlink(path, path); err != nil {
+		t.Fatal(err)
+	}
+	c, sink := startWithFile(t, path)
+	echo(t, c, privateBody)
+	c.Drain()
+
+	if got := sink.WaitForKind("request"); len(got.Data()) > 0 || got.Attribute("omitted") != "settings" {
+		t.Errorf("got the data %q and omitted=%q, want no data because of the settings", got.Data(), got.Attribute("omitted"))
+	}
+}

@@ -5,21 +5,14 @@ SPDX-License-Identifier: Apache-2.0
 
 package event
 
-import (
-	"strings"
-
-	"github.com/sidenote-dev/sidenote/pkg/payload"
-)
-
 // ReleaseRequest frees the data of a finished request whose event has yet to be built. The event keeps the attributes
 // that come from the body, and has OmittedMemory. ReleaseRequest returns the size of what body holds instead.
 func (b *Builder) ReleaseRequest(exchange *Exchange, body *Body) (retainedBytes int64) {
 	body.omitForMemory()
 	c := b.decodeRequest(exchange, body)
-	body.ScannedClaims, body.ScannedFields = new(c.claims), make(payload.FieldValues, len(c.fields))
+	body.ScannedClaims, body.ScannedFields = new(c.claims), c.fields
 	retainedBytes = int64(len(c.claims.User.Value) + len(c.claims.Session.Value))
-	for path, value := range c.fields {
-		body.ScannedFields[path] = strings.Clone(value) // The value points into the data.
+	for _, value := range c.fields {
 		retainedBytes += int64(len(value))
 	}
 	return retainedBytes + body.releaseData(&c)
