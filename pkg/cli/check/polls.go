@@ -53,7 +53,7 @@ func isRootMismatch(failure egress.Failure) bool {
 	return failure.Reason == egress.ReasonUntrusted || failure.Status == http.StatusUnauthorized
 }
 
-// isWaitOverdue reports whether a sidecar has waited for its first settings for longer than a controller's restart takes.
+// isWaitOverdue reports whether a sidecar has waited too long for its first settings to blame a controller's restart.
 func isWaitOverdue(settings admin.SettingsStatus) bool {
 	return seconds(settings.WaitingSeconds) >= time.Minute
 }
