@@ -16,7 +16,7 @@ import (
 
 func redactSalary(t *testing.T, contentType, text string) string {
 	t.Helper()
-	redactor, _ := redaction.New(redaction.Rules{Fields: []string{"salary"}}, labels)
+	redactor, _ := redaction.New(labels, redaction.Rules{Fields: []string{"salary"}})
 	body := payload.Body{ContentType: contentType, Data: []byte(text)}
 	got, err := redactor.Body("/", rewrite.Source{Decoder: payload.ForPath("/"), Body: body}, 1<<10)
 	if err != nil {

@@ -29,7 +29,7 @@ func TestErrorsNameTheFlagAndTheRemedy(t *testing.T) {
 		{patterns: []string{`ID=\d*`}, want: `^--redact-pattern .* empty string: require a character`},
 		{patterns: []string{`ID=`}, want: `^--redact-pattern .* empty string`},
 	} {
-		_, err := redaction.New(redaction.Rules{Values: test.kinds, Patterns: test.patterns}, labels)
+		_, err := redaction.New(labels, redaction.Rules{Values: test.kinds, Patterns: test.patterns})
 		if err == nil || !regexp.MustCompile(test.want).MatchString(err.Error()) {
 			t.Errorf("New(%q, %q) = %v, want %s", test.kinds, test.patterns, err, test.want)
 		}
@@ -39,7 +39,7 @@ func TestErrorsNameTheFlagAndTheRemedy(t *testing.T) {
 func TestMaskKeepsLengthPrefixes(t *testing.T) {
 	const message, masked = `{"api_key":"abcdef"}`, `{"api_key":"******"}`
 	const prefix, tensor = "\x00\x00\x00\x00\x14", "\n\x01m*\x14\n"
-	redactor, _ := redaction.New(redaction.Rules{}, labels)
+	redactor, _ := redaction.New(labels, redaction.Rules{})
 	for _, test := range []struct{ contentType, data, want string }{
 		{"application/connect+json", prefix + message + prefix + message, prefix + masked + prefix + masked},
 		{"application/grpc-web+json", prefix + message + "\x00\x00", prefix + masked + "\x00\x00"},
@@ -57,7 +57,7 @@ func TestMaskKeepsLengthPrefixes(t *testing.T) {
 
 func TestSeveralNamesInOneEntryAreRefused(t *testing.T) {
 	for name, isValid := range map[string]bool{"salary,age": false, "salary, age": false, "net salary": true} {
-		if _, err := redaction.New(redaction.Rules{Fields: []string{name}}, labels); (err == nil) != isValid {
+		if _, err := redaction.New(labels, redaction.Rules{Fields: []string{name}}); (err == nil) != isValid {
 			t.Errorf("%q: got the error %v, want it to be valid: %t", name, err, isValid)
 		}
 	}
@@ -97,7 +97,7 @@ func TestMislabeledBodies(t *testing.T) {
 		"one column":              {pin, "text/csv", "a;b\nnote\n1;2", "a;b\nnote\n1;2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			redactor, _ := redaction.New(redaction.Rules{Fields: test.fields}, labels)
+			redactor, _ := redaction.New(labels, redaction.Rules{Fields: test.fields})
 			body := payload.Body{ContentType: test.contentType, Data: []byte(test.data)}
 			got, err := redactor.Body("/", rewrite.Source{Decoder: payload.ForPath("/"), Body: body}, 1<<10)
 			if string(got.Data) != test.want || (err != nil) != (test.want == omitted) {

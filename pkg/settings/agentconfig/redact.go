@@ -29,7 +29,7 @@ func (r Redact) IsZero() bool {
 // Compile returns the Redactor for the rules, or an error that names the invalid one.
 func (r Redact) Compile() (*redaction.Redactor, error) {
 	labels := redaction.Labels{Fields: "redact.fields", Values: "redact.values", Patterns: "redact.patterns"}
-	return redaction.New(redaction.Rules(r), labels)
+	return redaction.New(labels, redaction.Rules{Fields: r.Fields, Values: r.Values, Patterns: r.Patterns})
 }
 
 // Union returns the rules of r, followed by those that only other has.

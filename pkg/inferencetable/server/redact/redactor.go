@@ -58,8 +58,8 @@ type Redactor struct {
 // New returns a Redactor. If an option is invalid, the error names its command-line flag.
 func New(options Options) (*Redactor, error) {
 	redactor, err := redaction.New(
-		redaction.Rules{Fields: options.Names, Values: options.Values, Patterns: options.Patterns},
-		redaction.Labels{Fields: "--redact", Values: "--redact-values", Patterns: "--redact-pattern"})
+		redaction.Labels{Fields: "--redact", Values: "--redact-values", Patterns: "--redact-pattern"},
+		redaction.Rules{Fields: options.Names, Values: options.Values, Patterns: options.Patterns})
 	if err != nil {
 		return nil, err
 	}
