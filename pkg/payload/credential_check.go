@@ -16,14 +16,25 @@ import (
 // credentials needs one of its names here.
 var credentialHolders = []string{
 	"auth", "authentication", "authorization", "headers", "transport", "client_secret", "domain_secrets",
-	"apiKeyString", "credential_values", "vertex_credentials",
+	"credential_values", "vertex_credentials", "allowlist",
 	"pushNotificationConfig", "taskPushNotificationConfig", "configs", "taskId", "task_id",
 }
 
-// mayHaveCredential is the only pass over a body without credentials, so it parses nothing. It finds the names of
-// fields by their colons, at the speed of IndexByte.
-func mayHaveCredential(text string) bool {
-	for colon := 0; ; colon++ {
+// namingFields are the fields whose string names other values, as in {"name":"password","value":"x"}.
+var namingFields = []string{"name", "key", "feature_names"}
+
+// escapedQuote is how .NET writes the quotes of JSON in a string.
+const escapedQuote = `\u0022`
+
+// MayHaveCredential reports whether JSON, or JSON in one of its strings, may have a credential. It is the only pass over
+// a body without credentials, so it parses nothing. It finds names by their colons and brackets, at the speed of
+// IndexByte.
+func MayHaveCredential(text string) bool {
+	return mayHaveCredentialField(text) || mayHaveCredentialColumn(text)
+}
+
+func mayHaveCredentialField(text string) bool {
+	for colon := 0; colon < len(text); colon++ {
 		distance := strings.IndexByte(text[colon:], ':')
 		if distance < 0 {
 			return false
@@ -33,33 +44,165 @@ func mayHaveCredential(text string) bool {
 		for end > 0 && text[end] <= ' ' {
 			end--
 		}
-		if end <= 0 || text[end] != '"' || text[end-1] == '\\' {
+		if end <= 0 || text[end] != '"' {
+			if end > 0 && text[end] == '2' && strings.HasSuffix(text[:end+1], escapedQuote) {
+				return true
+			}
 			// The colon is within a string. Skip the others before the next quote, of which a log has many.
-			distance = strings.IndexByte(text[colon:], '"')
-			if distance < 0 {
+			if distance = strings.IndexByte(text[colon:], '"'); distance < 0 {
 				return false
 			}
 			colon += distance
 			continue
 		}
-		if !mayEndInCredentialName(text[:end]) {
+
+		isNested := text[end-1] == '\\'
+		for end > 0 && text[end-1] == '\\' {
+			end--
+		}
+		mayBeName := mayEndInCredentialName(text[:end]) || strings.HasSuffix(text[:end], `"name`)
+		if !mayBeName || !mayBeCredentialField(lastString(text[:end]), text[colon+1:]) {
 			continue
 		}
-		name := text[strings.LastIndexByte(text[:end], '"')+1 : end]
-		// Only a string is a secret, so a property "password" in the schema of a tool needs no closer look.
-		isSecret := isSecretName("headers", name) && strings.HasPrefix(strings.TrimLeft(text[colon+1:], " \t\r\n"), `"`)
-		if isSecret || hasEscapedASCII(name) || slices.Contains(credentialHolders, name) {
+		if !isNested || isInNestedJSON(text, end) {
 			return true
 		}
+		colon = stringEnd(text, colon)
 	}
+	return false
+}
+
+// mayBeCredentialField judges a field by its raw name, and the text after its colon.
+func mayBeCredentialField(name, rest string) bool {
+	value := rest[skipBlanks(rest, 0):]
+	if !slices.Contains(namingFields, name) {
+		if slices.Contains(credentialHolders, name) || hasEscapedASCII(name) {
+			return true
+		}
+		// Only a string is a secret, so a property "password" in the schema of a tool needs no closer look.
+		return (strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "[")) && IsCredentialName("headers", name)
+	}
+	value, isString := strings.CutPrefix(value, `"`)
+	if !isString {
+		return false
+	}
+	names, _, _ := strings.Cut(value, `"`)
+	names = strings.TrimRight(names, `\`)
+	if name == "feature_names" && slices.ContainsFunc(strings.Split(names, ","), secretname.Matches) {
+		return true
+	}
+	return (mayEndInCredentialName(names) && secretname.Matches(names)) || hasEscapedASCII(names)
+}
+
+// mayHaveCredentialColumn reports whether a list of strings, which may name columns, has the name of a credential.
+func mayHaveCredentialColumn(text string) bool {
+	for i := 0; i < len(text); {
+		distance := strings.IndexByte(text[i:], '[')
+		if distance < 0 {
+			return false
+		}
+		list := i + distance
+		i = skipBlanks(text, list+1)
+		if i < len(text) && (text[i] == '-' || text[i]-'0' < 10) {
+			i = skipNumbers(text, i)
+			continue
+		}
+		if i < len(text) && text[i] == 'u' && strings.HasPrefix(text[i-1:], escapedQuote) {
+			return true
+		}
+		// Follow the strings for as long as commas join them.
+		for i < len(text) && text[i] == '"' {
+			length := strings.IndexByte(text[i+1:], '"')
+			if length < 0 {
+				return false
+			}
+			name := text[i+1 : i+1+length]
+			for name != "" && name[len(name)-1] == '\\' {
+				name = name[:len(name)-1]
+			}
+			mayBeName := mayEndInCredentialName(text[:i+1+len(name)]) && (secretname.Matches(name) || hasEscapedASCII(name))
+			if mayBeName && !isRequiredList(text[:list]) {
+				if text[i-1] != '\\' || isInNestedJSON(text, i-1) {
+					return true
+				}
+				i = stringEnd(text, i+1)
+				break
+			}
+			next := skipBlanks(text, i+length+2)
+			if next == len(text) || text[next] != ',' {
+				break
+			}
+			i = skipBlanks(text, next+1)
+		}
+	}
+	return false
+}
+
+// skipNumbers returns an offset from which to search for the next list of strings. A matrix has thousands of other lists.
+func skipNumbers(text string, i int) int {
+	distance := strings.IndexByte(text[i:], '"')
+	if distance < 0 {
+		distance = len(text) - i
+	}
+	// What is skipped has no quote, unless it is escaped as .NET does it.
+	if escape := strings.IndexByte(text[i:i+distance], '\\'); escape >= 0 {
+		distance = escape
+	}
+	return i + len(strings.TrimRight(text[i:i+distance], "[ \t\r\n"))
+}
+
+// isRequiredList reports whether a text ends before the list of the required properties of a schema.
+func isRequiredList(text string) bool {
+	return strings.HasSuffix(strings.TrimRight(text, " :"), `"required"`)
+}
+
+// skipBlanks skips white space, also escaped, and the backslashes before a quote.
+func skipBlanks(text string, i int) int {
+	for ; i < len(text); i++ {
+		c := text[i]
+		isEscapedSpace := (c == 'n' || c == 't' || c == 'r') && i > 0 && text[i-1] == '\\'
+		if c > ' ' && c != '\\' && !isEscapedSpace {
+			break
+		}
+	}
+	return i
+}
+
+// lastString returns the text after the last quote.
+func lastString(text string) string {
+	return text[strings.LastIndexByte(text, '"')+1:]
+}
+
+// isInNestedJSON reports whether the string that contains an offset begins like JSON, and so is neither prose nor code.
+func isInNestedJSON(text string, offset int) bool {
+	quote := strings.LastIndexByte(text[:offset], '"')
+	for quote > 0 && text[quote-1] == '\\' {
+		quote = strings.LastIndexByte(text[:quote], '"')
+	}
+	first := text[skipBlanks(text, quote+1)]
+	// A "u" can belong to an escape, and a byte above ASCII to a byte order mark.
+	return quote < 0 || strings.IndexByte("{[\"u\xef", first) >= 0
+}
+
+// stringEnd returns the offset of the first quote from i on that is not escaped, or len(text).
+func stringEnd(text string, i int) int {
+	for ; i < len(text) && text[i] != '"'; i++ {
+		if text[i] == '\\' {
+			i++
+		}
+	}
+	return min(i, len(text))
 }
 
 // mayEndInCredentialName rules out most names by their last three letters, because a batch of records has thousands.
 func mayEndInCredentialName(text string) bool {
-	if len(text) < len(`"auth`) {
+	if len(text) < len(`"key`) {
 		return false
 	}
 	a, b, c := text[len(text)-3], text[len(text)-2], text[len(text)-1]
+	if a == '"' || b == '"' || c == '"' {
+		return false
+	}
 	// Another character than a letter may be a separator or a part of an escape.
 	if !isASCIILetter(a) || !isASCIILetter(b) || !isASCIILetter(c) {
 		return true
@@ -71,7 +214,7 @@ func mayEndInCredentialName(text string) bool {
 
 // credentialEndings is the set of the last three letters of the names, in any case.
 var credentialEndings = func() (set [32][32]uint32) {
-	for _, name := range slices.Concat(credentialHolders, secretname.Suffixes()) {
+	for _, name := range slices.Concat(credentialHolders, credentialHeaders, []string{"feature_names"}, secretname.Suffixes()) {
 		a, b, c := name[len(name)-3], name[len(name)-2], name[len(name)-1]
 		set[c%32][b%32] |= 1 << (a % 32)
 	}
@@ -80,4 +223,19 @@ var credentialEndings = func() (set [32][32]uint32) {
 
 func isASCIILetter(c byte) bool {
 	return (c|0x20)-'a' < 26
+}
+
+// hasEscapedASCII reports whether text has an escape from \u0020 to \u007f, which can hide a letter or a separator of a
+// name. It ignores those from \u0030 to \u003f, because common JSON encoders escape < and >.
+func hasEscapedASCII(text string) bool {
+	for len(text) >= len(`\u0020`) {
+		_, text, _ = strings.Cut(text, `\u00`)
+		if text == "" {
+			return false
+		}
+		if text[0] == '2' || ('4' <= text[0] && text[0] <= '7') {
+			return true
+		}
+	}
+	return false
 }

@@ -23,7 +23,7 @@ func TestFastCheckAdmitsEveryPatternOfCredentials(t *testing.T) {
 		for _, name := range slices.Backward(strings.Split(pattern, ".")) {
 			body = `{"` + name + `":` + body + `}`
 		}
-		if !mayHaveCredential(body) {
+		if !MayHaveCredential(body) {
 			t.Errorf("credentialHolders has no name of the pattern %s", pattern)
 		}
 	}
@@ -31,12 +31,12 @@ func TestFastCheckAdmitsEveryPatternOfCredentials(t *testing.T) {
 
 func TestFastCheckSparesTextsAndSchemas(t *testing.T) {
 	for _, body := range []string{
-		`{"content":"{\"password\": \"x\", \"headers\": {}} password: 1"}`,
+		`{"content":"x = {\"password\": \"x\", \"headers\": {}} password: 1"}`,
 		`{"tools":[{"parameters":{"properties":{"password":{"type":"string"}},"required":["password"]}}]}`,
 		`{"logprobs":[{"token":"key"}],"\u003c\u00e9":1}`,
 		`":`, `:"`, `" :`, "",
 	} {
-		if mayHaveCredential(body) {
+		if MayHaveCredential(body) {
 			t.Errorf("%s would be parsed", body)
 		}
 	}
@@ -60,7 +60,7 @@ func TestFastCheckSeesThroughEscapesCaseAndSeparators(t *testing.T) {
 					spelled.WriteRune(r)
 				}
 			}
-			if body := `{"at":"1:2","` + spelled.String() + `":"x"}`; len(Credentials([]byte(body))) != 1 {
+			if body := `{"at":"1:2","` + spelled.String() + `":"x"}`; !MayHaveCredential(body) {
 				t.Fatalf("found no credential in %s", body)
 			}
 		}

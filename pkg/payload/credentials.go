@@ -10,77 +10,53 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
+	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// Credentials returns the non-empty values of the fields that an API defines as secrets, such as the key of a remote
-// MCP server. data is a request or a response, and may be a stream or truncated. The fields of all protocols are
-// searched, because related endpoints, such as those that count tokens, accept the same fields.
-func Credentials(data []byte) []Span {
-	if !mayHaveCredential(jsonview.View(data)) {
+// APICredentials returns the non-empty values in a document that an API defines as secrets by their place, such as the
+// headers of a remote MCP server. They may overlap. For those that their name marks, see [IsCredentialName].
+//
+// The fields of all protocols are searched, because related endpoints, such as those that count tokens, accept the same
+// fields.
+func APICredentials(document jsonview.Value) []jsonview.Value {
+	var found []jsonview.Value
+	visitFrames(document, func(frame jsonview.Value) {
+		found = appendMatches(found, frame, credentialPatterns())
+		if isFlatPushConfig(frame) {
+			found = appendMatches(found, frame, flatPushCredentials)
+		}
+	})
+	VisitObjects(document, func(list string, object jsonview.Value) {
+		found = appendMatches(found, object, credentialsOfObject(list, object))
+		known := len(found)
+		found = appendMatches(found, object, tokenCredentials)
+		tokens := slices.DeleteFunc(found[known:], func(value jsonview.Value) bool { return !value.IsString() })
+		found = found[:known+len(tokens)]
+	})
+	return slices.DeleteFunc(found, func(value jsonview.Value) bool {
+		return secretname.IsFlag(strings.Trim(value.Raw(), `"`))
+	})
+}
+
+// tokenCredentials are the patterns of the strings that are secrets in any object. Other values stay, because a
+// tool's schema can have a property with such a name.
+var tokenCredentials = []string{"auth.token", "client_secret.value"}
+
+// credentialsOfObject returns the patterns of the secrets in an object that may be at any depth. list is the name of
+// the list that contains it, or "".
+func credentialsOfObject(list string, object jsonview.Value) []string {
+	switch {
+	case IsMCPServer(list, object):
+		return mcpCredentials
+	case list == "domain_secrets": // The network policy of OpenAI's containers
+		return []string{"value"}
+	case list != "allowlist":
 		return nil
+	case object.Get("transform").IsArray(): // The headers that Gemini's environments add to a request
+		return []string{"transform.*.*"}
 	}
-	return findCredentials(data)
-}
-
-func findCredentials(data []byte) []Span {
-	// Search for both sets of patterns at once, so that a body without credentials is scanned only once.
-	spans := FindPatterns(data, credentialAndFlatPushPatterns())
-	if len(spans) > 0 && !hasFlatPushConfig(jsonview.Parse(data)) {
-		spans = FindPatterns(data, credentialPatterns())
-	}
-	inTools, _ := FindRemoteTools(data)
-	spans = append(spans, inTools...)
-	// A form part can contain JSON, such as a realtime call's session or a batch's input file.
-	for part := range bodyparse.FormParts(jsonview.View(data)) {
-		inPart, _ := FindRemoteTools(data[part.Content.Start:part.Content.End])
-		for _, span := range inPart {
-			spans = append(spans, Span{Start: part.Content.Start + span.Start, End: part.Content.Start + span.End})
-		}
-	}
-	return orderSpans(spans, len(data))
-}
-
-// IsCredentialField reports whether [Credentials] finds the field at a path such as extra_body.api_key.
-func IsCredentialField(path string) bool {
-	document := `"value"`
-	for _, name := range slices.Backward(strings.Split(path, ".")) {
-		if strings.Trim(name, "0123456789") == "" {
-			document = "[" + document + "]"
-		} else {
-			document = `{"` + name + `":` + document + "}" // A valid path needs no escapes.
-		}
-	}
-	return len(Credentials([]byte(document))) > 0
-}
-
-var credentialAndFlatPushPatterns = sync.OnceValue(func() []string {
-	return slices.Concat(credentialPatterns(), flatPushCredentials)
-})
-
-// FormCredentials is like [Credentials] for a multipart or URL-encoded form, which may be truncated. The spans cover raw
-// field contents, so replace them with plain text rather than a quoted JSON string.
-func FormCredentials(data []byte) []Span {
-	text := jsonview.View(data)
-	if jsonview.StartsWithContainer(text) {
-		return nil
-	}
-	var spans []Span
-	add := func(name string, value Span) {
-		// A form nests with brackets, as in user[password].
-		isSecret := isSecretName("", strings.TrimSuffix(name, "]")) || slices.Contains(credentialPatterns(), name)
-		if isSecret && value.Start < value.End {
-			spans = append(spans, value)
-		}
-	}
-	for part := range bodyparse.FormParts(jsonview.View(data)) {
-		add(part.Name, part.Content)
-	}
-	for field := range bodyparse.URLEncodedFields(text) {
-		add(bodyparse.UnescapeForm(field.Name.In(text)), field.Value)
-	}
-	return spans
+	return []string{"transform.*"}
 }
 
 var credentialPatterns = sync.OnceValue(func() []string {
@@ -88,3 +64,26 @@ var credentialPatterns = sync.OnceValue(func() []string {
 	// If a required field is missing, FastAPI's validation error echoes the whole request.
 	return expandPatterns([]string{"detail.*.input"}, patterns, slices.Clone(patterns)...)
 })
+
+// credentialHeaders are secrets only among headers. A payment has an authorization too.
+var credentialHeaders = []string{"authorization", "cookie", "ocp-apim-subscription-key"}
+
+// IsCredentialName reports whether the strings of a field are secrets, given its name and the name of its object.
+func IsCredentialName(parent, name string) bool {
+	isHeader := func(header string) bool { return len(name) == len(header) && strings.EqualFold(name, header) }
+	return secretname.Matches(name) || (hasSuffixFold(parent, "headers") && slices.ContainsFunc(credentialHeaders, isHeader))
+}
+
+// IsToolList reports whether a list with this name defines tools.
+func IsToolList(name string) bool {
+	return name == "tools" || name == "functions"
+}
+
+// IsSchemaField reports whether a field with this name, within the definition of a tool, is its schema.
+func IsSchemaField(name string) bool {
+	return name == "parameters" || hasSuffixFold(name, "schema")
+}
+
+func hasSuffixFold(text, suffix string) bool {
+	return len(text) >= len(suffix) && strings.EqualFold(text[len(text)-len(suffix):], suffix)
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -104,8 +105,13 @@ func findsToken(decoder payload.Decoder, data []byte, chunkSize int) bool {
 }
 
 func checkSpans(t *testing.T, decoder payload.Decoder, data []byte) {
-	all := [][]payload.Span{payload.Credentials(data), decoder.Structure(data), payload.OutputRepeats(data)}
-	for _, text := range payload.SplitTexts(data) {
+	if masked := redactCredentials(string(data)); json.Valid(data) && !json.Valid([]byte(masked)) {
+		t.Errorf("%s was masked to %s", data, masked)
+	}
+	tape := jsonview.NewTape()
+	defer tape.Release()
+	all := [][]payload.Span{decoder.Structure(tape.ReadLenient(string(data), 0)), payload.OutputRepeats(data)}
+	for _, text := range search.SplitTexts(data) {
 		all = append(all, text.Spans)
 	}
 	for _, spans := range all {

@@ -49,16 +49,18 @@ func (a2a) describe() traits {
 }
 
 // flatPushCredentials are the paths of the secrets in an A2A 1.0 push notification configuration. Other bodies also use
-// names such as "token", so these paths apply only if hasFlatPushConfig is true.
+// names such as "token", so these paths apply only if isFlatPushConfig is true.
 var flatPushCredentials = []string{"token", "authentication.credentials", "params.token", "result.token"}
 
-// hasFlatPushConfig reports whether a body, its parameters or its result is a push notification configuration, as in
+// isFlatPushConfig reports whether a body, its parameters or its result is a push notification configuration, as in
 // version 1.0.
-func hasFlatPushConfig(body gjson.Result) bool {
-	if inner := jsonview.FirstField(body, "params", "result"); inner.IsObject() {
-		body = inner
+func isFlatPushConfig(body jsonview.Value) bool {
+	for _, object := range [...]jsonview.Value{body, body.Get("params"), body.Get("result")} {
+		if object.Get("url").Exists() && hasAnyField(object, "taskId", "task_id") {
+			return true
+		}
 	}
-	return body.Get("url").Exists() && jsonview.HasAnyField(body, "taskId", "task_id")
+	return false
 }
 
 // expandPatterns returns the extra patterns, followed by PARENT.CHILD for every combination.

@@ -30,10 +30,7 @@ func (gemini) describe() traits {
 		routes: []Route{
 			{"Gemini", RouteDiscovery, http.MethodGet, []string{"/v1beta/models", "/v1beta/models/*"}},
 		},
-		credentials: []string{
-			"tools.*.retrieval.externalApi.authConfig.apiKeyConfig.apiKeyString",
-			"tools.*.retrieval.externalApi.apiAuth.apiKeyConfig.apiKeyString",
-		},
+		credentials: noCredentials, // The keys of its tools are found by their names.
 		structure: expandPatterns([]string{"contents.*", "candidates.*.content"},
 			[]string{"role", "parts.*.functionCall.name", "parts.*.functionResponse.name"},
 			"toolConfig", "generationConfig", "usageMetadata"),
@@ -219,10 +216,10 @@ func (gemini) collectFrame(c *Collector, frame gjson.Result, p *Payload) {
 }
 
 // joinGeminiTurns appends the texts that span consecutive model turns. The SDK resends each streamed chunk as a turn.
-func joinGeminiTurns(texts []SplitText, turns gjson.Result, depth int) []SplitText {
+func joinGeminiTurns(texts []SplitText, turns jsonview.Value, depth int) []SplitText {
 	var joiner partJoiner
-	for _, turn := range jsonview.Elements(turns) {
-		if turn.Get("role").Str == "model" {
+	for _, turn := range turns.Elements() {
+		if turn.Get("role").Str() == "model" {
 			joiner.add(turn.Get("parts"))
 			continue
 		}

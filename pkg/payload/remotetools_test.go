@@ -9,12 +9,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 )
 
 func redactCredentials(body string) string {
-	return string(payload.Replace([]byte(body), payload.Credentials([]byte(body)), `"***"`))
+	redactor, _ := redaction.New(redaction.Labels{})
+	return redactor.Text(body)
 }
 
 // The shapes come from the SDKs openai 3.76.1, anthropic 2.25.0 and google-genai 3.12.0.
@@ -31,6 +36,7 @@ func TestMCPServerIsFoundAnywhere(t *testing.T) {
 		"Anthropic":    `"mcp_servers":[{"type":"url","name":"s","url":"u","authorization_token":"KEY"}]`,
 		"Gemini":       `"tools":[{"mcpServers":[{"name":"s","streamableHttpTransport":{"headers":{"A":"KEY"}}}]}]`,
 		"snake case":   `"tools":[{"mcp_servers":[{"streamable_http_transport":{"url":"u","headers":{"A":"KEY"}}}]}]`,
+		"LM Studio":    `"integrations":[{"type":"ephemeral_mcp","server_url":"u","headers":{"Private-Token":"KEY"}}]`,
 		"Interactions": `"tools":[{"type":"mcp_server","url":"u","headers":{"A":"KEY"}}]`,
 	}
 	places := []struct {
@@ -128,9 +134,25 @@ func TestCredentialsInURLEncodedForms(t *testing.T) {
 		"q=what+is+a+password",
 		"My password=weak is too short",
 	} {
-		got := payload.Replace([]byte(body), payload.FormCredentials([]byte(body)), "***")
-		if want := strings.ReplaceAll(body, "SECRET", "***"); string(got) != want {
+		if got, want := redactCredentials(body), strings.ReplaceAll(body, "SECRET", "***"); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
+}
+
+// findCredentials returns the spans of a body that the default masking replaces.
+func findCredentials(data []byte) (spans []payload.Span) {
+	parts := strings.Split(redactCredentials(string(data)), `"***"`)
+	position := len(parts[0])
+	for _, part := range parts[1:] {
+		end := position + len(gjson.ParseBytes(data[position:]).Raw)
+		if raw := string(data[position:]); raw[0] == '{' || raw[0] == '[' {
+			var scanner jsonview.ValueScanner
+			size, _ := scanner.Scan(raw)
+			end = position + size
+		}
+		spans = append(spans, payload.Span{Start: position, End: end})
+		position = end + len(part)
+	}
+	return spans
 }

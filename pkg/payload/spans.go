@@ -9,8 +9,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"github.com/tidwall/gjson"
+	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
@@ -35,11 +34,17 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 	return append(result, data[copied:]...)
 }
 
-// Structure returns the spans of the values that the protocol itself needs: roles, token counts, and tool names and
-// definitions. Redaction by field name skips them, so that the sensitive name "token" does not mask max_tokens, and
-// "password" does not mask a tool's parameter schema.
-func (d Decoder) Structure(data []byte) []Span {
-	return FindPatterns(data, d.structurePatterns())
+// Structure returns the spans of the values in a document that the protocol itself needs: roles, token counts, and tool
+// names and definitions. Redaction by field name skips them, so that the sensitive name "token" does not mask
+// max_tokens, and "password" does not mask a tool's parameter schema.
+func (d Decoder) Structure(document jsonview.Value) []Span {
+	var spans []Span
+	visitFrames(document, func(frame jsonview.Value) {
+		for _, value := range appendMatches(nil, frame, d.structurePatterns()) {
+			spans = append(spans, Span{Start: value.Start(), End: value.End()})
+		}
+	})
+	return orderSpans(spans, document.End())
 }
 
 // OutputRepeats returns the values in a response that repeat its output in another form, such as speech or the words of
@@ -52,10 +57,14 @@ func OutputRepeats(response []byte) []Span {
 // structurePatterns returns the field patterns for Structure. LLM APIs share one list, because servers mix them.
 func (d Decoder) structurePatterns() []string {
 	if d.Family() == FamilyLLM {
-		return concatLists(llmProtocols, func(t *traits) []string { return t.structure })
+		return llmStructure()
 	}
 	return d.Protocol().traits().structure
 }
+
+var llmStructure = sync.OnceValue(func() []string {
+	return concatLists(llmProtocols, func(t *traits) []string { return t.structure })
+})
 
 // FindPatterns returns the non-empty values that match the patterns.
 func FindPatterns(data []byte, patterns []string) []Span {
@@ -63,10 +72,32 @@ func FindPatterns(data []byte, patterns []string) []Span {
 		return nil
 	}
 	var spans []Span
-	for frame := range bodyparse.TerminatedFrames(data) {
-		spans = appendMatches(spans, frame, patterns)
-	}
+	ReadFrames(data, func(frame jsonview.Value, offset int) {
+		for _, value := range appendMatches(nil, frame, patterns) {
+			spans = append(spans, Span{Start: offset + value.Start(), End: offset + value.End()})
+		}
+	})
 	return orderSpans(spans, len(data))
+}
+
+// ReadFrames calls visit for each of the [bodyparse.Frames] of a body. A position in the frame plus offset is one in data.
+func ReadFrames(data []byte, visit func(frame jsonview.Value, offset int)) {
+	tape := jsonview.NewTape()
+	defer tape.Release()
+	for frame := range bodyparse.Frames(jsonview.View(data)) {
+		visit(tape.ReadLenient(frame.Raw, 0), frame.Index)
+	}
+}
+
+// visitFrames calls visit for a document that is an object, or else for the objects in its arrays.
+func visitFrames(document jsonview.Value, visit func(frame jsonview.Value)) {
+	if document.IsObject() {
+		visit(document)
+	} else if document.HasStrings() {
+		for _, element := range document.Elements() {
+			visitFrames(element, visit)
+		}
+	}
 }
 
 // orderSpans sorts the spans of JSON values, drops nested spans, and clips a truncated value's span to bodyBytes.
@@ -82,38 +113,41 @@ func orderSpans(spans []Span, bodyBytes int) []Span {
 	return ordered
 }
 
-// appendMatches appends the spans of the non-empty values that match a pattern, even under duplicate or escaped keys.
-func appendMatches(spans []Span, value gjson.Result, patterns []string) []Span {
-	if value.Type != gjson.JSON {
-		return spans
+// appendMatches appends the non-empty values that match a pattern, even under duplicate or escaped keys.
+func appendMatches(found []jsonview.Value, parent jsonview.Value, patterns []string) []jsonview.Value {
+	if len(patterns) == 0 {
+		return found
 	}
-	var remainders []string
-	for key, child := range value.ForEach {
-		remainders = remainders[:0]
-		isMatch := false
-		for _, pattern := range patterns {
-			if pattern[0] != '*' && (key.Str == "" || key.Str[0] != pattern[0]) {
-				continue // This rules out most patterns at little cost.
-			}
-			name, remainder, hasMore := strings.Cut(pattern, ".")
-			switch {
-			case name != "*" && name != key.Str:
-			case hasMore:
-				remainders = append(remainders, remainder)
-			default:
-				isMatch = true
-			}
-		}
-		switch {
-		case isMatch && !jsonview.IsEmpty(child):
-			spans = append(spans, spanOfValue(child))
-		case len(remainders) > 0:
-			spans = appendMatches(spans, child, remainders)
-		}
+	for key, child := range parent.Fields() {
+		found = appendChildMatches(found, key.Str(), child, patterns)
 	}
-	return spans
+	if !parent.HasStrings() && !slices.Contains(patterns, "*") {
+		return found // It has only numbers, and is long if it is a tensor.
+	}
+	for _, element := range parent.Elements() {
+		found = appendChildMatches(found, "", element, patterns)
+	}
+	return found
 }
 
-func spanOfValue(value gjson.Result) Span {
-	return Span{Start: value.Index, End: value.Index + len(value.Raw)}
+func appendChildMatches(found []jsonview.Value, key string, child jsonview.Value, patterns []string) []jsonview.Value {
+	const usualPatterns = 16
+
+	remainders := make([]string, 0, usualPatterns)
+	for _, pattern := range patterns {
+		if pattern[0] != '*' && (key == "" || key[0] != pattern[0]) {
+			continue // This rules out most patterns at little cost.
+		}
+		switch name, remainder, hasMore := strings.Cut(pattern, "."); {
+		case name != "*" && name != key:
+		case hasMore:
+			remainders = append(remainders, remainder)
+		case !child.IsEmpty():
+			return append(found, child)
+		}
+	}
+	if !child.IsContainer() {
+		return found
+	}
+	return appendMatches(found, child, remainders)
 }

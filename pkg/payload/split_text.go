@@ -6,14 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/tidwall/gjson"
-
-	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -30,44 +26,38 @@ type SplitText struct {
 	IsList bool
 }
 
-// SplitTexts returns the texts that are split over the parts of a message or a list of pieces, in any API. A name may
-// be divided between two parts, so redaction must check the joined text. The spans of different texts never overlap,
-// but may be interleaved.
-func SplitTexts(data []byte) []SplitText {
-	if !mayHaveSplitText(jsonview.View(data)) {
-		return nil
+// AppendSplitTexts appends the texts of a document that are split over the parts of a message or a list of pieces, in
+// any API. A name may be divided between two parts, so redaction must check the joined text. The spans of different
+// texts never overlap, but may be interleaved.
+func AppendSplitTexts(texts []SplitText, document jsonview.Value) []SplitText {
+	if document.HasLists() && isPieceList(document) {
+		return joinPieces(texts, document)
 	}
-	var texts []SplitText
-	values := bodyparse.Frames(jsonview.View(data))
-	if whole := jsonview.Parse(data); isPieceList(whole) { // Only objects are frames.
-		values = slices.Values([]gjson.Result{whole})
-	}
-	for frame := range values {
-		texts = appendSplitTexts(texts, frame, jsonview.MaxDepth)
-	}
-	for _, text := range texts {
-		last := &text.Spans[len(text.Spans)-1]
-		last.End = min(last.End, len(data)) // A truncated string lacks its closing quote.
-	}
+	visitFrames(document, func(frame jsonview.Value) { texts = appendSplitTexts(texts, frame, jsonview.MaxDepth) })
 	return texts
 }
 
 // partListReader appends the texts that are split over the elements of a list. It descends at most depth levels.
-type partListReader func(texts []SplitText, list gjson.Result, depth int) []SplitText
+type partListReader func(texts []SplitText, list jsonview.Value, depth int) []SplitText
 
 var partLists = mergeMaps(func(t *traits) map[string]partListReader { return t.partLists })
 
-func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitText {
-	if value.Type != gjson.JSON || depth <= 0 || !mayHaveSplitText(value.Raw) {
+func appendSplitTexts(texts []SplitText, value jsonview.Value, depth int) []SplitText {
+	if !value.HasLists() || depth <= 0 {
 		return texts
 	}
 	if len(texts) < maxPieceLists && isPieceList(value) {
 		return joinPieces(texts, value)
 	}
-	for key, child := range value.ForEach {
-		if child.IsArray() && partLists[key.Str] != nil && !isPieceList(child) {
-			texts = partLists[key.Str](texts, child, depth-1)
-		} else {
+	for _, element := range value.Elements() {
+		texts = appendSplitTexts(texts, element, depth-1)
+	}
+	for key, child := range value.Fields() {
+		switch {
+		case !child.HasLists():
+		case child.IsArray() && partLists[key.Str()] != nil && !isPieceList(child):
+			texts = partLists[key.Str()](texts, child, depth-1)
+		default:
 			texts = appendSplitTexts(texts, child, depth-1)
 		}
 	}
@@ -75,14 +65,14 @@ func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitT
 }
 
 // joinParts concatenates the "text" fields of a message's parts, and appends the result to texts if there are several.
-func joinParts(texts []SplitText, parts gjson.Result, _ int) []SplitText {
+func joinParts(texts []SplitText, parts jsonview.Value, _ int) []SplitText {
 	var joiner partJoiner
 	joiner.add(parts)
 	return joiner.flush(texts)
 }
 
 // joinNestedParts is joinParts for parts that can have parts of their own, as the result of a tool does.
-func joinNestedParts(texts []SplitText, parts gjson.Result, depth int) []SplitText {
+func joinNestedParts(texts []SplitText, parts jsonview.Value, depth int) []SplitText {
 	return joinParts(appendSplitTexts(texts, parts, depth), parts, depth)
 }
 
@@ -95,21 +85,22 @@ const (
 // isPieceList reports whether a value is a list of strings that look like pieces of one text, such as ["It"," was"].
 // Other lists must not be joined: ["4111","1111"] would become a number that was never sent, and could falsely match a
 // redaction rule or an erasure.
-func isPieceList(value gjson.Result) bool {
-	if !value.IsArray() {
-		return false
-	}
+func isPieceList(value jsonview.Value) bool {
 	hasContinuation := false
 	var last rune
-	for i, element := range jsonview.Elements(value) {
-		if element.Type != gjson.String || i == maxPieces {
+	for i, element := range value.Elements() {
+		if !element.IsString() || i == maxPieces {
 			return false
 		}
-		first, _ := utf8.DecodeRuneInString(element.Str)
+		if hasContinuation {
+			continue
+		}
+		text := element.Str()
+		first, _ := utf8.DecodeRuneInString(text)
 		if i > 0 && (unicode.IsSpace(last) || continuesText(first)) {
 			hasContinuation = true
 		}
-		last, _ = utf8.DecodeLastRuneInString(element.Str)
+		last, _ = utf8.DecodeLastRuneInString(text)
 	}
 	return hasContinuation
 }
@@ -121,57 +112,53 @@ func continuesText(r rune) bool {
 			unicode.Myanmar)
 }
 
-func joinPieces(texts []SplitText, pieces gjson.Result) []SplitText {
+func joinPieces(texts []SplitText, pieces jsonview.Value) []SplitText {
 	joiner := partJoiner{isList: true}
-	for _, piece := range jsonview.Elements(pieces) {
+	for _, piece := range pieces.Elements() {
 		joiner.addString(piece)
 	}
 	return joiner.flush(texts)
 }
 
-// mayHaveSplitText is a fast check for a field named "text", or a list that begins with a string. It searches for the
-// suffix xt" because a search that starts with a rare byte is faster.
-func mayHaveSplitText(raw string) bool {
-	// In JSON, x is also \u0078, and t \u0074. The search for "007" is faster, but every vector has it.
-	if strings.Contains(raw, `xt"`) || (strings.Contains(raw, "007") && strings.Contains(raw, "u007")) {
-		return true
-	}
-	for afterBracket := range strings.SplitSeq(raw, "[") {
-		if strings.HasPrefix(strings.TrimSpace(afterBracket), `"`) {
-			return true
-		}
-	}
-	return false
-}
-
 // partJoiner joins the texts of consecutive parts.
 type partJoiner struct {
+	// first is decoded only if another string follows, because most messages have one part.
+	first  jsonview.Value
 	text   []byte
 	spans  []Span
 	seams  []int
 	isList bool
 }
 
-func (j *partJoiner) add(parts gjson.Result) {
-	for _, part := range jsonview.Elements(parts) {
-		if text := part.Get("text"); text.Type == gjson.String {
+func (j *partJoiner) add(parts jsonview.Value) {
+	for _, part := range parts.Elements() {
+		if text := part.Get("text"); text.IsString() {
 			j.addString(text)
 		}
 	}
 }
 
-func (j *partJoiner) addString(text gjson.Result) {
-	if len(j.spans) > 0 {
-		j.seams = append(j.seams, len(j.text))
+func (j *partJoiner) addString(text jsonview.Value) {
+	if !j.first.Exists() {
+		j.first = text
+		return
 	}
-	j.text = append(j.text, text.Str...)
-	j.spans = append(j.spans, spanOfValue(text))
+	if len(j.spans) == 0 {
+		j.appendPiece(j.first)
+	}
+	j.seams = append(j.seams, len(j.text))
+	j.appendPiece(text)
+}
+
+func (j *partJoiner) appendPiece(text jsonview.Value) {
+	j.text = text.AppendStr(j.text)
+	j.spans = append(j.spans, Span{Start: text.Start(), End: text.End()})
 }
 
 // flush appends the text joined so far to texts, if it consists of several parts. It then resets the joiner.
 func (j *partJoiner) flush(texts []SplitText) []SplitText {
 	if len(j.spans) > 1 {
-		texts = append(texts, SplitText{Text: string(j.text), Spans: j.spans, Seams: j.seams, IsList: j.isList})
+		texts = append(texts, SplitText{Text: jsonview.View(j.text), Spans: j.spans, Seams: j.seams, IsList: j.isList})
 	}
 	*j = partJoiner{}
 	return texts

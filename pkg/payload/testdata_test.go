@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replayable"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/llmtext"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -197,8 +198,8 @@ func TestProtocols(t *testing.T) {
 
 			var r report
 			r.addPayload(p)
-			r.addSpans("credential", s.body.Data, payload.Credentials(s.body.Data))
-			for _, text := range payload.SplitTexts(s.body.Data) {
+			r.addSpans("credential", s.body.Data, findCredentials(s.body.Data))
+			for _, text := range search.SplitTexts(s.body.Data) {
 				r.add("split text", text.Text)
 				r.addSpans("split part", s.body.Data, text.Spans)
 			}
@@ -346,8 +347,8 @@ func (c recordedCase) check(t *testing.T, protocol string) {
 			break // The table matches the names of --redact.
 		}
 		data := c.request.Body.Data
-		redacted := payload.Replace(data, payload.Credentials(data), `"***"`)
-		if want := strings.Replace(string(data), secret, "***", 1); string(redacted) != want {
+		redacted := redactCredentials(string(data))
+		if want := strings.Replace(string(data), secret, "***", 1); redacted != want {
 			t.Errorf("got %s, want %s", redacted, want)
 		}
 	}

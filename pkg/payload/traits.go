@@ -18,7 +18,7 @@ type traits struct {
 	// routes are the requests that are not inference.
 	routes []Route
 	// credentials are the patterns of the fields that the API defines as secrets, or noCredentials. An MCP server's
-	// secrets can occur anywhere: see FindRemoteTools.
+	// secrets can occur anywhere: see APICredentials.
 	credentials []string
 	// structure lists the patterns of the fields that redaction by name must keep, because the protocol needs them.
 	// Examples are roles, token counts and tool definitions.

@@ -7,7 +7,6 @@ package event_test
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -158,7 +157,20 @@ func TestResponseFollowsItsRedactedRequest(t *testing.T) {
 		"echo in an error":       {someRules, table, 422, map[string]string{"data": "", "omitted": "redaction"}},
 		"error without a value":  {someRules, "{}", 422, map[string]string{"data": `"bad 4711"`}},
 		"request not seen":       {someRules + "mode: response", "", 422, map[string]string{"omitted": "redaction"}},
-		"only credentials":       {"", `{"password":"p"}`, 422, map[string]string{"data": `"bad 4711"`}},
+		"only credentials":       {"", `{"password":"p"}`, 422, map[string]string{"data": "", "omitted": "redaction"}},
+		"no rules, not seen":     {"mode: response", "", 422, map[string]string{"data": `"bad 4711"`}},
+		"a flag is no secret":    {"", `{"has_password":"no"}`, 422, map[string]string{"data": `"bad 4711"`}},
+		"credential by position": {
+			positions, strings.Replace(table, `salary","country"],"data":[[4711`, `password","country"],"data":[["p"`, 1),
+			200, map[string]string{"pay": "***", "country": "de"},
+		},
+		"label by position": {
+			"redact: {values: [ssn]}\n" + positions, `{"columns":["ssn","country"],"data":[["219099999","de"]]}`,
+			200, map[string]string{"pay": "***", "country": "de"},
+		},
+		"JSON in an attribute": {
+			"fields: {call: a}", `{"a":"{\"password\":\"p\"}"}`, 200, map[string]string{"call": `{"password":"***"}`},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			builder := builderFor(t, test.settings)
@@ -169,6 +181,40 @@ func TestResponseFollowsItsRedactedRequest(t *testing.T) {
 			e, _ := builder.Response(exchange, &event.Response{Status: test.status, Body: wholeBody(`"bad 4711"`)})
 			checkEvent(t, e, test.want)
 		})
+	}
+}
+
+func TestCancelledAnswerToAMaskedRequestStays(t *testing.T) {
+	const frame = `data: {"object":"chat.completion.chunk","choices":[{"delta":{"content":"Hi"}}]}` + "\n\n"
+	for settings, wantsData := range map[string]bool{"": true, someRules: false} {
+		builder := builderFor(t, settings)
+		exchange := startExchange(builder, chatPath)
+		builder.Request(exchange, new(wholeBody(`{"messages":[],"api_key":"k"}`)))
+		body := event.Body{ContentType: "text/event-stream", Data: []byte(frame), Size: int64(len(frame))}
+		e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: body, HasClientLeft: true})
+		if hasData := len(e.Data()) > 0; hasData != wantsData {
+			t.Errorf("%q: got %v", settings, e)
+		}
+	}
+}
+
+func TestSessionHeaderIsDroppedIfItMatches(t *testing.T) {
+	for _, test := range []struct{ settings, value, want string }{
+		{someRules, "ada@example.com", ""},
+		{someRules, "chat-7", "chat-7"},
+		{"redact: {fields: [session_id]}", "chat-7", ""},
+		{someRules + "headers: {sessionid: X-Session-Id}", "ada@example.com", "ada@example.com"},
+		{"", "ada@example.com", "ada@example.com"},
+	} {
+		builder := builderFor(t, test.settings)
+		request := httptest.NewRequest(http.MethodPost, predictPath, nil)
+		request.Header.Set("X-Session-Id", test.value)
+		exchange := builder.NewExchange(request, "id", time.Now())
+		exchange.Sampled = true
+		e, _ := builder.Request(exchange, new(wholeBody("{}")))
+		checkEvent(t, e, map[string]string{"sessionid": test.want})
+		e, _ = builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: wholeBody("{}")})
+		checkEvent(t, e, map[string]string{"sessionid": test.want})
 	}
 }
 
@@ -210,37 +256,4 @@ func TestPlaceholderDoesNotBecomeTheUserOfAnOversizedEvent(t *testing.T) {
 	e, _ := builder.Request(startExchange(builder, chatPath), new(wholeBody(`{"user":"ada@example.com","messages":[]}`)))
 	withoutData, _ := event.OmitData(e, event.OmittedSize)
 	checkEvent(t, builder.KeepClaims(e, withoutData), map[string]string{"userid": "", "sidenoteredacted": "data,userid"})
-}
-
-// BenchmarkRedact measures what masking and logger.redact add to the event of a request.
-func BenchmarkRedact(b *testing.B) {
-	const turn = "Please check the \"total\" of order 1042 again.\nNote: it was paid on Monday, by card, and has not arrived. "
-	chat := func(size int, extra string) string {
-		message := fmt.Sprintf(`{"role":"user","content":%q}`, strings.Repeat(turn, 9))
-		return `{"model":"m",` + extra + `"messages":[` + strings.Repeat(message+",", size/len(message)-1) + message + `]}`
-	}
-	for _, body := range []struct{ name, path, data string }{
-		{"chat/1KB", chatPath, chat(1100, "")},
-		{"chat/600KB", chatPath, chat(600_000, "")},
-		{"chat-with-key/600KB", chatPath, chat(600_000, `"api_key":"made-up",`)},
-		{"numbers/600KB", predictPath, `{"instances":[[` + strings.Repeat("0.123456,", 66_000) + `1]]}`},
-		{"records/600KB", predictPath, `{"instances":[` + strings.Repeat(`{"age":41,"country":"de","salary":47110},`, 14_600) + `{}]}`},
-	} {
-		for _, rules := range []struct{ name, settings string }{
-			{"default", ""},
-			{"fields", "redact: {fields: [salary]}"},
-			{"values", "redact: {values: [email, phone, card]}"},
-			{"pattern", "redact: {patterns: ['TICKET=T-[0-9]{6}']}"},
-		} {
-			b.Run(body.name+"/"+rules.name, func(b *testing.B) {
-				builder, captured := builderFor(b, rules.settings), wholeBody(body.data)
-				exchange := startExchange(builder, body.path)
-				b.SetBytes(int64(len(body.data)))
-				b.ReportAllocs()
-				for b.Loop() {
-					builder.Request(exchange, &captured)
-				}
-			})
-		}
-	}
 }

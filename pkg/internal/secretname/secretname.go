@@ -8,16 +8,23 @@ SPDX-License-Identifier: Apache-2.0
 // merely suggest a secret.
 package secretname
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // suffixes must not include "key", "access_key" or "token", because prompt_cache_key, HTML's accessKey and eos_token are
 // no secrets.
 var suffixes = []string{
-	"api_key", "secret_key", "secret_access_key", "private_key", "api_secret", "client_secret",
+	"api_key", "secret_key", awsSecretKey, "private_key", "api_secret", "client_secret",
 	"password", "passwd", "passphrase", "password_confirmation",
 	"access_token", "refresh_token", "session_token", "api_token", "auth_token", "authorization_token", "bearer_token",
 	"hf_token", "connection_string", "credential_values", "vertex_credentials",
+	"api_key_string", "azure_ad_token", "web_identity_token", "langfuse_secret",
 }
+
+// awsSecretKey is long enough to make a sentence of its usual label, "AWS Secret Access Key".
+const awsSecretKey = "secret_access_key"
 
 // idToken counts only as a whole name, because it is also the end of invalid_token.
 const idToken = "id_token"
@@ -28,7 +35,7 @@ func Suffixes() []string {
 }
 
 // Matches reports whether a name is id_token or ends in one of [Suffixes], regardless of case and separators, as
-// X-Api-Key does.
+// X-Api-Key does. A sentence such as "I forgot my password" is no name.
 func Matches(name string) bool {
 	for name != "" && isSeparator(name[len(name)-1]) {
 		name = name[:len(name)-1]
@@ -38,10 +45,26 @@ func Matches(name string) bool {
 	}
 	for _, suffix := range byLastLetter[name[len(name)-1]|lowerCaseBit] {
 		if endsIn(name, suffix) {
-			return true
+			return suffix == awsSecretKey || !isSentence(name)
 		}
 	}
 	return len(name) <= len(idToken) && endsIn(name, idToken)
+}
+
+func isSentence(name string) bool {
+	const minWords = 4
+	words := 0
+	for range strings.FieldsSeq(name) {
+		words++
+	}
+	return words >= minWords
+}
+
+// IsFlag reports whether a value is yes, no, true or false, in any case. Under a name such as has_password, it is a
+// feature and no secret.
+func IsFlag(value string) bool {
+	isWord := func(word string) bool { return len(word) == len(value) && strings.EqualFold(word, value) }
+	return slices.ContainsFunc([]string{"yes", "no", "true", "false"}, isWord)
 }
 
 const lowerCaseBit = 'a' - 'A'

@@ -62,7 +62,7 @@ func Classify(contentType string, data []byte) (kind Kind, text string) {
 	switch {
 	case kind != Multipart && !IsText(data):
 		return Binary, text
-	case kind == Text && isURLEncoded(text):
+	case kind == Text && IsURLEncoded(text):
 		return URLEncoded, text
 	}
 	return kind, text

@@ -105,16 +105,16 @@ type URLEncodedField struct {
 	Name, Value Span
 }
 
-// isURLEncoded recognizes a form by its shape, because curl gives any body the content type of a form.
-func isURLEncoded(text string) bool {
-	name, _, hasValue := strings.Cut(text, "=")
-	return hasValue && !strings.ContainsAny(name, `/,"<`) && !strings.ContainsAny(strings.TrimSpace(text), " \t\r\n")
+// IsURLEncoded recognizes a form by its shape, because curl gives any body the content type of a form.
+func IsURLEncoded(text string) bool {
+	end := strings.IndexAny(text, `=/,"<`)
+	return end >= 0 && text[end] == '=' && !strings.ContainsAny(strings.TrimSpace(text), " \t\r\n")
 }
 
 // URLEncodedFields yields the fields of a body of the kind [URLEncoded], and nothing for another text.
 func URLEncodedFields(text string) iter.Seq[URLEncodedField] {
 	return func(yield func(URLEncodedField) bool) {
-		if !isURLEncoded(text) {
+		if !IsURLEncoded(text) {
 			return
 		}
 		start := 0

@@ -17,19 +17,9 @@ import (
 // Frames yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
 // server-sent events. Their Index is their position in text. They are not validated.
 func Frames(text string) iter.Seq[gjson.Result] {
-	return withSuffix(text, "")
-}
-
-// TerminatedFrames is [Frames] for the result of [jsonview.Terminated], but does not copy complete JSON.
-func TerminatedFrames(data []byte) iter.Seq[gjson.Result] {
-	return withSuffix(jsonview.View(data), `"`)
-}
-
-// withSuffix yields the frames of text+suffix.
-func withSuffix(text, suffix string) iter.Seq[gjson.Result] {
 	return func(yield func(gjson.Result) bool) {
 		if !jsonview.StartsWithContainer(text) {
-			yieldEventData(text+suffix, yield)
+			yieldEventData(text, yield)
 			return
 		}
 		for position := 0; ; {
@@ -39,12 +29,8 @@ func withSuffix(text, suffix string) iter.Seq[gjson.Result] {
 			}
 			position += offset
 			var scanner jsonview.ValueScanner
-			n, hasEnded := scanner.Scan(text[position:])
-			raw := text[position : position+n]
-			if !hasEnded {
-				raw += suffix
-			}
-			if !yield(gjson.Result{Type: gjson.JSON, Raw: raw, Index: position}) {
+			n, _ := scanner.Scan(text[position:])
+			if !yield(gjson.Result{Type: gjson.JSON, Raw: text[position : position+n], Index: position}) {
 				return
 			}
 			position += n

@@ -31,12 +31,6 @@ func Parse(data []byte) gjson.Result {
 	return value
 }
 
-// Terminated returns a copy of data with a double quote appended, so that gjson can read JSON that was truncated inside
-// a string. In any other JSON, the extra quote is ignored.
-func Terminated(data []byte) string {
-	return string(data) + `"`
-}
-
 // FirstField returns the first of the named fields that is not empty.
 func FirstField(value gjson.Result, names ...string) gjson.Result {
 	for _, name := range names {
@@ -76,7 +70,11 @@ func HasAnyField(value gjson.Result, names ...string) bool {
 
 // IsEmpty reports whether a value is missing, null, "", {} or [].
 func IsEmpty(value gjson.Result) bool {
-	switch value.Raw {
+	return isEmptyJSON(value.Raw)
+}
+
+func isEmptyJSON(raw string) bool {
+	switch raw {
 	case "", "null", `""`, "{}", "[]":
 		return true
 	}

@@ -30,8 +30,13 @@ func (r *Redactor) inCharset(path string, source rewrite.Source, text []byte, ma
 	if !bytes.Equal(redacted.Data, text) {
 		body.Data, isEncoded = bodyparse.Encode(body.ContentType, body.Data, redacted.Data)
 	}
-	body = MaskCredentials(body) // A false charset can swallow the backslash before a quote, and so hide a field.
-	isMisread := r.hasRules && rewrite.Rewriter{Rules: r.Matcher}.HasMisreadValue(body.Data, jsonview.View(text))
+	// A false charset can swallow the backslash before a quote, and so hide a field.
+	encoded := source
+	encoded.Body = body
+	if body, err = r.maskCredentials(encoded); err != nil {
+		return payload.Body{}, err
+	}
+	isMisread := r.HasRules() && r.rewriter(r.matcher).HasMisreadValue(body.Data, jsonview.View(text))
 	if !isEncoded || isMisread || len(body.Data) > max(len(source.Body.Data), maxBytes) {
 		return payload.Body{}, rewrite.ErrUnsafe
 	}

@@ -56,6 +56,11 @@ type Rule struct {
 	Name string
 }
 
+func newRule(ruleType RuleType, entry string) Rule {
+	name, _, _ := strings.Cut(entry, "=")
+	return Rule{Type: ruleType, Name: name}
+}
+
 // CredentialsRule is the rule that masks credentials by default.
 var CredentialsRule = Rule{Type: TypeDefault, Name: "credentials"}
 
@@ -65,8 +70,7 @@ func listRules(sources []Rules) []Rule {
 	isListed := map[Rule]bool{}
 	add := func(ruleType RuleType, entries []string) {
 		for _, entry := range entries {
-			name, _, _ := strings.Cut(entry, "=")
-			if rule := (Rule{Type: ruleType, Name: name}); !isListed[rule] {
+			if rule := newRule(ruleType, entry); !isListed[rule] {
 				isListed[rule] = true
 				rules = append(rules, rule)
 			}

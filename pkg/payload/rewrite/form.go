@@ -14,29 +14,33 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// findInURLEncoded returns the edits for a form of the type application/x-www-form-urlencoded.
-func (p *pass) findInURLEncoded(text string, nesting int) []edit {
+// readURLEncoded reads a form of the type application/x-www-form-urlencoded.
+func (p *pass) readURLEncoded(text string, nesting int) []edit {
 	e := editor{pass: p, text: text}
 	for field := range bodyparse.URLEncodedFields(text) {
-		e.rewriteEscaped(field.Name, nesting)
-		if p.isSensitive("", bodyparse.UnescapeForm(field.Name.In(text))) {
-			e.replace(field.Value.Start, field.Value.End, payload.Mask)
-		} else {
-			e.rewriteEscaped(field.Value, nesting)
+		// The reader of prose decodes any valid escapes that UnescapeForm leaves.
+		name, value := bodyparse.UnescapeForm(field.Name.In(text)), bodyparse.UnescapeForm(field.Value.In(text))
+		e.readEscaped(field.Name, nil, name, nesting)
+		if label := p.labelFormField(name); !e.mask(label, field.Value, value) && field.Name != field.Value {
+			e.readEscaped(field.Value, label, value, nesting)
 		}
 	}
 	return e.edits
 }
 
-func (e *editor) rewriteEscaped(span payload.Span, nesting int) {
-	text := bodyparse.UnescapeForm(e.text[span.Start:span.End]) // findInText decodes any valid escapes that are left.
-	if edits := e.findInText(text, nesting); len(edits) > 0 {
+func (e *editor) readEscaped(span payload.Span, label *Label, text string, nesting int) {
+	if edits := e.readValue(label, text, nesting); len(edits) > 0 {
 		e.replace(span.Start, span.End, url.QueryEscape(applyToText(text, edits)))
 	}
 }
 
-// findInMultipart returns the edits for a multipart form. For a binary file, only the file name is redacted.
-func (p *pass) findInMultipart(form string) []edit {
+// labelFormField returns the label of a field of a form, which nests with brackets, as in user[password].
+func (p *pass) labelFormField(name string) *Label {
+	return p.label(strings.TrimRight(name, "[]"))
+}
+
+// readMultipart reads a multipart form. Of a binary file, only the name is read.
+func (p *pass) readMultipart(form string) []edit {
 	e := editor{pass: p, text: form}
 	for part := range bodyparse.FormParts(form) {
 		// Spare the header of a field up to its file name, or a rule for "name" would mask the name of every field.
@@ -44,34 +48,43 @@ func (p *pass) findInMultipart(form string) []edit {
 		if part.Name != "" {
 			_, header, _ = strings.Cut(header, "filename")
 		}
-		e.addAt(part.Header.End-len(header), p.findInText(header, 0))
+		e.addAt(part.Header.End-len(header), p.read(header, origin{}))
 
-		switch kind, text := part.Classify(form); {
-		case p.isSensitive("", part.Name):
-			e.replace(part.Content.Start, part.Content.End, payload.Mask)
-		case kind == bodyparse.Binary, kind == bodyparse.Multipart && !bodyparse.IsText(jsonview.Bytes(text)):
-			// Only a file can stay unread, and not one that is a text in an unknown charset.
-			isText := strings.HasPrefix(bodyparse.MediaType(part.ContentType), "text/") ||
-				!bodyparse.LooksBinary(jsonview.Bytes(text))
-			if !part.IsFile || (isText && !isMedia(part.ContentType, text)) {
-				p.fail()
-			}
+		label, raw := p.labelFormField(part.Name), part.Content.In(form)
+		switch {
+		case e.mask(label, part.Content, raw):
+		case p.isMasking:
+			kind := bodyparse.Sniff(part.ContentType, jsonview.Bytes(raw))
+			isFile := part.IsFile || kind != bodyparse.Text
+			e.addAt(part.Content.Start, p.read(raw, origin{nesting: maxNesting, kind: kind, isFile: isFile}))
 		default:
-			edits := p.findInPart(part, kind, text)
-			// The positions in a decoded text are not those in the form.
-			if raw := part.Content.In(form); text != raw && (len(edits) > 0 || p.hasMisreadValue(raw, text)) {
-				p.fail()
-				return nil
-			}
-			e.addAt(part.Content.Start, edits)
+			e.readPart(part, label)
 		}
 	}
 	return e.edits
 }
 
-func (p *pass) findInPart(part bodyparse.FormPart, kind bodyparse.Kind, text string) []edit {
-	if part.IsFile && !bodyparse.IsJSON(text) {
-		return p.findInFile(kind, text)
+func (e *editor) readPart(part bodyparse.FormPart, label *Label) {
+	kind, text := part.Classify(e.text)
+	data := jsonview.Bytes(text)
+	if kind == bodyparse.Binary || (kind == bodyparse.Multipart && !bodyparse.IsText(data)) {
+		// Only a file can stay unread, and not one that is a text in an unknown charset.
+		isText := strings.HasPrefix(bodyparse.MediaType(part.ContentType), "text/") || !bodyparse.LooksBinary(data)
+		if !part.IsFile || (isText && !isMedia(part.ContentType, text)) {
+			e.fail()
+		}
+		return
 	}
-	return p.findInText(text, maxNesting)
+	var edits []edit
+	if part.IsFile || kind == bodyparse.CSV {
+		edits = e.read(text, origin{nesting: maxNesting, kind: kind, isFile: true})
+	} else {
+		edits = e.readValue(label, text, maxNesting)
+	}
+	// The positions in a decoded text are not those in the form.
+	if raw := part.Content.In(e.text); text != raw && (len(edits) > 0 || e.hasMisreadValue(raw, text)) {
+		e.fail()
+		return
+	}
+	e.addAt(part.Content.Start, edits)
 }

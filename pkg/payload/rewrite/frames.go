@@ -6,120 +6,193 @@ SPDX-License-Identifier: Apache-2.0
 package rewrite
 
 import (
-	"slices"
+	"iter"
 	"strings"
-
-	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// walkDocuments returns the edits for a text for which bodyparse.IsJSON is true.
-func (w *walker) walkDocuments() []edit {
-	for span := range bodyparse.Documents(w.text) {
-		w.walkFrame(span)
+// readJSON reads a text that is a JSON string, or a sequence of objects and arrays of which the last may be truncated.
+func (p *pass) readJSON(text string, from origin) (edits []edit, isJSON bool) {
+	if p.isMasking && from.isFile && text[0] != '"' {
+		return p.maskJSON(text, from), true
+	}
+	if p.isMasking && !p.Matcher.MayMatch(text) {
+		return nil, false
+	}
+	tape := p.newTape()
+	defer p.releaseTape(tape)
+	before := p.checkpoint()
+	var w *walker
+	for start := skipSpace(text, 0); start < len(text); {
+		document, isValid := tape.Read(text, start)
+		next := skipSpace(text, document.End())
+		isLast := next == len(text)
+		if document.IsString() {
+			isValid = isValid && start == 0 && isLast && !document.IsOpen()
+		}
+		if !isValid || (!isLast && !jsonview.StartsWithContainer(text[next:])) {
+			p.discard(before)
+			return nil, false
+		}
+		if w == nil {
+			w = p.newWalker(text, from)
+			// Gemini sends its frames in an array.
+			w.isStream = w.hasProtocol && !p.source.IsRequest && !p.source.Decoder.Protocol().HasWholeFrames() &&
+				(!isLast || (document.IsArray() && p.source.Decoder.Family() == payload.FamilyLLM))
+		}
+		w.walkDocument(document, scope{})
+		start = next
+	}
+	edits = w.finish()
+	if w.hasProtocol && p.source.OnlyListsChanged != nil {
+		*p.source.OnlyListsChanged = w.document.IsObject() && isWithinLists(w.document, edits)
+	}
+	return edits, true
+}
+
+// isWithinLists reports whether all edits are within the fields of an object that are arrays.
+func isWithinLists(object jsonview.Value, edits []edit) bool {
+	for _, value := range object.Fields() {
+		for value.IsArray() && len(edits) > 0 && edits[0].start > value.Start() && edits[0].end < value.End() {
+			edits = edits[1:]
+		}
+	}
+	return len(edits) == 0
+}
+
+// maskJSON is readJSON for a body or a file in Mask, which may be malformed.
+func (p *pass) maskJSON(text string, from origin) []edit {
+	isStream := !p.source.IsRequest && strings.Contains(text, "\n{") && maySplitJSON(text)
+	if !isStream && !p.Matcher.MayMatch(text) {
+		return nil
+	}
+	tape := p.newTape()
+	defer p.releaseTape(tape)
+	w := p.newWalker(text, from)
+	w.isStream = isStream
+	for start := 0; p.err == nil; {
+		distance := strings.IndexAny(text[start:], "{[")
+		if distance < 0 {
+			break
+		}
+		document := tape.ReadLenient(text, start+distance)
+		w.walkDocument(document, scope{})
+		start = max(document.End(), start+distance+1)
 	}
 	return w.finish()
 }
 
-// walkEvents returns the edits for server-sent events. Data that is not JSON forms one text.
-func (w *walker) walkEvents() []edit {
-	for line := range bodyparse.EventLines(w.text) {
-		// Only the last frame can be truncated JSON. In an earlier frame, an unclosed "{" is plain text.
-		isLast := !strings.Contains(w.text[line.End:], "\n")
-		switch data := line.Data.In(w.text); {
+// maySplitJSON reports whether the strings of a stream may be the pieces of JSON with a field, as the arguments of a
+// tool are. No check of the whole stream can see a name in those.
+func maySplitJSON(text string) bool {
+	return strings.Contains(text, `\"`) || strings.Contains(text, `\u0022`)
+}
+
+// maskEvents is readEvents for any body or file in Mask. It also takes a line that begins with an object for a frame.
+func (p *pass) maskEvents(text string, from origin) []edit {
+	isStream := from.kind == bodyparse.Events && maySplitJSON(text)
+	if !isStream && !p.Matcher.MayMatch(text) {
+		return nil
+	}
+	tape := p.newTape()
+	defer p.releaseTape(tape)
+	w := p.newWalker(text, from)
+	w.isStream = isStream
+	for line := range bodyparse.EventLines(text) {
+		frame := line.Data
+		if !line.IsData {
+			frame = line.Span
+		}
+		if frame.Start = skipSpace(text[:frame.End], frame.Start); jsonview.StartsWithContainer(frame.In(text)) {
+			w.walkDocument(tape.ReadLenient(text[:frame.End], frame.Start), scope{})
+		}
+	}
+	return w.finish()
+}
+
+// readEvents reads server-sent events. Data that is not JSON forms one text.
+func (p *pass) readEvents(text string, from origin) []edit {
+	tape := p.newTape()
+	defer p.releaseTape(tape)
+	w := p.newWalker(text, from)
+	w.isStream = !p.source.Decoder.Protocol().HasWholeFrames()
+	for line := range bodyparse.EventLines(text) {
+		switch data := line.Data.In(text); {
 		case !line.IsData:
-			w.addAt(line.Start, w.findInText(line.In(w.text), w.nesting))
-		case data == "[DONE]":
-		case bodyparse.IsJSON(data) && (isLast || jsonview.IsValid(jsonview.ReplaceNonFinite(data))):
-			w.walkFrame(line.Data)
+			w.addAt(line.Start, p.read(line.In(text), origin{nesting: w.nesting}))
+		case data == "[DONE]", data == "":
 		default:
-			w.addPiece(place{}, piece{Span: line.Data}, data)
-		}
-	}
-	return w.finish()
-}
-
-func (w *walker) walkFrame(span payload.Span) {
-	raw := w.text[span.Start:span.End]
-	if span.End == len(w.text) && !jsonview.IsValid(raw) {
-		raw += `""` // This ends a string that is cut off, even after a backslash.
-	}
-	trimmed := strings.TrimLeft(raw, jsonview.LeadingSpace)
-	frame := gjson.Parse(trimmed)
-	frame.Index = span.Start + len(raw) - len(trimmed)
-	w.walk(frame, scope{columns: w.topColumns})
-}
-
-// place is the key that groups the pieces of one text. It is either the hash of their JSON path in a stream's frames,
-// or the text's number in the result of payload.SplitTexts.
-type place struct {
-	pathHash  uint64
-	splitText int
-}
-
-// piece locates one part of a split text in the body, such as the token in one frame of a stream.
-type piece struct {
-	payload.Span
-	isQuoted bool
-}
-
-// splitText collects the positions and the contents of one text's pieces.
-type splitText struct {
-	pieces []piece
-	texts  []string
-}
-
-func (w *walker) addPiece(at place, next piece, text string) {
-	const pieceBytes, splitTextBytes = 40, 100
-
-	if text == "" {
-		return
-	}
-	split := w.splitTexts[at]
-	if split == nil {
-		split = new(splitText)
-		w.splitTexts[at] = split
-		w.spend(splitTextBytes)
-	}
-	if w.spend(pieceBytes) {
-		split.pieces = append(split.pieces, next)
-		split.texts = append(split.texts, text)
-	}
-}
-
-// finish rewrites the split texts, and returns all edits in order.
-func (w *walker) finish() []edit {
-	// An unknown API may interleave several texts at one path, so a value that matches once may also remain in pieces.
-	mayInterleave := w.isStream && !w.source.IsRequest && w.source.Decoder.Family() == payload.FamilyGeneric
-	for _, split := range w.splitTexts {
-		if w.err != nil {
-			return nil
-		}
-		rewritten := slices.Clone(split.texts)
-		w.rewritePieces(rewritten, w.nesting)
-		for i, piece := range split.pieces {
-			switch {
-			case rewritten[i] == split.texts[i]:
-			case piece.isQuoted && mayInterleave:
-				w.fail()
-			case piece.isQuoted:
-				w.replace(piece.Start, piece.End, quote(rewritten[i]))
-			default:
-				w.replace(piece.Start, piece.End, rewritten[i])
+			if frame, isFrame := readFrame(tape, text, line.Data); isFrame {
+				w.walkDocument(frame, scope{})
+			} else {
+				w.addPiece(place{}, piece{Span: line.Data}, data)
 			}
 		}
 	}
-	if w.isBody && !w.source.IsRequest && len(w.edits) > 0 {
-		for _, span := range payload.OutputRepeats(jsonview.Bytes(w.text)) {
-			w.copies.replace(span.Start, span.End, "null")
-		}
-	}
-	return merge(append(w.copies.edits, w.edits...))
+	return w.finish()
 }
 
-func quote(text string) string {
-	return jsonview.View(jsonview.AppendQuoted(make([]byte, 0, len(text)+len(`""`)), text))
+// readFrame reads the part of a line that may be JSON. Only the last frame of a text can be truncated. In an earlier one,
+// an unclosed "{" is plain text.
+func readFrame(tape *jsonview.Tape, text string, span payload.Span) (frame jsonview.Value, isFrame bool) {
+	if !mayBeJSON(span.In(text)) {
+		return jsonview.Value{}, false
+	}
+	// With the line break, a frame that is not closed is malformed, or goes on beyond its line.
+	end := span.End + strings.IndexByte(text[span.End:], '\n') + 1
+	frame, isValid := tape.Read(text[:end], skipSpace(text[:span.End], span.Start))
+	isWhole := frame.End() <= span.End && skipSpace(text[:span.End], frame.End()) == span.End
+	return frame, isValid && isWhole && !frame.IsOpen()
+}
+
+// stringLines yields the non-empty lines of a text, each as an optional prefix such as "0:" and the rest.
+func stringLines(text string) iter.Seq2[string, payload.Span] {
+	return func(yield func(string, payload.Span) bool) {
+		start := 0
+		for line := range strings.Lines(text) {
+			span := payload.Span{Start: start, End: start + len(strings.TrimRight(line, "\r\n"))}
+			start += len(line)
+			prefix := ""
+			if len(line) > len("0:") && line[1] == ':' && line[0] != '"' {
+				prefix, span.Start = line[:1], min(span.Start+len("0:"), span.End)
+			}
+			if span.Start < span.End && !yield(prefix, span) {
+				return
+			}
+		}
+	}
+}
+
+// isStringLines reports whether a text is a stream with JSON on each line, and strings on several, as in the data
+// stream of Vercel's AI SDK.
+func isStringLines(text string) bool {
+	count := 0
+	for _, span := range stringLines(text) {
+		switch line := span.In(text); {
+		case !bodyparse.IsJSON(line) && (span.End < len(text) || line[0] != '"'):
+			return false
+		case line[0] == '"':
+			count++
+		}
+	}
+	return count > 1
+}
+
+// readStringLines reads a text for which isStringLines is true. The strings with the same prefix form one text.
+func (p *pass) readStringLines(text string, from origin) []edit {
+	tape := p.newTape()
+	defer p.releaseTape(tape)
+	w := p.newWalker(text, from)
+	w.isStream = true
+	for prefix, span := range stringLines(text) {
+		for start := skipSpace(text[:span.End], span.Start); start < span.End && p.err == nil; {
+			frame := tape.ReadLenient(text[:span.End], start)
+			w.walkDocument(frame, scope{label: p.label(prefix), pathHash: w.extendPath(0, prefix, 0)})
+			start = skipSpace(text[:span.End], frame.End())
+		}
+	}
+	return w.finish()
 }

@@ -9,6 +9,7 @@ import (
 	"encoding/base64"
 	"iter"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -35,8 +36,8 @@ var (
 	contentKey = regexp.MustCompile(`(data|bytes|blob|raw)$`)
 	// textlessKey matches the fields whose binary values are no content: IDs, signatures, hashes and vectors.
 	textlessKey = regexp.MustCompile(`(^id|_id|signature|integrity|embedding)$`)
-	// fileHeader matches the beginnings of gzip, ZIP, PDF, PNG and JPEG in base64.
-	fileHeader = regexp.MustCompile(`^(H4sI|UEsDB|JVBERi|iVBORw|/9j/)`)
+	// fileHeaders are the beginnings of gzip, ZIP, PDF, PNG and JPEG in base64.
+	fileHeaders = []string{"H4sI", "UEsDB", "JVBERi", "iVBORw", "/9j/"}
 )
 
 // Blob is base64 in a string.
@@ -128,7 +129,8 @@ func isEncodedFile(key, value string) bool {
 		mixesAlphabets := strings.Contains(value, "/") && (strings.Contains(value, "-") || strings.Contains(value, "_"))
 		return !mixesAlphabets && !textlessKey.MatchString(key)
 	}
-	return fileHeader.MatchString(value) || (len(firstLine)%4 == 0 && contentKey.MatchString(key))
+	isFile := slices.ContainsFunc(fileHeaders, func(header string) bool { return strings.HasPrefix(value, header) })
+	return isFile || (key != "" && len(firstLine)%4 == 0 && contentKey.MatchString(key))
 }
 
 // base64Length returns how many bytes at the beginning of a text are of either alphabet of RFC 4648, or padding.

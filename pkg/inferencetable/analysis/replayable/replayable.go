@@ -70,7 +70,7 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 func FindBlocker(d payload.Decoder, request payload.Body) Blocker {
 	request = request.InUTF8()
 	// Block agent calls and requests that name an MCP server, because a replay would run the tools again.
-	if _, hasMCPServer := payload.FindRemoteTools(request.Data); hasMCPServer || d.Family() == payload.FamilyAIAgent {
+	if hasMCPServer(request.Data) || d.Family() == payload.FamilyAIAgent {
 		return AgentCall
 	}
 	// On replay, the target would call the recorded webhook again.
@@ -163,4 +163,18 @@ func WithModel(path string, body []byte, model string) (string, []byte) {
 	}
 	span := payload.Span{Start: field.Index, End: field.Index + len(field.Raw)}
 	return path, payload.Replace(body, []payload.Span{span}, string(jsonview.AppendQuoted(nil, model)))
+}
+
+// hasMCPServer reports whether a request defines a remote MCP server, whose tools the model's server would call again.
+func hasMCPServer(request []byte) (hasServer bool) {
+	text := jsonview.View(request)
+	if !strings.Contains(text, "mcp") && !strings.Contains(text, `\u00`) && !payload.MayHaveCredential(text) {
+		return false
+	}
+	payload.ReadFrames(request, func(frame jsonview.Value, _ int) {
+		payload.VisitObjects(frame, func(list string, object jsonview.Value) {
+			hasServer = hasServer || payload.IsMCPServer(list, object)
+		})
+	})
+	return hasServer
 }

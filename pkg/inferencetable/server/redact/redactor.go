@@ -9,6 +9,7 @@ package redact
 
 import (
 	"bytes"
+	"net/http"
 	"strings"
 	"sync"
 
@@ -30,6 +31,8 @@ type Options struct {
 	Values []string
 	// Patterns are custom regular expressions whose matches are redacted, each as NAME=REGEXP.
 	Patterns []string
+	// Keep are exact values that Values and Patterns leave alone.
+	Keep []string
 }
 
 // AddFlags adds a flag for each option.
@@ -42,6 +45,8 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 			strings.Join(redaction.Kinds(), ", "))
 	flags.StringArrayVar(&o.Patterns, "redact-pattern", nil,
 		"custom pattern to redact, as `NAME=REGEXP` in RE2 syntax. A match is stored as <NAME>. Can be repeated")
+	flags.StringArrayVar(&o.Keep, "redact-keep", nil,
+		"exact `value` that --redact-values and --redact-pattern leave alone, such as a support address. Can be repeated")
 }
 
 // IsEnabled reports whether anything is redacted besides credentials.
@@ -58,8 +63,8 @@ type Redactor struct {
 // New returns a Redactor. If an option is invalid, the error names its command-line flag.
 func New(options Options) (*Redactor, error) {
 	redactor, err := redaction.New(
-		redaction.Labels{Fields: "--redact", Values: "--redact-values", Patterns: "--redact-pattern"},
-		redaction.Rules{Fields: options.Names, Values: options.Values, Patterns: options.Patterns})
+		redaction.Labels{Fields: "--redact", Values: "--redact-values", Patterns: "--redact-pattern", Keep: "--redact-keep"},
+		redaction.Rules{Fields: options.Names, Values: options.Values, Patterns: options.Patterns, Keep: options.Keep})
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +104,13 @@ func (r *Redactor) RedactJoined(x *table.Exchange) bool {
 	// An empty request body does not prove that the request had no sensitive values, except for a GET. The row may come
 	// from a copy of a KServe event that lacks its data.
 	isRequestUnseen := !x.HasWholeRequest() || (*x.RequestBytes == 0 && x.Method != "GET")
-	mayRepeatValue := x.LacksOutput() && r.MayRepeatValue(x.RequestRedacted, isRequestUnseen)
+	hasError := x.ErrorType != "" || x.Status >= http.StatusBadRequest
+	mayRepeatValue := x.HasFailed() || (x.LacksOutput() && r.HasRules())
+	mayRepeatValue = mayRepeatValue && r.MayRepeatValue(redaction.Failure{
+		IsRequestRedacted: x.RequestRedacted,
+		IsRequestUnseen:   isRequestUnseen,
+		IsOnlyCancelled:   x.IsCancelled() && !hasError,
+	})
 	if !mayRepeatValue || len(x.ResponseBody().Data) == 0 {
 		return false
 	}
@@ -184,23 +195,4 @@ func omitResponse(x *table.Exchange) {
 		x.ResponseID = "" // Other protocols echo text from the request as their ID.
 	}
 	x.Redacted = true
-}
-
-// Text redacts a text that is no body, such as the explanation of a score.
-func (r *Redactor) Text(text string) string {
-	text = string(redaction.MaskCredentials(payload.Body{Data: []byte(text)}).Data)
-	if !r.HasRules() {
-		return text
-	}
-	return r.Matcher.Redact(text)
-}
-
-// IsSensitiveField reports whether a path of fields, such as metadata.user_id, includes a sensitive name.
-func (r *Redactor) IsSensitiveField(path string) bool {
-	return r.Matcher.HasName(redaction.WithoutIndexes(path))
-}
-
-// IsSensitiveHeader reports whether a header has a sensitive name, or has something to redact in its value.
-func (r *Redactor) IsSensitiveHeader(name, value string) bool {
-	return r.HasRules() && (r.Matcher.HasName(name) || r.Matcher.Redact(value) != value)
 }

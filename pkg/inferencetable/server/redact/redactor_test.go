@@ -151,7 +151,7 @@ func TestValuesInText(t *testing.T) {
 		"https://example.com/?pin=«12&34»&lang=de and pass%77ord=«a%20b1»",
 		"Server=db;Password=«a;b»;User=sa",
 		`Run f({'pin': '«a b»', "hash": "«c\"d\\»", "ssn": «[1, [2]]», "a": 1})`,
-		`{"pin":«1»,"a":2} is what I sent`,
+		`{"pin":«1→"***"»,"a":2} is what I sent`,
 		"**Password:** «x», **PIN**: «y»",
 		"'pin' => '«x»'",
 		"<user><Password>«x y»</Password> Hello </user> <pin>text<b>",

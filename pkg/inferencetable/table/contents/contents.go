@@ -122,7 +122,7 @@ func Response(d payload.Decoder, body payload.Body) payload.Payload {
 	case protocol == payload.ProtocolMCP:
 		decodeMCPResponse(body, &p)
 	case protocol == payload.ProtocolJSONRPC:
-		for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
+		for frame := range bodyparse.Frames(terminated(body.Data)) {
 			decodeRPCError(frame, &p)
 		}
 	case protocol == payload.ProtocolOpenInference:
@@ -183,5 +183,11 @@ func Predicts(d payload.Decoder) bool {
 
 // parseCopy parses a copy of data lazily. It also reads the beginning of a truncated string.
 func parseCopy(data []byte) gjson.Result {
-	return gjson.Parse(strings.TrimLeft(jsonview.Terminated(data), jsonview.LeadingSpace))
+	return gjson.Parse(strings.TrimLeft(terminated(data), jsonview.LeadingSpace))
+}
+
+// terminated returns a copy of data with a double quote appended, so that gjson can read JSON that was truncated inside
+// a string. In any other JSON, the extra quote is ignored.
+func terminated(data []byte) string {
+	return string(data) + `"`
 }

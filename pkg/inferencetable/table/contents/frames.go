@@ -27,7 +27,7 @@ func collectResponse(
 	c := payload.Collector{IsStream: p.IsStream, OnUnknown: func(at payload.Position, value gjson.Result, depth int) {
 		unknown.add(int(maphash.Comparable(unknown.seed, at)), value, depth)
 	}}
-	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
+	for frame := range bodyparse.Frames(terminated(body.Data)) {
 		collect(&c, frame)
 	}
 	if mayBeCumulative {

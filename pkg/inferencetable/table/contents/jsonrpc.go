@@ -38,7 +38,7 @@ func decodeA2AResponse(body payload.Body, p *payload.Payload) {
 		collectA2AParts(&c, payload.Cursor{Position: payload.Position{Item: items[id]}}, artifact)
 	}
 
-	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
+	for frame := range bodyparse.Frames(terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		event := payload.A2AEvent(frame)
 		jsonview.SetLabel(&p.Session, event.Get("contextId"))
@@ -84,7 +84,7 @@ func decodeMCPRequest(body payload.Body, p *payload.Payload) {
 
 func decodeMCPResponse(body payload.Body, p *payload.Payload) {
 	var c payload.Collector
-	for frame := range bodyparse.Frames(jsonview.Terminated(body.Data)) {
+	for frame := range bodyparse.Frames(terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		result := frame.Get("result")
 		c.Read(payload.Cursor{}, jsonview.FirstField(result, "content", "contents", "messages"))

@@ -21,7 +21,7 @@ const excerptMarginBytes = 256
 // which the caller stores anyway. The excerpts can share the body's memory.
 func Supplement(body []byte, readable string) []string {
 	var lines []string
-	for _, split := range payload.SplitTexts(body) {
+	for _, split := range SplitTexts(body) {
 		if split.Text != readable {
 			lines = append(lines, excerptsAround(split.Text, split.Seams)...)
 		}

@@ -55,7 +55,7 @@ func logs(size int) string {
 
 func TestFewFalseMatchesInLogs(t *testing.T) {
 	text := logs(2 << 20)
-	matches := newFinder(t, values.Kinds()).Find(text)
+	matches, _ := newFinder(t, values.Kinds()).Find(text)
 	for _, m := range matches[:min(len(matches), 20)] {
 		t.Logf("%s: %q after %q", m.Placeholder, text[m.Start:m.End], text[max(0, m.Start-30):m.Start])
 	}

@@ -30,9 +30,18 @@ var apiKeys = []struct {
 	{[]string{"sk_live_", "sk_test_", "rk_live_", "rk_test_", "whsec_"}, isAlnum, 20},
 	// Hugging Face: "User access tokens" in the documentation of the Hub.
 	{[]string{"hf_"}, isAlnum, 30},
+	// Google AI Studio, xAI, Groq, NVIDIA and Perplexity. Their models and repositories begin alike, and are shorter.
+	{[]string{"AQ.", "nvapi-"}, isBase64URL, 30},
+	{[]string{"xai-", "gsk_", "pplx-"}, isAlnum, 30},
+	// Databricks: personal access tokens.
+	{[]string{"dapi"}, func(b byte) bool { return isHex(b) || b == '-' }, 32},
+	// Amazon Bedrock: long-term and short-term API keys.
+	{[]string{"ABSK", "bedrock-api-key-"}, isBase64, 30},
 }
 
 func isDottedBase64URL(b byte) bool { return isBase64URL(b) || b == '.' }
+
+func isBase64(b byte) bool { return isAlnum(b) || isOneOf(b, "+/=") }
 
 func apiKeyInitials() (initials string) {
 	for _, key := range apiKeys {
@@ -61,7 +70,76 @@ func findBearerToken(text string, i int) (start, end int) {
 	if start > len(text) || !strings.EqualFold(text[i:start], scheme) {
 		return 0, 0
 	}
-	return start, tokenEnd(text, start, func(b byte) bool { return isAlnum(b) || isOneOf(b, "-._~+/=") }, 8)
+	return start, tokenEnd(text, start, isToken68, 8)
+}
+
+// isToken68 reports whether a byte can be in the credentials of RFC 9110, section 11.2.
+func isToken68(b byte) bool { return isAlnum(b) || isOneOf(b, "-._~+/=") }
+
+const authorizationHeader = "authorization"
+
+// findAuthorization finds the credentials of the header Authorization at i, in any scheme or without one. It also reads
+// the header in code, as in headers["Authorization"] = "Basic dXNlcjpwdw==".
+func findAuthorization(text string, i int) (start, end int) {
+	const minCredentialBytes, maxSchemeBytes = 4, 32
+
+	if i += len(authorizationHeader); i > len(text) || !hasSuffixFold(text[:i], authorizationHeader) {
+		return 0, 0
+	}
+	operator := skip(text, i, func(b byte) bool { return isOneOf(b, "\"'`\\]* ") })
+	isArgument := at(text, operator) == ',' && isOneOf(at(text, i), `"'\`)
+	if !isArgument && !isOneOf(at(text, operator), ":=") {
+		return 0, 0
+	}
+	scheme := skip(text, operator+1, func(b byte) bool { return isOneOf(b, "\"'`\\[=>* \t") })
+	schemeEnd := skip(text[:min(len(text), scheme+maxSchemeBytes)], scheme, isBase64URL)
+	if end = tokenEnd(text, scheme, isToken68, 16); end > 0 && !strings.HasPrefix(text[scheme:], "AWS4-") {
+		return scheme, end
+	}
+	if schemeEnd == scheme || at(text, schemeEnd) != ' ' {
+		return 0, 0
+	}
+
+	start = skip(text, schemeEnd, func(b byte) bool { return b == ' ' })
+	end = skip(text, start, func(b byte) bool { return isToken68(b) || b == ':' })
+	if equals := skip(text, start, isBase64URL); equals > start && at(text, equals) == '=' {
+		if next := at(text, equals+1); isAlnum(next) || (isOneOf(next, `"\`) && isWord(text[start:equals])) {
+			return start, parametersEnd(text, start)
+		}
+	}
+	end = skipBack(text, end, func(b byte) bool { return b == '.' || b == ':' })
+	if end-start < minCredentialBytes || isWord(text[start:end]) {
+		return 0, 0
+	}
+	return start, end
+}
+
+// parametersEnd returns the end of credentials such as Digest's username="ada", response=6629fae4.
+func parametersEnd(text string, i int) int {
+	for {
+		i = skip(text, i, isBase64URL) + len("=")
+		quote := skip(text, i, func(b byte) bool { return b == '\\' })
+		if at(text, quote) == '"' {
+			i = min(len(text), skip(text, quote+1, func(b byte) bool { return !isOneOf(b, "\"\r\n") }))
+			if at(text, i) == '"' {
+				i++
+			}
+		} else {
+			i = skip(text, i, func(b byte) bool { return b > ' ' && !isOneOf(b, "\"'`\\,") })
+		}
+		next := skip(text, i, func(b byte) bool { return b == ',' || b == ' ' })
+		if equals := skip(text, next, isBase64URL); at(text, i) != ',' || equals == next || at(text, equals) != '=' {
+			return i
+		}
+		i = next
+	}
+}
+
+// isWord reports whether a text is a word of prose, or a placeholder such as YOUR_TOKEN.
+func isWord(text string) bool {
+	const longestWord = 20
+	isPlaceholder := skip(text, 0, func(b byte) bool { return isUpper(b) || b == '_' }) == len(text)
+	return isPlaceholder || (len(text) <= longestWord && isLetter(text[0]) && skip(text, 1, isLower) == len(text))
 }
 
 // tokenEnd returns the end of the secret that starts at i and consists of bytes in class, without trailing dots. It
@@ -148,7 +226,7 @@ func findPrivateKey(text string, i int) (start, end int) {
 	const minRun, maxGap = 32, 128
 	end = body
 	for next := body; next < limit && next-end < maxGap; next++ {
-		run := skip(text, next, func(b byte) bool { return isAlnum(b) || isOneOf(b, "+/=") })
+		run := skip(text, next, isBase64)
 		isNextLine := run > next && next-end <= len("\r\n") && (run == len(text) || isOneOf(text[run], "\r\n\\"))
 		if run-next >= minRun || isNextLine {
 			end = run

@@ -123,11 +123,13 @@ func isUnixTime(digits string) bool {
 	return len(digits) >= 10 && len(digits)%3 == 1 && digits >= "15" && digits < "2"
 }
 
+// labelReach is how many bytes before a number a label may begin.
+const labelReach = 48
+
 // isLabelled reports whether one of the labels is among the last n words before start, with no number in between.
 // phoneNumber and phone_number count as two words each. A non-ASCII label may match within a word.
 func isLabelled(text string, start, n int, labels []string) bool {
-	const reach = 48
-	text = text[max(0, start-reach):start]
+	text = text[max(0, start-labelReach):start]
 	text = text[skipBack(text, len(text), func(b byte) bool { return !isDigit(b) }):]
 	for ; n > 0 && text != ""; n-- {
 		end := skipBack(text, len(text), func(b byte) bool { return !isLetter(b) })

@@ -128,7 +128,8 @@ func newFinder(t testing.TB, kinds []string, patterns ...string) *values.Finder 
 func redact(finder *values.Finder, text string) string {
 	var out strings.Builder
 	end := 0
-	for _, m := range finder.Find(text) {
+	matches, _ := finder.Find(text)
+	for _, m := range matches {
 		out.WriteString(text[end:m.Start] + m.Placeholder)
 		end = m.End
 	}
@@ -194,7 +195,8 @@ func FuzzFind(f *testing.F) {
 	finder := newFinder(f, values.Kinds(), `ID=ID\d{3}|EMAIL`)
 	f.Fuzz(func(t *testing.T, text string) {
 		end := 0
-		for _, m := range finder.Find(text) {
+		matches, _ := finder.Find(text)
+		for _, m := range matches {
 			if m.Start < end || m.End <= m.Start || m.End > len(text) {
 				t.Fatalf("%+v is empty, out of order or outside %q", m, text)
 			}
