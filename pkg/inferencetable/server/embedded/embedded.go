@@ -65,6 +65,7 @@ func Open(options Options) (*Server, error) {
 	}
 	current, rememberedFlags := remembered.with(options)
 	options.Redact.Names, options.Redact.Values, options.Redact.Patterns = current.Names, current.Values, current.Patterns
+	options.Redact.Keep = current.Keep
 
 	s := &Server{RememberedFlags: rememberedFlags}
 	s.Server, err = server.Open(options.serverOptions(), func(given server.DatabaseOptions) (server.Database, error) {

@@ -29,6 +29,7 @@ type policy struct {
 	Names             []string `json:"redact,omitempty"`
 	Values            []string `json:"redact_values,omitempty"`
 	Patterns          []string `json:"redact_patterns,omitempty"`
+	Keep              []string `json:"redact_keep,omitempty"`
 	RetentionDays     int      `json:"retention_days,omitempty"`
 	BodyRetentionDays int      `json:"body_retention_days,omitempty"`
 	Senders           Senders  `json:"senders,omitzero"`
@@ -85,6 +86,7 @@ func (p policy) with(options Options) (next policy, rememberedFlags []string) {
 	p.Names = rules("--redact", options.Redact.Names, p.Names)
 	p.Values = rules("--redact-values", options.Redact.Values, p.Values)
 	p.Patterns = rules("--redact-pattern", options.Redact.Patterns, p.Patterns)
+	p.Keep = rules("--redact-keep", options.Redact.Keep, p.Keep)
 	if options.DB.RetentionDays > 0 || options.HasRetentionFlag {
 		p.RetentionDays = options.DB.RetentionDays
 	}

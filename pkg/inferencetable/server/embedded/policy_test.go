@@ -58,6 +58,9 @@ func TestTableRemembersItsRedaction(t *testing.T) {
 		{"--redact-values=invalid", "", ""},
 		{"--redact=other", "1234", "--redact-values --redact-pattern"},
 		{"--redact-pattern=", "1234 T-7", "--redact --redact-values"},
+		{"--redact-keep=ada@example.com", "1234 ada@ T-7", "--redact --redact-values"},
+		{"", "1234 ada@ T-7", "--redact --redact-values --redact-keep"},
+		{"--redact-keep=", "1234 T-7", "--redact --redact-values"},
 		{"--redact= --redact-values=", "1234 ada@ T-7", ""},
 		{"", "1234 ada@ T-7", ""},
 	} {
