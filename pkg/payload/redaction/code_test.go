@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package redaction_test
 
 import (
+	"encoding/json"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -70,7 +71,8 @@ func TestHarmlessCodeNeverUncoversASecret(t *testing.T) {
 			for range random.IntN(6) {
 				code.WriteString(harmlessCode[random.IntN(len(harmlessCode))] + "\n")
 			}
-			if got, want := redactRequest(redactor, message("Fix:\n"+code.String()+secret)), message("Fix:\n"+code.String()+redacted); canonical(got) != want {
+			before := "Fix:\n" + code.String()
+			if got, want := redactRequest(redactor, message(before+secret)), message(before+redacted); canonical(got) != want {
 				t.Errorf("\n got %s\nwant %s", got, want)
 				break
 			}
@@ -88,4 +90,34 @@ func TestWrongGuessHidesNoSecret(t *testing.T) {
 	if got := redactor.Text(text); strings.Contains(got, "MADEUP") {
 		t.Errorf("got %q", got)
 	}
+}
+
+// Each of these would take minutes if a reader went to the end for each name, quote or bracket.
+func TestRepeatedOpeningsTakeLinearTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
+	redactor := newRedactor(t, redaction.Rules{Fields: []string{"pin"}, Values: redaction.Kinds()})
+	for _, opening := range []string{"pin=[", "pin=", `["a",`, "x\",\"y\n", "pin:\n ", "authorization: a b=c,", "a=1+"} {
+		text := "Fix:\na,pin\n1,2\n" + strings.Repeat(opening, 50_000) + strings.Repeat("]", 50_000) + " end"
+		if got := redactRequest(redactor, message(text)); strings.Contains(got, "1,2") {
+			t.Errorf("%q: got %.100s", opening, got)
+		}
+	}
+}
+
+func FuzzText(f *testing.F) {
+	for secret := range secrets {
+		f.Add(secret)
+	}
+	for _, code := range harmlessCode {
+		f.Add(code)
+	}
+	redactor := newRedactor(f, redaction.Rules{Fields: []string{"salary"}, Values: redaction.Kinds()})
+	f.Fuzz(func(t *testing.T, text string) {
+		redactRequest(redactor, text)
+		if got := redactRequest(redactor, message(text)); got != "omitted" && !json.Valid([]byte(got)) {
+			t.Errorf("%q became %q", text, got)
+		}
+	})
 }

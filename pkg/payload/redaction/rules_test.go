@@ -87,6 +87,9 @@ func TestFormsOfValues(t *testing.T) {
 		`{"cc_num":[«4111111111111111→"<CREDIT_CARD>"», 4111111111111112, 12],"at":4111111111111111}`,
 		`{"card":«4111111111111111.0→"<CREDIT_CARD>"»,"pan":«4.111111111111111E15→"<CREDIT_CARD>"»}`,
 		`{"card_created":1799168632281000,"card_score":0.4111111111111111}`,
+		`["{\"ssn\":\"«219099999→<US_SSN>»\"}","{\"a\":1,\"ssn\":\"«219099999→<US_SSN>»\"}"]`,
+		"See:\ncard,visa\nssn,«219099999→<US_SSN>»\nphone,«4155550132"+phone,
+		"| Field | Value |\n|---|---|\n| Salary | none |\n| City | Ulm |\n",
 		"order,phone\n7301550132,«4155550132"+phone+"\n",
 
 		"Authorization: Basic «dXNlcjpwdw=="+secret+"\nAccept: a",
@@ -120,6 +123,7 @@ func TestTablesInProse(t *testing.T) {
 func TestLinesOfJSONStrings(t *testing.T) {
 	checkSamples(t, newRedactor(t, redaction.Rules{Values: []string{"email"}}),
 		"\"To\"\n\" «mar→<EMAIL_ADDRESS>»\"\n\"«a@example→»\"\n\"«.org→» now\"\n",
+		"\"a\"\n\"b\"]",
 		"f:{\"id\":1}\n0:\"«mar→<EMAIL_ADDRESS>»\"\ng:\"Hm \"\n0:\"«a@example.org→»\"\nd:{}\n",
 	)
 }

@@ -191,7 +191,7 @@ func (p *pass) readStringLines(text string, from origin) []edit {
 		for start := skipSpace(text[:span.End], span.Start); start < span.End && p.err == nil; {
 			frame := tape.ReadLenient(text[:span.End], start)
 			w.walkDocument(frame, scope{label: p.label(prefix), pathHash: w.extendPath(0, prefix, 0)})
-			start = skipSpace(text[:span.End], frame.End())
+			start = skipSpace(text[:span.End], max(frame.End(), start+1))
 		}
 	}
 	return w.finish()

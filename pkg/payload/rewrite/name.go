@@ -15,7 +15,7 @@ import (
 type name struct {
 	text  string
 	label *Label
-	// isHarmless is true if the name itself needs no edit.
+	// isHarmless is true if the name itself is known to need no edit.
 	isHarmless bool
 	// isValueField, isToolList and isSchema cache the functions of those names. isIndex is true for a number.
 	isValueField, isToolList, isSchema, isIndex bool
@@ -64,10 +64,15 @@ func (p *pass) lookUpName(parent *name, text string) *name {
 	if n := p.names.known[nameKey{parent, text}]; n != nil {
 		return n
 	}
+	isCached := len(p.names.known) < maxCached && len(text) <= maxCachedBytes && !p.sparesNames
+	if isCached {
+		text = strings.Clone(text) // It may be in a buffer that is used again.
+	}
 	n := &name{
+		isCached:      isCached,
 		text:          text,
 		label:         p.Matcher.Label(clipName(parent.text), text),
-		isHarmless:    p.isMasking || len(p.read(text, origin{nesting: maxNesting})) == 0,
+		isHarmless:    p.isMasking || (isCached && len(p.read(text, origin{nesting: maxNesting})) == 0),
 		isValueField:  isValueField(text),
 		isToolList:    payload.IsToolList(text),
 		isSchema:      payload.IsSchemaField(text),
@@ -77,11 +82,10 @@ func (p *pass) lookUpName(parent *name, text string) *name {
 	}
 	n.describesTensor = text == "name" || text == "shape" || text == "datatype"
 	n.needsOutline = n.describesTensor || n.isValueField
-	if n.isCached = len(p.names.known) < maxCached && len(text) <= maxCachedBytes; n.isCached {
+	if isCached {
 		if p.names.known == nil {
 			p.names.known = map[nameKey]*name{}
 		}
-		n.text = strings.Clone(text) // It may be in a buffer that is used again.
 		p.names.known[nameKey{parent, n.text}] = n
 	}
 	return n

@@ -41,7 +41,8 @@ type embeddedTable struct {
 	hasPlainHeader bool
 }
 
-// readTables reads the tables with a labelled column in prose, and returns those of their cells that are certain.
+// readTables reads the tables with a labelled column in prose, and returns the cells for which the
+// words before them in the text are only the names of columns.
 func (e *editor) readTables(nesting int) (cells []payload.Span) {
 	rows := rowScanner{editor: e}
 	previous := ""
@@ -56,7 +57,10 @@ func (e *editor) readTables(nesting int) (cells []payload.Span) {
 				next, cells = rows.readRows(table, next, nesting, cells)
 			}
 		}
-		previous, start = line, next
+		if !isRuleLine(line) {
+			previous = line
+		}
+		start = next
 	}
 	return cells
 }
@@ -118,8 +122,10 @@ func (s *rowScanner) readHeader(start int, line, previous string) (table embedde
 		for i, cell := range s.cells {
 			names[i], _ = bodyparse.UnquoteCSV(cell.In(s.text))
 		}
-		continuesTable := strings.Count(previous, string(separator)) == len(names)-1 && !isRuleLine(previous)
-		if !s.mayBeHeader(names, continuesTable && !strings.HasSuffix(strings.TrimSpace(previous), string(separator))) {
+		// A title can be filled up with empty cells.
+		isBelowTitle := strings.IndexByte(strings.Trim(previous, tableSeparators+" \r\n"), separator) < 0
+		continuesTable := !isBelowTitle && strings.Count(previous, string(separator)) == len(names)-1
+		if (continuesTable && separator == '|') || !s.mayBeHeader(names, continuesTable) {
 			continue
 		}
 		isIndented := line[0] == ' ' || (line[0] == '\t' && separator != '\t')
@@ -162,13 +168,13 @@ func (s *rowScanner) mayBeHeader(names []string, continuesTable bool) bool {
 	return count > 1 && (!hasNumber || !continuesTable)
 }
 
-// readRows reads the rows from start on, and returns the offset of the first line that is none. It appends the cells
-// that are certain.
+// readRows reads the rows from start on, and returns the offset of the first line that is none. It appends to the
+// result of readTables.
 func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []payload.Span) (int, []payload.Span) {
 	// These bound the search for the quote that closes a cell of several lines.
 	const maxRowBytes, maxStrayQuotes = 64 << 10, 8
 
-	for first, isCertain := start, false; start < len(s.text) && s.err == nil; {
+	for isCertain, hasData := false, false; start < len(s.text) && s.err == nil; {
 		line := lineAt(s.text, start)
 		if isRuleLine(line) {
 			start, isCertain = start+len(line), true
@@ -196,7 +202,7 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 		if len(s.cells) == table.width {
 			isRow = !isLoose || s.isLooseRow(table)
 		}
-		if !isRow && (start == first || len(s.cells) != table.width) {
+		if !isRow && (!hasData || len(s.cells) != table.width) {
 			break
 		}
 		if !isRow {
@@ -206,12 +212,26 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 		for i, cell := range s.cells {
 			s.readCell(cell, table.columns.at(i, len(s.cells)), nesting)
 		}
-		if !isLoose && len(s.cells) == table.width && s.spend(len(s.cells)*stringBytes) {
-			cells, isCertain = append(cells, s.cells...), true
+		if !isLoose && len(s.cells) == table.width {
+			if !hasData {
+				cells = append(cells, s.cellsBelowHeader()...)
+			}
+			isCertain = true
 		}
+		hasData = true
 		start = next
 	}
 	return start, cells
+}
+
+// cellsBelowHeader returns the cells of the first row up to one that may label the next, as in a table of keys and values.
+func (s *rowScanner) cellsBelowHeader() []payload.Span {
+	for i, cell := range s.cells {
+		if s.label(clipName(cell.In(s.text))).hasHint() {
+			return s.cells[:i]
+		}
+	}
+	return s.cells
 }
 
 // isLooseRow reports whether the latest row is data, although it is spaced like prose.
@@ -240,7 +260,7 @@ func isNoWord(text string) bool {
 
 // isRuleLine reports whether a line only divides the rows of a table, as |---|---| does.
 func isRuleLine(line string) bool {
-	return strings.Contains(line, "-") && strings.Trim(line, "-+|: \r\n") == ""
+	return strings.TrimLeft(line, "-+|: \r\n") == "" && strings.Contains(line, "-")
 }
 
 // maskTable is the reader of tables for a body or a file in Mask. It looks only at one that names a credential at its
