@@ -306,6 +306,15 @@ spec:
                           type: string
                         type: array
                         x-kubernetes-list-type: atomic
+                      keep:
+                        description: Keep lists exact values that this logger's values
+                          and patterns leave alone, such as a support address. The
+                          rules of other bindings and of the ConfigMap config-logger
+                          still replace them.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
                       patterns:
                         description: Patterns lists regular expressions in RE2 syntax,
                           each as NAME=REGEXP. A match becomes <NAME>.

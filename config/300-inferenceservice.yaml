@@ -1132,6 +1132,15 @@ spec:
                               type: string
                             type: array
                             x-kubernetes-list-type: atomic
+                          keep:
+                            description: Keep lists exact values that this logger's
+                              values and patterns leave alone, such as a support address.
+                              The rules of other bindings and of the ConfigMap config-logger
+                              still replace them.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
                           patterns:
                             description: Patterns lists regular expressions in RE2
                               syntax, each as NAME=REGEXP. A match becomes <NAME>.
@@ -3776,6 +3785,15 @@ spec:
                               type: string
                             type: array
                             x-kubernetes-list-type: atomic
+                          keep:
+                            description: Keep lists exact values that this logger's
+                              values and patterns leave alone, such as a support address.
+                              The rules of other bindings and of the ConfigMap config-logger
+                              still replace them.
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
                           patterns:
                             description: Patterns lists regular expressions in RE2
                               syntax, each as NAME=REGEXP. A match becomes <NAME>.
@@ -6084,6 +6102,15 @@ spec:
                             description: 'Fields lists the names of fields, columns
                               and tensors whose values become ***, such as salary.
                               In text, the value after NAME: or NAME= is replaced.'
+                            items:
+                              type: string
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          keep:
+                            description: Keep lists exact values that this logger's
+                              values and patterns leave alone, such as a support address.
+                              The rules of other bindings and of the ConfigMap config-logger
+                              still replace them.
                             items:
                               type: string
                             type: array

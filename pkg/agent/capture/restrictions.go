@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package capture
 
 import (
-	"slices"
-
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -24,13 +22,8 @@ func restrictionsAfter(previous *agentconfig.Settings, next agentconfig.Settings
 	if previous == nil || !next.Off {
 		return next
 	}
-	restrictions := *previous
-	if next.Payload != agentconfig.PayloadAll || next.SinkRefused {
-		restrictions.Payload = agentconfig.PayloadNone
-	}
-	restrictions.Redact = restrictions.Redact.Union(next.Redact)
-	headers := slices.Concat(restrictions.MoreOptOutHeaders, next.OptOutHeaders())
-	slices.Sort(headers)
-	restrictions.MoreOptOutHeaders = slices.Compact(headers)
+	restrictions, added := *previous, next.Restrictions()
+	added.OmitsBodies = added.OmitsBodies || next.SinkRefused
+	restrictions.Restrict(added)
 	return restrictions
 }

@@ -39,10 +39,14 @@ func newOrigin(s *agentconfig.Settings) Origin {
 	for _, attribute := range s.RequestAttributes() {
 		names = append(names, attribute.Name)
 	}
+	var rules any = s.Redact // Spools store this digest, so rules without exceptions keep their form.
+	if sources := s.Restrictions().Redact; sources.HasExceptions() {
+		rules = sources
+	}
 	return Origin{
-		Restrictions: digest(s.Payload, s.OptOutHeaders(), s.Redact, s.Paths, s.Mode, s.DeniedValues, s.DeniedHeaders,
+		Restrictions: digest(s.Payload, s.OptOutHeaders(), rules, s.Paths, s.Mode, s.DeniedValues, s.DeniedHeaders,
 			s.KServeHeaders, names, s.IsUnconfirmed),
-		Redaction:     digest(s.Redact),
+		Redaction:     digest(rules),
 		Attributes:    names,
 		IsUnconfirmed: s.IsUnconfirmed,
 	}
@@ -106,7 +110,7 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	e = b.restrictAttributes(e, origin, ban != "")
 
 	// Redacting twice could change a placeholder, or omit the body of a failure for no reason.
-	if origin.Redaction != b.origin.Redaction {
+	if !b.isRedacted(origin) {
 		hadData := len(e.Data()) > 0
 		var ok bool
 		if e, ok = b.Redact(e); !ok || (hadData && len(e.Data()) == 0) {
@@ -115,6 +119,16 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	}
 	result.Event = e
 	return result
+}
+
+// isRedacted reports whether an event has passed b's rules, with their exceptions or without them.
+func (b *Builder) isRedacted(origin Origin) bool {
+	if origin.Redaction == b.origin.Redaction {
+		return true
+	}
+	strictRules := b.settings.Redact
+	strictRules.Keep = nil
+	return origin.Redaction == digest(strictRules)
 }
 
 // findBan returns the Omitted* reason if b's settings forbid the body of e, and otherwise an empty string.

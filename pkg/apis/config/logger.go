@@ -57,6 +57,11 @@ type Logger struct {
 	AllowedURIHosts []string
 }
 
+// Restrictions returns the restrictions that add to those of every logger.
+func (l *Logger) Restrictions() agentconfig.Restrictions {
+	return agentconfig.NewRestrictions(l.Payload, "", l.Redact)
+}
+
 // loggerParsers maps each key of config-logger to the method that parses its value.
 var loggerParsers = map[string]func(l *Logger, value string) error{
 	DefaultSinkKey:         (*Logger).parseDefaultSink,

@@ -182,11 +182,9 @@ func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink
 		return
 	}
 
-	logger = new(*logger)
 	m.restrictions = slices.Concat(
-		selection.NewRestrictions(m.Logger, logger.EventSpec), m.restrictions.NotFrom(m.Logger), s.configRestrictions())
-	logger.EventSpec = m.restrictions.Apply(logger.EventSpec)
-	m.eventSpec = logger.EventSpec
+		selection.NewRestrictions(m.Logger, logger.Restrictions()), m.restrictions.NotFrom(m.Logger), s.configRestrictions())
+	m.mode = logger.Mode
 	if ref := s.findSinkRef(logger); ref != nil {
 		m.SinkRef = &loggerspec.ObjectReference{
 			APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: cmp.Or(ref.Namespace, s.Namespace),
@@ -197,7 +195,9 @@ func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink
 	}
 	// Ignore the problems that Resolve finds with the default policy. The controller knows the cluster's actual deny
 	// lists, and reports such problems in its status.
-	dynamic, _ := loggerspec.Resolve(logger.ToSpec(), m.Metadata, loggerspec.DefaultPolicy())
+	policy := loggerspec.DefaultPolicy()
+	policy.Restrictions = m.restrictions.Union()
+	dynamic, _ := loggerspec.Resolve(logger.ToSpec(), m.Metadata, policy)
 	if dynamic != nil {
 		if config.HasController() {
 			record := m.service.Spec.Template.Annotations[bindings.LastValuesAnnotationKey]

@@ -66,7 +66,7 @@ type ListedModel struct {
 func describeModel(s *Snapshot, m *Model) ListedModel {
 	listed := ListedModel{
 		Namespace: s.Namespace, Name: m.Name, Resource: m.Resource, Component: m.Component, displayName: m.String(),
-		Logger: m.Logger, Sink: describeSink(s, m), Restrictions: m.allRestrictions(),
+		Logger: m.Logger, Sink: describeSink(s, m), Restrictions: m.allRestrictions().Strings(),
 	}
 	listed.Logged, listed.Reason = judgeLogging(s, m)
 	hasBodies, isKnown := m.Settings.Payload != agentconfig.PayloadNone, m.Logger != ""
@@ -82,8 +82,7 @@ func describeModel(s *Snapshot, m *Model) ListedModel {
 			listed.Logged, _ = judgeLogging(s, own.Model)
 		}
 	} else if hasBodies && m.controller != "" {
-		isBan := func(restriction string) bool { return strings.HasPrefix(restriction, "payload: None") }
-		hasBodies = !slices.ContainsFunc(m.reportedRestrictions, isBan)
+		hasBodies = !m.addedRestrictions().Union().OmitsBodies
 		isKnown = !hasBodies || cmp.Or(s.LoggerConfigs.Err, s.ClusterBindings.Err, s.Bindings.Err) == nil
 	}
 
@@ -178,17 +177,13 @@ func describeSink(s *Snapshot, m *Model) string {
 	}
 }
 
-// allRestrictions describes the restrictions of the model's logger, and then those that others add.
-func (m *Model) allRestrictions() []string {
+// allRestrictions returns the restrictions of the model's logger, and then those that others add.
+func (m *Model) allRestrictions() selection.Restrictions {
 	own := m.restrictions.From(m.Logger)
 	if m.controller == "" {
-		own = selection.NewRestrictions(m.Logger, loggerspec.EventSpec{
-			Payload:             m.Settings.Payload,
-			PayloadOptOutHeader: m.Settings.PayloadOptOutHeader,
-			Redact:              new(loggerspec.Redact(m.Settings.Redact)),
-		})
+		own = selection.NewRestrictions(m.Logger, m.Settings.Restrictions())
 	}
-	return slices.Concat(own.Strings(), m.addedRestrictions(), m.restrictions.From(configSource).Strings())
+	return slices.Concat(own, m.addedRestrictions(), m.restrictions.From(configSource))
 }
 
 // WriteText writes the items as a table in the style of kubectl.

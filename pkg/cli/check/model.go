@@ -48,12 +48,11 @@ type Model struct {
 	// Snapshot.Pods could not be read.
 	Agents []*Agent
 
-	// eventSpec is what the logger asks for. It is empty if the model has no readable logger.
-	eventSpec loggerspec.EventSpec
+	// mode is what the logger asks for. It is empty if the model has no readable logger.
+	mode agentconfig.Mode
 	// deploysAgent is true if a Revision or a pod that gets traffic contains an agent, even if no logger asks for one.
 	deploysAgent bool
-	// restrictions hold for the model: those of its logger, of the readable bindings and of config-logger. eventSpec
-	// includes them.
+	// restrictions hold for the model: those of its logger, of the readable bindings and of config-logger.
 	restrictions selection.Restrictions
 	// reportedRestrictions describes those that other bindings add according to the controller, which can read them all.
 	reportedRestrictions []string

@@ -25,21 +25,20 @@ const configSource = "ConfigMap " + config.LoggerConfigName
 func (s *Snapshot) configRestrictions() (restrictions selection.Restrictions) {
 	for _, configMap := range s.LoggerConfigs.Items {
 		rules, _ := agentconfig.ParseRedact([]byte(configMap.Data[config.RedactKey])) // The webhook has checked them.
-		events := loggerspec.EventSpec{
-			Payload: agentconfig.Payload(configMap.Data[config.PayloadKey]),
-			Redact:  new(loggerspec.Redact(rules)),
-		}
-		restrictions = append(restrictions, selection.NewRestrictions(configSource, events)...)
+		logger := config.Logger{Payload: agentconfig.Payload(configMap.Data[config.PayloadKey]), Redact: rules}
+		restrictions = append(restrictions, selection.NewRestrictions(configSource, logger.Restrictions())...)
 	}
 	return restrictions
 }
 
-// addedRestrictions describes the restrictions that bindings add to the model's logger.
-func (m *Model) addedRestrictions() []string {
-	added := m.restrictions.NotFrom(m.Logger).NotFrom(configSource).Strings()
+// addedRestrictions returns the restrictions that bindings add to the model's logger, including those that only the
+// controller has reported.
+func (m *Model) addedRestrictions() selection.Restrictions {
+	added := m.restrictions.NotFrom(m.Logger).NotFrom(configSource)
+	known := added.Strings()
 	for _, reported := range m.reportedRestrictions {
-		if !slices.Contains(added, reported) {
-			added = append(added, reported)
+		if !slices.Contains(known, reported) {
+			added = append(added, selection.ParseRestriction(reported))
 		}
 	}
 	return added
@@ -49,7 +48,7 @@ func (m *Model) addedRestrictions() []string {
 func (m *Model) describeAddedRestrictions() string {
 	var phrases []string
 	for _, restriction := range m.addedRestrictions() {
-		phrases = append(phrases, strings.Replace(restriction, " in ", " from ", 1))
+		phrases = append(phrases, fmt.Sprintf("%s from %s", restriction.Field, restriction.Source))
 	}
 	if len(phrases) == 0 {
 		return ""
@@ -63,14 +62,17 @@ func (m *Model) findIgnoredBan(settings admin.SettingsStatus) string {
 	if m.controller == "" || settings.Off || cmp.Or(settings.Payload, agentconfig.PayloadAll) != agentconfig.PayloadAll {
 		return ""
 	}
-	if ban := findFunc(m.restrictions, func(r *selection.Restriction) bool { return r.OmitsBodies }); ban != nil {
+	if ban := findFunc(m.restrictions, func(r *selection.Restriction) bool { return r.Value.OmitsBodies }); ban != nil {
 		return ban.String()
 	}
-	if mode := cmp.Or(m.eventSpec.Mode, agentconfig.ModeAll); mode != agentconfig.ModeAll && mode != settings.Mode {
+	if mode := cmp.Or(m.mode, agentconfig.ModeAll); mode != agentconfig.ModeAll && mode != settings.Mode {
 		return fmt.Sprintf("mode: %s in %s", mode, m.Logger)
 	}
+	isApplied := map[agentconfig.RestrictionField]bool{
+		agentconfig.FieldOptOutHeader: settings.AllowsOptOut, agentconfig.FieldRedact: settings.Redacts,
+	}
 	for _, restriction := range m.restrictions {
-		if (restriction.OptOutHeader != "" && !settings.AllowsOptOut) || (!restriction.Redact.IsZero() && !settings.Redacts) {
+		if !isApplied[restriction.Field] {
 			return restriction.String()
 		}
 	}

@@ -183,7 +183,7 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	}
 	// The binding might have bypassed the defaulting webhook.
 	loggedService.Logger.SetDefaults(context.Background())
-	loggedService.Restrict(decision.Restrictions)
+	loggedService.Restrictions = decision.Restrictions
 
 	// A stale status might hold the addresses of sinks that the spec no longer names.
 	if winner.status.ObservedGeneration == winner.meta.Generation {

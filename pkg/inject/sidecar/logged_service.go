@@ -41,7 +41,7 @@ type LoggedService struct {
 	Component        v1beta1.ComponentType
 	// Logger is the logger spec, with defaults applied.
 	Logger *v1beta1.LoggerSpec
-	// Restrictions are those of the bindings that hold for the Service. Logger includes them: see Restrict.
+	// Restrictions are those of the bindings that hold for the Service. Settings adds them to Logger.
 	Restrictions selection.Restrictions
 	// IsLoggerClusterScoped is true if Logger is that of a ClusterLoggerBinding.
 	IsLoggerClusterScoped bool
@@ -103,7 +103,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 // Settings returns the dynamic settings for the Service's agents, and any problems with the logger. The settings are
 // nil if the logger is invalid, in which case running agents should keep their previous settings.
 func (s LoggedService) Settings(cfg *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
-	settings, problems := s.Logger.Resolve("logger", s.MetadataSource, cfg)
+	settings, problems := s.Logger.Resolve("logger", s.MetadataSource, cfg, s.Restrictions.Union())
 	if settings == nil {
 		return nil, problems
 	}
@@ -185,20 +185,13 @@ func toAgentDestination(address *duckv1.Addressable) *agentconfig.Destination {
 	return &agentconfig.Destination{URL: address.URL.String(), Audience: tokenAudience(address)}
 }
 
-// Restrict adds the restrictions of bindings to the logger, which must not be shared.
-func (s *LoggedService) Restrict(restrictions selection.Restrictions) {
-	s.Restrictions = restrictions
-	s.Logger.EventSpec = restrictions.Apply(s.Logger.EventSpec)
-}
-
-// IsRestricted reports whether the logger or the cluster's configuration keeps any data in the pod. Unlike Settings, it
-// also answers for an invalid logger.
+// IsRestricted reports whether the logger, a binding or the cluster's configuration keeps any data in the pod. Unlike
+// Settings, it also answers for an invalid logger.
 func (s LoggedService) IsRestricted(cfg *config.Config) bool {
-	return len(selection.NewRestrictions("", s.Logger.EventSpec))+len(ConfigRestrictions(cfg)) > 0
+	return !s.Logger.Restrictions().Union(s.Restrictions.Union()).Union(cfg.Logger.Restrictions()).IsZero()
 }
 
 // ConfigRestrictions returns the restrictions in the ConfigMap config-logger.
 func ConfigRestrictions(cfg *config.Config) selection.Restrictions {
-	events := loggerspec.EventSpec{Payload: cfg.Logger.Payload, Redact: new(loggerspec.Redact(cfg.Logger.Redact))}
-	return selection.NewRestrictions("ConfigMap "+config.LoggerConfigName, events)
+	return selection.NewRestrictions("ConfigMap "+config.LoggerConfigName, cfg.Logger.Restrictions())
 }

@@ -146,9 +146,9 @@ func (p *rolloutPlan) addRestrictions(status *bindingsv1beta1.SubjectStatus, res
 	status.Restrictions = restrictions.Strings()
 	for _, restriction := range restrictions {
 		effect := "values are replaced"
-		if restriction.OmitsBodies {
+		if restriction.Value.OmitsBodies {
 			effect, p.isBanned = "bodies are omitted", true
-		} else if restriction.OptOutHeader != "" {
+		} else if len(restriction.Value.OptOutHeaders) > 0 {
 			effect = "callers can opt out"
 		}
 		explanation := effect + " because of " + restriction.String()

@@ -6,12 +6,16 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig
 
 import (
+	"reflect"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 )
 
-// Redact lists what the agent replaces in bodies before they leave the pod. The zero value lists nothing.
+// Redact lists what one source has the agent replace in bodies before they leave the pod. The zero value lists nothing.
+//
+// Spools store a digest of its JSON, so a new field must be omitted there while it is empty.
 type Redact struct {
 	// Fields are the names of fields, columns and tensors whose values are replaced.
 	Fields []string `yaml:"fields,omitempty"`
@@ -19,44 +23,102 @@ type Redact struct {
 	Values []string `yaml:"values,omitempty"`
 	// Patterns are regular expressions whose matches are replaced, each as NAME=REGEXP.
 	Patterns []string `yaml:"patterns,omitempty"`
+	// Keep lists exact values that this source's Values and Patterns leave alone.
+	Keep []string `json:",omitempty" yaml:"keep,omitempty"`
 }
 
-// IsZero reports whether there is no rule.
+// IsZero reports whether there is no rule. Exceptions alone are none.
 func (r Redact) IsZero() bool {
 	return len(r.Fields)+len(r.Values)+len(r.Patterns) == 0
 }
 
-// Compile returns the Redactor for the rules, or an error that names the invalid one.
-func (r Redact) Compile() (*redaction.Redactor, error) {
-	labels := redaction.Labels{Fields: "redact.fields", Values: "redact.values", Patterns: "redact.patterns"}
-	return redaction.New(labels, redaction.Rules{Fields: r.Fields, Values: r.Values, Patterns: r.Patterns})
-}
-
-// Union returns the rules of r, followed by those that only other has.
-func (r Redact) Union(other Redact) Redact {
-	return Redact{
-		Fields:   union(r.Fields, other.Fields),
-		Values:   union(r.Values, other.Values),
-		Patterns: union(r.Patterns, other.Patterns),
+// Validate returns an error that names the invalid rule, or nil.
+func (r Redact) Validate() error {
+	if len(r.Keep) > 0 && len(r.Values)+len(r.Patterns) == 0 {
+		return fixable.Errorf("redact.keep: has no effect, because it applies only to the values and patterns beside it").
+			WithRemedy("add it to the logger that has those rules")
 	}
+	_, err := RedactSources{r}.Compile()
+	return err
 }
 
-// Covers reports whether r has every rule of other.
-func (r Redact) Covers(other Redact) bool {
-	return containsAll(r.Fields, other.Fields) && containsAll(r.Values, other.Values) &&
-		containsAll(r.Patterns, other.Patterns)
+// RedactSources are the rules of several sources, such as a team's binding and the cluster's. They stay apart, so that
+// one source's exceptions never weaken another's rules.
+type RedactSources []Redact
+
+// Compile returns the Redactor for the rules, or an error that names the invalid one.
+func (rs RedactSources) Compile() (*redaction.Redactor, error) {
+	var sources []redaction.Rules
+	for _, source := range rs {
+		sources = append(sources, redaction.Rules(source))
+	}
+	labels := redaction.Labels{
+		Fields: "redact.fields", Values: "redact.values", Patterns: "redact.patterns", Keep: "redact.keep",
+	}
+	return redaction.New(labels, sources...)
 }
 
+// HasExceptions reports whether any source has Keep.
+func (rs RedactSources) HasExceptions() bool {
+	return slices.ContainsFunc(rs, func(r Redact) bool { return len(r.Keep) > 0 })
+}
+
+// withoutExceptions returns the rules of the first source, followed by those that only later ones have.
+func (rs RedactSources) withoutExceptions() (merged Redact) {
+	if len(rs) == 0 {
+		return merged
+	}
+	merged = rs[0] // Even its repetitions stay, because they are a part of the digest.
+	merged.Keep = nil
+	for _, source := range rs[1:] {
+		merged.Fields = union(merged.Fields, source.Fields)
+		merged.Values = union(merged.Values, source.Values)
+		merged.Patterns = union(merged.Patterns, source.Patterns)
+	}
+	return merged
+}
+
+// covers reports whether rs replaces every value that other replaces.
+func (rs RedactSources) covers(other Redact) bool {
+	keepsMore := func(source Redact) bool { return !containsAll(other.Keep, source.Keep) }
+	strict := slices.DeleteFunc(slices.Clone(rs), keepsMore).withoutExceptions()
+	return containsAll(rs.withoutExceptions().Fields, other.Fields) && containsAll(strict.Values, other.Values) &&
+		containsAll(strict.Patterns, other.Patterns)
+}
+
+// validateRedact checks the rules of all sources.
+func (s Settings) validateRedact() error {
+	if len(s.RedactSources) == 0 {
+		return s.Redact.Validate()
+	}
+	if !reflect.DeepEqual(s.Redact, s.RedactSources.withoutExceptions()) {
+		return fixable.Errorf("redactSources: must have the same rules as redact").
+			WithRemedy("remove it, and list exceptions in redact.keep")
+	}
+	_, err := s.RedactSources.Compile()
+	return err
+}
+
+// union returns first, followed by the rules that only second has. It does not modify first.
 func union(first, second []string) []string {
-	result := slices.Clone(first)
+	result, known := slices.Clone(first), toSet(first)
 	for _, rule := range second {
-		if !slices.Contains(result, rule) {
-			result = append(result, rule)
+		if !known[rule] {
+			result, known[rule] = append(result, rule), true
 		}
 	}
 	return result
 }
 
 func containsAll(rules, wanted []string) bool {
-	return !slices.ContainsFunc(wanted, func(rule string) bool { return !slices.Contains(rules, rule) })
+	known := toSet(rules)
+	return all(wanted, func(rule string) bool { return known[rule] })
+}
+
+func toSet(rules []string) map[string]bool {
+	set := make(map[string]bool, len(rules))
+	for _, rule := range rules {
+		set[rule] = true
+	}
+	return set
 }

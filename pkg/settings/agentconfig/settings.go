@@ -75,8 +75,12 @@ type Settings struct {
 	// MoreOptOutHeaders are the opt-out headers of further bindings. Only the control plane sets the field. Use
 	// OptOutHeaders to read both.
 	MoreOptOutHeaders []string `yaml:"moreOptOutHeaders,omitempty" url:"no"`
-	// Redact lists what is replaced in bodies, and in the attributes that come from them.
+	// Redact lists what is replaced in bodies, and in the attributes that come from them. It has the rules of all sources.
 	Redact Redact `yaml:"redact,omitempty" url:"yes"`
+	// RedactSources repeats those rules by their source, if any source has exceptions. Encoded settings have no
+	// Redact.Keep, because older sidecars omit all bodies if redact has an unknown field, whereas they ignore this one.
+	// Use Restrictions to read both.
+	RedactSources RedactSources `yaml:"redactSources,omitempty" url:"no"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to FallbackPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
 	// OffersLargeBodies is set along with that default. A large body, which exceeds MaxPayloadBytes but not
@@ -197,6 +201,7 @@ func (s Settings) NeedsRedactingAgent() bool {
 
 // Marshal encodes the settings as YAML.
 func (s Settings) Marshal() []byte {
+	s.setRedact(s.Restrictions().Redact)
 	if s.NeedsRedactingAgent() {
 		s.Payload = PayloadRestricted
 	}

@@ -128,7 +128,8 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	next := s.config.SettingsFor(&dynamic)
 	if !isValid {
 		s.current.UnknownFields = next.UnknownFields
-		if (len(next.UnknownFields) > 0 && !s.config.HasController()) || s.current.mayLackRestrictionOf(settingsYAML) {
+		isMisspelled := len(next.UnknownFields) > 0 && !s.config.HasController()
+		if isMisspelled || !s.current.Restrictions().Covers(dynamic.Restrictions()) || hasRedactField(settingsYAML) {
 			s.OmitPayloads()
 		}
 		return false, err
@@ -137,14 +138,11 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	return true, err
 }
 
-// mayLackRestrictionOf reports whether invalid settings may forbid a body that s allows. It does not compare rules for
-// redaction, because those may be the part that cannot be read.
-func (s Settings) mayLackRestrictionOf(settingsYAML []byte) bool {
+// hasRedactField reports whether invalid settings have rules for redaction, which may be the part that cannot be read.
+func hasRedactField(settingsYAML []byte) bool {
 	var fields map[string]any
 	_ = yaml.Unmarshal(settingsYAML, &fields) // The caller has reported the error.
-	header, _ := fields["payloadOptOutHeader"].(string)
-	return fields["payload"] == string(PayloadNone) || fields["redact"] != nil ||
-		(header != "" && !slices.Contains(s.OptOutHeaders(), header))
+	return fields["redact"] != nil
 }
 
 // parseDynamicSettings is like ParseSettings, but rejects a document that would select the defaults by accident: one

@@ -54,10 +54,7 @@ func (s Settings) Validate() error {
 	if _, err := s.SamplingHeaders(); err != nil {
 		errs = append(errs, fmt.Errorf("sampling.by: %w", err))
 	}
-	errs = append(errs, s.Paths.Validate())
-	if _, err := s.Redact.Compile(); err != nil {
-		errs = append(errs, err)
-	}
+	errs = append(errs, s.Paths.Validate(), s.validateRedact())
 	if _, err := metadata.ParseDeniedValues(s.DeniedValues); err != nil {
 		errs = append(errs, err)
 	}

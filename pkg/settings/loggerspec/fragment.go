@@ -52,9 +52,7 @@ func AsksForSidenote(logURL string) bool {
 func IsExposedByKServeAgent(logURL string) bool {
 	sinkURL, fragment := splitLogURL(logURL)
 	asked, _ := agentconfig.ParseSettings(fragmentSettings(fragment)) // applyFragment reports the errors.
-	omitsBodies := cmp.Or(asked.Payload, agentconfig.PayloadAll) != agentconfig.PayloadAll
-	isRestricted := omitsBodies || asked.PayloadOptOutHeader != "" || !asked.Redact.IsZero()
-	return isRestricted && sinkURL != "" && !HasSidenoteScheme(logURL)
+	return !asked.Restrictions().IsZero() && sinkURL != "" && !HasSidenoteScheme(logURL)
 }
 
 // splitLogURL returns the sink and the fragment in the URL of KServe's logger. "sidenote+" implies #sidenote.

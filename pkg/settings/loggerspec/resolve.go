@@ -17,16 +17,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// Policy holds the cluster-wide defaults and restrictions that apply to every logger.
+// Policy holds what applies to a logger from outside: the cluster's defaults and limits, and the restrictions of others.
 type Policy struct {
 	// DeniedAnnotations matches the annotation keys, label keys, header names and fields that must not become attributes.
 	DeniedAnnotations metadata.Denylist
 	// DeniedValues matches the values that must not become attributes.
 	DeniedValues metadata.DeniedValues
-	// Payload, if it is PayloadNone, omits the bodies from all events, regardless of the logger.
-	Payload agentconfig.Payload
-	// Redact adds to the rules of every logger.
-	Redact agentconfig.Redact
+	// Restrictions add to the logger's own.
+	Restrictions agentconfig.Restrictions
 	// DefaultMaxPayloadBytes applies to loggers that do not set maxPayloadBytes. Zero leaves it to each sidecar,
 	// whose version knows what it can do.
 	DefaultMaxPayloadBytes int64
@@ -39,7 +37,6 @@ func DefaultPolicy() Policy {
 	return Policy{
 		DeniedAnnotations: metadata.DefaultDenylist(),
 		DeniedValues:      metadata.DefaultDeniedValues(),
-		Payload:           agentconfig.PayloadAll,
 	}
 }
 
@@ -95,16 +92,14 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 			Mode:    spec.Mode,
 			Paths:   spec.Paths,
 			Payload: spec.Payload,
-			Redact:  spec.Redact.Rules().Union(policy.Redact),
 			Streams: spec.Streams,
 			Profile: spec.Profile,
 		},
 	}
 
-	r.resolvePayload()
-	r.resolveOptOutHeaders()
+	r.resolveRestrictions()
+	r.resolveMaxPayloadBytes()
 	r.validatePaths()
-	r.validateRedact()
 	r.validateSinks()
 	r.resolveDelivery()
 	r.resolveMetadata()
@@ -131,12 +126,22 @@ type resolver struct {
 	problems []Problem
 }
 
-// resolvePayload applies the cluster policy to payload and maxPayloadBytes.
-func (r *resolver) resolvePayload() {
-	if r.policy.Payload == agentconfig.PayloadNone {
-		r.settings.Payload = agentconfig.PayloadNone
-	}
+// resolveRestrictions adds the policy's restrictions to the logger's own.
+func (r *resolver) resolveRestrictions() {
+	r.settings.PayloadOptOutHeader, r.settings.Redact = r.spec.PayloadOptOutHeader, r.spec.Redact.Rules()
+	r.settings.Restrict(r.policy.Restrictions)
 
+	for _, header := range r.settings.OptOutHeaders() {
+		if err := metadata.ValidateHeader(header); err != nil {
+			r.rejectError(Invalid, err, "payloadOptOutHeader")
+		}
+	}
+	if err := r.spec.Redact.Rules().Validate(); err != nil {
+		r.rejectError(Invalid, err, "redact")
+	}
+}
+
+func (r *resolver) resolveMaxPayloadBytes() {
 	limit := r.policy.PayloadBytesLimit
 	switch {
 	case r.spec.MaxPayloadBytes == nil:
@@ -148,16 +153,6 @@ func (r *resolver) resolvePayload() {
 		r.reject(Ignored, message, remedy, "maxPayloadBytes")
 	default:
 		r.settings.MaxPayloadBytes = *r.spec.MaxPayloadBytes
-	}
-}
-
-func (r *resolver) resolveOptOutHeaders() {
-	r.settings.PayloadOptOutHeader = r.spec.PayloadOptOutHeader
-	r.settings.MoreOptOutHeaders = r.spec.MoreOptOutHeaders
-	for _, header := range r.settings.OptOutHeaders() {
-		if err := metadata.ValidateHeader(header); err != nil {
-			r.rejectError(Invalid, err, "payloadOptOutHeader")
-		}
 	}
 }
 
@@ -189,12 +184,6 @@ func (r *resolver) resolveSampling() {
 func (r *resolver) validatePaths() {
 	if err := r.settings.Paths.Validate(); err != nil {
 		r.rejectError(Invalid, err, "paths")
-	}
-}
-
-func (r *resolver) validateRedact() {
-	if _, err := r.settings.Redact.Compile(); err != nil {
-		r.rejectError(Invalid, err, "redact")
 	}
 }
 

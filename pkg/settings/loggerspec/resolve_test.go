@@ -459,7 +459,7 @@ metadata:
 	allLoggersYAML := strings.Join(allLoggers, "\n")
 	for field := range reflect.TypeFor[loggerspec.EventSpec]().Fields() {
 		jsonName, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if jsonName != "-" && !strings.Contains(allLoggersYAML, jsonName+": ") {
+		if !strings.Contains(allLoggersYAML, jsonName+": ") {
 			t.Errorf("no test case covers the field %s", jsonName)
 		}
 	}
@@ -478,7 +478,7 @@ func TestResolveDeniesSessionHeaders(t *testing.T) {
 }
 
 func TestResolveAppliesClusterPolicy(t *testing.T) {
-	policy := loggerspec.Policy{Payload: agentconfig.PayloadNone, DefaultMaxPayloadBytes: 7}
+	policy := loggerspec.Policy{Restrictions: agentconfig.Restrictions{OmitsBodies: true}, DefaultMaxPayloadBytes: 7}
 	spec := loggerspec.Spec{EventSpec: loggerspec.EventSpec{Payload: agentconfig.PayloadAll}}
 
 	settings, problems := loggerspec.Resolve(spec, metadata.Object{}, policy)

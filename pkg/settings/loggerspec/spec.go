@@ -79,8 +79,6 @@ type EventSpec struct {
 	// were None. Default: callers cannot opt out.
 	// +optional
 	PayloadOptOutHeader string `json:"payloadOptOutHeader,omitempty"`
-	// MoreOptOutHeaders are the opt-out headers of other bindings. Users cannot set the field.
-	MoreOptOutHeaders []string `json:"-"`
 	// Redact lists what the sidecar replaces in bodies, and in the attributes that
 	// come from them, before they leave the pod. A body that cannot be checked is
 	// omitted. The rules add to those in the ConfigMap config-logger and in other
@@ -109,6 +107,20 @@ type EventSpec struct {
 	Sampling *Sampling `json:"sampling,omitempty"`
 }
 
+// Restrictions returns the restrictions among the fields.
+func (s EventSpec) Restrictions() agentconfig.Restrictions {
+	return agentconfig.NewRestrictions(s.Payload, s.PayloadOptOutHeader, s.Redact.Rules())
+}
+
+// WithoutRestrictions returns the other fields. "payload: All" is one of them.
+func (s EventSpec) WithoutRestrictions() EventSpec {
+	if s.Payload == agentconfig.PayloadNone {
+		s.Payload = ""
+	}
+	s.PayloadOptOutHeader, s.Redact = "", nil
+	return s
+}
+
 // Redact lists the rules by which the sidecar replaces sensitive values.
 //
 // +k8s:deepcopy-gen=true
@@ -128,6 +140,12 @@ type Redact struct {
 	// +optional
 	// +listType=atomic
 	Patterns []string `json:"patterns,omitempty"`
+	// Keep lists exact values that this logger's values and patterns leave alone, such
+	// as a support address. The rules of other bindings and of the ConfigMap
+	// config-logger still replace them.
+	// +optional
+	// +listType=atomic
+	Keep []string `json:"keep,omitempty"`
 }
 
 // Rules returns the rules as the agent takes them. r may be nil.

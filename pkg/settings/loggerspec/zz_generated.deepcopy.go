@@ -28,11 +28,6 @@ func (in *EventSpec) DeepCopyInto(out *EventSpec) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
-	if in.MoreOptOutHeaders != nil {
-		in, out := &in.MoreOptOutHeaders, &out.MoreOptOutHeaders
-		*out = make([]string, len(*in))
-		copy(*out, *in)
-	}
 	if in.Redact != nil {
 		in, out := &in.Redact, &out.Redact
 		*out = new(Redact)
@@ -92,6 +87,11 @@ func (in *Redact) DeepCopyInto(out *Redact) {
 	}
 	if in.Patterns != nil {
 		in, out := &in.Patterns, &out.Patterns
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
+	if in.Keep != nil {
+		in, out := &in.Keep, &out.Keep
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}

@@ -34,9 +34,9 @@ var (
 // running agents keep their last settings.
 //
 // path is the field path of the logger, such as "spec.predictor.logger". object holds the annotations and labels that
-// attribute values are read from, and is empty if they are not known.
+// attribute values are read from, and is empty if they are not known. added are the restrictions of bindings.
 func (s *LoggerSpec) Resolve(
-	path string, object metadata.Object, clusterConfig *config.Config,
+	path string, object metadata.Object, clusterConfig *config.Config, added agentconfig.Restrictions,
 ) (*agentconfig.Settings, []loggerspec.Problem) {
 	spec := s.ToSpec()
 	spec.FieldPath = path
@@ -44,8 +44,7 @@ func (s *LoggerSpec) Resolve(
 	policy := loggerspec.Policy{
 		DeniedAnnotations:      clusterConfig.Logger.DeniedAnnotations,
 		DeniedValues:           clusterConfig.Logger.DeniedValues,
-		Payload:                clusterConfig.Logger.Payload,
-		Redact:                 clusterConfig.Logger.Redact,
+		Restrictions:           added.Union(clusterConfig.Logger.Restrictions()),
 		DefaultMaxPayloadBytes: clusterConfig.Agent.MaxPayloadBytes,
 	}
 	// Ignore invalid resources here, because ValidateAt reports them.
@@ -111,7 +110,7 @@ func (s *LoggerSpec) ValidateAt(ctx context.Context, path string, object metadat
 	clusterConfig := config.FromContextOrDefaults(ctx)
 
 	var errs *apis.FieldError
-	_, problems := s.Resolve(path, object, clusterConfig)
+	_, problems := s.Resolve(path, object, clusterConfig, agentconfig.Restrictions{})
 	for _, problem := range problems {
 		if problem.Blocking {
 			errs = errs.Also(&apis.FieldError{Message: problem.Message, Paths: problem.Fields, Details: problem.Remedy})

@@ -62,7 +62,8 @@ func TestEveryDeliveryFieldIsAppliedOrRefused(t *testing.T) {
 			if errs != nil {
 				t.Fatalf("ValidateAt() = %v, want nil", errs)
 			}
-			settings, _ := logger.Resolve("logger", metadata.Object{}, config.FromContextOrDefaults(t.Context()))
+			settings, _ := logger.Resolve("logger", metadata.Object{}, config.FromContextOrDefaults(t.Context()),
+				agentconfig.Restrictions{})
 			if diff := cmp.Diff(test.want, settings.Delivery); diff != "" {
 				t.Errorf("the agent's delivery settings (-want +got):\n%s", diff)
 			}

@@ -94,14 +94,9 @@ func NewBinding(object metav1.Object, subjectName string, logger *v1beta1.Logger
 	hasOtherFields := logger.Sink != nil || logger.URL != nil || logger.Delivery != nil || logger.Spool != nil ||
 		logger.Resources != nil
 	if !hasOtherFields && (events.Payload == agentconfig.PayloadNone || events.Redact != nil) {
-		rest := events
-		rest.PayloadOptOutHeader, rest.Redact = "", nil
-		if rest.Payload == agentconfig.PayloadNone { // "payload: All" asks for events.
-			rest.Payload = ""
-		}
-		rank.OnlyRestricts = equality.Semantic.DeepEqual(rest, loggerspec.EventSpec{})
+		rank.OnlyRestricts = equality.Semantic.DeepEqual(events.WithoutRestrictions(), loggerspec.EventSpec{})
 	}
-	return Binding{Rank: rank, Restrictions: NewRestrictions(rank.String(), events)}
+	return Binding{Rank: rank, Restrictions: NewRestrictions(rank.String(), events.Restrictions())}
 }
 
 // Decision says how the bindings that select a Knative Service combine.

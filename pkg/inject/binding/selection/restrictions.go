@@ -6,88 +6,57 @@ SPDX-License-Identifier: Apache-2.0
 package selection
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
-// Restriction is a field of a logger that keeps data in the pod. Exactly one of OmitsBodies, OptOutHeader and Redact is
-// set.
+// Restriction is one field of a logger that keeps data in the pod.
 type Restriction struct {
 	// Source names the object that has the field, as in "LoggerBinding payloads".
 	Source string
-
-	OmitsBodies  bool
-	OptOutHeader string
-	Redact       agentconfig.Redact
+	Field  agentconfig.RestrictionField
+	// Value is what the field forbids.
+	Value agentconfig.Restrictions
 }
 
-// Field returns "payload: None", "payloadOptOutHeader" or "redact".
-func (r Restriction) Field() string {
-	switch {
-	case r.OmitsBodies:
-		return "payload: None"
-	case r.OptOutHeader != "":
-		return "payloadOptOutHeader"
-	default:
-		return "redact"
-	}
-}
-
-// String returns the field and its source, as in "redact in ClusterLoggerBinding privacy".
+// String returns the field and its source, as in "redact in ClusterLoggerBinding privacy". Statuses have this form.
 func (r Restriction) String() string {
-	return r.Field() + " in " + r.Source
+	return string(r.Field) + " in " + r.Source
 }
 
-// Restrictions add up: data leaves the pod only if all of them let it.
+// ParseRestriction reverses String. The text does not say which rules or which header a field has, so Value is zero
+// except for "payload: None".
+func ParseRestriction(text string) Restriction {
+	field, source, _ := strings.Cut(text, " in ")
+	restriction := Restriction{Source: source, Field: agentconfig.RestrictionField(field)}
+	restriction.Value.OmitsBodies = restriction.Field == agentconfig.FieldPayload
+	return restriction
+}
+
+// Restrictions lists restrictions with their sources.
 type Restrictions []Restriction
 
-// NewRestrictions returns the restrictions among the fields of a logger.
-func NewRestrictions(source string, events loggerspec.EventSpec) (restrictions Restrictions) {
-	if events.Payload == agentconfig.PayloadNone {
-		restrictions = append(restrictions, Restriction{Source: source, OmitsBodies: true})
-	}
-	if header := events.PayloadOptOutHeader; header != "" {
-		restrictions = append(restrictions, Restriction{Source: source, OptOutHeader: header})
-	}
-	if rules := events.Redact.Rules(); !rules.IsZero() {
-		restrictions = append(restrictions, Restriction{Source: source, Redact: rules})
+// NewRestrictions lists the restrictions of one source.
+func NewRestrictions(source string, value agentconfig.Restrictions) (restrictions Restrictions) {
+	for field, part := range value.ByField() {
+		restrictions = append(restrictions, Restriction{Source: source, Field: field, Value: part})
 	}
 	return restrictions
 }
 
-// Apply returns a logger's fields with the restrictions added.
-func (rs Restrictions) Apply(events loggerspec.EventSpec) loggerspec.EventSpec {
+// Union returns what the restrictions forbid together.
+func (rs Restrictions) Union() (union agentconfig.Restrictions) {
 	for _, r := range rs {
-		switch {
-		case r.OmitsBodies:
-			events.Payload = agentconfig.PayloadNone
-		case r.OptOutHeader == "":
-			events.Redact = new(loggerspec.Redact(events.Redact.Rules().Union(r.Redact)))
-		case events.PayloadOptOutHeader == "":
-			events.PayloadOptOutHeader = r.OptOutHeader
-		case !hasOptOutHeader(events, r.OptOutHeader):
-			events.MoreOptOutHeaders = append(slices.Clip(events.MoreOptOutHeaders), r.OptOutHeader)
-		}
+		union = union.Union(r.Value)
 	}
-	return events
+	return union
 }
 
 // NotMetBy returns the restrictions that forbid something that held allows.
 func (rs Restrictions) NotMetBy(held Restrictions) Restrictions {
-	events := held.Apply(loggerspec.EventSpec{})
-	return rs.filter(func(r Restriction) bool {
-		switch {
-		case events.Payload == agentconfig.PayloadNone:
-			return false
-		case r.OptOutHeader != "":
-			return !hasOptOutHeader(events, r.OptOutHeader)
-		default:
-			return r.OmitsBodies || !events.Redact.Rules().Covers(r.Redact)
-		}
-	})
+	union := held.Union()
+	return rs.filter(func(r Restriction) bool { return !union.Covers(r.Value) })
 }
 
 // From returns the restrictions with the given source.
@@ -112,7 +81,7 @@ func (rs Restrictions) Strings() (descriptions []string) {
 func (rs Restrictions) Fields() string {
 	var fields []string
 	for _, r := range rs {
-		fields = append(fields, r.Field())
+		fields = append(fields, string(r.Field))
 	}
 	return strings.Join(fields, " and ")
 }
@@ -124,9 +93,4 @@ func (rs Restrictions) filter(keep func(Restriction) bool) (kept Restrictions) {
 		}
 	}
 	return kept
-}
-
-func hasOptOutHeader(events loggerspec.EventSpec, header string) bool {
-	isSame := func(other string) bool { return strings.EqualFold(other, header) }
-	return isSame(events.PayloadOptOutHeader) || slices.ContainsFunc(events.MoreOptOutHeaders, isSame)
 }

@@ -1,0 +1,143 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig_test
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+func randomSubset(random *rand.Rand, items ...string) []string {
+	subset := slices.DeleteFunc(items, func(string) bool { return random.IntN(2) == 0 })
+	return append([]string(nil), subset...)
+}
+
+func randomRestrictions(random *rand.Rand) agentconfig.Restrictions {
+	redact := agentconfig.Redact{
+		Fields:   randomSubset(random, "salary"),
+		Values:   randomSubset(random, "email", "phone"),
+		Patterns: randomSubset(random, "BADGE=B-[0-9]+"),
+	}
+	if len(redact.Values)+len(redact.Patterns) > 0 {
+		redact.Keep = randomSubset(random, "help@example.com", "B-1")
+	}
+	payload := []agentconfig.Payload{"", "", "", "All", "All", "None"}[random.IntN(6)]
+	return agentconfig.NewRestrictions(payload, []string{"", "X-A", "x-a", "X-B"}[random.IntN(4)], redact)
+}
+
+// forbidden lists what restrictions keep in the pod, without using their methods.
+func forbidden(r agentconfig.Restrictions) map[string]bool {
+	set := make(map[string]bool)
+	if r.OmitsBodies {
+		set["bodies"] = true
+	}
+	for _, header := range r.OptOutHeaders {
+		set[strings.ToLower(header)] = true
+	}
+	for _, source := range r.Redact {
+		for _, field := range source.Fields {
+			set[field] = true
+		}
+		for _, rule := range slices.Concat(source.Values, source.Patterns) {
+			for _, value := range []string{"help@example.com", "B-1", "any other"} {
+				if !slices.Contains(source.Keep, value) {
+					set[rule+" "+value] = true
+				}
+			}
+		}
+	}
+	return set
+}
+
+// The union forbids exactly what any source forbids, also after it has been sent to a sidecar.
+func TestRestrictionsAddUp(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 500 {
+		var settings agentconfig.Settings
+		var union agentconfig.Restrictions
+		want := make(map[string]bool)
+		for range 1 + random.IntN(4) {
+			source := randomRestrictions(random)
+			isCovered := union.Covers(source)
+			for item := range forbidden(source) {
+				if isCovered && !want[item] && !union.OmitsBodies {
+					t.Fatalf("%+v covers %+v, although it allows %s", union, source, item)
+				}
+				want[item] = true
+			}
+			union = union.Union(source)
+			settings.Restrict(source)
+			if !union.Covers(source) {
+				t.Fatalf("%+v does not cover its own source %+v", union, source)
+			}
+		}
+
+		polled, err := agentconfig.ParseSettings(settings.Marshal())
+		if err != nil || len(polled.UnknownFields) > 0 {
+			t.Fatalf("parse %s: got %v and the unknown fields %q", settings.Marshal(), err, polled.UnknownFields)
+		}
+		var joined agentconfig.Restrictions
+		for _, part := range union.ByField() {
+			joined = joined.Union(part)
+		}
+		for name, got := range map[string]agentconfig.Restrictions{
+			"union": union, "settings": polled.Restrictions(), "fields": joined,
+		} {
+			if !reflect.DeepEqual(forbidden(got), want) || got.IsZero() != (len(want) == 0) {
+				t.Fatalf("%s: got %v, want %v", name, forbidden(got), want)
+			}
+		}
+	}
+}
+
+// A new kind of restriction must be added to randomRestrictions and forbidden, which then test it everywhere.
+func TestEveryRestrictionIsTested(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var union agentconfig.Restrictions
+	for range 100 {
+		union = union.Union(randomRestrictions(random))
+	}
+	for field, value := range reflect.ValueOf(union).Fields() {
+		if value.IsZero() {
+			t.Errorf("randomRestrictions never sets %s", field.Name)
+		}
+	}
+}
+
+func TestExceptionsAreEncodedOutsideRedact(t *testing.T) {
+	settings, err := agentconfig.ParseSettings([]byte("redact: {values: [email], keep: [help@example.com]}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got, want any
+	_ = yaml.Unmarshal(settings.Marshal(), &got)
+	_ = yaml.Unmarshal([]byte(`{payload: Restricted, redact: {values: [email]},
+		redactSources: [{values: [email], keep: [help@example.com]}]}`), &want)
+	if want == nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestInvalidExceptions(t *testing.T) {
+	for settings, want := range map[string]string{
+		"redact: {keep: [a]}":                   "redact.keep: has no effect",
+		"redact: {fields: [salary], keep: [a]}": "redact.keep: has no effect",
+		"redact: {values: [email], keep: a}":    "redact.keep: must be a list",
+
+		"{redact: {values: [card]}, redactSources: [{values: [email], keep: [a]}]}": "redactSources: must have the same",
+	} {
+		if _, err := agentconfig.ParseSettings([]byte(settings)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", settings, err, want)
+		}
+	}
+}
