@@ -24,6 +24,6 @@ func restrictionsAfter(previous *agentconfig.Settings, next agentconfig.Settings
 	}
 	restrictions, added := *previous, next.Restrictions()
 	added.OmitsBodies = added.OmitsBodies || next.SinkRefused
-	restrictions.Restrict(added)
+	_ = restrictions.Restrict(added) // After an error, they allow no bodies.
 	return restrictions
 }

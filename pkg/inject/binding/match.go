@@ -8,6 +8,7 @@ package binding
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -16,6 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
 // settingsService is the Kubernetes Service of the binding controller, which serves the settings of bound agents.
@@ -30,6 +33,14 @@ type Match struct {
 	BindingUID types.UID
 	// NeedsTokens is true if the binding has a separate sink in each namespace and those sinks require OIDC tokens.
 	NeedsTokens bool
+}
+
+// ReportPatternLimit adds a problem if source, another binding than the one that applies, takes the Service's patterns
+// past their limit. The binding that applies gets that problem from its settings.
+func (m *Match) ReportPatternLimit(source string, cfg *config.Config, problems v1beta1.Problems) {
+	if slices.Concat(m.Restrictions, sidecar.ConfigRestrictions(cfg)).HasExcessPatternsFrom(source) {
+		problems.Add(v1beta1.LoggerValid, string(loggerspec.PatternsTooLarge), agentconfig.ErrPatternLimit)
+	}
 }
 
 // DesiredAgent returns the agent to inject into a new template. The agent records the name of the binding, because the

@@ -266,6 +266,7 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 			WithRemedy("give that InferenceService a logger, and exclude the service in spec.selector")
 
 	case own.CanRestrict(s.match.Binding):
+		s.match.ReportPatternLimit(own.String(), config.FromContext(ctx), s.problems)
 		reason = "OtherBindingApplies"
 		message := fmt.Sprintf("the %s %q takes precedence", s.match.Binding.Kind(), s.match.Binding.Name)
 		if len(own.Restrictions) > 0 {

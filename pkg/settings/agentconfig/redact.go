@@ -58,6 +58,23 @@ func (rs RedactSources) Compile() (*redaction.Redactor, error) {
 	return redaction.New(labels, sources...)
 }
 
+// ErrPatternLimit explains the effect of rules for which ExceedsPatternLimit is true.
+var ErrPatternLimit = fixable.Errorf("the patterns in redact are too large, so sidecars send no bodies: with repeats "+
+	"such as {100} expanded, those of a model's logger, its other bindings and the ConfigMap config-logger may have %d "+
+	"characters and operators in all", redaction.MaxPatternSize).
+	WithRemedy("write + instead of a long repeat, or shorten a list")
+
+// ExceedsPatternLimit reports whether the patterns together would take too much memory. It compiles none of them.
+func (rs RedactSources) ExceedsPatternLimit() bool {
+	return redaction.PatternSize(rs.withoutExceptions().Patterns) > redaction.MaxPatternSize
+}
+
+// withMatchAllPattern returns rules whose only pattern matches any text. It stands for patterns that cannot be compiled,
+// and hides the attributes, such as the path, in which they might have found a value.
+func (rs RedactSources) withMatchAllPattern() RedactSources {
+	return RedactSources{{Fields: rs.withoutExceptions().Fields, Patterns: []string{`PATTERNS_TOO_LARGE=(?s).+`}}}
+}
+
 // HasExceptions reports whether any source has Keep.
 func (rs RedactSources) HasExceptions() bool {
 	return slices.ContainsFunc(rs, func(r Redact) bool { return len(r.Keep) > 0 })

@@ -103,16 +103,21 @@ func (s Settings) Restrictions() Restrictions {
 	return restrictions
 }
 
-// Restrict adds restrictions to those that the settings have.
-func (s *Settings) Restrict(added Restrictions) {
+// Restrict adds restrictions to those that the settings have. If their patterns together exceed the limit, it omits the
+// bodies instead, and returns ErrPatternLimit. The settings are usable in both cases.
+func (s *Settings) Restrict(added Restrictions) (err error) {
 	restrictions := s.Restrictions().Union(added)
-	if added.OmitsBodies {
+	if restrictions.Redact.ExceedsPatternLimit() {
+		restrictions.Redact, err = restrictions.Redact.withMatchAllPattern(), ErrPatternLimit
+	}
+	if added.OmitsBodies || err != nil {
 		s.Payload = PayloadNone
 	}
 	if headers := restrictions.OptOutHeaders; len(headers) > 0 {
 		s.PayloadOptOutHeader, s.MoreOptOutHeaders = headers[0], append([]string(nil), headers[1:]...)
 	}
 	s.setRedact(restrictions.Redact)
+	return err
 }
 
 // setRedact stores rules in the form that older sidecars can read: see Settings.RedactSources.

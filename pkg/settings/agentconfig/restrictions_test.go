@@ -76,7 +76,9 @@ func TestRestrictionsAddUp(t *testing.T) {
 				want[item] = true
 			}
 			union = union.Union(source)
-			settings.Restrict(source)
+			if err := settings.Restrict(source); err != nil {
+				t.Fatal(err)
+			}
 			if !union.Covers(source) {
 				t.Fatalf("%+v does not cover its own source %+v", union, source)
 			}

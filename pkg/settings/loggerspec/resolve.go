@@ -74,6 +74,8 @@ const (
 	Ignored Reason = "Ignored"
 	// Invalid means that agents apply no field and keep their previous settings.
 	Invalid Reason = "Invalid"
+	// PatternsTooLarge means that agents send no bodies, because the patterns of all sources exceed their limit.
+	PatternsTooLarge Reason = "PatternsTooLarge"
 	// SinkUnusable means that events cannot be delivered to the sink or the dead-letter sink.
 	SinkUnusable Reason = "SinkUnusable"
 )
@@ -129,15 +131,15 @@ type resolver struct {
 // resolveRestrictions adds the policy's restrictions to the logger's own.
 func (r *resolver) resolveRestrictions() {
 	r.settings.PayloadOptOutHeader, r.settings.Redact = r.spec.PayloadOptOutHeader, r.spec.Redact.Rules()
-	r.settings.Restrict(r.policy.Restrictions)
-
+	if err := r.settings.Restrict(r.policy.Restrictions); err != nil {
+		r.rejectError(PatternsTooLarge, err, "redact.patterns")
+	} else if err := r.spec.Redact.Rules().Validate(); err != nil {
+		r.rejectError(Invalid, err, "redact")
+	}
 	for _, header := range r.settings.OptOutHeaders() {
 		if err := metadata.ValidateHeader(header); err != nil {
 			r.rejectError(Invalid, err, "payloadOptOutHeader")
 		}
-	}
-	if err := r.spec.Redact.Rules().Validate(); err != nil {
-		r.rejectError(Invalid, err, "redact")
 	}
 }
 

@@ -134,7 +134,7 @@ func (p Problems) AddLoggerProblems(problems []loggerspec.Problem) {
 		case loggerspec.Invalid:
 			p.Add(LoggerValid, string(loggerspec.Ignored), fmt.Errorf(
 				"sidecars keep their last settings, and new pods send no bodies: %w", problem))
-		case loggerspec.Ignored:
+		case loggerspec.Ignored, loggerspec.PatternsTooLarge:
 			p.Add(LoggerValid, string(problem.Reason), problem)
 		}
 	}

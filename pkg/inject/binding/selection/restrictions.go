@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package selection
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -57,6 +58,13 @@ func (rs Restrictions) Union() (union agentconfig.Restrictions) {
 func (rs Restrictions) NotMetBy(held Restrictions) Restrictions {
 	union := held.Union()
 	return rs.filter(func(r Restriction) bool { return !union.Covers(r.Value) })
+}
+
+// HasExcessPatternsFrom reports whether the patterns exceed their limit together, and some are from the given source.
+// Bindings have no age, so each of those sources takes the sum past the limit.
+func (rs Restrictions) HasExcessPatternsFrom(source string) bool {
+	hasPatterns := func(rules agentconfig.Redact) bool { return len(rules.Patterns) > 0 }
+	return slices.ContainsFunc(rs.From(source).Union().Redact, hasPatterns) && rs.Union().Redact.ExceedsPatternLimit()
 }
 
 // From returns the restrictions with the given source.
