@@ -39,7 +39,8 @@ func renderMetrics(out *bytes.Buffer) error {
 		"[Inside queue-proxy](../install/knative.md#differences-from-the-sidecar), " +
 		"they are exported with Knative's request metrics, except for those that are marked as sidecar only. " +
 		"The values of `reason` are listed under [lost events](delivery.md#lost-events), " +
-		"[filtered events](delivery.md#filtered-events) and the attribute [`omitted`](events.md#omitted-bodies).\n\n")
+		"[filtered events](delivery.md#filtered-events) and the attribute [`omitted`](events.md#omitted-bodies). " +
+		"The `type` of a [rule](../guides/redact.md#count-what-each-rule-changes) is `field`, `value`, `pattern` or `default`.\n\n")
 	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
 	for _, metric := range admin.Metrics {
 		description := escapeMarkup(metric.Help)

@@ -8,8 +8,11 @@ package agent_test
 import (
 	"io"
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
@@ -39,4 +42,54 @@ func TestOnlyEventsAreRedacted(t *testing.T) {
 			}
 		})
 	}
+}
+
+func checkRuleCounts(t *testing.T, h *agenttest.Harness, want ...string) {
+	t.Helper()
+	var got []string
+	for line := range strings.Lines(h.AdminBody("/metrics")) {
+		if sample, isSample := strings.CutPrefix(line, "sidenote_events_redacted_total"); isSample {
+			got = append(got, strings.TrimSpace(sample))
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the samples\n%q\nwant\n%q", got, want)
+	}
+}
+
+func TestMetricCountsTheEventsOfEachRule(t *testing.T) {
+	server := newFakeSettingsServer(t)
+	server.setSettings("redact: {fields: [salary, salery], values: [email]}")
+	h := newHarness(t, privateModel, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	before := waitForStatus(t, h, "the rules apply", func(s admin.Status) bool { return s.Settings.Redacts })
+	checkRuleCounts(t, h, `{rule="credentials",type="default"} 0`, `{rule="email",type="value"} 0`,
+		`{rule="salary",type="field"} 0`, `{rule="salery",type="field"} 0`)
+
+	// The response has an address too.
+	h.Post(predictPath, `{"ann_salary": 7, "salary": 8, "to": ["a@example.com", "b@example.com"], "password": "p"}`)
+	h.Sink.WaitForEvents(2)
+	checkRuleCounts(t, h, `{rule="credentials",type="default"} 1`, `{rule="email",type="value"} 2`,
+		`{rule="salary",type="field"} 1`, `{rule="salery",type="field"} 0`)
+
+	server.setSettings("redact: {fields: [salary], patterns: ['BADGE=B-[0-9]+']}")
+	waitForNewSettings(t, h, before)
+	checkRuleCounts(t, h, `{rule="BADGE",type="pattern"} 0`, `{rule="credentials",type="default"} 1`,
+		`{rule="salary",type="field"} 1`)
+}
+
+func TestMetricCountsWaitingEvents(t *testing.T) {
+	server, sink := newFakeSettingsServer(t), agenttest.NewSink(t, agenttest.StartUnavailable)
+	server.setSettings("{}")
+	h := newHarness(t, privateModel, agenttest.WithSink(sink), agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	postPrivate(h)
+	before := waitForStatus(t, h, "events are retried", func(s admin.Status) bool {
+		return s.Events.Numbered == 2 && s.Events.Retried > 0
+	})
+
+	server.setSettings("redact: {values: [email]}")
+	waitForNewSettings(t, h, before)
+	sink.Recover()
+	h.WaitIdle()
+
+	checkRuleCounts(t, h, `{rule="credentials",type="default"} 0`, `{rule="email",type="value"} 2`)
 }

@@ -87,6 +87,12 @@ func TestNewPodFollowsFirstSettings(t *testing.T) {
 			"redaction", "{}", "redact: {values: [email]}",
 			[]string{"request sessionid=s-1 redacted", "response sessionid=s-1 redacted"},
 		},
+		{"exception", "{}", "redact: {values: [email], keep: [ann@example.com]}", whole},
+		{
+			"exception of only one source", "{}",
+			"redact: {values: [email]}, redactSources: [{values: [email], keep: [ann@example.com]}, {values: [email]}]",
+			[]string{"request sessionid=s-1 redacted", "response sessionid=s-1 redacted"},
+		},
 		{
 			"attributes", "{metadata: {team: search}, fields: {mail: mail}}", "{metadata: {team: ads}, headers: {tenant: X-Tenant}}",
 			[]string{"request team=ads tenant=north sessionid=s-1 body", "response team=ads tenant=north sessionid=s-1 body"},

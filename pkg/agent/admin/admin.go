@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 	"github.com/sidenote-dev/sidenote/pkg/network/connlimit"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -35,6 +36,9 @@ const (
 
 // EventStats counts the events of an agent. The agent's report events and its last log line have the same fields.
 type EventStats = delivery.Stats
+
+// RuleCounts has a count for each rule, by its type and its name. The names come from the settings, never from a body.
+type RuleCounts map[redaction.RuleType]map[string]uint64
 
 // Status is a snapshot of the agent's state. It is the JSON body of /status and the source of /metrics.
 //
@@ -69,6 +73,8 @@ type Status struct {
 	Omitted map[string]uint64 `json:"omitted"`
 	// OmittedAttributes counts the attributes that were omitted from events because they were invalid or too large.
 	OmittedAttributes uint64 `json:"omittedAttributes"`
+	// Redacted counts the events that each current rule for redaction has changed.
+	Redacted RuleCounts `json:"redacted,omitempty"`
 	// Unsplit counts the connections and gRPC calls whose messages were not logged one by one, keyed by the value of
 	// the "unsplit" attribute.
 	Unsplit map[string]uint64 `json:"unsplit"`

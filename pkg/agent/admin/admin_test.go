@@ -94,6 +94,7 @@ func exampleStatus() admin.Status {
 		DroppedHTTP2Connections: map[string]uint64{"dial": 1},
 		Omitted:                 map[string]uint64{"size": 3},
 		Unsplit:                 map[string]uint64{"protocol": 1},
+		Redacted:                admin.RuleCounts{"field": {"a\"\\\n\u200b,b": 1}},
 	}
 }
 

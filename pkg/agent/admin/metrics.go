@@ -8,9 +8,11 @@ package admin
 import (
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
@@ -29,13 +31,29 @@ type Metric struct {
 	// Type is one of the Type* constants.
 	Type string
 	Help string
-	// Label is the name of the metric's only label, or empty if it has none.
+	// Label has the names of the metric's labels, separated by commas. It is empty if there are none.
 	Label string
-	// Read returns the samples keyed by label value. A metric without a label has one sample with an empty key.
+	// Read returns the samples by a key that Labels decodes. A metric without a label has one sample with an empty key.
 	// Read is not set for a histogram.
 	Read func(Status) map[string]float64
 	// SidecarOnly is true if only the sidecar container measures the metric. queue-proxy does not export it.
 	SidecarOnly bool
+}
+
+// labelSeparator joins the values of a sample's labels. It is not valid UTF-8, so no value has it.
+const labelSeparator = "\xff"
+
+// Labels yields the name and the value of each label of the sample with the given key.
+func (m Metric) Labels(key string) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for name := range strings.SplitSeq(m.Label, ",") {
+			var value string
+			value, key, _ = strings.Cut(key, labelSeparator)
+			if name != "" && !yield(name, value) {
+				return
+			}
+		}
+	}
 }
 
 // DeliveryDuration is the only histogram. Its buckets are delivery.DurationBounds.
@@ -82,6 +100,13 @@ var Metrics = []Metric{
 		Read: func(s Status) map[string]float64 {
 			return labeledSamples(s.Omitted, event.OmittedMemory, event.OmittedSettings)
 		},
+	},
+	{
+		Name:  "sidenote_events_redacted_total",
+		Type:  TypeCounter,
+		Help:  "Total number of events that a rule for redaction has changed, by the rule's name and type.",
+		Label: "rule,type",
+		Read:  func(s Status) map[string]float64 { return ruleSamples(s.Redacted) },
 	},
 	{
 		Name:  "sidenote_connections_unsplit_total",
@@ -243,6 +268,30 @@ func labeledSamples(counts map[string]uint64, alertedValues ...string) map[strin
 	return samples
 }
 
+func ruleSamples(counts RuleCounts) map[string]float64 {
+	samples := make(map[string]float64)
+	for ruleType, byName := range counts {
+		for name, count := range byName {
+			samples[strings.ToValidUTF8(name, "\ufffd")+labelSeparator+string(ruleType)] = float64(count)
+		}
+	}
+	return samples
+}
+
+// labelEscaper has the escapes of the text format, which are fewer than Go's.
+var labelEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
+
+func formatLabels(metric Metric, key string) string {
+	var pairs []string
+	for name, value := range metric.Labels(key) {
+		pairs = append(pairs, name+`="`+labelEscaper.Replace(value)+`"`)
+	}
+	if len(pairs) == 0 {
+		return ""
+	}
+	return "{" + strings.Join(pairs, ",") + "}"
+}
+
 // writeMetrics writes all metrics in the Prometheus text exposition format.
 func writeMetrics(w io.Writer, status Status) {
 	for _, metric := range Metrics {
@@ -254,12 +303,8 @@ func writeMetrics(w io.Writer, status Status) {
 			continue
 		}
 		samples := metric.Read(status)
-		for _, labelValue := range slices.Sorted(maps.Keys(samples)) {
-			labels := ""
-			if metric.Label != "" {
-				labels = fmt.Sprintf("{%s=%q}", metric.Label, labelValue)
-			}
-			fmt.Fprintf(w, "%s%s %v\n", metric.Name, labels, samples[labelValue])
+		for _, key := range slices.Sorted(maps.Keys(samples)) {
+			fmt.Fprintf(w, "%s%s %v\n", metric.Name, formatLabels(metric, key), samples[key])
 		}
 	}
 }

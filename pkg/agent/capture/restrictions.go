@@ -13,7 +13,10 @@ import (
 // restrictPending makes the events that still wait comply with new settings.
 func (c *Capture) restrictPending(settings agentconfig.Settings) {
 	c.restrictions = new(restrictionsAfter(c.restrictions, settings))
-	c.sender.Restrict(event.NewBuilder(*c.restrictions, c.env.Pod))
+	builder := event.NewBuilder(*c.restrictions, c.env.Pod)
+	builder.CountRules(c.redacted.count)
+	c.redacted.setRules(builder.Rules())
+	c.sender.Restrict(builder)
 }
 
 // restrictionsAfter returns the settings that pending events must comply with once next has arrived. previous is the

@@ -196,6 +196,7 @@ func (c *Capture) applySettings() {
 	builder := event.NewBuilder(settings, c.env.Pod)
 	// Restrict first, because the same settings may bring the address that the pending events wait for.
 	c.restrictPending(settings)
+	builder.CountRules(c.redacted.count)
 	c.recorder.Configure(settings, builder)
 
 	// Settings that turn logging off do not name a sink. The sender keeps its configuration, so that the pending events

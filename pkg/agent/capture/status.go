@@ -41,6 +41,7 @@ func (c *Capture) Status() admin.Status {
 		Settings:          settings,
 		Omitted:           omitted,
 		OmittedAttributes: c.recorder.OmittedAttributes(),
+		Redacted:          c.redacted.snapshot(),
 		Unsplit:           c.recorder.UnsplitCounts(),
 		Shedding:          isShedding,
 		LastLoss:          stats.LastLoss,

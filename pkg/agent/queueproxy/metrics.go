@@ -41,12 +41,12 @@ func registerMetrics(meter metric.Meter, getStatus func() admin.Status) error {
 	collect := func(_ context.Context, observer metric.Observer) error {
 		status := getStatus()
 		for _, m := range metrics {
-			for labelValue, value := range m.Read(status) {
-				var options []metric.ObserveOption
-				if m.Label != "" {
-					options = append(options, metric.WithAttributes(attribute.String(m.Label, labelValue)))
+			for key, value := range m.Read(status) {
+				var attributes []attribute.KeyValue
+				for name, labelValue := range m.Labels(key) {
+					attributes = append(attributes, attribute.String(name, labelValue))
 				}
-				observer.ObserveFloat64(m.instrument, value, options...)
+				observer.ObserveFloat64(m.instrument, value, metric.WithAttributes(attributes...))
 			}
 		}
 		return nil
