@@ -59,6 +59,11 @@ func printBanner(w io.Writer, topology *topology, uiURL string) {
 			fmt.Fprintf(&banner, "Trigger %s has an in-cluster subscriber, so delivery is simulated\n", trigger.Name)
 		}
 	}
+	for _, m := range topology.models {
+		if len(m.Bindings) > 0 {
+			fmt.Fprintf(&banner, "Model %s follows %s\n", m.Name, strings.Join(m.Bindings, ", and "))
+		}
+	}
 	printWarnings(&banner, topology)
 	if len(topology.ignoredObjects) > 0 {
 		fmt.Fprintf(&banner, "Ignored without a cluster: %s\n", strings.Join(topology.ignoredObjects, ", "))
@@ -171,6 +176,9 @@ func printWarnings(out io.Writer, topology *topology) {
 			fmt.Fprintf(out, "Warning for Trigger %s: no model sends events to its Broker %s/%s\n",
 				trigger.Name, trigger.Namespace, trigger.Broker)
 		}
+	}
+	for _, warning := range topology.bindingWarnings {
+		fmt.Fprintf(out, "Warning for %s\n", warning)
 	}
 	for _, m := range topology.models {
 		for _, warning := range m.Warnings {

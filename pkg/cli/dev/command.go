@@ -94,7 +94,7 @@ func NewCommand() *cobra.Command {
 	flags.StringArrayVar(&options.Metadata, "metadata", nil,
 		"attribute to add to every event, as `NAME=VALUE`. Can be repeated")
 	flags.StringArrayVarP(&options.Files, "filename", "f", nil,
-		"`file` or directory with InferenceService and Trigger manifests. Can be repeated")
+		"`file` or directory with the manifests of InferenceServices, Knative Services, bindings and Triggers. Can be repeated")
 	flags.IntVar(&options.Port, "port", defaultAgentPort,
 		"`port` that the sidecar listens on. If it is in use, the next free port is used")
 	flags.IntVar(&options.UIPort, "ui-port", access.DefaultPort,

@@ -32,6 +32,8 @@ type topology struct {
 	triggers []manifest.Trigger
 	// ignoredObjects names the objects in the manifests that have no effect without a cluster.
 	ignoredObjects []string
+	// bindingWarnings describe the bindings that have no effect.
+	bindingWarnings []string
 }
 
 // model is a model server together with the configuration of its agent.
@@ -69,7 +71,7 @@ func newTopology(options Options) (*topology, error) {
 		return nil, err
 	}
 
-	t := &topology{triggers: manifests.Triggers, ignoredObjects: manifests.Ignored}
+	t := &topology{triggers: manifests.Triggers, ignoredObjects: manifests.Ignored, bindingWarnings: manifests.Warnings}
 	for _, manifestModel := range manifests.Models {
 		m := &model{Model: manifestModel}
 		m.brokerPath, m.nonBrokerSink = m.resolveSink()
@@ -101,7 +103,9 @@ func readManifests(paths []string) (*manifest.Manifests, error) {
 		return nil, err
 	}
 	if len(manifests.Models) == 0 {
-		return nil, errors.New("no model in the manifests has a logger: add spec.predictor.logger to an InferenceService")
+		const problem = "no model in the manifests has a logger: add spec.predictor.logger to an InferenceService, " +
+			"or a LoggerBinding that selects a Knative Service"
+		return nil, errors.New(strings.Join(slices.Concat([]string{problem}, manifests.Warnings), "\n"))
 	}
 	return manifests, nil
 }

@@ -9,11 +9,51 @@ import (
 	"cmp"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
+
+const kserveVersion = "serving.kserve.io/v1beta1"
+
+// addKServeComponent adds the model for a component of KServe's InferenceService, if it has a logger or a binding logs it.
+func (r *reader) addKServeComponent(inferenceService *object, component componentSpec) error {
+	service := newKServeService(inferenceService, component)
+	if component.Logger == nil {
+		mode := inferenceService.Metadata.Annotations["serving.kserve.io/deploymentMode"]
+		if hasKnativeService := mode != "Standard" && mode != "RawDeployment"; hasKnativeService {
+			r.addBoundModel(service, r.selecting(&service, &service.namespace))
+		}
+		return nil
+	}
+
+	m := newComponentModel(inferenceService.Metadata.Name, service.Namespace, component.componentType)
+	m.Service = service.Name
+	for _, b := range use(r.selecting(&service, &service.namespace)) {
+		m.Warnings = append(m.Warnings, "KServe's logger ignores "+b.String()+": to apply it, remove that logger")
+	}
+	err := m.resolveKServeLogger(inferenceService, component)
+	r.Models = append(r.Models, m)
+	return err
+}
+
+// newKServeService returns the Knative Service that KServe creates for a component.
+func newKServeService(inferenceService *object, component componentSpec) knativeService {
+	meta, componentName := inferenceService.Metadata, string(component.componentType)
+	ownLabels := labels.Set{selection.KServeLabelKey: meta.Name, "component": componentName}
+	service := metav1.ObjectMeta{
+		Name:        meta.Name + "-" + componentName,
+		Namespace:   meta.Namespace,
+		Labels:      labels.Merge(labels.Merge(meta.Labels, component.Labels), ownLabels),
+		Annotations: labels.Merge(meta.Annotations, component.Annotations),
+	}
+	return knativeService{ObjectMeta: service, template: service, namespace: inferenceService.namespace}
+}
 
 // kserveLogger is KServe's LoggerSpec.
 type kserveLogger struct {
@@ -23,8 +63,7 @@ type kserveLogger struct {
 	MetadataAnnotations []string `json:"metadataAnnotations"`
 }
 
-// resolveKServeLogger is resolveLogger for KServe's InferenceService. It parses the arguments that KServe would give
-// the agent.
+// resolveKServeLogger sets Logger, Settings and Warnings from the arguments that KServe would give the agent.
 func (m *Model) resolveKServeLogger(inferenceService *object, component componentSpec) error {
 	path := "spec." + m.Component + ".logger"
 	var logger kserveLogger
@@ -59,7 +98,6 @@ func (m *Model) resolveKServeLogger(inferenceService *object, component componen
 		m.Warnings = append(m.Warnings, problem.Error())
 	}
 
-	m.Service = m.InferenceService + "-" + m.Component
 	m.Settings = config.Settings
 	m.Settings.Delivery = agentconfig.Delivery{}
 	m.Logger.MaxPayloadBytes = new(m.Settings.MaxPayloadBytes)

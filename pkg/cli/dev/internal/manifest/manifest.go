@@ -3,26 +3,25 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package manifest reads Kubernetes manifests without a cluster. It extracts the models that have a logger and the
-// Triggers that subscribe to their events, and checks only the fields that it reads.
+// Package manifest reads Kubernetes manifests without a cluster. It extracts the models that a logger or a binding logs,
+// and the Triggers that subscribe to their events, and checks only the fields that it reads.
 package manifest
 
 import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
-
-var errBinding = errors.New("sidenote dev does not run bindings: " +
-	"put its logger into an InferenceService of serving.kubeflow.org/v1beta1, or leave the binding out")
 
 // Manifests is the result of Read.
 type Manifests struct {
@@ -30,9 +29,11 @@ type Manifests struct {
 	Triggers []Trigger
 	// Ignored lists the objects that have no effect without a cluster, each as "KIND NAME".
 	Ignored []string
+	// Warnings describe the bindings that have no effect, each as "KIND NAME: PROBLEM".
+	Warnings []string
 }
 
-// Model is a component of an InferenceService that has a logger.
+// Model is a component of an InferenceService that has a logger, or a Knative Service that a binding logs.
 type Model struct {
 	// Name identifies the model to the user: the object's name, with a suffix for a transformer or an explainer.
 	Name      string
@@ -45,10 +46,21 @@ type Model struct {
 
 	// Logger is the logger as written in the manifest.
 	Logger loggerspec.Spec
+	// Bindings names the binding that has Logger, if any, and what other bindings add to it.
+	Bindings []string
 	// Settings are the agent settings that Logger resolves to. They do not include the sink.
 	Settings agentconfig.Settings
 	// Warnings describe problems that a cluster would not reject, such as an attribute that cannot be added to events.
 	Warnings []string
+}
+
+// reader builds Manifests.
+type reader struct {
+	Manifests
+	namespaces map[string]*metav1.ObjectMeta
+	bindings   []*binding
+	// hasModelObjects is true if a file has an InferenceService or a Knative Service, whether or not it is logged.
+	hasModelObjects bool
 }
 
 // Read reads manifests from files and directories. Like "kubectl apply -f", it does not descend into subdirectories.
@@ -57,115 +69,135 @@ func Read(paths []string) (*Manifests, error) {
 	objects, err := readObjects(paths)
 	errs := []error{err}
 
-	namespaces := make(map[string]metav1.ObjectMeta)
+	r := &reader{namespaces: make(map[string]*metav1.ObjectMeta)}
+	var others []*object
 	for _, obj := range objects {
-		if obj.APIVersion == "v1" && obj.Kind == "Namespace" {
-			namespaces[obj.Metadata.Name] = obj.Metadata
+		obj.Metadata.Namespace = cmp.Or(obj.Metadata.Namespace, metav1.NamespaceDefault)
+		// Namespaces and bindings come first, because they apply to the models of all files.
+		switch bindingsVersion := bindingsv1beta1.SchemeGroupVersion.String(); obj.APIVersion + " " + obj.Kind {
+		case "v1 Namespace":
+			r.namespaces[obj.Metadata.Name] = &obj.Metadata
+		case bindingsVersion + " LoggerBinding":
+			errs = append(errs, r.addBinding(parseLoggerBinding(obj)))
+		case bindingsVersion + " ClusterLoggerBinding":
+			errs = append(errs, r.addBinding(parseClusterBinding(obj)))
+		default:
+			others = append(others, obj)
 		}
 	}
-
-	var manifests Manifests
-	bindingsVersion := bindingsv1beta1.SchemeGroupVersion.String()
-	for _, obj := range objects {
-		obj.Metadata.Namespace = cmp.Or(obj.Metadata.Namespace, "default")
-		obj.namespace = namespaces[obj.Metadata.Namespace]
-		switch obj.APIVersion + " " + obj.Kind {
-		case "v1 Namespace": // It only supplies attributes.
-		case v1beta1.SchemeGroupVersion.String() + " InferenceService":
-			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveLogger))
-		case "serving.kserve.io/v1beta1 InferenceService":
-			errs = append(errs, manifests.addInferenceService(obj, (*Model).resolveKServeLogger))
-		case bindingsVersion + " LoggerBinding", bindingsVersion + " ClusterLoggerBinding":
-			// Reject a binding instead of ignoring it, or its Triggers would seem to match nothing.
-			errs = append(errs, obj.fieldError("kind", errBinding))
-		case "eventing.knative.dev/v1 Trigger":
-			errs = append(errs, manifests.addTrigger(obj))
-		default:
-			manifests.Ignored = append(manifests.Ignored, obj.String())
-		}
+	for _, obj := range others {
+		obj.namespace = r.namespace(obj.Metadata.Namespace)
+		errs = append(errs, r.add(obj))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	return &manifests, nil
+	if !r.hasModelObjects {
+		r.addStandInModel()
+	}
+	r.warnOfUnusedBindings()
+	return &r.Manifests, nil
+}
+
+func (r *reader) namespace(name string) metav1.ObjectMeta {
+	return newNamespace(name, r.namespaces[name])
+}
+
+func (r *reader) addBinding(b *binding, err error) error {
+	if err == nil {
+		r.bindings = append(r.bindings, b)
+	}
+	return err
+}
+
+func (r *reader) add(obj *object) error {
+	switch obj.APIVersion + " " + obj.Kind {
+	case v1beta1.SchemeGroupVersion.String() + " InferenceService":
+		return r.addInferenceService(obj, r.addComponent)
+	case kserveVersion + " InferenceService":
+		return r.addInferenceService(obj, r.addKServeComponent)
+	case "serving.knative.dev/v1 Service":
+		return r.addKnativeService(obj)
+	case "eventing.knative.dev/v1 Trigger":
+		return r.addTrigger(obj)
+	default:
+		r.Ignored = append(r.Ignored, obj.String())
+		return nil
+	}
 }
 
 // componentSpec is the part of a predictor, a transformer or an explainer that concerns logging.
 type componentSpec struct {
 	Logger      *json.RawMessage  `json:"logger"`
 	Annotations map[string]string `json:"annotations"`
+	Labels      map[string]string `json:"labels"`
+
+	componentType v1beta1.ComponentType
 }
 
-// addInferenceService adds a model for each component of an InferenceService that has a logger.
-func (m *Manifests) addInferenceService(obj *object, resolve func(*Model, *object, componentSpec) error) error {
+// addInferenceService calls addComponent for each component of an InferenceService.
+func (r *reader) addInferenceService(obj *object, addComponent func(*object, componentSpec) error) error {
 	var spec map[string]json.RawMessage
 	if err := json.Unmarshal(obj.Spec, &spec); err != nil {
 		return obj.fieldError("spec", err)
 	}
 
+	r.hasModelObjects = true
 	var errs []error
-	hasLogger := false
+	modelsBefore := len(r.Models)
 	for _, name := range v1beta1.ComponentTypes() {
-		var component componentSpec
-		if value, exists := spec[string(name)]; exists {
-			if err := json.Unmarshal(value, &component); err != nil {
-				return obj.fieldError(name.Path(), err)
-			}
-		}
-		if component.Logger == nil {
+		value, exists := spec[string(name)]
+		if !exists {
 			continue
 		}
-		hasLogger = true
-
-		model := newComponentModel(obj, name)
-		errs = append(errs, resolve(&model, obj, component))
-		m.Models = append(m.Models, model)
+		component := componentSpec{componentType: name}
+		if err := json.Unmarshal(value, &component); err != nil {
+			return obj.fieldError(name.Path(), err)
+		}
+		errs = append(errs, addComponent(obj, component))
 	}
-	if !hasLogger {
-		m.Ignored = append(m.Ignored, obj.String()+" (no logger)")
+	if len(r.Models) == modelsBefore {
+		r.Ignored = append(r.Ignored, obj.String()+" (no logger)")
 	}
 	return errors.Join(errs...)
 }
 
-// newComponentModel returns the model for a component of an InferenceService, without a logger.
-func newComponentModel(inferenceService *object, component v1beta1.ComponentType) Model {
-	name := inferenceService.Metadata.Name
-	model := Model{
-		Name:             name,
-		Namespace:        inferenceService.Metadata.Namespace,
-		Service:          (&v1beta1.InferenceService{ObjectMeta: inferenceService.Metadata}).ServiceName(component),
-		InferenceService: name,
-		Component:        string(component),
-	}
+// newComponentModel returns the model for a component, without a logger and a Service.
+func newComponentModel(name, namespace string, component v1beta1.ComponentType) Model {
+	model := Model{Name: name, Namespace: namespace, InferenceService: name, Component: string(component)}
 	if component != v1beta1.PredictorComponent {
 		model.Name += "-" + model.Component
 	}
 	return model
 }
 
-// resolveLogger sets Logger, Settings and Warnings. The error lists the problems for which admission would reject the
-// logger.
-func (m *Model) resolveLogger(inferenceService *object, component componentSpec) error {
+// addComponent adds the model for a component of Sidenote's InferenceService, if it has a logger. The error lists the
+// problems for which admission would reject the logger.
+func (r *reader) addComponent(inferenceService *object, component componentSpec) error {
+	if component.Logger == nil {
+		return nil
+	}
+	meta, namespace := &inferenceService.Metadata, &inferenceService.namespace
+	m := newComponentModel(meta.Name, meta.Namespace, component.componentType)
+	m.Service = (&v1beta1.InferenceService{ObjectMeta: *meta}).ServiceName(component.componentType)
+
 	path := "spec." + m.Component + ".logger"
 	err := inferenceService.decodeStrict(path, *component.Logger, &m.Logger, "sink", "delivery", "spool", "resources")
 	if err != nil {
 		return err
 	}
 	m.Logger.FieldPath = path
-	objectMeta := metadata.Object{
-		Annotations: inferenceService.Metadata.Annotations,
-		Labels:      inferenceService.Metadata.Labels,
 
-		NamespaceAnnotations: inferenceService.namespace.Annotations,
-		NamespaceLabels:      inferenceService.namespace.Labels,
-	}
-	settings, problems := loggerspec.Resolve(m.Logger, objectMeta, loggerspec.DefaultPolicy())
-	if settings != nil {
-		m.Settings = *settings
+	isNamespaced := func(b *binding) bool { return b.Namespace != "" }
+	restrictions := selection.RestrictOwnLogger(use(slices.DeleteFunc(r.selecting(meta, namespace), isNamespaced)))
+	m.Bindings = restrictions.Strings()
+	source := metadata.Object{
+		Annotations: meta.Annotations, Labels: meta.Labels,
+		NamespaceAnnotations: namespace.Annotations, NamespaceLabels: namespace.Labels,
 	}
 
 	var errs []error
-	for _, problem := range problems {
+	for _, problem := range m.resolve(source, restrictions) {
 		if !problem.Blocking {
 			m.Warnings = append(m.Warnings, problem.String())
 			continue
@@ -173,5 +205,17 @@ func (m *Model) resolveLogger(inferenceService *object, component componentSpec)
 		lastField := problem.Fields[len(problem.Fields)-1]
 		errs = append(errs, inferenceService.fieldError(lastField, errors.New(problem.String())))
 	}
+	r.Models = append(r.Models, m)
 	return errors.Join(errs...)
+}
+
+// resolve sets Settings from Logger and from what bindings add to it.
+func (m *Model) resolve(source metadata.Object, restrictions selection.Restrictions) []loggerspec.Problem {
+	policy := loggerspec.DefaultPolicy()
+	policy.Restrictions = restrictions.Union()
+	settings, problems := loggerspec.Resolve(m.Logger, source, policy)
+	if settings != nil {
+		m.Settings = *settings
+	}
+	return problems
 }

@@ -142,11 +142,23 @@ func TestReadNamesTheInvalidField(t *testing.T) {
 			with:     "filterz:",
 			want:     `Trigger t: spec: unknown field "filterz"`,
 		},
-		"binding": {
-			manifest: triggerYAML,
-			replace:  "eventing.knative.dev/v1\nkind: Trigger",
-			with:     "bindings.sidenote.dev/v1beta1\nkind: LoggerBinding",
-			want:     "LoggerBinding t: kind: sidenote dev does not run bindings",
+		"unknown field of a binding": {
+			manifest: teamBindingYAML,
+			replace:  "redact:",
+			with:     "redacts:",
+			want:     `LoggerBinding team: spec: unknown field "logger.redacts"`,
+		},
+		"invalid rule of a binding": {
+			manifest: privacyBindingYAML,
+			replace:  "[email]",
+			with:     "[mail]",
+			want:     `ClusterLoggerBinding privacy: redact.values: unknown kind "mail"`,
+		},
+		"binding without a subject": {
+			manifest: teamBindingYAML,
+			replace:  ", name: hr}",
+			with:     "}",
+			want:     "LoggerBinding team: spec.subject: must have either",
 		},
 		"missing Broker": {
 			manifest: triggerYAML,
@@ -222,7 +234,7 @@ func TestReadAcceptsFieldsThatOnlyAClusterUses(t *testing.T) {
 	if len(manifests.Models) != 1 || len(manifests.Triggers) != 1 {
 		t.Errorf("got %+v, want one model and one Trigger", manifests)
 	}
-	if want := []string{"Service s"}; !slices.Equal(manifests.Ignored, want) {
+	if want := []string{"Service s (no binding logs it)"}; !slices.Equal(manifests.Ignored, want) {
 		t.Errorf("got the ignored objects %q, want %q", manifests.Ignored, want)
 	}
 }

@@ -33,7 +33,7 @@ type object struct {
 	Spec       json.RawMessage   `json:"spec"`
 
 	filename string
-	// namespace is the metadata of the object's Namespace. It is empty unless a file has that too.
+	// namespace is the metadata of the object's Namespace. It has only default labels unless a file has that too.
 	namespace metav1.ObjectMeta
 }
 

@@ -1,0 +1,118 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"knative.dev/pkg/apis"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+)
+
+// binding is a LoggerBinding or a ClusterLoggerBinding.
+type binding struct {
+	selection.Binding
+	spec *bindingsv1beta1.CommonSpec
+	// selectorIn returns the binding's selector in a namespace, and whether the binding applies there at all.
+	selectorIn func(namespace metav1.Object) (selection.Selector, bool)
+	// isUsed is true once the binding has selected a model.
+	isUsed bool
+}
+
+// parseLoggerBinding decodes a LoggerBinding. The error lists the problems for which a cluster would reject it.
+func parseLoggerBinding(obj *object) (*binding, error) {
+	b := &bindingsv1beta1.LoggerBinding{ObjectMeta: obj.Metadata}
+	if err := obj.decodeBinding(b, &b.Spec, &b.Spec.CommonSpec); err != nil {
+		return nil, err
+	}
+	subject := b.Spec.Subject
+	if (subject.Name == "") == (subject.Selector == nil) {
+		return nil, obj.fieldError("spec.subject", errors.New("must have either a name or a selector"))
+	}
+	return &binding{
+		Binding: selection.NewBinding(b, subject.Name, b.Spec.Logger),
+		spec:    &b.Spec.CommonSpec,
+		selectorIn: func(namespace metav1.Object) (selection.Selector, bool) {
+			return selection.ForSubject(subject.Name, subject.Selector), namespace.GetName() == b.Namespace
+		},
+	}, nil
+}
+
+// parseClusterBinding is parseLoggerBinding for a ClusterLoggerBinding.
+func parseClusterBinding(obj *object) (*binding, error) {
+	b := &bindingsv1beta1.ClusterLoggerBinding{ObjectMeta: metav1.ObjectMeta{Name: obj.Metadata.Name}}
+	if err := obj.decodeBinding(b, &b.Spec, &b.Spec.CommonSpec); err != nil {
+		return nil, err
+	}
+	return &binding{
+		Binding: selection.NewBinding(b, "", b.Spec.Logger),
+		spec:    &b.Spec.CommonSpec,
+		selectorIn: func(namespace metav1.Object) (selection.Selector, bool) {
+			return selection.ForCluster(b.Spec.NamespaceSelector, b.Spec.Selector, namespace.GetLabels())
+		},
+	}, nil
+}
+
+// decodeBinding decodes the spec of a binding, which includes common, and validates it as the webhook does.
+func (o *object) decodeBinding(binding apis.Validatable, spec any, common *bindingsv1beta1.CommonSpec) error {
+	if err := o.decodeStrict("spec", o.Spec, spec); err != nil {
+		return err
+	}
+	if common.Logger == nil {
+		return o.fieldError("spec.logger", errors.New("is required: for the defaults, write logger: {}"))
+	}
+	if err := binding.Validate(context.Background()).Filter(apis.ErrorLevel); err != nil {
+		return fmt.Errorf("%s: %s: %w", o.filename, o, err)
+	}
+	return nil
+}
+
+// newNamespace returns a namespace as a cluster would have it. If no file declares it, it counts as opted in.
+func newNamespace(name string, declared *metav1.ObjectMeta) metav1.ObjectMeta {
+	namespace := metav1.ObjectMeta{Name: name, Labels: map[string]string{bindings.IncludeLabelKey: "true"}}
+	if declared != nil {
+		namespace = *declared
+	}
+	namespace.Labels = labels.Merge(namespace.Labels, labels.Set{corev1.LabelMetadataName: name})
+	return namespace
+}
+
+// selecting returns the bindings that select a model, which is a Knative Service or one of Sidenote's InferenceServices.
+func (r *reader) selecting(model, namespace metav1.Object) (selected []*binding) {
+	for _, b := range r.bindings {
+		if selector, applies := b.selectorIn(namespace); applies && selection.IsOptedIn(namespace) && selector.Selects(model) {
+			selected = append(selected, b)
+		}
+	}
+	return selected
+}
+
+// use marks bindings as used, and returns what package selection decides on.
+func use(selected []*binding) (descriptions []selection.Binding) {
+	for _, b := range selected {
+		b.isUsed = true
+		descriptions = append(descriptions, b.Binding)
+	}
+	return descriptions
+}
+
+// warnOfUnusedBindings keeps a policy that has no effect from looking like one that works.
+func (r *reader) warnOfUnusedBindings() {
+	for _, b := range r.bindings {
+		if !b.isUsed {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("%s: it applies to no model. Compare its selectors with the labels "+
+				"of the models and their Namespaces, which need %s=true if a file has them", b, bindings.IncludeLabelKey))
+		}
+	}
+}

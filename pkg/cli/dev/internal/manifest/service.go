@@ -1,0 +1,82 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package manifest
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+)
+
+// knativeService is what bindings read of a Knative Service.
+type knativeService struct {
+	metav1.ObjectMeta
+	template  metav1.ObjectMeta
+	namespace metav1.ObjectMeta
+}
+
+// addKnativeService adds a model if a binding logs the Knative Service.
+func (r *reader) addKnativeService(obj *object) error {
+	var spec struct {
+		Template metav1.PartialObjectMetadata `json:"template"`
+	}
+	if len(obj.Spec) > 0 {
+		if err := json.Unmarshal(obj.Spec, &spec); err != nil {
+			return obj.fieldError("spec", err)
+		}
+	}
+	r.hasModelObjects = true
+	service := knativeService{ObjectMeta: obj.Metadata, template: spec.Template.ObjectMeta, namespace: obj.namespace}
+	if !r.addBoundModel(service, r.selecting(&service, &service.namespace)) {
+		r.Ignored = append(r.Ignored, obj.String()+" (no binding logs it)")
+	}
+	return nil
+}
+
+// addStandInModel adds a model that all bindings select, so that files without any model can be tried. It is in the
+// namespace of the first LoggerBinding.
+func (r *reader) addStandInModel() {
+	meta := metav1.ObjectMeta{Name: "model", Namespace: metav1.NamespaceDefault}
+	if i := slices.IndexFunc(r.bindings, func(b *binding) bool { return b.Namespace != "" }); i >= 0 {
+		meta.Name, meta.Namespace = cmp.Or(r.bindings[i].SubjectName, meta.Name), r.bindings[i].Namespace
+	}
+	isForAnotherModel := func(b *binding) bool {
+		return cmp.Or(b.Namespace, meta.Namespace) != meta.Namespace || cmp.Or(b.SubjectName, meta.Name) != meta.Name
+	}
+	service := knativeService{ObjectMeta: meta, namespace: r.namespace(meta.Namespace)}
+	r.addBoundModel(service, slices.DeleteFunc(slices.Clone(r.bindings), isForAnotherModel))
+}
+
+// addBoundModel adds the model of a Knative Service, and reports whether one of the selected bindings logs it.
+func (r *reader) addBoundModel(service knativeService, selected []*binding) (isLogged bool) {
+	if len(selected) == 0 {
+		return false
+	}
+	decision := selection.Decide(use(selected))
+	winner := selected[decision.Winner]
+
+	name, component, source := selection.DescribeModel(&service, &service.template)
+	source.NamespaceAnnotations, source.NamespaceLabels = service.namespace.Annotations, service.namespace.Labels
+	model := newComponentModel(name, service.Namespace, cmp.Or(v1beta1.ComponentType(component), v1beta1.PredictorComponent))
+	model.Service = service.Name
+	model.Logger = winner.spec.Logger.ToSpec()
+	model.Logger.FieldPath = "spec.logger"
+	model.Bindings = slices.Concat([]string{winner.String()}, decision.Restrictions.NotFrom(winner.String()).Strings())
+	// The binding has passed admission, so a cluster would report these in its status.
+	for _, problem := range model.resolve(source, decision.Restrictions) {
+		model.Warnings = append(model.Warnings, problem.String())
+	}
+	for _, overruled := range decision.Overruled {
+		model.Warnings = append(model.Warnings, winner.String()+" takes precedence, and ignores "+overruled.String())
+	}
+	r.Models = append(r.Models, model)
+	return true
+}
