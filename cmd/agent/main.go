@@ -35,6 +35,9 @@ const (
 	// smallContainerProcs is the GOMAXPROCS that the runtime chooses for a CPU limit of two or less. The agent lowers
 	// it to 1, and then does the same work in 20% less CPU time (see "make bench SUITE=agent").
 	smallContainerProcs = 2
+	// redactionProcs is the lowest GOMAXPROCS while rules apply. New events and those that already wait are each redacted
+	// by one goroutine. If no other thread is free, the runtime polls the network only every 10 ms.
+	redactionProcs = 3
 
 	// gcPercent lets the heap grow by half between collections, instead of doubling (see "make bench SUITE=pod").
 	gcPercent = 50
@@ -79,6 +82,7 @@ func main() {
 		Logger:       logger,
 		MaxOpenFiles: maxOpenFiles(),
 		Pod:          event.ReadPod(os.Getenv, clusterdns.Load().Namespace),
+		OnSettings:   newProcsAdjuster(),
 	})
 
 	// The first signal starts a graceful shutdown. Only Ctrl-C aborts it, because a container runtime may repeat SIGTERM.
@@ -131,6 +135,23 @@ func tuneRuntime(config agentconfig.Config) {
 	// KServe's batcher would inherit the slack, and send its batches late.
 	if config.NextHop == nil {
 		raiseTimerSlack()
+	}
+}
+
+// newProcsAdjuster returns a function that raises GOMAXPROCS while bodies are redacted, so that no request waits for
+// that, and restores it afterwards. It overrides the environment, because rules arrive without a new Revision. It
+// returns nil if GOMAXPROCS is high enough.
+func newProcsAdjuster() func(redactsBodies bool) {
+	usualProcs := runtime.GOMAXPROCS(0)
+	if usualProcs >= redactionProcs {
+		return nil // The runtime goes on following the CPU limit.
+	}
+	return func(redactsBodies bool) {
+		if redactsBodies {
+			runtime.GOMAXPROCS(redactionProcs)
+		} else {
+			runtime.GOMAXPROCS(usualProcs)
+		}
 	}
 }
 

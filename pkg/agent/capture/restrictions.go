@@ -13,6 +13,9 @@ import (
 // restrictPending makes the events that still wait comply with new settings.
 func (c *Capture) restrictPending(settings agentconfig.Settings) {
 	c.restrictions = new(restrictionsAfter(c.restrictions, settings))
+	if c.env.OnSettings != nil {
+		c.env.OnSettings(!c.restrictions.Redact.IsZero() && c.restrictions.Payload != agentconfig.PayloadNone)
+	}
 	builder := event.NewBuilder(*c.restrictions, c.env.Pod)
 	builder.CountRules(c.redacted.count)
 	c.redacted.setRules(builder.Rules())
