@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"path"
 	"slices"
@@ -19,14 +20,12 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/version"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 )
 
 const (
@@ -106,15 +105,15 @@ type collector struct {
 	ctx     context.Context
 	cluster Cluster
 	reads   sync.WaitGroup
-	// groups returns the cluster's API groups, which it reads only once.
-	groups func() []string
+	// versions is readVersions, which it calls only once.
+	versions func() (map[string][]string, error)
 	// forwards is a semaphore for the port forwards.
 	forwards chan struct{}
 }
 
 func newCollector(ctx context.Context, cluster Cluster) *collector {
 	c := &collector{ctx: ctx, cluster: cluster, forwards: make(chan struct{}, maxForwards)}
-	c.groups = sync.OnceValue(c.readGroups)
+	c.versions = sync.OnceValues(c.readVersions)
 	return c
 }
 
@@ -142,7 +141,10 @@ func (c *collector) readModels(s *Snapshot) {
 }
 
 func (c *collector) readInstallation(s *Snapshot) {
-	c.reads.Go(func() { s.Groups = c.groups() })
+	c.reads.Go(func() {
+		versions, _ := c.versions() // A read that depends on them reports the error.
+		s.Groups = slices.Collect(maps.Keys(versions))
+	})
 	c.reads.Go(func() {
 		s.Version.Value = new(version.Info)
 		if err := c.read(c.ctx, "/version", nil, s.Version.Value); err != nil {
@@ -163,28 +165,6 @@ func (c *collector) readManagedModels(s *Snapshot) {
 	list(c, &s.KnativeServices, resource{"serving.knative.dev", "v1", "services"}, s.Namespace)
 	listSelected(c, &s.Revisions, resource{"serving.knative.dev", "v1", "revisions"}, s.Namespace,
 		withLabels("serving.knative.dev/routingState!=reserve"))
-}
-
-func (c *collector) readGroups() []string {
-	var body metav1.APIGroupList
-	if err := c.read(c.ctx, "/apis", nil, &body); err != nil {
-		return nil
-	}
-	groups := []string{""}
-	for _, group := range body.Groups {
-		groups = append(groups, group.Name)
-	}
-	return groups
-}
-
-// isAbsent reports whether an error means that there is nothing to read. The API server checks rights first, so it can
-// answer 403 for a resource that is not installed.
-func (c *collector) isAbsent(r resource, err error) bool {
-	if apierrors.IsForbidden(err) {
-		groups := c.groups()
-		return groups != nil && !slices.Contains(groups, r.group)
-	}
-	return apierrors.IsNotFound(err)
 }
 
 // allNamespaces is passed in place of a namespace name to list a resource in every namespace.
@@ -249,12 +229,12 @@ func listSelected[T any](c *collector, into *List[T], r resource, namespace stri
 }
 
 func readList[T any](c *collector, r resource, namespace string, query url.Values) List[T] {
-	items, err := kube.List[T](c.ctx, c.read, r.path(namespace, ""), query)
+	items, isAbsent, err := listServed[T](c, r, namespace, query)
 	switch {
+	case isAbsent:
+		return List[T]{IsAbsent: true}
 	case err == nil:
 		return List[T]{Items: items}
-	case c.isAbsent(r, err):
-		return List[T]{IsAbsent: true}
 	default:
 		return List[T]{Err: &readError{action: r.action("list", namespace), err: err}}
 	}
@@ -268,7 +248,7 @@ func get[T any](c *collector, into *Item[T], r resource, namespace, name string)
 		switch {
 		case err == nil:
 			into.Value = value
-		case !c.isAbsent(r, err):
+		case !apierrors.IsNotFound(err):
 			into.Err = &readError{action: r.action("get", namespace), err: err}
 		}
 	})

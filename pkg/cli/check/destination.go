@@ -229,7 +229,7 @@ func (c *collector) readDestinations(s *Snapshot) []destination {
 	own.Pods = s.Pods
 
 	// Use a separate collector, so that waiting for these reads does not also wait for the sidecars.
-	c = &collector{ctx: c.ctx, cluster: c.cluster, groups: c.groups, forwards: c.forwards}
+	c = &collector{ctx: c.ctx, cluster: c.cluster, versions: c.versions, forwards: c.forwards}
 	var sinks []destination
 	for _, model := range s.Models {
 		if sink := newDestination(model.SinkRef, model.Settings.Sink.URL, s.Namespace); !slices.Contains(sinks, sink) {

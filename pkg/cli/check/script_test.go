@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"os"
 	"path"
@@ -49,6 +50,8 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	copy NAME COUNT        copy every object whose name starts with NAME, as NAME1, NAME2 and so on
 //	version VERSION        set the version of Kubernetes
 //	uninstall GROUP...     remove API groups
+//	unserve PATH...        remove the resources whose path, such as /apis/apps/v1/deployments, ends like this
+//	misroute PATH...       answer 404 for them, although discovery lists them
 //	forbid RESOURCE...     deny reading resources, such as pods or pods/portforward
 //	role view|edit         give the user only this role in the namespace demo
 //	serve POD PORT PATH    answer with the input on the pods whose names start with POD; a /status without settings
@@ -87,6 +90,10 @@ func TestScripts(t *testing.T) {
 				cluster.version = args[0]
 			case "uninstall":
 				cluster.uninstalled = append(cluster.uninstalled, args...)
+			case "unserve":
+				cluster.unserved = append(cluster.unserved, args...)
+			case "misroute":
+				cluster.misrouted = append(cluster.misrouted, args...)
 			case "forbid":
 				cluster.forbidden = append(cluster.forbidden, args...)
 			case "role":
@@ -209,11 +216,12 @@ type scriptedCluster struct {
 	// objects has the JSON of each object by its path.
 	objects map[string][]byte
 	// responses has the answers of pods by the start of their name, port and path.
-	responses   map[[3]string]string
-	version     string
-	uninstalled []string
-	forbidden   []string
-	isTenant    bool
+	responses           map[[3]string]string
+	version             string
+	uninstalled         []string
+	unserved, misrouted []string
+	forbidden           []string
+	isTenant            bool
 
 	apiReads, podReads atomic.Int64
 }
@@ -306,18 +314,41 @@ func (c *scriptedCluster) Get(ctx context.Context, apiPath string, query url.Val
 	return json.Unmarshal(body, into)
 }
 
+func hasAnySuffix(text string, suffixes []string) bool {
+	return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(text, suffix) })
+}
+
+// discover returns the resources of a group's version, as far as a script can remove them.
+func (c *scriptedCluster) discover(apiPath string) ([]byte, error) {
+	var list metav1.APIResourceList
+	for _, name := range []string{"services", "deployments", "llminferenceservices", "clusterloggerbindings"} {
+		if !hasAnySuffix(apiPath+"/"+name, c.unserved) {
+			list.APIResources = append(list.APIResources, metav1.APIResource{Name: name})
+		}
+	}
+	return json.Marshal(list)
+}
+
 func (c *scriptedCluster) get(apiPath string, query url.Values) ([]byte, error) {
+	if hasAnySuffix(strings.Replace(apiPath, "/namespaces/demo/", "/", 1), slices.Concat(c.unserved, c.misrouted)) {
+		return nil, apierrors.NewGenericServerResponse(http.StatusNotFound, "GET", schema.GroupResource{}, "", "", 0, false)
+	}
 	switch apiPath {
 	case "/version":
 		return json.Marshal(map[string]string{"gitVersion": c.version})
 	case "/apis":
 		var list metav1.APIGroupList
-		for _, group := range []string{
-			"apps", "discovery.k8s.io", "networking.k8s.io", "bindings.sidenote.dev", "serving.kubeflow.org",
-			"serving.knative.dev", "eventing.knative.dev", "messaging.knative.dev", "serving.kserve.io",
+		for group, versions := range map[string]string{
+			"apps": "v1", "discovery.k8s.io": "v1", "networking.k8s.io": "v1", "bindings.sidenote.dev": "v1beta1",
+			"serving.kubeflow.org": "v1beta1", "serving.knative.dev": "v1", "eventing.knative.dev": "v1",
+			"messaging.knative.dev": "v1", "serving.kserve.io": "v1beta1 v1alpha2 v1alpha1",
 		} {
+			described := metav1.APIGroup{Name: group}
+			for version := range strings.FieldsSeq(versions) {
+				described.Versions = append(described.Versions, metav1.GroupVersionForDiscovery{Version: version})
+			}
 			if !slices.Contains(c.uninstalled, group) {
-				list.Groups = append(list.Groups, metav1.APIGroup{Name: group})
+				list.Groups = append(list.Groups, described)
 			}
 		}
 		return json.Marshal(list)
@@ -326,6 +357,9 @@ func (c *scriptedCluster) get(apiPath string, query url.Values) ([]byte, error) 
 	// The path is /api/v1 or /apis/GROUP/VERSION, then [namespaces/NAMESPACE/]RESOURCE[/NAME].
 	segments := strings.Split(strings.Replace(apiPath, "/api/", "/apis//", 1), "/")
 	group, rest := segments[2], segments[4:]
+	if len(rest) == 0 {
+		return c.discover(apiPath)
+	}
 	prefix := strings.TrimSuffix(apiPath, path.Join(rest...))
 	isInDemo := len(rest) > 1 && rest[0] == "namespaces" && rest[1] == "demo"
 	if len(rest) > 2 {
