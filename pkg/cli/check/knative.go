@@ -106,6 +106,7 @@ type route struct {
 // newManagedModel completes a model with the Revisions and pods of its Knative Service, which may be nil.
 func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *managedModel {
 	m := &managedModel{Model: model, service: service}
+	model.knative = m
 	if service == nil {
 		return m
 	}

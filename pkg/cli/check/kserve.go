@@ -115,8 +115,7 @@ func isKServeImage(image string) bool {
 type kserveModel struct {
 	podModel
 	kserve kserveConfig
-	// Either knative or deployment is set, for the deployment modes Knative and Standard.
-	knative    *managedModel
+	// Either Model.knative or deployment is set, for the deployment modes Knative and Standard.
 	deployment *appsv1.Deployment
 	// template is what the next pod is created from.
 	template *corev1.PodTemplateSpec
@@ -154,6 +153,7 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 		if model := newKnativeModeModel(s, config, service); isMigrating {
 			models[known].kserveLogger = model.kserveLogger
 		} else {
+			model.ignoredRestrictions = models[known].restrictions.NotFrom(configSource)
 			models[known] = model
 		}
 	}
@@ -183,8 +183,8 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 
 func newKnativeModeModel(s *Snapshot, config kserveConfig, service *KnativeService) *Model {
 	model := describeService(service)
-	m := &kserveModel{kserve: config, knative: newManagedModel(s, model, service), template: &service.Spec.Template}
-	m.podModel = podModel{Model: model, container: kserveAgentContainer, pods: m.knative.pods}
+	m := &kserveModel{kserve: config, template: &service.Spec.Template}
+	m.podModel = podModel{Model: model, container: kserveAgentContainer, pods: newManagedModel(s, model, service).pods}
 	if routes := m.knative.routes; len(routes) > 0 && hasKServeLogger(routes[0].revision) {
 		m.template = routes[0].revision
 	}

@@ -59,6 +59,10 @@ type ListedModel struct {
 	Bodies *bool `json:"bodies,omitempty"`
 	// Restrictions names each restriction with its source, as in "redact in ClusterLoggerBinding privacy".
 	Restrictions []string `json:"restrictions,omitempty"`
+	// Rules has the values of those restrictions.
+	Rules []SourceRules `json:"rules,omitempty"`
+	// Unenforced lists where these restrictions, or others that select the model, may not hold.
+	Unenforced []Unenforced `json:"unenforced,omitempty"`
 
 	displayName string
 }
@@ -66,13 +70,14 @@ type ListedModel struct {
 func describeModel(s *Snapshot, m *Model) ListedModel {
 	listed := ListedModel{
 		Namespace: s.Namespace, Name: m.Name, Resource: m.Resource, Component: m.Component, displayName: m.String(),
-		Logger: m.Logger, Sink: describeSink(s, m), Restrictions: m.allRestrictions().Strings(),
+		Logger: m.Logger, Sink: describeSink(s, m),
 	}
+	restrictions := m.allRestrictions()
 	listed.Logged, listed.Reason = judgeLogging(s, m)
 	hasBodies, isKnown := m.Settings.Payload != agentconfig.PayloadNone, m.Logger != ""
 
 	if own := m.kserveLogger; own != nil && own.runsKServeAgent() {
-		listed.Logger, listed.Sink, listed.Restrictions, hasBodies = "KServe's logger", describeSink(s, own.Model), nil, true
+		listed.Logger, listed.Sink, restrictions, hasBodies = "KServe's logger", describeSink(s, own.Model), nil, true
 		switch {
 		case loggerspec.HasSidenoteScheme(own.logURL):
 			listed.Logged = LoggedNo
@@ -84,6 +89,12 @@ func describeModel(s *Snapshot, m *Model) ListedModel {
 	} else if hasBodies && m.controller != "" {
 		hasBodies = !m.addedRestrictions().Union().OmitsBodies
 		isKnown = !hasBodies || cmp.Or(s.LoggerConfigs.Err, s.ClusterBindings.Err, s.Bindings.Err) == nil
+	}
+
+	listed.Restrictions, listed.Rules = restrictions.Strings(), describeRuleSources(restrictions)
+	if listed.Unenforced = m.findUnenforced(s, listed.Logged); len(listed.Unenforced) > 0 {
+		isKnown = isKnown && hasBodies
+		listed.Reason = cmp.Or(listed.Reason, listed.Unenforced[0].Reason)
 	}
 
 	// These sidecars may not do what their logger says.

@@ -22,6 +22,8 @@ import (
 
 const listLong = `List the models of a namespace or a cluster: whether each is logged and why not, by
 which binding, to which sink, with or without bodies, and under which restrictions.
+With -o json, it also has the rules of each restriction, and the Revisions that
+cannot be held to them.
 
 The command reads only the cluster's objects, and calls no pod. To see whether
 events arrive, run "sidenote check".

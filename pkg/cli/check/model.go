@@ -56,6 +56,10 @@ type Model struct {
 	restrictions selection.Restrictions
 	// reportedRestrictions describes those that other bindings add according to the controller, which can read them all.
 	reportedRestrictions []string
+	// ignoredRestrictions are those of the bindings that select the model, if its sidecar reads no bindings.
+	ignoredRestrictions selection.Restrictions
+	// knative has the Revisions of the model's Knative Service. It is nil for other workloads.
+	knative *managedModel
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
 	rules []rule
 	// kserveLogger is the logger in KServe's InferenceService, or nil. A model that a binding selects too has the

@@ -79,10 +79,10 @@ func (m *Model) findIgnoredBan(settings admin.SettingsStatus) string {
 	return ""
 }
 
-// reportsCannotRedact reports whether the controller's status already says that a Revision's sidecars are too old.
-func (m *Model) reportsCannotRedact(revision string) bool {
+// reportsCannotRedact reports whether the controller's status already names the Revisions whose sidecars are too old.
+func (m *Model) reportsCannotRedact() bool {
 	return slices.ContainsFunc(m.problems, func(p v1beta1.ProblemStatus) bool {
-		return p.Reason == v1beta1.ReasonCannotRedact && strings.Contains(p.Message, "Revision "+revision+" ")
+		return p.Reason == v1beta1.ReasonCannotRedact
 	})
 }
 

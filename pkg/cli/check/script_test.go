@@ -58,7 +58,8 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	                       gets the usual ones; the text after a line "later" is the answer from the fourth second of a check
 //	log POD                set the log of a pod
 //	locate                 print the namespaces of the tables of demo, and why there may be more
-//	list                   print the models of all namespaces; n=NAMESPACE, l=LABEL and json are the command's flags
+//	list                   print the models of all namespaces; n=NAMESPACE, l=LABEL and json are the command's flags,
+//	                       and rules prints only the keys rules and unenforced
 //	status                 print the exit status of a check, which takes max-pods=N
 //	check [NAME]           print the report; n=NAMESPACE, trigger=NAME, max-pods=N and json are the command's flags,
 //	                       and from=STEP and to=STEP print only those steps, without the summary
@@ -193,6 +194,15 @@ func runScriptedList(t *testing.T, cluster *scriptedCluster, d *datadriven.TestD
 	}
 	if cluster.podReads.Load() != podReads {
 		d.Fatalf(t, "a pod was contacted")
+	}
+	if d.HasArg("rules") {
+		byName := make(map[string]any)
+		for _, item := range inventory.Items {
+			byName[item.Name] = map[string]any{"rules": item.Rules, "unenforced": item.Unenforced}
+		}
+		encoded, err := yaml.Marshal(byName)
+		mustSucceed(t, err)
+		return string(encoded)
 	}
 	if d.HasArg("json") {
 		encoded, err := json.MarshalIndent(inventory, "", "  ")

@@ -85,7 +85,7 @@ func (m *managedModel) checkIgnoredFields() (results []Result) {
 			remedy = "Set Knative's queue-sidecar-image to the current release of Sidenote's queue-proxy."
 		}
 		if m.Agents[index].Status.Settings.Payload == agentconfig.PayloadRestricted {
-			if !m.reportsCannotRedact(r.RevisionName) {
+			if !m.reportsCannotRedact() {
 				results = append(results, warningf("the sidecars of Revision %s are too old for redact or a second "+
 					"payloadOptOutHeader, and send no bodies", r.RevisionName).withRemedy("%s", remedy))
 			}

@@ -50,9 +50,15 @@ func AsksForSidenote(logURL string) bool {
 // IsExposedByKServeAgent reports whether the URL of KServe's logger restricts bodies, although KServe's own agent would
 // send them all to it.
 func IsExposedByKServeAgent(logURL string) bool {
-	sinkURL, fragment := splitLogURL(logURL)
+	sinkURL, _ := splitLogURL(logURL)
+	return !URLRestrictions(logURL).IsZero() && sinkURL != "" && !HasSidenoteScheme(logURL)
+}
+
+// URLRestrictions returns the restrictions in the fragment of the URL of KServe's logger.
+func URLRestrictions(logURL string) agentconfig.Restrictions {
+	_, fragment := splitLogURL(logURL)
 	asked, _ := agentconfig.ParseSettings(fragmentSettings(fragment)) // applyFragment reports the errors.
-	return !asked.Restrictions().IsZero() && sinkURL != "" && !HasSidenoteScheme(logURL)
+	return asked.Restrictions()
 }
 
 // splitLogURL returns the sink and the fragment in the URL of KServe's logger. "sidenote+" implies #sidenote.

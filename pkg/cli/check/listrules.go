@@ -1,0 +1,151 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package check
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+)
+
+// SourceRules are the restrictions that one object puts on a model, in the fields of a logger.
+type SourceRules struct {
+	// Source names the object, as in "ClusterLoggerBinding privacy".
+	Source string `json:"source"`
+
+	Payload             agentconfig.Payload `json:"payload,omitempty"`
+	PayloadOptOutHeader string              `json:"payloadOptOutHeader,omitempty"`
+	Redact              *loggerspec.Redact  `json:"redact,omitempty"`
+	// Unreadable names the fields that the object sets according to a status, if the user may not read the object.
+	Unreadable []agentconfig.RestrictionField `json:"unreadable,omitempty"`
+}
+
+// Unenforced says where requests can become events that break restrictions.
+type Unenforced struct {
+	// Revision is empty if the model has no Revisions, or if only Reason names it.
+	Revision string `json:"revision,omitempty"`
+	// Restrictions are those that may not hold, as in "redact in ClusterLoggerBinding privacy".
+	Restrictions []string `json:"restrictions"`
+	Reason       string   `json:"reason"`
+}
+
+// describeRuleSources groups restrictions by their source.
+func describeRuleSources(restrictions selection.Restrictions) (sources []SourceRules) {
+	for _, r := range restrictions {
+		i := slices.IndexFunc(sources, func(rules SourceRules) bool { return rules.Source == r.Source })
+		if i < 0 {
+			i, sources = len(sources), append(sources, SourceRules{Source: r.Source})
+		}
+		switch rules := &sources[i]; {
+		case r.Value.IsZero():
+			rules.Unreadable = append(rules.Unreadable, r.Field)
+		case r.Field == agentconfig.FieldPayload:
+			rules.Payload = agentconfig.PayloadNone
+		case r.Field == agentconfig.FieldOptOutHeader:
+			rules.PayloadOptOutHeader = r.Value.OptOutHeaders[0]
+		case r.Field == agentconfig.FieldRedact:
+			rules.Redact = new(loggerspec.Redact(r.Value.Redact[0]))
+		}
+	}
+	return sources
+}
+
+// enforcement collects where a model cannot be held to its restrictions.
+type enforcement struct {
+	// required are the restrictions that the owners of the model and of the cluster expect to hold.
+	required selection.Restrictions
+	found    []Unenforced
+}
+
+// compare adds an entry if a sidecar is sure to follow only the restrictions in held, and more are required.
+func (e *enforcement) compare(revision string, held agentconfig.Restrictions, reason string) {
+	isMet := func(r selection.Restriction) bool {
+		isUnreadable := r.Value.IsZero()
+		return held.OmitsBodies || (!isUnreadable && held.Covers(r.Value))
+	}
+	if unmet := slices.DeleteFunc(slices.Clone(e.required), isMet); len(unmet) > 0 {
+		e.found = append(e.found, Unenforced{Revision: revision, Restrictions: unmet.Strings(), Reason: sanitize(reason)})
+	}
+}
+
+// findUnenforced returns where the model can send what its logger, a binding or config-logger forbids. A Revision without
+// a sidecar sends nothing.
+func (m *Model) findUnenforced(s *Snapshot, logged Logged) []Unenforced {
+	e := &enforcement{
+		required: slices.Concat(m.allRestrictions().NotFrom(configSource), m.ignoredRestrictions, s.configRestrictions()),
+	}
+	switch {
+	case m.knative != nil:
+		for _, r := range m.knative.routes {
+			m.knative.checkRoute(e, r)
+		}
+	case logged == LoggedNo:
+	case m.kserveLogger != nil:
+		m.kserveLogger.checkURL(e, "", m.kserveLogger.logURL)
+	default:
+		e.compare("", m.Settings.Restrictions(), "its sidecar has its own settings, and "+readsNoPolicy)
+	}
+
+	hasNamedRevision := len(e.found) > 0
+	for _, problem := range m.problems {
+		isRepeated := problem.Reason == v1beta1.ReasonCannotRedact && hasNamedRevision
+		// A sidecar without the sink's token still follows its settings.
+		if isAgentMismatch(&problem) && problem.Reason != "TokenMissing" && !isRepeated {
+			e.compare("", agentconfig.Restrictions{}, problem.Message)
+		}
+	}
+	return e.found
+}
+
+const readsNoPolicy = "reads neither bindings nor the ConfigMap config-logger"
+
+func (m *managedModel) checkRoute(e *enforcement, r route) {
+	name := r.RevisionName
+	if r.revision == nil {
+		if m.Logger != "" {
+			e.compare(name, agentconfig.Restrictions{}, "Revision "+name+" could not be read")
+		}
+		return
+	}
+	if hasKServeLogger(r.revision) {
+		m.kserveLogger.checkURL(e, name, r.revision.Annotations[kserveURLKey])
+	}
+	if r.container == "" {
+		return
+	}
+
+	config, _ := agentconfig.Parse(r.args)
+	initial := config.SettingsFor(nil)
+	switch {
+	case initial.Off:
+	case !config.HasController():
+		e.compare(name, initial.Restrictions(), "the sidecar of "+name+" has its own settings, and "+readsNoPolicy)
+	case m.lacksKey(r.args):
+		e.compare(name, initial.Restrictions(), "the sidecar of "+name+" is too old to wait for its settings: "+
+			"a new pod sends bodies until the controller answers, and waiting events leave unchanged")
+	}
+}
+
+// checkURL compares the agent that KServe injects for a logger's URL. logURL is empty for KServe's default. m is nil if
+// only an older Revision has a logger, whose agent is then unknown.
+func (m *kserveModel) checkURL(e *enforcement, revision, logURL string) {
+	if m == nil {
+		e.compare(revision, agentconfig.Restrictions{}, "Revision "+revision+" has KServe's logger, which "+readsNoPolicy)
+		return
+	}
+	logURL = cmp.Or(logURL, m.kserve.defaultURL)
+	switch {
+	case !m.runsKServeAgent() && loggerspec.AsksForSidenote(logURL):
+		e.compare(revision, loggerspec.URLRestrictions(logURL),
+			"its sidecar follows the URL of KServe's logger, and "+readsNoPolicy)
+	case !loggerspec.HasSidenoteScheme(logURL):
+		e.compare(revision, agentconfig.Restrictions{}, "KServe's own agent logs it, and obeys no restriction")
+	}
+}
