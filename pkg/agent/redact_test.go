@@ -7,12 +7,21 @@ package agent_test
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
@@ -92,4 +101,51 @@ func TestMetricCountsWaitingEvents(t *testing.T) {
 	h.WaitIdle()
 
 	checkRuleCounts(t, h, `{rule="credentials",type="default"} 0`, `{rule="email",type="value"} 2`)
+}
+
+func TestProcessLearnsOfRulesThatArriveLater(t *testing.T) {
+	var redactsBodies atomic.Bool
+	launch := agenttest.InProcess(func(args []string, proxy, admin net.Listener, _ io.Writer) agenttest.Instance {
+		config, errs := loggerspec.ParseArguments(args)
+		return agent.New(config, errs, agent.Environment{
+			Logger: zap.NewNop(), Pod: event.Pod{Service: testService}, PollInterval: 10 * time.Millisecond,
+			Listener: proxy, AdminListener: admin, OnSettings: redactsBodies.Store,
+		})
+	})
+	server := newFakeSettingsServer(t)
+	h := agenttest.NewHarness(t, launch, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+
+	for _, step := range []struct {
+		settings string
+		want     bool
+	}{
+		{"{}", false},
+		{"redact: {values: [email]}", true},
+		{"off: true", true}, // Waiting events must still comply.
+		{"{redact: {values: [email]}, payload: None}", false},
+	} {
+		before := waitForStatus(t, h, "it answers", func(admin.Status) bool { return true }).Settings.AppliedAt
+		server.setSettings(step.settings)
+		waitForStatus(t, h, "the settings apply", func(s admin.Status) bool { return s.Settings.AppliedAt.After(before) })
+		if got := redactsBodies.Load(); got != step.want {
+			t.Errorf("%s: got redactsBodies %t, want %t", step.settings, got, step.want)
+		}
+	}
+}
+
+// Patterns that cannot be compiled might have matched the path, so it must not leave either.
+func TestExcessPatternsOmitBodiesAndHideThePath(t *testing.T) {
+	var spec loggerspec.Spec
+	spec.Redact = &loggerspec.Redact{Patterns: []string{"BADGE=B-[0-9]+", "LONG=" + strings.Repeat("[a-z]{1000}", 101)}}
+	settings, _ := loggerspec.Resolve(spec, metadata.Object{}, loggerspec.DefaultPolicy())
+	h := newHarness(t, privateModel, agenttest.WithSettings(string(settings.Marshal())))
+
+	h.Post("/v1/models/B-123:predict?badge=B-123", privateRequest)
+
+	for _, e := range waitForNextExchange(h.Sink, 0) {
+		checkPayloadOmitted(t, e)
+		if strings.Contains(e.String(), "B-123") {
+			t.Errorf("got the badge in the event %s", e)
+		}
+	}
 }
