@@ -57,18 +57,18 @@ func describeRuleSources(restrictions selection.Restrictions) (sources []SourceR
 	return sources
 }
 
-// enforcement collects where a model cannot be held to its restrictions.
+// enforcement collects where a model cannot be followed to its restrictions.
 type enforcement struct {
 	// required are the restrictions that the owners of the model and of the cluster expect to hold.
 	required selection.Restrictions
 	found    []Unenforced
 }
 
-// compare adds an entry if a sidecar is sure to follow only the restrictions in held, and more are required.
-func (e *enforcement) compare(revision string, held agentconfig.Restrictions, reason string) {
+// compare adds an entry if a sidecar is sure to follow only the restrictions in followed, and more are required.
+func (e *enforcement) compare(revision string, followed agentconfig.Restrictions, reason string) {
 	isMet := func(r selection.Restriction) bool {
 		isUnreadable := r.Value.IsZero()
-		return held.OmitsBodies || (!isUnreadable && held.Covers(r.Value))
+		return followed.OmitsBodies || (!isUnreadable && followed.Covers(r.Value))
 	}
 	if unmet := slices.DeleteFunc(slices.Clone(e.required), isMet); len(unmet) > 0 {
 		e.found = append(e.found, Unenforced{Revision: revision, Restrictions: unmet.Strings(), Reason: sanitize(reason)})
