@@ -66,14 +66,22 @@ var ErrPatternLimit = fixable.Errorf("the patterns in redact are too large, so s
 
 // ExceedsPatternLimit reports whether the patterns together would take too much memory. It compiles none of them.
 func (rs RedactSources) ExceedsPatternLimit() bool {
-	return redaction.PatternSize(rs.withoutExceptions().Patterns) > redaction.MaxPatternSize
+	if !rs.HasExceptions() {
+		rs = RedactSources{rs.withoutExceptions()}
+	}
+	// Sources that stay apart are compiled apart, so a pattern that several of them have counts for each.
+	size := 0
+	for _, source := range rs {
+		if size += redaction.PatternSize(source.Patterns); size > redaction.MaxPatternSize {
+			return true
+		}
+	}
+	return false
 }
 
-// withMatchAllPattern returns rules whose only pattern matches any text. It stands for patterns that cannot be compiled,
-// and hides the attributes, such as the path, in which they might have found a value.
-func (rs RedactSources) withMatchAllPattern() RedactSources {
-	return RedactSources{{Fields: rs.withoutExceptions().Fields, Patterns: []string{`PATTERNS_TOO_LARGE=(?s).+`}}}
-}
+// matchAll stands for rules that a sidecar cannot be given, together with PayloadNone. It hides the attributes, such as
+// the path, in which those rules might have found a value.
+var matchAll = RedactSources{{Patterns: []string{`PATTERNS_TOO_LARGE=(?s).+`}}}
 
 // HasExceptions reports whether any source has Keep.
 func (rs RedactSources) HasExceptions() bool {
@@ -111,6 +119,9 @@ func (s Settings) validateRedact() error {
 	if !reflect.DeepEqual(s.Redact, s.RedactSources.withoutExceptions()) {
 		return fixable.Errorf("redactSources: must have the same rules as redact").
 			WithRemedy("remove it, and list exceptions in redact.keep")
+	}
+	if s.RedactSources.ExceedsPatternLimit() {
+		return ErrPatternLimit
 	}
 	_, err := s.RedactSources.Compile()
 	return err

@@ -108,7 +108,7 @@ func (s Settings) Restrictions() Restrictions {
 func (s *Settings) Restrict(added Restrictions) (err error) {
 	restrictions := s.Restrictions().Union(added)
 	if restrictions.Redact.ExceedsPatternLimit() {
-		restrictions.Redact, err = restrictions.Redact.withMatchAllPattern(), ErrPatternLimit
+		restrictions.Redact, err = matchAll, ErrPatternLimit
 	}
 	if added.OmitsBodies || err != nil {
 		s.Payload = PayloadNone

@@ -143,3 +143,13 @@ func TestInvalidExceptions(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedPatternCountsForEachSourceWithExceptions(t *testing.T) {
+	patterns := []string{"LONG=" + strings.Repeat("[a-z]{1000}", 60)}
+	for _, keep := range [][]string{nil, {"a"}} {
+		sources := agentconfig.RedactSources{{Patterns: patterns, Keep: keep}, {Patterns: patterns, Fields: []string{"b"}}}
+		if got := sources.ExceedsPatternLimit(); got != (keep != nil) {
+			t.Errorf("keep %q: got ExceedsPatternLimit %t", keep, got)
+		}
+	}
+}
