@@ -204,8 +204,13 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 	return errs
 }
 
+// maxSettingsArgumentBytes leaves room for escaping below Linux's limit of 128 KiB for one argument, above which the
+// sidecar, and so the model's pod, could not start.
+const maxSettingsArgumentBytes = 64 << 10
+
 // Args is the inverse of Parse: it returns the arguments for c, omitting flags that have their default value. The
-// result is deterministic, so equal configurations produce equal arguments.
+// result is deterministic, so equal configurations produce equal arguments. Rules that are too long for an argument
+// give way to a ban on bodies.
 func (c Config) Args() []string {
 	var args []string
 	defaults := FlagSet()
@@ -221,6 +226,11 @@ func (c Config) Args() []string {
 
 	withoutMetadata := c.Settings
 	withoutMetadata.Metadata = nil
+	if c.HasController() && len(withoutMetadata.Marshal()) > maxSettingsArgumentBytes {
+		// The sidecar gets its rules from the controller, and sends no bodies until then anyway.
+		withoutMetadata.Payload = PayloadNone
+		withoutMetadata.setRedact(matchAll)
+	}
 	if settingsYAML := string(withoutMetadata.Marshal()); settingsYAML != emptySettingsYAML {
 		args = append(args, "--settings="+settingsYAML)
 	}

@@ -153,3 +153,19 @@ func TestSharedPatternCountsForEachSourceWithExceptions(t *testing.T) {
 		}
 	}
 }
+
+func TestLongRulesFitIntoAnArgument(t *testing.T) {
+	for size, wantPayload := range map[int]agentconfig.Payload{30_000: agentconfig.PayloadAll, 90_000: agentconfig.PayloadNone} {
+		config := agentconfig.Default()
+		config.SettingsURL = "http://controller/demo/chat"
+		config.Settings.Redact = agentconfig.Redact{Patterns: []string{"NAME=" + strings.Repeat("a", size)}, Keep: []string{"b"}}
+
+		args := config.Args()
+		if got := len(strings.Join(args, "")); got >= 128<<10 {
+			t.Errorf("size %d: got %d bytes of arguments, which Linux refuses", size, got)
+		}
+		if parsed, errs := agentconfig.Parse(args); len(errs) > 0 || parsed.Settings.Payload != wantPayload {
+			t.Errorf("size %d: got payload %q and the errors %v, want %q", size, parsed.Settings.Payload, errs, wantPayload)
+		}
+	}
+}
