@@ -64,6 +64,10 @@ func renderMetrics(out *bytes.Buffer) error {
 		{code("sidenote_inferenceservice_unlogged_services"), "gauge",
 			"Number of components of one of Sidenote's InferenceServices whose sink is refused, by " +
 				"`inferenceservice_namespace`, `inferenceservice` and `reason`. It is reported only above 0."},
+		{code("sidenote_outdated_services"), "gauge",
+			"Number of Knative Services that have [an outdated sidecar](../guides/bind-services.md#upgrade-the-sidecars) " +
+				"in their template, or in a Revision with traffic or a tag. It includes those of InferenceServices, and " +
+				"those that no binding logs any longer. Each replica of the controller reports the same."},
 		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
 		{code("sidenote_settings_connections_dropped_total"), "counter",
 			"Number of connections that the settings port closed because too many were open."},

@@ -13,7 +13,7 @@ import (
 // ReportCannotRedact adds a problem if an injected agent omits all bodies, because it is too old for the desired
 // restrictions (see agentconfig.PayloadRestricted). name is as in FindMismatch. remedy says how to get a new Revision.
 //
-// It is no mismatch: nothing forbidden leaves the pod, so an administrator's new rule must not restart any model.
+// It is no mismatch, because an administrator's new rule must not restart any model.
 func ReportCannotRedact(name, remedy string, injected *ContainerOptions, desired *Agent, problems v1beta1.Problems) {
 	if !desired.Settings.NeedsRedactingAgent() || !desired.CanRun(injected) {
 		return
@@ -32,7 +32,7 @@ func ReportCannotRedact(name, remedy string, injected *ContainerOptions, desired
 					desired.ClusterDefaults.QueueProxyImage))
 	case !injected.InQueueProxy && !injected.CanRedact:
 		problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonCannotRedact,
-			fixable.Errorf("the sidecars of %s are too old for %s, and send no bodies", name, restriction).
-				WithRemedy("%s", remedy))
+			fixable.Errorf("the sidecars of %s are too old for %s, and send no bodies, except that a new pod sends them "+
+				"unchanged until it has its settings", name, restriction).WithRemedy("%s", remedy))
 	}
 }

@@ -7,8 +7,8 @@ SPDX-License-Identifier: Apache-2.0
 // state of each selected Knative Service.
 //
 // Normally the webhook injects the agent sidecar when the user next changes a template. The reconciler triggers the
-// injection itself in two cases: the binding has rollout: Now, or the Knative Service is new and not serving yet.
-// It never does so for a Knative Service that KServe owns.
+// injection itself in two cases: the binding has rollout: Now or Always, or the Knative Service is new and not serving
+// yet. It never does so for a Knative Service that KServe owns.
 package loggerbinding
 
 import (
@@ -166,7 +166,7 @@ func (r *Reconciler) reconcile(
 	}
 	b.status.Problems = sharedProblems.Statuses()
 	plan := planRollout(ctx, b, subjects, time.Now())
-	if failures, found := r.failures.Load(b.meta.UID); found && plan.rolloutNow {
+	if failures, found := r.failures.Load(b.meta.UID); found && plan.isEnabled {
 		plan.recallFailures(failures.(map[string]failedWrite))
 	}
 

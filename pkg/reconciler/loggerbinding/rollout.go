@@ -36,8 +36,8 @@ const (
 // rolloutPlan holds the status of each Knative Service that a binding selects, and determines which ones are updated
 // next. Each update creates a Revision.
 type rolloutPlan struct {
-	// rolloutNow is true if the binding has rollout: Now.
-	rolloutNow bool
+	// isEnabled is true if the binding has rollout: Now or Always.
+	isEnabled bool
 	// subjects, results and statuses are parallel.
 	subjects []*subject
 	results  []evaluation
@@ -78,7 +78,7 @@ type pendingSubject struct {
 // and of Sidenote.
 func planRollout(ctx context.Context, b bindingView, subjects []*subject, now time.Time) *rolloutPlan {
 	plan := &rolloutPlan{
-		rolloutNow:   b.spec.Rollout == bindingsv1beta1.RolloutNow,
+		isEnabled:    b.spec.Rollout == bindingsv1beta1.RolloutNow || b.spec.Rollout == bindingsv1beta1.RolloutAlways,
 		subjects:     subjects,
 		unlogged:     make(map[string]int64),
 		failures:     make(map[string]failedWrite),
@@ -87,7 +87,7 @@ func planRollout(ctx context.Context, b bindingView, subjects []*subject, now ti
 	for _, s := range subjects {
 		plan.results = append(plan.results, plan.addSubject(ctx, b, s, now))
 	}
-	if plan.rolloutNow {
+	if plan.isEnabled {
 		plan.markPendingRollingOut()
 	}
 	return plan
@@ -167,7 +167,7 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 
 	var result evaluation
 	if s.isGovernedBy(b) {
-		result = s.evaluate(ctx, isNew)
+		result = s.evaluate(ctx, b.spec.Rollout, isNew)
 	} else {
 		result = s.explainNotGoverned(ctx, b)
 	}
@@ -194,7 +194,7 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 		if service.Status.GetCondition(servingv1.ServiceConditionReady).IsFalse() {
 			p.failedService = service.Namespace + "/" + service.Name
 		}
-		if p.rolloutNow {
+		if p.isEnabled {
 			status.State = bindingsv1beta1.SubjectRollingOut
 		}
 
@@ -229,7 +229,7 @@ func (p *rolloutPlan) recallFailures(failures map[string]failedWrite) {
 	}
 }
 
-// pendingNames returns the names of the Knative Services for which rollout: Now creates a Revision.
+// pendingNames returns the names of the Knative Services for which the rollout creates a Revision.
 func (p *rolloutPlan) pendingNames() []string {
 	var names []string
 	for _, pending := range p.pending {
@@ -241,7 +241,7 @@ func (p *rolloutPlan) pendingNames() []string {
 // nextBatch returns the pending subjects that the rollout may try in this reconcile, and how many it may update.
 // Those without a failure come first, and then the oldest failure, so each gets its turn however many are refused.
 func (p *rolloutPlan) nextBatch() (candidates []*subject, freeSlots int) {
-	if !p.rolloutNow || p.failedService != "" {
+	if !p.isEnabled || p.failedService != "" {
 		return nil, 0
 	}
 	for _, pending := range p.pending {

@@ -85,7 +85,7 @@ func waiting(message string) evaluation {
 
 // evaluate computes the subject's desired agent and compares it with the current template and the older Revisions. It
 // adds anything wrong with the logger to s.problems.
-func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
+func (s *subject) evaluate(ctx context.Context, rollout bindingsv1beta1.Rollout, isNew bool) evaluation {
 	service := s.service
 	ctx = withServingContext(ctx, service)
 
@@ -101,10 +101,10 @@ func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 
 	for _, revision := range s.olderRevisions {
 		revision.ReportMetadata(&s.desiredAgent.Settings, s.problems)
-		revision.ReportCannotRedact(s.desiredAgent, s.problems)
+		revision.ReportOutdated(s.desiredAgent, s.problems)
 	}
 
-	result := s.evaluateTemplate(ctx, isNew)
+	result := s.evaluateTemplate(ctx, rollout, isNew)
 	hasRemedy := result.canInject || selection.IsOwnedByKServe(service)
 	isReplaceable := hasRemedy && result.mismatch != nil
 	if result.state == bindingsv1beta1.SubjectNotBound || isReplaceable {
@@ -133,7 +133,7 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 }
 
 // evaluateTemplate compares the agent in the current template with the desired agent.
-func (s *subject) evaluateTemplate(ctx context.Context, isNew bool) evaluation {
+func (s *subject) evaluateTemplate(ctx context.Context, rollout bindingsv1beta1.Rollout, isNew bool) evaluation {
 	template := &s.service.Spec.Template
 	record := sidecar.GetInjectionRecord(template)
 	if record == nil || record.Agent == nil {
@@ -153,7 +153,39 @@ func (s *subject) evaluateTemplate(ctx context.Context, isNew bool) evaluation {
 	if !record.Agent.SameUserOptions(&s.desiredAgent.ContainerOptions) {
 		return s.evaluateInjection(ctx, &record.Template, isNew)
 	}
+	if rollout == bindingsv1beta1.RolloutAlways {
+		return s.evaluateUpgrade(ctx, record)
+	}
 	return s.evaluateServing()
+}
+
+// evaluateUpgrade handles a subject under rollout: Always whose template needs no other update than a current image.
+// An outdated sidecar still logs, so a subject that the rollout must skip is Waiting, whatever the obstacle.
+func (s *subject) evaluateUpgrade(ctx context.Context, record *sidecar.InjectionRecord) evaluation {
+	const skipped = "the rollout skips the outdated sidecar: "
+	if s.desiredAgent.ReplacesImage(record.Agent) {
+		result := s.evaluateInjection(ctx, &record.Template, false)
+		if !result.canInject {
+			return waiting(skipped + result.message)
+		}
+		return result
+	}
+
+	result := s.evaluateServing()
+	if result.state != bindingsv1beta1.SubjectBound {
+		return result
+	}
+	if s.desiredAgent.IsOutdated(record.Agent) {
+		return waiting(skipped + fixable.Errorf("it runs in queue-proxy").
+			WithRemedy("set queue-sidecar-image: %s in Knative Serving's ConfigMap config-deployment",
+				s.desiredAgent.ClusterDefaults.QueueProxyImage).Error())
+	}
+	for _, revision := range s.olderRevisions {
+		if err := revision.CheckImage(s.desiredAgent); err != nil {
+			return waiting(err.Error())
+		}
+	}
+	return result
 }
 
 // evaluateMismatch handles a subject whose template has an agent that cannot apply the binding.
@@ -164,7 +196,7 @@ func (s *subject) evaluateMismatch(
 	if !wouldReplacementHelp {
 		return notBound(mismatch.Reason, mismatch.Err)
 	}
-	// Treat the Service as not new, so that only rollout: Now makes the controller replace the agent.
+	// Treat the Service as not new, so that only a rollout makes the controller replace the agent.
 	result := s.evaluateInjection(ctx, userTemplate, false)
 	result.mismatch = mismatch
 	return result
@@ -238,12 +270,24 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	case isNew:
 		message := action + " immediately, because the Knative Service is not serving yet"
 		return evaluation{state: bindingsv1beta1.SubjectRollingOut, message: message, canInject: true}
-	case !service.IsReady():
+	case !service.IsReady() && !s.hasFailedWithOtherImage():
 		return waiting("the Knative Service is not ready: fix it first; " + onNextChange)
 	}
 
 	message := onNextChange + "; to create a Revision now, set rollout: Now in the binding"
 	return evaluation{state: bindingsv1beta1.SubjectWaiting, message: message, canInject: true}
+}
+
+// hasFailedWithOtherImage reports whether the latest Revision is a failed one that a rollout created with another image
+// than the desired agent's. An administrator who corrects a wrong image thus also repairs the services that got it.
+func (s *subject) hasFailedWithOtherImage() bool {
+	service := s.service
+	if !service.IsFailed() || hasLatestRevisionBeenReady(service) {
+		return false
+	}
+	record := sidecar.GetInjectionRecord(&service.Spec.Template)
+	return record != nil && s.desiredAgent.ReplacesImage(record.Agent) &&
+		sidecar.WasInjectedByController(service, s.match.BindingUID)
 }
 
 // explainRefusal quotes an error of the API server in one line. Kyverno's errors span several.
@@ -315,4 +359,13 @@ func hasLatestRevisionBeenReady(service *servingv1.Service) bool {
 func withServingContext(ctx context.Context, service *servingv1.Service) context.Context {
 	ctx = servingconfig.ToContext(ctx, servingconfig.FromContextOrDefaults(ctx))
 	return apis.WithinParent(ctx, service.ObjectMeta)
+}
+
+// templateAgent returns the agent in the template of a Knative Service, or nil if it has none of its own.
+func templateAgent(service *servingv1.Service) *sidecar.ContainerOptions {
+	record := sidecar.GetInjectionRecord(&service.Spec.Template)
+	if record == nil || sidecar.HasForeignAgent(&service.Spec.Template, service) {
+		return nil
+	}
+	return record.Agent
 }

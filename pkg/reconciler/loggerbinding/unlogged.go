@@ -20,7 +20,6 @@ import (
 	"knative.dev/pkg/logging"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
 
@@ -28,18 +27,13 @@ import (
 // once a pending Revision has taken over. state is the result of evaluate, which must have been called.
 func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 	service := s.service
-	var templateAgent *sidecar.ContainerOptions
-	record := sidecar.GetInjectionRecord(&service.Spec.Template)
-	if record != nil && !sidecar.HasForeignAgent(&service.Spec.Template, service) {
-		templateAgent = record.Agent
-	}
-
+	agent := templateAgent(service)
 	hasUnloggedOlder := slices.ContainsFunc(s.olderRevisions, func(r revisioncache.Revision) bool {
 		return !s.desiredAgent.CanRun(r.Agent)
 	})
 	servesOnlyOlder := len(s.olderRevisions) > 0 && len(s.olderRevisions) == len(revisioncache.Routes(service))
-	isLogged := !hasUnloggedOlder && (servesOnlyOlder || s.desiredAgent.CanRun(templateAgent))
-	isDeployingAgent := s.desiredAgent.CanRun(templateAgent) && !service.IsReady() && !service.IsFailed()
+	isLogged := !hasUnloggedOlder && (servesOnlyOlder || s.desiredAgent.CanRun(agent))
+	isDeployingAgent := s.desiredAgent.CanRun(agent) && !service.IsReady() && !service.IsFailed()
 	hasServed := service.Status.LatestReadyRevisionName != ""
 
 	switch {
@@ -47,9 +41,9 @@ func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 		return "sink_refused"
 	case isLogged, isDeployingAgent, !hasServed, s.match.IsOwnSink(service):
 		return ""
-	case s.desiredAgent.CanRun(templateAgent):
+	case s.desiredAgent.CanRun(agent):
 		return "older_revision"
-	case templateAgent != nil:
+	case agent != nil:
 		return "queue_proxy"
 	case state == bindingsv1beta1.SubjectNotBound:
 		return "obstacle"

@@ -85,7 +85,8 @@ type CommonSpec struct {
 	// change to the template, which creates a Revision anyway. Now creates new Revisions, a few at a time, and waits
 	// for them to become ready; status.newRevisions previews which Knative Services are affected. Switching back to
 	// OnNextChange pauses the rollout. The same applies to replacing a sidecar that lacks the current root key or the
-	// token for the sink. A Knative Service that KServe owns always waits for its next change. Defaults to
+	// token for the sink. Always does what Now does, and also replaces a sidecar whose image is outdated, as after an
+	// upgrade of Sidenote. A Knative Service that KServe owns always waits for its next change. Defaults to
 	// OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
@@ -93,7 +94,7 @@ type CommonSpec struct {
 
 // Rollout is the strategy for injecting the sidecar into existing Knative Services.
 //
-// +kubebuilder:validation:Enum=OnNextChange;Now
+// +kubebuilder:validation:Enum=OnNextChange;Now;Always
 type Rollout string
 
 const (
@@ -101,6 +102,8 @@ const (
 	RolloutOnNextChange Rollout = "OnNextChange"
 	// RolloutNow injects the sidecar without waiting for a change, a few Knative Services at a time.
 	RolloutNow Rollout = "Now"
+	// RolloutAlways is like RolloutNow, and also replaces a sidecar whose image is outdated.
+	RolloutAlways Rollout = "Always"
 )
 
 // ClusterLoggerBinding enables payload logging for Knative Services across namespaces. It is the cluster-scoped
@@ -167,12 +170,13 @@ type LoggerBindingStatus struct {
 	// Bound is the number of selected Knative Services that are running with the sidecar.
 	Bound int32 `json:"bound"`
 	// Waiting is the number of selected Knative Services that need a new Revision to get the sidecar, or to apply a
-	// change to the sidecar's resources or spool. It includes those that are RollingOut.
+	// change to the sidecar's resources or spool. With rollout: Always, it also counts those with an outdated sidecar. It
+	// includes those that are RollingOut.
 	Waiting int32 `json:"waiting"`
 	// NotBound is the number of selected Knative Services that the binding cannot be applied to.
 	NotBound int32 `json:"notBound"`
 	// NewRevisions lists the names of up to 100 Knative Services that get a new Revision if rollout is Now. Use it to
-	// preview a rollout.
+	// preview a rollout. With rollout: Always, it also lists those whose outdated sidecar will be replaced.
 	// +optional
 	// +listType=atomic
 	NewRevisions []string `json:"newRevisions,omitempty"`
@@ -213,8 +217,8 @@ type SubjectState string
 const (
 	// SubjectBound means that the Knative Service is running with the sidecar.
 	SubjectBound SubjectState = "Bound"
-	// SubjectRollingOut means that the Knative Service is part of a rollout (rollout: Now), and no Revision with the
-	// sidecar is ready yet.
+	// SubjectRollingOut means that the Knative Service is part of a rollout, and no Revision with the desired sidecar
+	// is ready yet.
 	SubjectRollingOut SubjectState = "RollingOut"
 	// SubjectWaiting means that the Knative Service needs a new Revision to get the sidecar, or to apply a change to it.
 	// The message explains when that happens.
