@@ -356,12 +356,12 @@ func TestOutdatedAgentIsReportedWithoutRevision(t *testing.T) {
 
 			// The user's next change updates the agent.
 			c.updateISVC(withModelV2)
-			c.assertCondition(isvcName, v1beta1.AgentCurrent, "True")
 			c.assertRevisionCount(2, predictorName)
 
 			// The old agent serves until the new Revision is ready.
 			c.assertCondition(isvcName, v1beta1.LoggerReady, test.wantLoggerReady)
 			c.convergeUntilReady(predictorName)
+			c.assertCondition(isvcName, v1beta1.AgentCurrent, "True")
 			c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
 		})
 	}

@@ -8,8 +8,6 @@ package webhook
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,63 +17,101 @@ import (
 	"knative.dev/pkg/apis"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
+	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
 // takeoverTimeout limits the search for services. The API server waits 10 s for the whole admission request.
 const takeoverTimeout = 4 * time.Second
 
-// TakeoverReviewer warns of a binding that takes Knative Services away from another sink.
+// TakeoverReviewer warns of a binding that replaces a team's, overrules one, or takes Knative Services away from
+// another sink.
 type TakeoverReviewer struct {
 	BindingResolver binding.Resolver
 	// Client lists the Knative Services. Bindings rarely change, so that costs less than a cache.
 	Client metadata.Interface
 }
 
-// Review is a Review of package bindings/v1beta1. It returns one warning for each binding that loses services.
-func (r TakeoverReviewer) Review(ctx context.Context, proposed metav1.Object) (warnings *apis.FieldError) {
-	warn := func(format string, args ...any) {
-		warnings = warnings.Also(apis.ErrGeneric(fmt.Sprintf(format, args...), "spec.logger.sink").At(apis.WarningLevel))
+// Review is a Review of package bindings/v1beta1. Each warning names the services that it concerns.
+func (r TakeoverReviewer) Review(ctx context.Context, object metav1.Object) (warnings *apis.FieldError) {
+	var proposed selection.Binding
+	switch object := object.(type) {
+	case *bindingsv1beta1.LoggerBinding:
+		proposed = selection.FromLoggerBinding(object)
+	case *bindingsv1beta1.ClusterLoggerBinding:
+		proposed = selection.FromClusterBinding(object)
 	}
-	taken, err := r.findTaken(ctx, proposed)
+	warn := func(message string) {
+		warnings = warnings.Also(apis.ErrGeneric(message, "spec").At(apis.WarningLevel))
+	}
+
+	services, err := r.findLosses(ctx, proposed)
 	if err != nil {
-		warn("could not check whether this binding takes services away from another sink (%v)", err)
+		warn(fmt.Sprintf("could not check whether this binding replaces or overrules another (%v)", err))
 	}
-	for _, loser := range slices.Sorted(maps.Keys(taken)) {
-		warn("the sink of %s will get no more events of %s, because this binding takes precedence and has another sink",
-			loser, v1beta1.JoinTruncated(taken[loser]))
+	for loss, names := range services {
+		warn(loss.before + v1beta1.JoinTruncated(names) + loss.after) // A FieldError sorts its messages.
 	}
 	return warnings
 }
 
-// findTaken returns the services that other sinks would lose, by the binding that applies to them at present.
-func (r TakeoverReviewer) findTaken(ctx context.Context, proposed metav1.Object) (map[string][]string, error) {
+// loss is the text of a warning, before and after the names of the services.
+type loss struct {
+	before, after string
+}
+
+// describeLosses returns the warnings about one service.
+func describeLosses(proposed selection.Binding, takeover binding.Takeover) (losses []loss) {
+	const amend = "; to only add restrictions or attributes, set effect: Amend"
+	switch {
+	case takeover.ChangesSink:
+		losses = append(losses, loss{fmt.Sprintf("the sink of %s will get no more events of ", takeover.Replaced),
+			", because this binding takes precedence and has another sink" + amend})
+	case takeover.Replaced != nil:
+		losses = append(losses, loss{fmt.Sprintf("the logger of %s will no longer apply to ", takeover.Replaced),
+			", because this binding takes precedence" + amend})
+	}
+	for _, part := range takeover.Ignored {
+		cause := fmt.Sprintf(", because %s logs to a sink of its own; ask its owner to exclude them", takeover.Winner)
+		if proposed.Is(*takeover.Winner) {
+			cause = ", because this binding logs to a sink of its own" + amend
+		}
+		losses = append(losses, loss{part + " will be ignored for ", cause})
+	}
+	return losses
+}
+
+// findLosses returns the names of the services that each warning concerns.
+func (r TakeoverReviewer) findLosses(ctx context.Context, proposed selection.Binding) (map[loss][]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
-	services := r.Client.Resource(servingv1.SchemeGroupVersion.WithResource("services")).Namespace(proposed.GetNamespace())
+	services := r.Client.Resource(servingv1.SchemeGroupVersion.WithResource("services")).Namespace(proposed.Namespace)
 	pages := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		return services.List(ctx, options)
 	})
 
-	loggerConfig := config.FromContextOrDefaults(ctx).Logger
-	resolvers := make(map[string]binding.NamespaceResolver)
-	taken := make(map[string][]string)
+	cfg := config.FromContextOrDefaults(ctx)
+	type resolverPair struct{ before, after binding.NamespaceResolver }
+	resolvers := make(map[string]resolverPair)
+	losses := make(map[loss][]string)
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) (err error) {
 		service := &servingv1.Service{ObjectMeta: object.(*metav1.PartialObjectMetadata).ObjectMeta}
-		resolver, isKnown := resolvers[service.Namespace]
+		pair, isKnown := resolvers[service.Namespace]
 		if !isKnown {
-			if resolver, err = r.BindingResolver.ForNamespace(service.Namespace); err != nil {
+			if pair.before, err = r.BindingResolver.ForNamespace(service.Namespace, cfg.Logger); err != nil {
 				return err
 			}
-			resolvers[service.Namespace] = resolver
+			pair.after = pair.before.With(proposed, cfg.Logger)
+			resolvers[service.Namespace] = pair
 		}
-		if loser := resolver.FindLoser(proposed, service, loggerConfig); loser != nil {
-			name := loser.Binding.String()
-			taken[name] = append(taken[name], service.Namespace+"/"+service.Name)
+		takeover := binding.FindTakeover(proposed, pair.before.Resolve(service), pair.after.Resolve(service), cfg)
+		for _, loss := range describeLosses(proposed, takeover) {
+			losses[loss] = append(losses[loss], service.Namespace+"/"+service.Name)
 		}
 		return nil
 	})
-	return taken, err
+	return losses, err
 }

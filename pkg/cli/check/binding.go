@@ -14,49 +14,35 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
-
-// anyBinding is a LoggerBinding, or a ClusterLoggerBinding if it has no namespace.
-type anyBinding struct {
-	*metav1.ObjectMeta
-	logger *v1beta1.LoggerSpec
-	status *bindingsv1beta1.LoggerBindingStatus
-}
 
 // bindingName returns the kind and the name, as in the annotation that a binding leaves on a template.
 func bindingName(binding metav1.Object) string {
 	return selection.Rank{Namespace: binding.GetNamespace(), Name: binding.GetName()}.String()
 }
 
-// selects reports whether a LoggerBinding selects an object, regardless of the namespace's opt-in.
-func selects(binding *bindingsv1beta1.LoggerBinding, object metav1.Object) bool {
-	subject := &binding.Spec.Subject
-	return binding.DeletionTimestamp == nil && selection.ForSubject(subject.Name, subject.Selector).Selects(object)
-}
-
-// selecting returns the readable bindings that select an object, and their descriptions in the same order.
-func (s *Snapshot) selecting(object metav1.Object) (selected []*anyBinding, descriptions []selection.Binding) {
+// indexBindings sets s.bindings to the readable bindings that select the namespace, with the LoggerBindings first. An
+// unreadable namespace counts as opted in, and as selected by no ClusterLoggerBinding.
+func (s *Snapshot) indexBindings() {
+	var all []selection.Binding
 	for i := range s.Bindings.Items {
-		if b := &s.Bindings.Items[i]; selects(b, object) {
-			selected = append(selected, &anyBinding{&b.ObjectMeta, b.Spec.Logger, &b.Status})
-			descriptions = append(descriptions, selection.NewBinding(b, b.Spec.Subject.Name, b.Spec.Logger))
+		all = append(all, selection.FromLoggerBinding(&s.Bindings.Items[i]))
+	}
+	namespace := &metav1.ObjectMeta{Name: s.Namespace, Labels: map[string]string{bindings.IncludeLabelKey: "true"}}
+	if object := s.NamespaceObject.Value; object != nil {
+		namespace = &object.ObjectMeta
+		for i := range s.ClusterBindings.Items {
+			all = append(all, selection.FromClusterBinding(&s.ClusterBindings.Items[i]))
 		}
 	}
-	namespace := s.NamespaceObject.Value
-	if namespace == nil {
-		return selected, descriptions
+	defaultSink := config.DefaultLogger().DefaultSink.Ref
+	if len(s.LoggerConfigs.Items) > 0 {
+		defaultSink = s.findSinkRef(new(v1beta1.LoggerSpec))
 	}
-	for i := range s.ClusterBindings.Items {
-		b := &s.ClusterBindings.Items[i]
-		selector, applies := selection.ForCluster(b.Spec.NamespaceSelector, b.Spec.Selector, namespace.Labels)
-		if b.DeletionTimestamp == nil && applies && selector.Selects(object) {
-			selected = append(selected, &anyBinding{&b.ObjectMeta, b.Spec.Logger, &b.Status})
-			descriptions = append(descriptions, selection.NewBinding(b, "", b.Spec.Logger))
-		}
-	}
-	return selected, descriptions
+	s.bindings = selection.NewNamespace(namespace, all, defaultSink)
 }
 
 // findKnativeServices adds a model for each Knative Service that a binding could select, even if KServe owns it.
@@ -67,16 +53,16 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 			continue
 		}
 		m := boundModel{managedModel: newManagedModel(s, describeService(service), service)}
-		selected, descriptions := s.selecting(service)
-		switch {
-		case len(selected) == 0:
-		case s.hasOptedOut():
+		m.setDecision(s.bindings.Decide(service))
+		m.binding = m.decision.Winner
+		selected := m.decision.Selected
+		if s.hasOptedOut() {
 			// The namespace has not opted in, so no binding applies. Prefer to report a LoggerBinding over a
 			// ClusterLoggerBinding, because it shows that someone expects events from this particular namespace.
-			m.binding = selected[0]
-		default:
-			decision := selection.Decide(descriptions)
-			m.binding, m.restrictions, m.overruled = selected[decision.Winner], decision.Restrictions, decision.Overruled
+			selected = slices.DeleteFunc(slices.Clone(s.bindings.Bindings()), func(b selection.Binding) bool {
+				return !b.Selects(service)
+			})
+			m.binding = findFunc(selected, func(b *selection.Binding) bool { return !b.Amends() })
 		}
 		if err := s.findMalformedBinding(selected); err != nil {
 			m.skipMalformed(s, err)
@@ -107,11 +93,9 @@ func (s *Snapshot) hasOptedOut() bool {
 // boundModel is a Knative Service together with the LoggerBinding or ClusterLoggerBinding that applies to it.
 type boundModel struct {
 	*managedModel
-	// binding is the matching binding with the highest precedence, or nil if no readable binding selects the service.
+	// binding is the matching binding with the highest precedence, or nil if no readable binding logs the service.
 	// If the namespace has not opted in, it is the first match instead, with LoggerBindings first.
-	binding *anyBinding
-	// overruled are the restrictions of LoggerBindings that binding does not follow.
-	overruled selection.Restrictions
+	binding *selection.Binding
 }
 
 func (m *boundModel) resolve(s *Snapshot) {
@@ -125,9 +109,10 @@ func (m *boundModel) resolve(s *Snapshot) {
 		m.rules = []rule{always(StepLogger, m.explainUnbound(s))}
 		return
 	default:
-		m.Logger = bindingName(m.binding)
+		m.Logger = m.binding.String()
 		m.readBindingStatus(s)
-		m.setSettings(s, cmp.Or(m.binding.logger, new(v1beta1.LoggerSpec)), m.binding.status.Sink)
+		m.addAmendmentProblems(s)
+		m.setSettings(s, m.binding.Logger(), m.binding.Status.Sink)
 		checkLogger = rule{step: StepLogger, run: m.checkBinding}
 	}
 
@@ -148,7 +133,7 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	if m.binding != nil && m.binding.Namespace != "" {
 		// Use the LoggerBinding's status to see whether a ClusterLoggerBinding overrides it. The binding annotation on the
 		// Knative Service's template may be outdated.
-		hasClusterBinding = m.subjectProblem(s, m.binding.status, bindingsv1beta1.ReasonClusterBindingApplies,
+		hasClusterBinding = m.subjectProblem(s, m.binding.Status, bindingsv1beta1.ReasonClusterBindingApplies,
 			bindingsv1beta1.ReasonBanOverruled, bindingsv1beta1.ReasonOnlyBans, bindingsv1beta1.ReasonSameSink) != nil
 	}
 
@@ -183,6 +168,9 @@ func (m *boundModel) explainUnbound(s *Snapshot) Result {
 	case selection.IsExcluded(m.service):
 		return notLoggedf("opted out with the label %s", selection.ExcludeLabelKey).
 			withRemedy("Remove the label from the model.")
+	case len(m.decision.Selected) > 0:
+		return notLoggedf("no binding logs it, and %s only amends", m.decision.Selected[0]).
+			withRemedy("Create a LoggerBinding that selects it, without effect: Amend.")
 	case m.Resource == kserveResource && len(s.Bindings.Items) == 0:
 		return notLoggedf("it has no logger, and the namespace has no LoggerBinding").
 			withRemedy("Add spec.%s.logger to the InferenceService, or create a LoggerBinding.",
@@ -200,7 +188,7 @@ func (m *boundModel) explainUnbound(s *Snapshot) Result {
 }
 
 // subject returns the entry for the model in the status of a binding, or nil. The list has at most 100 entries.
-func (m *boundModel) subject(s *Snapshot, status *bindingsv1beta1.LoggerBindingStatus) *bindingsv1beta1.SubjectStatus {
+func (m *managedModel) subject(s *Snapshot, status *bindingsv1beta1.LoggerBindingStatus) *bindingsv1beta1.SubjectStatus {
 	return findFunc(status.Subjects, func(subject *bindingsv1beta1.SubjectStatus) bool {
 		return subject.Name == m.Workload && (subject.Namespace == "" || subject.Namespace == s.Namespace)
 	})
@@ -218,7 +206,7 @@ func (m *boundModel) subjectProblem(
 }
 
 func (m *boundModel) readBindingStatus(s *Snapshot) {
-	status := m.binding.status
+	status := m.binding.Status
 	subject := m.subject(s, status)
 	if subject == nil {
 		m.problems = status.Problems
@@ -253,18 +241,18 @@ func (m *boundModel) checkOptIn(s *Snapshot, _ *Model) []Result {
 }
 
 func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
-	if results := m.checkObserved(s, m.binding.ObjectMeta, &m.binding.status.Status); results != nil {
+	if results := m.checkObserved(s, m.binding.ObjectMeta, &m.binding.Status.Status); results != nil {
 		return results
 	}
-	if problem := findProblem(m.binding.status.Problems, bindingsv1beta1.SubjectsBound); problem != nil {
+	if problem := findProblem(m.binding.Status.Problems, bindingsv1beta1.SubjectsBound); problem != nil {
 		return []Result{problemResult(Failure, problem)}
 	}
-	overruled := m.overruled.NotMetBy(s.configRestrictions())
-	if len(overruled) > 0 {
-		return []Result{warningf("%s, which ignores %s", m.Logger, strings.Join(overruled.Strings(), ", and ")).
+	ignored := append(m.decision.Overruled.NotMetBy(s.configRestrictions()).Strings(), m.decision.IgnoredAttributes()...)
+	if len(ignored) > 0 {
+		return []Result{warningf("%s, which ignores %s", m.Logger, strings.Join(ignored, ", and ")).
 			withRemedy("Ask the owner of %s to exclude the model.", m.Logger)}
 	}
-	return []Result{okf("%s%s", m.Logger, m.describeAddedRestrictions())}
+	return []Result{okf("%s%s", m.Logger, m.describeAdditions())}
 }
 
 // checkIdleBindings reports the LoggerBindings that select nothing.
@@ -275,11 +263,8 @@ func checkIdleBindings(s *Snapshot) []Result {
 	var results []Result
 	for i := range s.Bindings.Items {
 		binding := &s.Bindings.Items[i]
-		selected := findFunc(s.KnativeServices.Items, func(service *KnativeService) bool {
-			return !selection.IsOwnedBySidenote(service) && selects(binding, service)
-		})
 		switch err := s.Bindings.findMalformed(binding); {
-		case selected != nil:
+		case s.selectsAnything(selection.FromLoggerBinding(binding)):
 		case err != nil:
 			results = append(results, err.result().about(binding.Name))
 		default:
@@ -287,4 +272,20 @@ func checkIdleBindings(s *Snapshot) []Result {
 		}
 	}
 	return results
+}
+
+// selectsAnything reports whether a LoggerBinding selects a model, regardless of precedence.
+func (s *Snapshot) selectsAnything(binding selection.Binding) bool {
+	for i := range s.InferenceServices.Items {
+		isvc := &s.InferenceServices.Items[i]
+		for _, component := range isvc.Spec.Components() {
+			if binding.Amends() && binding.SelectsComponent(isvc, component) {
+				return true
+			}
+		}
+	}
+	selected := findFunc(s.KnativeServices.Items, func(service *KnativeService) bool {
+		return !selection.IsOwnedBySidenote(service) && binding.Selects(service)
+	})
+	return selected != nil
 }

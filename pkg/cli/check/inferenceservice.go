@@ -46,15 +46,12 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 	})
 	m := newManagedModel(s, model, service)
 
-	var selected []*anyBinding
-	var bindings []selection.Binding
+	var decision selection.Decision
 	logger := isvc.Spec.Component(component).Logger
-	if logger != nil && !s.hasOptedOut() {
-		selected, bindings = s.selecting(isvc)
-		// Only a ClusterLoggerBinding restricts this logger.
-		selected = slices.DeleteFunc(selected, func(b *anyBinding) bool { return b.Namespace != "" })
+	if logger != nil {
+		decision = s.bindings.DecideComponent(isvc, component)
 	}
-	if err := cmp.Or(s.InferenceServices.findMalformed(isvc), s.findMalformedBinding(selected)); err != nil {
+	if err := cmp.Or(s.InferenceServices.findMalformed(isvc), s.findMalformedBinding(decision.Selected)); err != nil {
 		m.skipMalformed(s, err)
 		return model
 	}
@@ -75,7 +72,8 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 	m.problems = status.Problems
 	m.isReported = true
 	m.reportedRestrictions = status.Restrictions
-	m.restrictions = selection.RestrictOwnLogger(bindings)
+	m.setDecision(decision)
+	m.addAmendmentProblems(s)
 	m.readyCondition = isvc.Status.GetCondition(component.ReadyCondition())
 	m.setSettings(s, logger, status.Sink)
 	servesTemplate := len(m.routes) > 0 && m.routes[0].revision != nil &&
@@ -91,7 +89,7 @@ func newComponentModel(s *Snapshot, isvc *v1beta1.InferenceService, component v1
 		if results := m.checkObserved(s, &isvc.ObjectMeta, &isvc.Status.Status); results != nil {
 			return results
 		}
-		return []Result{okf("spec.%s.logger of the InferenceService%s", component, m.describeAddedRestrictions())}
+		return []Result{okf("spec.%s.logger of the InferenceService%s", component, m.describeAdditions())}
 	}
 	model.rules = []rule{
 		{step: StepLogger, run: checkLogger},

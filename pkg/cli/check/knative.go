@@ -83,6 +83,8 @@ type managedModel struct {
 	// pods run the Revisions in routes. It omits the pods that have ended or are terminating.
 	pods []*corev1.Pod
 
+	// decision says how the readable bindings combine for the model.
+	decision selection.Decision
 	// agentDelay is the controller's reason why the agent does not run yet.
 	agentDelay string
 	// isReported is true if the controller's status covers this model, so that an empty list of problems can be trusted.
@@ -197,7 +199,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink
 	// Ignore the problems that Resolve finds with the default policy. The controller knows the cluster's actual deny
 	// lists, and reports such problems in its status.
 	policy := loggerspec.DefaultPolicy()
-	policy.Restrictions = m.restrictions.Union()
+	policy.Restrictions, policy.Amendments = m.restrictions.Union(), m.decision.Amendments
 	dynamic, _ := loggerspec.Resolve(logger.ToSpec(), m.Metadata, policy)
 	if dynamic != nil {
 		if config.HasController() {

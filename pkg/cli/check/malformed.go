@@ -16,6 +16,8 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 	jsonv1 "github.com/go-json-experiment/json/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
 // listEach is like list, but an object that does not fit its type, as one of a later release may not, does not fail
@@ -67,7 +69,7 @@ func (l *List[T]) findMalformed(item metav1.Object) *malformedError {
 }
 
 // findMalformedBinding returns why one of some bindings was decoded only in part, or nil.
-func (s *Snapshot) findMalformedBinding(bindings []*anyBinding) *malformedError {
+func (s *Snapshot) findMalformedBinding(bindings []selection.Binding) *malformedError {
 	for _, binding := range bindings {
 		if err := cmp.Or(s.Bindings.findMalformed(binding), s.ClusterBindings.findMalformed(binding)); err != nil {
 			return err

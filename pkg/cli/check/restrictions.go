@@ -44,18 +44,6 @@ func (m *Model) addedRestrictions() selection.Restrictions {
 	return added
 }
 
-// describeAddedRestrictions returns a suffix such as ", with redact from ClusterLoggerBinding privacy", or "".
-func (m *Model) describeAddedRestrictions() string {
-	var phrases []string
-	for _, restriction := range m.addedRestrictions() {
-		phrases = append(phrases, fmt.Sprintf("%s from %s", restriction.Field, restriction.Source))
-	}
-	if len(phrases) == 0 {
-		return ""
-	}
-	return ", with " + strings.Join(phrases, ", and ")
-}
-
 // findIgnoredBan names a setting that a sidecar violates by sending bodies, such as "payload: None in LoggerBinding
 // payloads". It returns an empty string if there is none.
 func (m *Model) findIgnoredBan(settings admin.SettingsStatus) string {

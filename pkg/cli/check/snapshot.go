@@ -14,6 +14,7 @@ import (
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
 // Options select what to check.
@@ -72,6 +73,8 @@ type Snapshot struct {
 	// FilterLog holds the subscriber failures that an in-memory Broker has logged. It is empty for other sinks.
 	FilterLog FilterLog
 
+	// bindings combines Bindings and ClusterBindings. findModels sets it.
+	bindings selection.Namespace
 	// revisionsByName and podsByRevision index Revisions and Pods. findModels sets them.
 	revisionsByName map[string]*Revision
 	podsByRevision  map[string][]*corev1.Pod

@@ -28,6 +28,8 @@ const settingsService = "controller"
 type Match struct {
 	sidecar.LoggedService
 
+	// Decision says how all bindings that select the Service combine.
+	Decision selection.Decision
 	// Binding and BindingUID identify the binding.
 	Binding    selection.Rank
 	BindingUID types.UID
@@ -70,6 +72,11 @@ func (m *Match) perNamespaceAudiences(loggerConfig *config.Logger) (audience, de
 // HasSinkWithAudience reports whether the resolved sink or dead letter sink requires an OIDC token.
 func (m *Match) HasSinkWithAudience() bool {
 	return (m.Sink != nil && m.Sink.Audience != nil) || (m.DeadLetterSink != nil && m.DeadLetterSink.Audience != nil)
+}
+
+// Overruled returns the team's restrictions that the logger ignores, unless config-logger forbids as much.
+func (m *Match) Overruled(cfg *config.Config) selection.Restrictions {
+	return m.Decision.Overruled.NotMetBy(slices.Concat(m.Restrictions, sidecar.ConfigRestrictions(cfg)))
 }
 
 // IsOwnSink reports whether a Knative Service is its own sink. Logging it would cause an endless loop of events.

@@ -11,7 +11,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -25,11 +24,13 @@ import (
 	"knative.dev/pkg/kmeta"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	clusterinformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/clusterloggerbinding"
 	bindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1beta1/loggerbinding"
 	bindingslisters "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
@@ -55,17 +56,33 @@ func NewResolver(ctx context.Context) Resolver {
 
 // Resolve returns the binding that applies to a Knative Service, or nil if there is none. To resolve many Services in
 // one namespace, use ForNamespace.
-func (r Resolver) Resolve(service *servingv1.Service) (*Match, error) {
-	namespaceResolver, err := r.ForNamespace(service.Namespace)
+func (r Resolver) Resolve(service *servingv1.Service, loggerConfig *config.Logger) (*Match, error) {
+	namespaceResolver, err := r.ForNamespace(service.Namespace, loggerConfig)
 	if err != nil {
 		return nil, err
 	}
 	return namespaceResolver.Resolve(service), nil
 }
 
-// ForNamespace returns a snapshot of the bindings that apply in a namespace. It is empty if the namespace does not
-// exist or has not opted in with the label bindings.IncludeLabelKey.
-func (r Resolver) ForNamespace(name string) (NamespaceResolver, error) {
+// ResolveComponent is NamespaceResolver.ResolveComponent for one component. It fails if the namespace is not cached,
+// because the component would be logged without its restrictions.
+func (r Resolver) ResolveComponent(
+	component knativeservice.Component, loggerConfig *config.Logger,
+) (sidecar.LoggedService, error) {
+	name := component.InferenceService.Namespace
+	namespaceResolver, err := r.ForNamespace(name, loggerConfig)
+	if err != nil {
+		return sidecar.LoggedService{}, err
+	}
+	if namespaceResolver.namespace == nil {
+		return sidecar.LoggedService{}, fmt.Errorf("get namespace %s: not found", name)
+	}
+	loggedService, _ := namespaceResolver.ResolveComponent(component)
+	return loggedService, nil
+}
+
+// ForNamespace returns a snapshot of the bindings that select a namespace. It is empty if the namespace does not exist.
+func (r Resolver) ForNamespace(name string, loggerConfig *config.Logger) (NamespaceResolver, error) {
 	namespace, err := r.Namespaces.Get(name)
 	if apierrors.IsNotFound(err) {
 		return NamespaceResolver{}, nil
@@ -73,28 +90,19 @@ func (r Resolver) ForNamespace(name string) (NamespaceResolver, error) {
 	if err != nil {
 		return NamespaceResolver{}, fmt.Errorf("get namespace %s: %w", name, err)
 	}
-	if !selection.IsOptedIn(namespace) {
-		return NamespaceResolver{}, nil
-	}
-
-	clusterCandidates, err := r.listClusterCandidates(namespace)
+	bindings, err := r.listBindings(name)
 	if err != nil {
 		return NamespaceResolver{}, err
 	}
-	namespacedCandidates, err := r.listNamespacedCandidates(name)
-	if err != nil {
-		return NamespaceResolver{}, err
-	}
-	candidates := slices.Concat(clusterCandidates, namespacedCandidates)
-	if len(candidates) == 0 {
-		return NamespaceResolver{}, nil
-	}
-
 	limits, err := r.NamespaceLimits(name)
 	if err != nil {
 		return NamespaceResolver{}, err
 	}
-	return NamespaceResolver{namespace: namespace, candidates: candidates, limits: limits}, nil
+	return NamespaceResolver{
+		Namespace: selection.NewNamespace(namespace, bindings, loggerConfig.DefaultSink.Ref),
+		namespace: namespace,
+		limits:    limits,
+	}, nil
 }
 
 // NamespaceLimits returns the LimitRanges and ResourceQuotas of a namespace.
@@ -110,94 +118,86 @@ func (r Resolver) NamespaceLimits(namespace string) (sidecar.NamespaceLimits, er
 	return sidecar.NamespaceLimits{Ranges: limitRanges, Quotas: quotas}, nil
 }
 
-// ClusterRestrictions returns the restrictions of the ClusterLoggerBindings that select the given object. It is for
-// Sidenote's InferenceServices, which have their own logger but must still obey those.
-func (r Resolver) ClusterRestrictions(object metav1.Object) (selection.Restrictions, error) {
-	namespace, err := r.Namespaces.Get(object.GetNamespace())
-	if err != nil {
-		return nil, fmt.Errorf("get namespace %s: %w", object.GetNamespace(), err)
-	}
-	candidates, err := r.listClusterCandidates(namespace)
-	if err != nil {
-		return nil, err
-	}
-	_, bindings := selecting(candidates, object)
-	return selection.RestrictOwnLogger(bindings), nil
-}
-
-// listClusterCandidates returns the ClusterLoggerBindings that apply in a namespace.
-func (r Resolver) listClusterCandidates(namespace *corev1.Namespace) ([]candidate, error) {
+// listBindings returns all ClusterLoggerBindings, and the LoggerBindings of a namespace.
+func (r Resolver) listBindings(namespace string) ([]selection.Binding, error) {
 	clusterBindings, err := r.Cluster.List(labels.Everything())
 	if err != nil {
 		return nil, fmt.Errorf("list ClusterLoggerBindings: %w", err)
 	}
-	var candidates []candidate
-	for _, binding := range clusterBindings {
-		if c, applies := newClusterCandidate(binding, namespace); applies {
-			candidates = append(candidates, c)
-		}
-	}
-	return candidates, nil
-}
-
-// listNamespacedCandidates returns the LoggerBindings that apply in a namespace.
-func (r Resolver) listNamespacedCandidates(namespace string) ([]candidate, error) {
 	loggerBindings, err := r.Namespaced.LoggerBindings(namespace).List(labels.Everything())
 	if err != nil {
 		return nil, fmt.Errorf("list LoggerBindings: %w", err)
 	}
-	var candidates []candidate
+	bindings := make([]selection.Binding, 0, len(clusterBindings)+len(loggerBindings))
+	for _, binding := range clusterBindings {
+		bindings = append(bindings, selection.FromClusterBinding(binding))
+	}
 	for _, binding := range loggerBindings {
-		if c, applies := newNamespacedCandidate(binding); applies {
-			candidates = append(candidates, c)
+		if binding.Spec.Subject.Kind == "Service" {
+			bindings = append(bindings, selection.FromLoggerBinding(binding))
 		}
 	}
-	return candidates, nil
+	return bindings, nil
 }
 
 // NamespaceResolver resolves the Knative Services of one namespace. The zero value matches nothing.
 type NamespaceResolver struct {
-	namespace  *corev1.Namespace
-	candidates []candidate
-	limits     sidecar.NamespaceLimits
+	selection.Namespace
+	namespace *corev1.Namespace
+	limits    sidecar.NamespaceLimits
 }
 
-// Resolve returns the binding with the highest precedence that selects a Knative Service. It returns nil if there is
+// Resolve returns the binding with the highest precedence that logs a Knative Service. It returns nil if there is
 // none, or if the Service belongs to one of Sidenote's InferenceServices.
 func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
-	candidates, bindings := selecting(r.candidates, service)
-	if len(candidates) == 0 || selection.IsOwnedBySidenote(service) {
+	decision := r.Decide(service)
+	winner := decision.Winner
+	if winner == nil {
 		return nil
 	}
-	decision := selection.Decide(bindings)
-	winner := candidates[decision.Winner]
 
 	loggedService := newLoggedService(service)
-	loggedService.SetNamespaceMetadata(r.namespace)
-	loggedService.IsLoggerClusterScoped = winner.meta.Namespace == ""
+	r.apply(decision, &loggedService)
+	loggedService.IsLoggerClusterScoped = winner.IsClusterScoped()
 	loggedService.Limits = r.limits
 	loggedService.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
 
-	if winner.spec.Logger != nil {
-		loggedService.Logger = winner.spec.Logger.DeepCopy()
-	}
+	loggedService.Logger = winner.Logger().DeepCopy()
 	// The binding might have bypassed the defaulting webhook.
 	loggedService.Logger.SetDefaults(context.Background())
-	loggedService.Restrictions = decision.Restrictions
 
 	// A stale status might hold the addresses of sinks that the spec no longer names.
-	if winner.status.ObservedGeneration == winner.meta.Generation {
-		loggedService.Sink = winner.status.Sink
-		loggedService.DeadLetterSink = winner.status.DeadLetterSink
-		sinkResolved := winner.status.GetCondition(v1beta1.SinkResolved)
+	if winner.Status.ObservedGeneration == winner.Generation {
+		loggedService.Sink = winner.Status.Sink
+		loggedService.DeadLetterSink = winner.Status.DeadLetterSink
+		sinkResolved := winner.Status.GetCondition(v1beta1.SinkResolved)
 		loggedService.SinkRefused = sinkResolved.GetReason() == v1beta1.ReasonSinkNotAllowed
 	}
 
 	return &Match{
 		LoggedService: loggedService,
-		Binding:       bindings[decision.Winner].Rank,
-		BindingUID:    winner.meta.UID,
-		NeedsTokens:   winner.status.NeedsTokens,
+		Decision:      decision,
+		Binding:       winner.Rank(),
+		BindingUID:    winner.UID,
+		NeedsTokens:   winner.Status.NeedsTokens,
+	}
+}
+
+// ResolveComponent returns a component of one of Sidenote's InferenceServices with what the bindings add to its logger.
+// The caller fills in the resolved sinks and the namespace limits.
+func (r NamespaceResolver) ResolveComponent(
+	component knativeservice.Component,
+) (sidecar.LoggedService, selection.Decision) {
+	decision := r.DecideComponent(component.InferenceService, component.Type)
+	loggedService := component.LoggedService()
+	r.apply(decision, &loggedService)
+	return loggedService, decision
+}
+
+func (r NamespaceResolver) apply(decision selection.Decision, loggedService *sidecar.LoggedService) {
+	loggedService.Restrictions, loggedService.Amendments = decision.Restrictions, decision.Amendments
+	if r.namespace != nil {
+		loggedService.SetNamespaceMetadata(r.namespace)
 	}
 }
 

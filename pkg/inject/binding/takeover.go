@@ -8,12 +8,10 @@ package binding
 import (
 	"slices"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
@@ -43,36 +41,55 @@ func identifySink(service sidecar.LoggedService, loggerConfig *config.Logger) (_
 	return sinkName{ref.APIVersion, ref.Kind, ref.Namespace, ref.Name, destination.URI.String()}, address
 }
 
-// FindLoser returns the binding whose sink would lose the events of a Knative Service if proposed were stored, or nil.
-// proposed is a LoggerBinding or a ClusterLoggerBinding. A binding that only restricts expects no events, and loses none.
-func (r NamespaceResolver) FindLoser(
-	proposed metav1.Object, service *servingv1.Service, loggerConfig *config.Logger,
-) *Match {
-	before := r.Resolve(service)
-	isProposed := func(namespace, name string) bool {
-		return namespace == proposed.GetNamespace() && name == proposed.GetName()
+// Takeover is what one Knative Service would lose if a binding were stored.
+type Takeover struct {
+	// Replaced is the binding whose logger would no longer apply, if that is a LoggerBinding or its sink would lose the
+	// events. It is otherwise nil.
+	Replaced *selection.Binding
+	// ChangesSink is true if the sink of Replaced would lose the events.
+	ChangesSink bool
+	// Ignored describes what of the team's bindings would newly yield to the binding Winner, as in "redact in
+	// LoggerBinding payloads".
+	Ignored []string
+	Winner  *selection.Binding
+}
+
+// With returns the resolver as it would be if a binding were stored.
+func (r NamespaceResolver) With(proposed selection.Binding, loggerConfig *config.Logger) NamespaceResolver {
+	if r.namespace != nil {
+		bindings := append(slices.DeleteFunc(slices.Clone(r.Bindings()), proposed.Is), proposed)
+		r.Namespace = selection.NewNamespace(r.namespace, bindings, loggerConfig.DefaultSink.Ref)
 	}
-	if before == nil || before.Binding.OnlyRestricts || isProposed(before.Binding.Namespace, before.Binding.Name) {
-		return nil
+	return r
+}
+
+// FindTakeover compares the matches of a Knative Service before and after proposed is stored. Either may be nil.
+func FindTakeover(proposed selection.Binding, before, after *Match, cfg *config.Config) Takeover {
+	if after == nil {
+		return Takeover{}
+	}
+	wasIgnored := listIgnored(before, cfg)
+	takeover := Takeover{
+		Winner:  after.Decision.Winner,
+		Ignored: slices.DeleteFunc(listIgnored(after, cfg), func(part string) bool { return slices.Contains(wasIgnored, part) }),
+	}
+	if before == nil || proposed.Is(*before.Decision.Winner) || !proposed.Is(*after.Decision.Winner) {
+		return takeover
 	}
 
-	var added candidate
-	var applies bool
-	switch proposed := proposed.(type) {
-	case *bindingsv1beta1.LoggerBinding:
-		added, applies = newNamespacedCandidate(proposed)
-	case *bindingsv1beta1.ClusterLoggerBinding:
-		added, applies = newClusterCandidate(proposed, r.namespace)
+	// A binding that only restricts expects no events, and loses none.
+	takeover.ChangesSink = !before.Binding.OnlyRestricts &&
+		!HasSameSink(before.LoggedService, after.LoggedService, cfg.Logger)
+	if takeover.ChangesSink || !before.IsLoggerClusterScoped {
+		takeover.Replaced = before.Decision.Winner
 	}
-	if !applies {
-		return nil
-	}
-	r.candidates = append(slices.DeleteFunc(slices.Clone(r.candidates), func(c candidate) bool {
-		return isProposed(c.meta.Namespace, c.meta.Name)
-	}), added)
+	return takeover
+}
 
-	if after := r.Resolve(service); HasSameSink(before.LoggedService, after.LoggedService, loggerConfig) {
+// listIgnored describes the restrictions and the amendments of a team that yield in a match, which may be nil.
+func listIgnored(match *Match, cfg *config.Config) []string {
+	if match == nil {
 		return nil
 	}
-	return before
+	return append(match.Overruled(cfg).Strings(), match.Decision.IgnoredAttributes()...)
 }

@@ -45,6 +45,16 @@ func NewComponent(isvc *v1beta1.InferenceService, componentType v1beta1.Componen
 	return Component{Type: componentType, InferenceService: isvc, Spec: spec}
 }
 
+// FindComponent returns the component whose Knative Service is named serviceName.
+func FindComponent(isvc *v1beta1.InferenceService, serviceName string) (Component, bool) {
+	for _, componentType := range isvc.Spec.Components() {
+		if isvc.ServiceName(componentType) == serviceName {
+			return NewComponent(isvc, componentType), true
+		}
+	}
+	return Component{}, false
+}
+
 // LoggedService returns the component's Knative Service and its logging configuration. The caller fills in the resolved
 // sinks and the namespace limits.
 func (c Component) LoggedService() sidecar.LoggedService {

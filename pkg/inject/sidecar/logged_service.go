@@ -43,6 +43,8 @@ type LoggedService struct {
 	Logger *v1beta1.LoggerSpec
 	// Restrictions are those of the bindings that hold for the Service. Settings adds them to Logger.
 	Restrictions selection.Restrictions
+	// Amendments are the attributes that bindings add to Logger.
+	Amendments loggerspec.Amendments
 	// IsLoggerClusterScoped is true if Logger is that of a ClusterLoggerBinding.
 	IsLoggerClusterScoped bool
 	// MetadataSource supplies the annotations and labels that the logger refers to.
@@ -103,7 +105,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 // Settings returns the dynamic settings for the Service's agents, and any problems with the logger. The settings are
 // nil if the logger is invalid, in which case running agents should keep their previous settings.
 func (s LoggedService) Settings(cfg *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
-	settings, problems := s.Logger.Resolve("logger", s.MetadataSource, cfg, s.Restrictions.Union())
+	settings, problems := s.Logger.Resolve("logger", s.MetadataSource, cfg, s.Restrictions.Union(), s.Amendments)
 	if settings == nil {
 		return nil, problems
 	}

@@ -9,6 +9,8 @@ SPDX-License-Identifier: Apache-2.0
 // Normally the webhook injects the agent sidecar when the user next changes a template. The reconciler triggers the
 // injection itself in two cases: the binding has rollout: Now or Always, or the Knative Service is new and not serving
 // yet. It never does so for a Knative Service that KServe owns.
+//
+// A binding that amends gets only a status. The settings servers apply it.
 package loggerbinding
 
 import (
@@ -64,9 +66,13 @@ type Reconciler struct {
 	BindingResolver binding.Resolver
 	SettingsBuilder *settingsserver.Builder
 	RevisionCache   *revisioncache.Cache
+	// GetInferenceService returns one of Sidenote's InferenceServices, or nil if it or its CRD does not exist.
+	GetInferenceService func(ctx context.Context, namespace, name string) (*v1beta1.InferenceService, error)
 
 	// unlogged maps the UID of a binding to its latest rolloutPlan.unlogged.
 	unlogged sync.Map
+	// overruled maps the UID of a binding to the number of Knative Services for which its restrictions are overruled.
+	overruled sync.Map
 	// failures maps the UID of a binding to its latest rolloutPlan.failures. The status is too short to hold them.
 	failures sync.Map
 	// failureCount is the source of failedWrite.sequence.
@@ -84,23 +90,26 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *bindingsv1be
 	if err != nil {
 		return fmt.Errorf("list Knative Services: %w", err)
 	}
+	view := bindingView{Binding: selection.FromLoggerBinding(b), object: b}
+	checkSelection := func(count int) error { return r.checkSelection(b, count) }
+	if view.Amends() {
+		return r.reconcileAmendment(ctx, view, services, checkSelection)
+	}
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
-		return !binding.LoggerBindingSelects(b, service) || selection.IsOwnedBySidenote(service)
+		return b.Spec.Subject.Kind != "Service" || !view.Selects(service) || selection.IsOwnedBySidenote(service)
 	})
-
-	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
-	return r.reconcile(ctx, view, services, r.checkSelection(b, services))
+	return r.reconcile(ctx, view, services, checkSelection(len(services)))
 }
 
-// checkSelection explains what prevents a LoggerBinding from binding any Knative Service. It returns nil if
-// nothing does. A selector that currently matches nothing is not a problem.
-func (r *Reconciler) checkSelection(b *bindingsv1beta1.LoggerBinding, services []*servingv1.Service) error {
+// checkSelection explains what prevents a LoggerBinding that selects count Knative Services from binding any. It returns
+// nil if nothing does. A selector that currently matches nothing is not a problem.
+func (r *Reconciler) checkSelection(b *bindingsv1beta1.LoggerBinding, count int) error {
 	namespace, err := r.BindingResolver.Namespaces.Get(b.Namespace)
 	if err == nil && !selection.IsOptedIn(namespace) {
 		return fixable.Errorf("the namespace has not opted in to bindings").
 			WithRemedy("add the label %s=true", bindings.IncludeLabelKey)
 	}
-	if b.Spec.Subject.Name != "" && len(services) == 0 {
+	if b.Spec.Subject.Name != "" && count == 0 {
 		return fixable.Errorf("Knative Service %q does not exist or cannot be bound", b.Spec.Subject.Name).
 			WithRemedy("create it or change spec.subject.name")
 	}
@@ -118,34 +127,25 @@ func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *bindingsv1beta1
 	if err != nil {
 		return fmt.Errorf("list Knative Services: %w", err)
 	}
+	view := bindingView{Binding: selection.FromClusterBinding(b), object: b}
+	amends := view.Amends()
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
 		namespace, err := r.BindingResolver.Namespaces.Get(service.Namespace)
-		return err != nil || !binding.ClusterLoggerBindingSelects(b, service, namespace)
+		if err != nil || !view.SelectsNamespace(namespace) {
+			return true
+		}
+		return !amends && (!selection.IsOptedIn(namespace) || !view.Selects(service))
 	})
-
-	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
+	if amends {
+		return r.reconcileAmendment(ctx, view, services, func(int) error { return nil })
+	}
 	return r.reconcile(ctx, view, services, nil)
 }
 
-// bindingView gives uniform access to a LoggerBinding or a ClusterLoggerBinding.
+// bindingView is the LoggerBinding or ClusterLoggerBinding that is being reconciled.
 type bindingView struct {
+	selection.Binding
 	object runtime.Object
-	meta   metav1.ObjectMeta
-	spec   *bindingsv1beta1.CommonSpec
-	status *bindingsv1beta1.LoggerBindingStatus
-}
-
-func (b bindingView) isClusterScoped() bool {
-	return b.meta.Namespace == ""
-}
-
-// describe omits the name of the subject, which matters only for the order of bindings.
-func (b bindingView) describe() selection.Binding {
-	return selection.NewBinding(&b.meta, "", b.spec.Logger)
-}
-
-func (b bindingView) logger() *v1beta1.LoggerSpec {
-	return cmp.Or(b.spec.Logger, new(v1beta1.LoggerSpec))
 }
 
 // reconcile updates the status of a binding and advances its rollout. services are the Knative Services that the
@@ -153,7 +153,7 @@ func (b bindingView) logger() *v1beta1.LoggerSpec {
 func (r *Reconciler) reconcile(
 	ctx context.Context, b bindingView, services []*servingv1.Service, selectionErr error,
 ) error {
-	oldStatus := b.status.DeepCopy()
+	oldStatus := b.Status.DeepCopy()
 	problems := make(v1beta1.Problems)
 
 	subjects, err := r.matchSubjects(ctx, services)
@@ -164,16 +164,16 @@ func (r *Reconciler) reconcile(
 	if selectionErr != nil {
 		sharedProblems.Add(bindingsv1beta1.SubjectsBound, "NothingSelected", selectionErr)
 	}
-	b.status.Problems = sharedProblems.Statuses()
+	b.Status.Problems = sharedProblems.Statuses()
 	plan := planRollout(ctx, b, subjects, time.Now())
-	if failures, found := r.failures.Load(b.meta.UID); found && plan.isEnabled {
+	if failures, found := r.failures.Load(b.UID); found && plan.isEnabled {
 		plan.recallFailures(failures.(map[string]failedWrite))
 	}
 
 	// The webhook performs the injection and reads the sink addresses from the stored status. For a new generation,
 	// wait until the status has been stored. That update triggers another reconcile.
 	var injectErr error
-	if oldStatus.ObservedGeneration == b.meta.Generation {
+	if oldStatus.ObservedGeneration == b.Generation {
 		candidates, freeSlots := plan.nextBatch()
 		injectErr = errors.Join(
 			r.injectAgents(ctx, b, plan.newSubjects, len(plan.newSubjects)),
@@ -182,15 +182,16 @@ func (r *Reconciler) reconcile(
 	deleteErr := r.deleteFirstRevisions(ctx, plan.injectedBeforeServing)
 
 	plan.completeStatuses(b, problems)
-	r.unlogged.Store(b.meta.UID, plan.unlogged)
-	r.failures.Store(b.meta.UID, plan.failures)
-	b.status.MarkLogger(problems)
-	b.status.MarkRestrictions(sets.List(plan.restrictions), plan.isBanned)
-	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionErr)
-	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.status.Status,
+	r.unlogged.Store(b.UID, plan.unlogged)
+	r.overruled.Store(b.UID, countOverruled(plan.statuses))
+	r.failures.Store(b.UID, plan.failures)
+	b.Status.MarkLogger(problems)
+	b.Status.MarkRestrictions(sets.List(plan.restrictions), plan.isBanned)
+	b.Status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionErr)
+	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.Status.Status,
 		v1beta1.SinkResolved, bindingsv1beta1.SubjectsBound)
 	// The sink addresses in the status now belong to this generation.
-	b.status.ObservedGeneration = b.meta.Generation
+	b.Status.ObservedGeneration = b.Generation
 
 	if err := errors.Join(injectErr, deleteErr); err != nil {
 		return err
@@ -201,44 +202,49 @@ func (r *Reconciler) reconcile(
 	return settingsserver.RequeueIfUnresolved(problems)
 }
 
-// matchSubjects pairs each Knative Service with the binding that takes precedence for it, sorted by namespace and name.
-// It skips those that are being deleted, and those that no binding applies to unless an InferenceService is the cause.
-func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Service) ([]*subject, error) {
+// visitServices calls visit for each Knative Service that is not being deleted, with the resolver of its namespace. It
+// sorts services by namespace and name.
+func (r *Reconciler) visitServices(
+	ctx context.Context, services []*servingv1.Service, visit func(*servingv1.Service, binding.NamespaceResolver) error,
+) (err error) {
 	slices.SortFunc(services, func(a, b *servingv1.Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 
-	var subjects []*subject
 	var resolver binding.NamespaceResolver
 	for i, service := range services {
 		isFirstInNamespace := i == 0 || service.Namespace != services[i-1].Namespace
 		if isFirstInNamespace {
-			var err error
-			resolver, err = r.BindingResolver.ForNamespace(service.Namespace)
+			resolver, err = r.BindingResolver.ForNamespace(service.Namespace, config.FromContext(ctx).Logger)
 			if err != nil {
-				return nil, fmt.Errorf("resolve bindings in namespace %q: %w", service.Namespace, err)
+				return fmt.Errorf("resolve bindings in namespace %q: %w", service.Namespace, err)
 			}
 		}
-
 		if service.DeletionTimestamp != nil {
 			continue
 		}
-		if selection.IsOwnedBySidenote(service) {
-			subjects = append(subjects, &subject{service: service, problems: make(v1beta1.Problems)})
-			continue
+		if err := visit(service, resolver); err != nil {
+			return err
 		}
-		match := resolver.Resolve(service)
-		if match == nil {
-			continue
-		}
-		olderRevisions, err := r.RevisionCache.ListOlder(ctx, service)
-		if err != nil {
-			return nil, err
-		}
-		subjects = append(subjects,
-			&subject{service: service, match: match, olderRevisions: olderRevisions, problems: make(v1beta1.Problems)})
 	}
-	return subjects, nil
+	return nil
+}
+
+// matchSubjects pairs each Knative Service with the binding that takes precedence for it, sorted by namespace and name.
+// It skips those that are being deleted, and those that no binding applies to unless an InferenceService is the cause.
+func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Service) ([]*subject, error) {
+	var subjects []*subject
+	err := r.visitServices(ctx, services, func(service *servingv1.Service, resolver binding.NamespaceResolver) (err error) {
+		s := &subject{service: service, match: resolver.Resolve(service), problems: make(v1beta1.Problems)}
+		if s.match != nil {
+			s.olderRevisions, err = r.RevisionCache.ListOlder(ctx, service)
+		}
+		if s.match != nil || selection.IsOwnedBySidenote(service) {
+			subjects = append(subjects, s)
+		}
+		return err
+	})
+	return subjects, err
 }
 
 // resolveSinks resolves the sinks of a binding, and sets them on the subjects for which the binding takes precedence.
@@ -254,10 +260,10 @@ func (r *Reconciler) resolveSinks(
 
 	// The addresses in the status are the fallback for sinks that cannot be resolved now. Ignore the status of an older
 	// generation, whose addresses might belong to different sinks.
-	base := sidecar.LoggedService{Logger: b.logger(), IsLoggerClusterScoped: b.isClusterScoped()}
-	if b.status.ObservedGeneration == b.meta.Generation {
-		base.Sink = b.status.Sink
-		base.DeadLetterSink = b.status.DeadLetterSink
+	base := sidecar.LoggedService{Logger: b.Logger(), IsLoggerClusterScoped: b.IsClusterScoped()}
+	if b.Status.ObservedGeneration == b.Generation {
+		base.Sink = b.Status.Sink
+		base.DeadLetterSink = b.Status.DeadLetterSink
 	}
 	resolveInNamespace := func(namespace string) (sidecar.LoggedService, v1beta1.Problems) {
 		result := base
@@ -273,16 +279,16 @@ func (r *Reconciler) resolveSinks(
 	var sinks sidecar.LoggedService
 	var namespaceProblems v1beta1.Problems
 	sharedProblems := make(v1beta1.Problems)
-	hasPerNamespaceSinks := b.isClusterScoped() && base.HasSinkRefWithoutNamespace(loggerConfig)
+	hasPerNamespaceSinks := b.IsClusterScoped() && base.HasSinkRefWithoutNamespace(loggerConfig)
 	if !hasPerNamespaceSinks {
-		sinks, sharedProblems = resolveInNamespace(b.meta.Namespace)
+		sinks, sharedProblems = resolveInNamespace(b.Namespace)
 	}
-	b.status.SetSink(sinks.Sink)
-	b.status.DeadLetterSink = sinks.DeadLetterSink
+	b.Status.SetSink(sinks.Sink)
+	b.Status.DeadLetterSink = sinks.DeadLetterSink
 
 	// NeedsTokens is sticky: it stays set while no Knative Service is selected, so that the next Service gets its token
 	// when it is created.
-	needsTokens := b.status.NeedsTokens
+	needsTokens := b.Status.NeedsTokens
 	for _, s := range subjects {
 		if !s.isGovernedBy(b) {
 			continue
@@ -299,10 +305,10 @@ func (r *Reconciler) resolveSinks(
 		}
 	}
 
-	b.status.NeedsTokens = needsTokens && hasPerNamespaceSinks
+	b.Status.NeedsTokens = needsTokens && hasPerNamespaceSinks
 	for _, s := range subjects {
 		if s.isGovernedBy(b) {
-			s.match.NeedsTokens = b.status.NeedsTokens
+			s.match.NeedsTokens = b.Status.NeedsTokens
 		}
 	}
 	return sharedProblems

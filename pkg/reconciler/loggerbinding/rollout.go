@@ -18,7 +18,7 @@ import (
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
@@ -78,7 +78,7 @@ type pendingSubject struct {
 // and of Sidenote.
 func planRollout(ctx context.Context, b bindingView, subjects []*subject, now time.Time) *rolloutPlan {
 	plan := &rolloutPlan{
-		isEnabled:    b.spec.Rollout == bindingsv1beta1.RolloutNow || b.spec.Rollout == bindingsv1beta1.RolloutAlways,
+		isEnabled:    b.Spec.Rollout == bindingsv1beta1.RolloutNow || b.Spec.Rollout == bindingsv1beta1.RolloutAlways,
 		subjects:     subjects,
 		unlogged:     make(map[string]int64),
 		failures:     make(map[string]failedWrite),
@@ -116,7 +116,7 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 				p.unlogged[reason]++
 			}
 		}
-		if s.match == nil && !b.describe().OnlyRestricts {
+		if s.match == nil && !b.Spec.OnlyRestricts() {
 			p.unlogged["inference_service"]++
 		}
 
@@ -132,7 +132,7 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 		}
 
 		if s.isGovernedBy(b) {
-			p.addRestrictions(status, s.match.Restrictions.NotFrom(s.match.Binding.String()))
+			p.addRestrictions(status, s.match)
 		}
 
 		problems.Merge(status.FullName()+": ", s.problems)
@@ -141,22 +141,38 @@ func (p *rolloutPlan) completeStatuses(b bindingView, problems v1beta1.Problems)
 	}
 }
 
-// addRestrictions records the restrictions that other bindings add for a subject.
-func (p *rolloutPlan) addRestrictions(status *bindingsv1beta1.SubjectStatus, restrictions selection.Restrictions) {
-	status.Restrictions = restrictions.Strings()
-	for _, restriction := range restrictions {
-		effect := "values are replaced"
-		if restriction.Value.OmitsBodies {
-			effect, p.isBanned = "bodies are omitted", true
-		} else if len(restriction.Value.OptOutHeaders) > 0 {
-			effect = "callers can opt out"
-		}
-		explanation := effect + " because of " + restriction.String()
-		p.restrictions.Insert(explanation)
+// addRestrictions records the restrictions that other bindings add for a subject, and those that its binding overrules.
+func (p *rolloutPlan) addRestrictions(status *bindingsv1beta1.SubjectStatus, match *binding.Match) {
+	addMessage := func(message string) {
 		if status.Message != "" {
 			status.Message += "; "
 		}
-		status.Message += explanation
+		status.Message += message
+	}
+
+	for _, other := range match.Decision.Selected {
+		if other.Is(*match.Decision.Winner) {
+			continue
+		}
+		for _, restriction := range match.Restrictions.From(other.String()) {
+			effect := "values are replaced"
+			if restriction.Value.OmitsBodies {
+				effect, p.isBanned = "bodies are omitted", true
+			} else if len(restriction.Value.OptOutHeaders) > 0 {
+				effect = "callers can opt out"
+			}
+			explanation := effect + " because of " + restriction.String()
+			status.Restrictions = append(status.Restrictions, restriction.String())
+			addMessage(explanation)
+			if match.IsLoggerClusterScoped && !other.IsClusterScoped() {
+				// An auditor needs to know which services a team restricts.
+				explanation = status.FullName() + ": " + explanation
+			}
+			p.restrictions.Insert(explanation)
+		}
+	}
+	for _, restriction := range match.Decision.Overruled {
+		addMessage("this binding overrules " + restriction.String())
 	}
 }
 
@@ -167,17 +183,14 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 
 	var result evaluation
 	if s.isGovernedBy(b) {
-		result = s.evaluate(ctx, b.spec.Rollout, isNew)
+		result = s.evaluate(ctx, b.Spec.Rollout, isNew)
 	} else {
 		result = s.explainNotGoverned(ctx, b)
 	}
 
-	status := bindingsv1beta1.SubjectStatus{Name: service.Name, State: result.state, Message: result.message}
-	if b.isClusterScoped() {
-		status.Namespace = service.Namespace
-	}
+	status := s.newStatus(b, result)
 
-	injectedByController := s.match != nil && sidecar.WasInjectedByController(service, b.meta.UID)
+	injectedByController := s.match != nil && sidecar.WasInjectedByController(service, b.UID)
 	switch {
 	case result.canInject && isNew:
 		p.newSubjects = append(p.newSubjects, s)

@@ -31,7 +31,8 @@ func NewSettingsFunc(resolver binding.Resolver) settingsserver.SettingsFunc {
 			return nil, nil
 		}
 
-		match, err := resolver.Resolve(service)
+		clusterConfig := config.FromContext(ctx)
+		match, err := resolver.Resolve(service, clusterConfig.Logger)
 		if err != nil {
 			return nil, fmt.Errorf("resolve binding: %w", err)
 		}
@@ -41,7 +42,6 @@ func NewSettingsFunc(resolver binding.Resolver) settingsserver.SettingsFunc {
 			return &agentconfig.Settings{Off: true}, nil
 		}
 
-		clusterConfig := config.FromContext(ctx)
 		isSinkLoop := func(url *apis.URL) bool { return targetsService(url, service) }
 		builder.ResolveSinks(ctx, service, &match.LoggedService, isSinkLoop, clusterConfig.Logger, problems)
 		return builder.Build(ctx, match.LoggedService, clusterConfig, problems)

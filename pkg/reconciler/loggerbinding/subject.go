@@ -8,7 +8,6 @@ package loggerbinding
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -58,7 +57,7 @@ type failedWrite struct {
 
 // isGovernedBy reports whether b is the binding that takes precedence for the subject.
 func (s *subject) isGovernedBy(b bindingView) bool {
-	return s.match != nil && s.match.BindingUID == b.meta.UID
+	return s.match != nil && s.match.BindingUID == b.UID
 }
 
 // evaluation is the state of a subject with respect to a binding.
@@ -72,6 +71,15 @@ type evaluation struct {
 	// mismatch says why a deployed agent cannot apply the binding, or is nil. If it is set, state and message describe
 	// the progress of replacing that agent.
 	mismatch *v1beta1.Problem
+}
+
+// newStatus returns the subject's entry in the status of b, without its problems.
+func (s *subject) newStatus(b bindingView, result evaluation) bindingsv1beta1.SubjectStatus {
+	status := bindingsv1beta1.SubjectStatus{Name: s.service.Name, State: result.state, Message: result.message}
+	if b.IsClusterScoped() {
+		status.Namespace = s.service.Namespace
+	}
+	return status
 }
 
 func notBound(reason string, err error) evaluation {
@@ -299,7 +307,6 @@ func explainRefusal(refusal error) error {
 
 // explainNotGoverned says why binding b does not log a subject that it selects and does not govern.
 func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluation {
-	own := b.describe()
 	var reason string
 	var err fixable.Error
 	switch {
@@ -309,37 +316,52 @@ func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluat
 			metav1.GetControllerOfNoCopy(s.service).Name).
 			WithRemedy("give that InferenceService a logger, and exclude the service in spec.selector")
 
-	case own.CanRestrict(s.match.Binding):
-		s.match.ReportPatternLimit(own.String(), config.FromContext(ctx), s.problems)
-		reason = "OtherBindingApplies"
-		message := fmt.Sprintf("the %s %q takes precedence", s.match.Binding.Kind(), s.match.Binding.Name)
-		if len(own.Restrictions) > 0 {
-			message += ", but " + own.Restrictions.Fields() + " in either binding applies"
-		}
-		err = fixable.Error{Message: message, Remedy: "change what one of the two bindings selects"}
-
-	default:
-		held := slices.Concat(s.match.Restrictions, sidecar.ConfigRestrictions(config.FromContext(ctx)))
-		if overruled := own.Restrictions.NotMetBy(held); len(overruled) > 0 {
-			return notBound(bindingsv1beta1.ReasonBanOverruled, fixable.Errorf("the ClusterLoggerBinding %q takes "+
-				"precedence, and logs the bodies despite %s in this binding", s.match.Binding.Name, overruled.Fields()).
-				WithRemedy("ask its owner to exclude the service"))
+	case s.match.IsLoggerClusterScoped && !b.IsClusterScoped():
+		if err := explainOverruled(ctx, b, s.match); err != nil {
+			return notBound(bindingsv1beta1.ReasonBanOverruled, err)
 		}
 		reason = bindingsv1beta1.ReasonClusterBindingApplies
-		err = fixable.Errorf("the ClusterLoggerBinding %q takes precedence", s.match.Binding.Name).
-			WithRemedy("add a Trigger to its Broker to receive its events")
+		err = fixable.Error{
+			Message: describePrecedence(b, s.match), Remedy: "add a Trigger to its Broker to receive its events",
+		}
+
+	default:
+		reason = "OtherBindingApplies"
+		err = fixable.Error{Message: describePrecedence(b, s.match), Remedy: "change what one of the two bindings selects"}
 	}
 
-	if own.OnlyRestricts {
+	if s.match != nil {
+		s.match.ReportPatternLimit(b.String(), config.FromContext(ctx), s.problems)
+	}
+	if b.Spec.OnlyRestricts() {
 		return notBound(bindingsv1beta1.ReasonOnlyBans, fixable.Error{Message: err.Message})
 	}
 	if s.match != nil {
-		overridden := sidecar.LoggedService{Namespace: s.service.Namespace, Logger: b.logger(), Sink: b.status.Sink}
+		overridden := sidecar.LoggedService{Namespace: s.service.Namespace, Logger: b.Logger(), Sink: b.Status.Sink}
 		if binding.HasSameSink(overridden, s.match.LoggedService, config.FromContext(ctx).Logger) {
 			return notBound(bindingsv1beta1.ReasonSameSink, fixable.Error{Message: err.Message + "; it has the same sink"})
 		}
 	}
 	return notBound(reason, err)
+}
+
+// describePrecedence says that the binding of a match takes precedence over b, and which restrictions of b still hold.
+func describePrecedence(b bindingView, match *binding.Match) string {
+	message := fmt.Sprintf("the %s %q takes precedence", match.Binding.Kind(), match.Binding.Name)
+	if restrictions := b.Restrictions(); len(restrictions) > 0 && !match.Decision.Yields(b.Binding) {
+		message += ", but " + restrictions.Fields() + " in either binding applies"
+	}
+	return message
+}
+
+// explainOverruled returns an error if the logger of a match ignores a restriction of b.
+func explainOverruled(ctx context.Context, b bindingView, match *binding.Match) error {
+	overruled := match.Overruled(config.FromContext(ctx)).From(b.String())
+	if len(overruled) == 0 {
+		return nil
+	}
+	return fixable.Errorf("the ClusterLoggerBinding %q takes precedence, and logs the bodies despite %s in this binding",
+		match.Binding.Name, overruled.Fields()).WithRemedy("ask its owner to exclude the service")
 }
 
 // isNewService reports whether a Knative Service was just created and is not serving yet.

@@ -115,7 +115,7 @@ func TestUnloggedServicesGauge(t *testing.T) {
 				r := newTestReconciler(ctx, listers)
 				impl := loggerbindingreconciler.NewReconciler(ctx, logging.FromContext(ctx), sidenoteclient.Get(ctx),
 					r.BindingResolver.Namespaced, controller.GetEventRecorder(ctx), NamespacedReconciler{r})
-				r.exportUnlogged(ctx, &controller.Impl{Reconciler: impl}, informer)
+				r.exportGauges(ctx, &controller.Impl{Reconciler: impl}, informer)
 				return impl
 			})(t, row)
 			if err := impl.Reconcile(row.Ctx, key); err != nil {

@@ -11,7 +11,6 @@ package agentconfig
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -224,7 +223,5 @@ func (s Settings) metadataFor(initial Settings) map[string]string {
 	if last, isRecorded := s.Older.Metadata[initial.TemplateID]; isRecorded {
 		return last
 	}
-	attributes := s.FilterMetadata(initial.Metadata, s.Older.Attributes)
-	maps.Copy(attributes, s.Older.Shared)
-	return attributes
+	return withShared(s.FilterMetadata(initial.Metadata, s.Older.Attributes), s.Older.Shared)
 }

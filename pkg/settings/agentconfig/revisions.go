@@ -58,7 +58,8 @@ func (s *Settings) ScopeMetadata(templateID string, record []LastValues) {
 type Listing struct {
 	// Missing are the listed attributes that have no usable value.
 	Missing []string
-	// Shared are the listed attributes that come from the namespace. Every Revision has their current values.
+	// Shared are the listed attributes that come from the namespace, or are fixed values of a ClusterLoggerBinding.
+	// Every Revision has their current values.
 	Shared []string
 	// MatchedKeys maps each attribute that comes from a pattern, such as example.com/*, to its annotation key.
 	MatchedKeys map[string]string
@@ -88,11 +89,24 @@ func (s Settings) FilterMetadata(stored map[string]string, listed []string) map[
 	for key, value := range s.FilterStored(stored, listed) {
 		attributes[metadata.DefaultName(key)] = value
 	}
+	shared := make(map[string]string)
 	for _, name := range s.Listing.Shared {
 		delete(attributes, name)
 		if value, exists := s.Metadata[name]; exists {
-			attributes[name] = value
+			shared[name] = value
 		}
+	}
+	return withShared(attributes, shared)
+}
+
+// withShared returns a Revision's own attributes together with the shared ones, which count first towards the limits.
+func withShared(own, shared map[string]string) map[string]string {
+	if len(shared) == 0 {
+		return own
+	}
+	attributes := metadata.Set(maps.Clone(shared))
+	for _, name := range slices.Sorted(maps.Keys(own)) {
+		_ = attributes.Add(name, own[name]) // The condition MetadataReady names what does not fit.
 	}
 	return attributes
 }

@@ -39,32 +39,31 @@ type metadataEntry struct {
 	position string
 	// isShorthand is true for an element of metadataAnnotations, which consists of an annotation key only.
 	isShorthand bool
+	// amendment is the Source of the Amendment that lists the element, or empty for the logger itself.
+	amendment string
+	// isClusterScoped is true if a ClusterLoggerBinding lists the element.
+	isClusterScoped bool
 }
 
-// metadataEntries returns the elements of metadataAnnotations, followed by the elements of metadata. Those that read the
-// namespace come before all others, so that a model's own values cannot crowd them out.
-func (s Spec) metadataEntries() []metadataEntry {
-	var fromNamespace, entries []metadataEntry
-	for i, key := range s.MetadataAnnotations {
+// entries returns the elements of metadataAnnotations, followed by the elements of metadata.
+func (a Amendment) entries() (entries []metadataEntry) {
+	for i, key := range a.MetadataAnnotations {
 		entry := metadataEntry{
 			MetadataSource: MetadataSource{Annotation: key},
 			position:       fmt.Sprintf("metadataAnnotations[%d]", i),
 			isShorthand:    true,
+			amendment:      a.Source,
 		}
 		if !entry.isPattern() {
 			entry.Attribute = metadata.DefaultName(key)
 		}
 		entries = append(entries, entry)
 	}
-	for i, source := range s.Metadata {
-		entry := metadataEntry{MetadataSource: source, position: fmt.Sprintf("metadata[%d]", i)}
-		if entry.isFromNamespace() {
-			fromNamespace = append(fromNamespace, entry)
-		} else {
-			entries = append(entries, entry)
-		}
+	for i, source := range a.Metadata {
+		position := fmt.Sprintf("metadata[%d]", i)
+		entries = append(entries, metadataEntry{MetadataSource: source, position: position, amendment: a.Source})
 	}
-	return append(fromNamespace, entries...)
+	return entries
 }
 
 // String identifies the entry in messages. An annotation, the most common source, is identified by its bare key. The
@@ -125,6 +124,11 @@ func (e metadataEntry) isFromNamespace() bool {
 	return e.NamespaceAnnotation != "" || e.NamespaceLabel != ""
 }
 
+// isShared reports whether the entry's value does not depend on the model, so that it holds for every Revision.
+func (e metadataEntry) isShared() bool {
+	return e.isFromNamespace() || (e.isClusterScoped && e.Value != "")
+}
+
 // subfields returns the paths of the named fields of the entry, relative to the logger.
 func (e metadataEntry) subfields(names ...string) []string {
 	var fields []string
@@ -143,38 +147,36 @@ func (e metadataEntry) matchesKey(key string) bool {
 	return strings.HasPrefix(key, strings.TrimSuffix(e.Annotation, "*"))
 }
 
-// resolveMetadata computes the event attributes: first those that the logger lists explicitly, then the annotations
-// that its patterns match. When names collide or a limit is reached, earlier attributes take precedence.
+// metadataResolver holds the state of resolveMetadata.
+type metadataResolver struct {
+	*resolver
+	attributes metadata.Set
+	// owners maps the name of each listed or matched attribute to its entry.
+	owners map[string]metadataEntry
+	// count is the number of attributes so far, including the listed ones that have no value.
+	count int
+	// reservedBytes is the part of the size limit that further values must leave free.
+	reservedBytes int
+	// patterns are the valid patterns of all tiers so far.
+	patterns []metadataEntry
+}
+
+// resolveMetadata computes the event attributes, one tier after the other. When names collide or a limit is reached,
+// earlier attributes take precedence.
 func (r *resolver) resolveMetadata() {
 	attributes := make(metadata.Set)
-	entryByAttribute := make(map[string]metadataEntry)
-	var patterns []metadataEntry
-
-	for _, entry := range r.spec.metadataEntries() {
-		if !r.validateEntry(entry) {
-			continue
-		}
-		if entry.isPattern() {
-			patterns = append(patterns, entry)
-			continue
-		}
-		if first, isDuplicate := entryByAttribute[entry.Attribute]; isDuplicate {
-			message := fmt.Sprintf("%s and %s both map to attribute %q", first, entry, entry.Attribute)
-			r.reject(AttributeMissing, message, "remove one, or "+r.renameRemedy(entry), first.position, entry.position)
-			continue
-		}
-		entryByAttribute[entry.Attribute] = entry
-		if len(entryByAttribute) <= metadata.MaxAttributes {
-			r.addEntry(attributes, entry)
-		}
+	m := &metadataResolver{resolver: r, attributes: attributes, owners: make(map[string]metadataEntry)}
+	cluster, team := r.metadataTiers()
+	m.addTier(cluster)
+	if len(r.settings.RequestAttributes()) > 0 {
+		m.reservedBytes = requestAttributeBytes
 	}
-	if count := len(entryByAttribute); count > metadata.MaxAttributes {
-		remedy := fmt.Sprintf("list at most %d", metadata.MaxAttributes)
-		r.reject(AttributeMissing, fmt.Sprintf("too many attributes (%d)", count), remedy,
-			"metadataAnnotations", "metadata")
+	for _, tier := range team {
+		m.addTier(tier)
 	}
-
-	r.addPatternMatches(attributes, patterns)
+	if len(m.patterns) > 0 {
+		r.settings.Listing.MatchesKey = m.matchesKey
+	}
 
 	// Drop the placeholders of the attributes that the agent reads from each request.
 	for _, attribute := range r.settings.RequestAttributes() {
@@ -188,6 +190,62 @@ func (r *resolver) resolveMetadata() {
 		if _, isDenied := r.policy.DeniedAnnotations.Match(header.Name); isDenied {
 			r.settings.DeniedHeaders = append(r.settings.DeniedHeaders, header.Name)
 		}
+	}
+}
+
+// addTier adds the attributes that entries list explicitly, and then the annotations that their patterns match. Shared
+// values come before all others, so that a model's own values cannot crowd them out.
+func (r *metadataResolver) addTier(entries []metadataEntry) {
+	var shared, others, patterns []metadataEntry
+	for _, entry := range r.claimNames(slices.Clone(entries)) {
+		isValid := false
+		r.blame(entry, func() { isValid = r.validateEntry(entry) })
+		switch {
+		case !isValid:
+		case entry.isPattern():
+			patterns = append(patterns, entry)
+		case entry.isShared():
+			shared = append(shared, entry)
+		default:
+			others = append(others, entry)
+		}
+	}
+	r.addListed(append(shared, others...))
+	r.addPatternMatches(patterns, entries)
+}
+
+// addListed adds the attributes of valid entries that are not patterns.
+func (r *metadataResolver) addListed(entries []metadataEntry) {
+	entryByAttribute := make(map[string]metadataEntry)
+	loggerCount := 0
+	for _, entry := range entries {
+		r.blame(entry, func() {
+			if first, isDuplicate := entryByAttribute[entry.Attribute]; isDuplicate {
+				message := fmt.Sprintf("%s and %s both map to attribute %q", first, entry, entry.Attribute)
+				r.reject(AttributeMissing, message, "remove one, or "+r.renameRemedy(entry), first.position, entry.position)
+				return
+			}
+			entryByAttribute[entry.Attribute] = entry
+			if entry.amendment == "" {
+				loggerCount++
+			}
+			r.count++
+			if r.count <= metadata.MaxAttributes {
+				r.addEntry(entry)
+			} else if entry.amendment != "" || loggerCount <= metadata.MaxAttributes {
+				r.problems = append(r.problems, Problem{
+					Fields:  []string{r.fieldPath(entry.position)},
+					Reason:  AttributeMissing,
+					Message: fmt.Sprintf("%s: an event has at most %d attributes, with those of amendments", entry, metadata.MaxAttributes),
+					Remedy:  "list fewer",
+				})
+			}
+		})
+	}
+	if loggerCount > metadata.MaxAttributes {
+		remedy := fmt.Sprintf("list at most %d", metadata.MaxAttributes)
+		r.reject(AttributeMissing, fmt.Sprintf("too many attributes (%d)", loggerCount), remedy,
+			"metadataAnnotations", "metadata")
 	}
 }
 
@@ -268,7 +326,7 @@ func (r *resolver) validateNames(entry metadataEntry) bool {
 
 // renameRemedy explains how to give an entry with a single source a different attribute name.
 func (r *resolver) renameRemedy(entry metadataEntry) string {
-	if entry.Value != "" {
+	if entry.sourceKey() == "" {
 		return "choose a different attribute name"
 	}
 	return fmt.Sprintf("set the attribute name in %s: {attribute: NAME, %s: %s}",
@@ -276,17 +334,17 @@ func (r *resolver) renameRemedy(entry metadataEntry) string {
 }
 
 // addEntry adds the attribute of a valid entry that is not a pattern, or records why it cannot be added.
-func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
+func (r *metadataResolver) addEntry(entry metadataEntry) {
 	if entry.Header != "" {
-		addRequestEntry(attributes, &r.settings.Headers, entry.Attribute, http.CanonicalHeaderKey(entry.Header))
+		addRequestEntry(r.attributes, &r.settings.Headers, entry.Attribute, http.CanonicalHeaderKey(entry.Header))
 		return
 	}
 	if entry.Field != "" {
-		addRequestEntry(attributes, &r.settings.Fields, entry.Attribute, entry.Field)
+		addRequestEntry(r.attributes, &r.settings.Fields, entry.Attribute, entry.Field)
 		return
 	}
 
-	if entry.isFromNamespace() {
+	if entry.isShared() {
 		r.settings.Listing.Shared = append(r.settings.Listing.Shared, entry.Attribute)
 	}
 	value, objectField, found := r.lookupValue(entry)
@@ -296,7 +354,7 @@ func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
 		return
 	}
 
-	if err := r.addAttribute(attributes, entry.Attribute, value); err != nil {
+	if err := r.addAttribute(entry.Attribute, value); err != nil {
 		r.settings.Listing.Missing = append(r.settings.Listing.Missing, entry.Attribute)
 		fields := []string{r.fieldPath(entry.position)}
 		if objectField != "" {
@@ -362,85 +420,97 @@ func (r *resolver) warnKeyNotFound(entry metadataEntry) {
 }
 
 // addAttribute adds an attribute, unless its value is denied or invalid or the attribute would exceed a limit.
-func (r *resolver) addAttribute(attributes metadata.Set, name, value string) error {
+func (r *metadataResolver) addAttribute(name, value string) error {
 	if denyPattern, isDenied := r.policy.DeniedValues.Match(value); isDenied {
 		return fmt.Errorf("value is denied by the pattern %q in %s", denyPattern, deniedValuesSetting)
 	}
-	if err := attributes.Add(name, value); err != nil {
+	if err := r.attributes.Add(name, value); err != nil {
 		return err
 	}
-	if r.spec.Profile != agentconfig.ProfileKServe {
-		return nil
-	}
 
-	totalBytes := 0
-	for name, value := range attributes {
-		totalBytes += metadata.KServeSize(name, value)
+	size, note := metadata.Size, ""
+	if r.spec.Profile == agentconfig.ProfileKServe {
+		size, note = metadata.KServeSize, " (the kserve profile repeats each value as JSON)"
 	}
-	if totalBytes > metadata.MaxTotalBytes {
-		delete(attributes, name)
-		return fmt.Errorf("attribute %q brings the total size of attributes to %d bytes: must be at most %d bytes "+
-			"(the kserve profile repeats each value as JSON)", name, totalBytes, metadata.MaxTotalBytes)
+	if r.reservedBytes > 0 {
+		note += " (the rest is reserved for the headers and fields that a ClusterLoggerBinding lists)"
+	}
+	totalBytes := 0
+	for name, value := range r.attributes {
+		totalBytes += size(name, value)
+	}
+	if maxBytes := metadata.MaxTotalBytes - r.reservedBytes; totalBytes > maxBytes {
+		delete(r.attributes, name)
+		return fmt.Errorf("attribute %q brings the total size of attributes to %d bytes: must be at most %d bytes%s",
+			name, totalBytes, maxBytes, note)
 	}
 	return nil
 }
 
-// addPatternMatches adds the annotations that the patterns match, in key order. It skips annotations that the logger
-// also lists explicitly. Problems are never blocking, because another tool might have written the annotation.
-func (r *resolver) addPatternMatches(attributes metadata.Set, patterns []metadataEntry) {
+// addPatternMatches adds the annotations that the patterns match, in key order. It skips an annotation that the
+// pattern's own object also lists among entries. Problems are never blocking, because another tool might have written
+// the annotation.
+func (r *metadataResolver) addPatternMatches(patterns, entries []metadataEntry) {
 	if len(patterns) == 0 {
 		return
 	}
-	isListed := make(map[string]bool)
-	sourceByAttribute := make(map[string]string)
-	for _, entry := range r.spec.metadataEntries() {
-		isListed[entry.Annotation] = true
-		sourceByAttribute[entry.Attribute] = entry.String()
-	}
-
-	r.settings.Listing.MatchedKeys = make(map[string]string)
-	r.settings.Listing.MatchesKey = func(key string) bool {
-		_, isDenied := r.policy.DeniedAnnotations.Match(key)
-		_, isNameTaken := sourceByAttribute[metadata.DefaultName(key)]
-		isMatch := slices.ContainsFunc(patterns, func(pattern metadataEntry) bool { return pattern.matchesKey(key) })
-		return isMatch && !isDenied && !isNameTaken
+	r.patterns = append(r.patterns, patterns...)
+	if r.settings.Listing.MatchedKeys == nil {
+		r.settings.Listing.MatchedKeys = make(map[string]string)
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(r.object.Annotations)) {
-		i := slices.IndexFunc(patterns, func(pattern metadataEntry) bool { return pattern.matchesKey(key) })
-		if i < 0 || isListed[key] {
+		i := slices.IndexFunc(patterns, func(pattern metadataEntry) bool {
+			isListed := func(e metadataEntry) bool { return e.Annotation == key && e.amendment == pattern.amendment }
+			return pattern.matchesKey(key) && !slices.ContainsFunc(entries, isListed)
+		})
+		if i < 0 {
 			continue
 		}
-		if err := r.addPatternMatch(attributes, sourceByAttribute, key); err != nil {
+		match := patterns[i]
+		match.Attribute, match.Annotation = metadata.DefaultName(key), key
+		if err := r.addPatternMatch(match); err != nil {
 			r.problems = append(r.problems, Problem{
-				Fields:  []string{r.fieldPath(patterns[i].position)},
-				Reason:  AttributeMissing,
-				Message: fmt.Sprintf("%s: %v", key, err),
+				Fields:    []string{r.fieldPath(match.position)},
+				Reason:    AttributeMissing,
+				Message:   fmt.Sprintf("%s: %v", key, err),
+				Amendment: match.amendment,
 			})
 		}
 	}
 }
 
-// addPatternMatch adds the annotation with the given key and claims its attribute name in sourceByAttribute.
-func (r *resolver) addPatternMatch(attributes metadata.Set, sourceByAttribute map[string]string, key string) error {
+// addPatternMatch adds one annotation that a pattern matches, and claims its attribute name.
+func (r *metadataResolver) addPatternMatch(match metadataEntry) error {
+	name, key := match.Attribute, match.Annotation
 	if denyPattern, isDenied := r.policy.DeniedAnnotations.Match(key); isDenied {
 		return deniedKeyError(denyPattern)
 	}
-
-	name := metadata.DefaultName(key)
 	if err := metadata.ValidateName(name); err != nil {
 		return err
 	}
-	if source, inUse := sourceByAttribute[name]; inUse {
-		return fmt.Errorf("attribute %q is already used by %s", name, source)
+	if owner, isOwned := r.owners[name]; isOwned {
+		if owner.MetadataSource == match.MetadataSource {
+			return nil // Another binding sends the same attribute.
+		}
+		return takenNameError(owner, match)
 	}
 
-	if err := r.addAttribute(attributes, name, r.object.Annotations[key]); err != nil {
+	if err := r.addAttribute(name, r.object.Annotations[key]); err != nil {
 		return err
 	}
-	sourceByAttribute[name] = key
+	r.owners[name] = match
+	r.count++
 	r.settings.Listing.MatchedKeys[name] = key
 	return nil
+}
+
+// matchesKey reports whether a pattern would turn a further annotation into an attribute.
+func (r *metadataResolver) matchesKey(key string) bool {
+	_, isDenied := r.policy.DeniedAnnotations.Match(key)
+	_, isNameTaken := r.owners[metadata.DefaultName(key)]
+	isMatch := slices.ContainsFunc(r.patterns, func(pattern metadataEntry) bool { return pattern.matchesKey(key) })
+	return isMatch && !isDenied && !isNameTaken
 }
 
 func deniedKeyError(denyPattern string) error {

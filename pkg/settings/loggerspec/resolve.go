@@ -25,6 +25,8 @@ type Policy struct {
 	DeniedValues metadata.DeniedValues
 	// Restrictions add to the logger's own.
 	Restrictions agentconfig.Restrictions
+	// Amendments add attributes to the logger's own.
+	Amendments Amendments
 	// DefaultMaxPayloadBytes applies to loggers that do not set maxPayloadBytes. Zero leaves it to each sidecar,
 	// whose version knows what it can do.
 	DefaultMaxPayloadBytes int64
@@ -53,6 +55,8 @@ type Problem struct {
 	Remedy string
 	// Blocking is true if admission must reject the object, and false for a warning.
 	Blocking bool
+	// Amendment is the Source of the Amendment that has the problem. It is empty for the logger itself.
+	Amendment string
 }
 
 // Unwrap returns the message and the remedy.

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 	"knative.dev/pkg/apis"
@@ -24,7 +25,8 @@ const (
 	// SubjectsBound: every selected Knative Service is running with the sidecar or, depending on rollout, is waiting for
 	// the next change to its template. status.waiting counts the latter. It is false while a sidecar cannot apply the
 	// binding, for example because the sidecar lacks the current root key or the token for the sink. A service
-	// that another binding logs to the same sink does not count.
+	// that another binding logs to the same sink does not count. For a binding that amends, it is true if the amendment
+	// holds for every selected service that is logged.
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 
@@ -134,6 +136,17 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 	}
 }
 
+// MarkAmended is MarkSubjects for a binding that amends. subjects are the selected Knative Services that are logged, and
+// unlogged is the number of the others, which are no fault.
+func (s *LoggerBindingStatus) MarkAmended(subjects []SubjectStatus, unlogged int, selectionErr error) {
+	s.MarkSubjects(subjects, nil, selectionErr)
+	if selectionErr == nil && s.NotBound == 0 {
+		conditionSet.Manage(s).MarkTrueWithReason(SubjectsBound, "Amended",
+			"amends %d of %d selected Knative Services: all that a binding or a Sidenote InferenceService logs",
+			len(subjects), len(subjects)+unlogged)
+	}
+}
+
 // truncateSubjects returns the subjects that fit into a status, preferring those that need attention, and the types of
 // the other subjects' problems.
 func truncateSubjects(subjects []SubjectStatus) ([]SubjectStatus, []apis.ConditionType) {
@@ -176,10 +189,19 @@ func (s SubjectStatus) urgency() int {
 	}
 	states := []SubjectState{SubjectBound, SubjectWaiting, SubjectRollingOut, SubjectNotBound}
 	urgency := slices.Index(states, s.State)
-	if slices.ContainsFunc(s.Problems, needsAction) {
+	switch {
+	case slices.ContainsFunc(s.Problems, needsAction):
+		urgency += 2 * len(states)
+	case s.isRestrictedByTeam():
 		urgency += len(states)
 	}
 	return urgency
+}
+
+// isRestrictedByTeam reports whether a LoggerBinding restricts the subject of a ClusterLoggerBinding.
+func (s SubjectStatus) isRestrictedByTeam() bool {
+	isFromTeam := func(restriction string) bool { return strings.Contains(restriction, " in LoggerBinding ") }
+	return s.Namespace != "" && slices.ContainsFunc(s.Restrictions, isFromTeam)
 }
 
 func (s SubjectStatus) isLeftToAnother() bool {

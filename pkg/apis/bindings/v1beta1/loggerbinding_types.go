@@ -18,7 +18,8 @@ import (
 )
 
 // LoggerBinding enables payload logging for Knative Services in its namespace, whether they are managed by a user, a
-// GitOps tool or KServe. It injects a sidecar that sends each request and response to a sink as a CloudEvent.
+// GitOps tool or KServe. It injects a sidecar that sends each request and response to a sink as a CloudEvent. With
+// effect: Amend, it only adds restrictions and attributes to the logger that applies.
 //
 // +genclient
 // +genreconciler
@@ -65,11 +66,12 @@ type LoggerBindingList struct {
 // +kubebuilder:validation:XValidation:rule="has(self.subject.apiVersion) && self.subject.apiVersion == 'serving.knative.dev/v1' && has(self.subject.kind) && self.subject.kind == 'Service'",message="subject must be a Knative Service: set apiVersion to serving.knative.dev/v1 and kind to Service"
 type LoggerBindingSpec struct {
 	// Subject selects Knative Services in the binding's namespace, by name or by label selector. The namespace must
-	// have the label bindings.sidenote.dev/include=true. If several bindings select the same Knative Service, only one
-	// applies: a ClusterLoggerBinding comes first, then a subject by name before a selector, and then the binding whose
-	// name sorts first. A binding whose logger has payload: None or redact, and no field but restrictions, comes last.
-	// The restrictions (payload: None, payloadOptOutHeader and redact) of all of them hold, except those of a
-	// LoggerBinding against a ClusterLoggerBinding. Required.
+	// have the label bindings.sidenote.dev/include=true. If several bindings that log select the same Knative Service,
+	// only one applies: a ClusterLoggerBinding comes first, then a subject by name before a selector, and then the
+	// binding whose name sorts first. A binding whose logger has payload: None or redact, and no field but restrictions,
+	// comes last. The restrictions (payload: None, payloadOptOutHeader and redact) of all of them hold, except those of a
+	// LoggerBinding against a ClusterLoggerBinding that names its sink or whose default sink is outside the namespace. A
+	// binding that amends also selects Sidenote's InferenceServices, by their own name or labels. Required.
 	Subject tracker.Reference `json:"subject"`
 
 	CommonSpec `json:",inline"`
@@ -77,6 +79,14 @@ type LoggerBindingSpec struct {
 
 // CommonSpec holds the spec fields that LoggerBinding and ClusterLoggerBinding have in common.
 type CommonSpec struct {
+	// Effect is Log or Amend. A binding that logs injects the sidecar, and replaces the logger of a binding with a lower
+	// precedence. A binding that amends never starts logging and creates no Revision: it adds its restrictions and
+	// attributes to whichever logger applies, also that of a Sidenote InferenceService. Its logger can have only
+	// payload: None, payloadOptOutHeader, redact, metadata and metadataAnnotations. Without effect, a
+	// ClusterLoggerBinding amends if its logger has payload: None or redact and no field but restrictions, and every
+	// other binding logs.
+	// +optional
+	Effect Effect `json:"effect,omitempty"`
 	// Logger configures which events are sent, their attributes and their sink. It has the same fields as the logger of
 	// a Sidenote InferenceService. Annotations are read from the Knative Service. If KServe manages the Knative
 	// Service, they are read from its template, where KServe copies the annotations of its InferenceService. Required.
@@ -86,11 +96,23 @@ type CommonSpec struct {
 	// for them to become ready; status.newRevisions previews which Knative Services are affected. Switching back to
 	// OnNextChange pauses the rollout. The same applies to replacing a sidecar that lacks the current root key or the
 	// token for the sink. Always does what Now does, and also replaces a sidecar whose image is outdated, as after an
-	// upgrade of Sidenote. A Knative Service that KServe owns always waits for its next change. Defaults to
-	// OnNextChange.
+	// upgrade of Sidenote. A Knative Service that KServe owns always waits for its next change. A binding that amends
+	// cannot have this field. Defaults to OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
 }
+
+// Effect says what a binding does to the Knative Services that it selects.
+//
+// +kubebuilder:validation:Enum=Log;Amend
+type Effect string
+
+const (
+	// EffectLog logs the Knative Services, unless another binding takes precedence.
+	EffectLog Effect = "Log"
+	// EffectAmend adds restrictions and attributes to the logger that applies, if there is one.
+	EffectAmend Effect = "Amend"
+)
 
 // Rollout is the strategy for injecting the sidecar into existing Knative Services.
 //
@@ -107,8 +129,8 @@ const (
 )
 
 // ClusterLoggerBinding enables payload logging for Knative Services across namespaces. It is the cluster-scoped
-// counterpart of LoggerBinding. Unless it only restricts, it takes precedence over any LoggerBinding that selects the
-// same Knative Service.
+// counterpart of LoggerBinding. Unless it amends or only restricts, it takes precedence over any LoggerBinding that
+// selects the same Knative Service.
 //
 // +genclient
 // +genclient:nonNamespaced
@@ -153,7 +175,8 @@ type ClusterLoggerBindingList struct {
 // resolved in the namespace of each Knative Service.
 type ClusterLoggerBindingSpec struct {
 	// NamespaceSelector selects namespaces by label. Only namespaces with the label bindings.sidenote.dev/include=true
-	// are considered. Defaults to all such namespaces.
+	// are considered, except that a binding that amends holds for Sidenote's InferenceServices in the others too.
+	// Defaults to all namespaces.
 	// +optional
 	NamespaceSelector *metav1.LabelSelector `json:"namespaceSelector,omitempty"`
 	// Selector selects Knative Services by label. Defaults to all Knative Services in the selected namespaces.
@@ -167,7 +190,8 @@ type ClusterLoggerBindingSpec struct {
 type LoggerBindingStatus struct {
 	duckv1.Status `json:",inline"`
 
-	// Bound is the number of selected Knative Services that are running with the sidecar.
+	// Bound is the number of selected Knative Services that are running with the sidecar. For a binding that amends, it is
+	// the number that it amends, and those that are not logged are neither counted nor listed.
 	Bound int32 `json:"bound"`
 	// Waiting is the number of selected Knative Services that need a new Revision to get the sidecar, or to apply a
 	// change to the sidecar's resources or spool. With rollout: Always, it also counts those with an outdated sidecar. It
@@ -181,7 +205,8 @@ type LoggerBindingStatus struct {
 	// +listType=atomic
 	NewRevisions []string `json:"newRevisions,omitempty"`
 	// Subjects lists the state of the selected Knative Services, sorted by name. It is limited to 100 entries and 256
-	// KiB. If not all fit, those with problems are listed first, and then those in a state other than Bound.
+	// KiB. If not all fit, those with problems are listed first, then those that a team restricts, and then those in a
+	// state other than Bound.
 	// +optional
 	// +listType=atomic
 	Subjects []SubjectStatus `json:"subjects,omitempty"`

@@ -43,7 +43,7 @@ func (b *LoggerBinding) Validate(ctx context.Context) *apis.FieldError {
 func (b *LoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
 	subject := b.Spec.Subject
 
-	errs := b.Spec.validateLogger(apis.WithinParent(ctx, b.ObjectMeta))
+	errs := b.Spec.validateLogger(apis.WithinParent(ctx, b.ObjectMeta)).Also(b.Spec.ValidateEffect(false))
 	errs = errs.Also(validateSelector(subject.Selector, "spec.subject.selector"))
 	if subject.Namespace != "" && subject.Namespace != b.Namespace {
 		errs = errs.Also(apis.ErrInvalidValue(subject.Namespace, "spec.subject.namespace",
@@ -59,6 +59,7 @@ func (b *ClusterLoggerBinding) Validate(ctx context.Context) *apis.FieldError {
 
 func (b *ClusterLoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
 	return b.Spec.validateLogger(ctx).
+		Also(b.Spec.ValidateEffect(true)).
 		Also(validateSelector(b.Spec.NamespaceSelector, "spec.namespaceSelector")).
 		Also(validateSelector(b.Spec.Selector, "spec.selector"))
 }

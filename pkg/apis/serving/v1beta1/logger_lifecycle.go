@@ -125,9 +125,17 @@ func (p Problems) Statuses() []ProblemStatus {
 }
 
 // AddLoggerProblems records the problems that LoggerSpec.Resolve returned. It skips sink problems, which are reported
-// in more detail when the sink's address is resolved.
+// in more detail when the sink's address is resolved, and those of amendments, which have their own status.
 func (p Problems) AddLoggerProblems(problems []loggerspec.Problem) {
+	p.AddAmendmentProblems("", problems)
+}
+
+// AddAmendmentProblems is like AddLoggerProblems, for the problems of the named amendment.
+func (p Problems) AddAmendmentProblems(amendment string, problems []loggerspec.Problem) {
 	for _, problem := range problems {
+		if problem.Amendment != amendment {
+			continue
+		}
 		switch problem.Reason {
 		case loggerspec.AttributeMissing:
 			p.Add(MetadataReady, string(problem.Reason), fmt.Errorf("an attribute is omitted from events: %w", problem))

@@ -77,7 +77,7 @@ type LoggerStatus struct {
 	// +optional
 	// +listType=atomic
 	RequestAttributes []string `json:"requestAttributes,omitempty"`
-	// Restrictions lists the restrictions that ClusterLoggerBindings add to the logger, such as "redact in
+	// Restrictions lists the restrictions that bindings add to the logger, such as "redact in
 	// ClusterLoggerBinding privacy".
 	// +optional
 	// +listType=atomic

@@ -34,9 +34,10 @@ var (
 // running agents keep their last settings.
 //
 // path is the field path of the logger, such as "spec.predictor.logger". object holds the annotations and labels that
-// attribute values are read from, and is empty if they are not known. added are the restrictions of bindings.
+// attribute values are read from, and is empty if they are not known. added and amendments come from bindings.
 func (s *LoggerSpec) Resolve(
-	path string, object metadata.Object, clusterConfig *config.Config, added agentconfig.Restrictions,
+	path string, object metadata.Object, clusterConfig *config.Config,
+	added agentconfig.Restrictions, amendments loggerspec.Amendments,
 ) (*agentconfig.Settings, []loggerspec.Problem) {
 	spec := s.ToSpec()
 	spec.FieldPath = path
@@ -45,6 +46,7 @@ func (s *LoggerSpec) Resolve(
 		DeniedAnnotations:      clusterConfig.Logger.DeniedAnnotations,
 		DeniedValues:           clusterConfig.Logger.DeniedValues,
 		Restrictions:           added.Union(clusterConfig.Logger.Restrictions()),
+		Amendments:             amendments,
 		DefaultMaxPayloadBytes: clusterConfig.Agent.MaxPayloadBytes,
 	}
 	// Ignore invalid resources here, because ValidateAt reports them.
@@ -110,7 +112,7 @@ func (s *LoggerSpec) ValidateAt(ctx context.Context, path string, object metadat
 	clusterConfig := config.FromContextOrDefaults(ctx)
 
 	var errs *apis.FieldError
-	_, problems := s.Resolve(path, object, clusterConfig, agentconfig.Restrictions{})
+	_, problems := s.Resolve(path, object, clusterConfig, agentconfig.Restrictions{}, loggerspec.Amendments{})
 	for _, problem := range problems {
 		if problem.Blocking {
 			errs = errs.Also(&apis.FieldError{Message: problem.Message, Paths: problem.Fields, Details: problem.Remedy})

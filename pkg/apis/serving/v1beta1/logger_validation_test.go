@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -63,7 +64,7 @@ func TestEveryDeliveryFieldIsAppliedOrRefused(t *testing.T) {
 				t.Fatalf("ValidateAt() = %v, want nil", errs)
 			}
 			settings, _ := logger.Resolve("logger", metadata.Object{}, config.FromContextOrDefaults(t.Context()),
-				agentconfig.Restrictions{})
+				agentconfig.Restrictions{}, loggerspec.Amendments{})
 			if diff := cmp.Diff(test.want, settings.Delivery); diff != "" {
 				t.Errorf("the agent's delivery settings (-want +got):\n%s", diff)
 			}

@@ -8,8 +8,6 @@ SPDX-License-Identifier: Apache-2.0
 package selection
 
 import (
-	"cmp"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -21,40 +19,6 @@ import (
 // ExcludeLabelKey opts an object out of LoggerBindings when set to "true", as it does for Knative's own bindings. It
 // has no effect on ClusterLoggerBindings.
 const ExcludeLabelKey = "bindings.knative.dev/exclude"
-
-// Selector selects the objects of one binding in one namespace.
-type Selector struct {
-	isClusterScoped bool
-	// name selects a single object. If it is empty, labels is used instead.
-	name   string
-	labels labels.Selector
-}
-
-// ForSubject returns the selector of a LoggerBinding, given the name and the selector of its subject.
-func ForSubject(name string, selector *metav1.LabelSelector) Selector {
-	return Selector{name: name, labels: toSelector(selector)}
-}
-
-// ForCluster returns the selector of a ClusterLoggerBinding. applies is false if namespaceSelector does not match the
-// labels of the namespace. A nil selector matches everything.
-func ForCluster(namespaceSelector, selector *metav1.LabelSelector, namespace labels.Set) (_ Selector, applies bool) {
-	matchAll := new(metav1.LabelSelector)
-	if !toSelector(cmp.Or(namespaceSelector, matchAll)).Matches(namespace) {
-		return Selector{}, false
-	}
-	return Selector{isClusterScoped: true, labels: toSelector(cmp.Or(selector, matchAll))}, true
-}
-
-// Selects reports whether the binding selects an object, regardless of precedence and of the namespace's opt-in.
-func (s Selector) Selects(object metav1.Object) bool {
-	if !s.isClusterScoped && IsExcluded(object) {
-		return false
-	}
-	if s.name != "" {
-		return s.name == object.GetName()
-	}
-	return s.labels.Matches(labels.Set(object.GetLabels()))
-}
 
 // IsExcluded reports whether an object has opted out of LoggerBindings.
 func IsExcluded(object metav1.Object) bool {
@@ -72,7 +36,7 @@ func IsOwnedBySidenote(service metav1.Object) bool {
 	return gvk.Group == serving.GroupName && gvk.Kind == "InferenceService"
 }
 
-// IsOptedIn reports whether a namespace has the label that enables bindings in it.
+// IsOptedIn reports whether a namespace has the label that lets bindings log in it.
 func IsOptedIn(namespace metav1.Object) bool {
 	return namespace.GetLabels()[bindings.IncludeLabelKey] == "true"
 }

@@ -17,15 +17,13 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 )
 
 // binding is a LoggerBinding or a ClusterLoggerBinding.
 type binding struct {
 	selection.Binding
-	spec *bindingsv1beta1.CommonSpec
-	// selectorIn returns the binding's selector in a namespace, and whether the binding applies there at all.
-	selectorIn func(namespace metav1.Object) (selection.Selector, bool)
 	// isUsed is true once the binding has selected a model.
 	isUsed bool
 }
@@ -40,13 +38,7 @@ func parseLoggerBinding(obj *object) (*binding, error) {
 	if (subject.Name == "") == (subject.Selector == nil) {
 		return nil, obj.fieldError("spec.subject", errors.New("must have either a name or a selector"))
 	}
-	return &binding{
-		Binding: selection.NewBinding(b, subject.Name, b.Spec.Logger),
-		spec:    &b.Spec.CommonSpec,
-		selectorIn: func(namespace metav1.Object) (selection.Selector, bool) {
-			return selection.ForSubject(subject.Name, subject.Selector), namespace.GetName() == b.Namespace
-		},
-	}, nil
+	return &binding{Binding: selection.FromLoggerBinding(b)}, nil
 }
 
 // parseClusterBinding is parseLoggerBinding for a ClusterLoggerBinding.
@@ -55,13 +47,7 @@ func parseClusterBinding(obj *object) (*binding, error) {
 	if err := obj.decodeBinding(b, &b.Spec, &b.Spec.CommonSpec); err != nil {
 		return nil, err
 	}
-	return &binding{
-		Binding: selection.NewBinding(b, "", b.Spec.Logger),
-		spec:    &b.Spec.CommonSpec,
-		selectorIn: func(namespace metav1.Object) (selection.Selector, bool) {
-			return selection.ForCluster(b.Spec.NamespaceSelector, b.Spec.Selector, namespace.GetLabels())
-		},
-	}, nil
+	return &binding{Binding: selection.FromClusterBinding(b)}, nil
 }
 
 // decodeBinding decodes the spec of a binding, which includes common, and validates it as the webhook does.
@@ -88,23 +74,21 @@ func newNamespace(name string, declared *metav1.ObjectMeta) metav1.ObjectMeta {
 	return namespace
 }
 
-// selecting returns the bindings that select a model, which is a Knative Service or one of Sidenote's InferenceServices.
-func (r *reader) selecting(model, namespace metav1.Object) (selected []*binding) {
+// bindingsIn returns the bindings of a namespace, in a cluster with the default configuration.
+func (r *reader) bindingsIn(namespace metav1.Object) selection.Namespace {
+	var all []selection.Binding
 	for _, b := range r.bindings {
-		if selector, applies := b.selectorIn(namespace); applies && selection.IsOptedIn(namespace) && selector.Selects(model) {
-			selected = append(selected, b)
-		}
+		all = append(all, b.Binding)
 	}
-	return selected
+	return selection.NewNamespace(namespace, all, config.DefaultLogger().DefaultSink.Ref)
 }
 
-// use marks bindings as used, and returns what package selection decides on.
-func use(selected []*binding) (descriptions []selection.Binding) {
-	for _, b := range selected {
-		b.isUsed = true
-		descriptions = append(descriptions, b.Binding)
+// use marks the bindings of a decision as used, and returns the decision.
+func (r *reader) use(decision selection.Decision) selection.Decision {
+	for _, b := range r.bindings {
+		b.isUsed = b.isUsed || decision.Includes(b.Binding)
 	}
-	return descriptions
+	return decision
 }
 
 // warnOfUnusedBindings keeps a policy that has no effect from looking like one that works.

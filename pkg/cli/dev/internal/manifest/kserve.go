@@ -27,14 +27,14 @@ func (r *reader) addKServeComponent(inferenceService *object, component componen
 	if component.Logger == nil {
 		mode := inferenceService.Metadata.Annotations["serving.kserve.io/deploymentMode"]
 		if hasKnativeService := mode != "Standard" && mode != "RawDeployment"; hasKnativeService {
-			r.addBoundModel(service, r.selecting(&service, &service.namespace))
+			r.addBoundModel(service, r.bindingsIn(&service.namespace).Decide(&service))
 		}
 		return nil
 	}
 
 	m := newComponentModel(inferenceService.Metadata.Name, service.Namespace, component.componentType)
 	m.Service = service.Name
-	for _, b := range use(r.selecting(&service, &service.namespace)) {
+	for _, b := range r.use(r.bindingsIn(&service.namespace).Decide(&service)).Selected {
 		m.Warnings = append(m.Warnings, "KServe's logger ignores "+b.String()+": to apply it, remove that logger")
 	}
 	err := m.resolveKServeLogger(inferenceService, component)

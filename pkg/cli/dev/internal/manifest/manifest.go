@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -188,16 +187,16 @@ func (r *reader) addComponent(inferenceService *object, component componentSpec)
 	}
 	m.Logger.FieldPath = path
 
-	isNamespaced := func(b *binding) bool { return b.Namespace != "" }
-	restrictions := selection.RestrictOwnLogger(use(slices.DeleteFunc(r.selecting(meta, namespace), isNamespaced)))
-	m.Bindings = restrictions.Strings()
+	isvc := &v1beta1.InferenceService{ObjectMeta: *meta}
+	decision := r.use(r.bindingsIn(namespace).DecideComponent(isvc, component.componentType))
+	m.Bindings = decision.Restrictions.Strings()
 	source := metadata.Object{
 		Annotations: meta.Annotations, Labels: meta.Labels,
 		NamespaceAnnotations: namespace.Annotations, NamespaceLabels: namespace.Labels,
 	}
 
 	var errs []error
-	for _, problem := range m.resolve(source, restrictions) {
+	for _, problem := range m.resolve(source, decision) {
 		if !problem.Blocking {
 			m.Warnings = append(m.Warnings, problem.String())
 			continue
@@ -210,9 +209,9 @@ func (r *reader) addComponent(inferenceService *object, component componentSpec)
 }
 
 // resolve sets Settings from Logger and from what bindings add to it.
-func (m *Model) resolve(source metadata.Object, restrictions selection.Restrictions) []loggerspec.Problem {
+func (m *Model) resolve(source metadata.Object, decision selection.Decision) []loggerspec.Problem {
 	policy := loggerspec.DefaultPolicy()
-	policy.Restrictions = restrictions.Union()
+	policy.Restrictions, policy.Amendments = decision.Restrictions.Union(), decision.Amendments
 	settings, problems := loggerspec.Resolve(m.Logger, source, policy)
 	if settings != nil {
 		m.Settings = *settings

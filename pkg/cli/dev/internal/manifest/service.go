@@ -35,7 +35,7 @@ func (r *reader) addKnativeService(obj *object) error {
 	}
 	r.hasModelObjects = true
 	service := knativeService{ObjectMeta: obj.Metadata, template: spec.Template.ObjectMeta, namespace: obj.namespace}
-	if !r.addBoundModel(service, r.selecting(&service, &service.namespace)) {
+	if !r.addBoundModel(service, r.bindingsIn(&service.namespace).Decide(&service)) {
 		r.Ignored = append(r.Ignored, obj.String()+" (no binding logs it)")
 	}
 	return nil
@@ -46,32 +46,35 @@ func (r *reader) addKnativeService(obj *object) error {
 func (r *reader) addStandInModel() {
 	meta := metav1.ObjectMeta{Name: "model", Namespace: metav1.NamespaceDefault}
 	if i := slices.IndexFunc(r.bindings, func(b *binding) bool { return b.Namespace != "" }); i >= 0 {
-		meta.Name, meta.Namespace = cmp.Or(r.bindings[i].SubjectName, meta.Name), r.bindings[i].Namespace
+		meta.Name, meta.Namespace = cmp.Or(r.bindings[i].Rank().SubjectName, meta.Name), r.bindings[i].Namespace
 	}
-	isForAnotherModel := func(b *binding) bool {
-		return cmp.Or(b.Namespace, meta.Namespace) != meta.Namespace || cmp.Or(b.SubjectName, meta.Name) != meta.Name
+	var selected []selection.Binding
+	for _, b := range r.bindings {
+		if cmp.Or(b.Namespace, meta.Namespace) == meta.Namespace && cmp.Or(b.Rank().SubjectName, meta.Name) == meta.Name {
+			selected = append(selected, b.Binding)
+		}
 	}
 	service := knativeService{ObjectMeta: meta, namespace: r.namespace(meta.Namespace)}
-	r.addBoundModel(service, slices.DeleteFunc(slices.Clone(r.bindings), isForAnotherModel))
+	r.addBoundModel(service, r.bindingsIn(&service.namespace).Combine(selected))
 }
 
-// addBoundModel adds the model of a Knative Service, and reports whether one of the selected bindings logs it.
-func (r *reader) addBoundModel(service knativeService, selected []*binding) (isLogged bool) {
-	if len(selected) == 0 {
+// addBoundModel adds the model of a Knative Service, and reports whether a binding logs it.
+func (r *reader) addBoundModel(service knativeService, decision selection.Decision) (isLogged bool) {
+	winner := decision.Winner
+	if winner == nil {
 		return false
 	}
-	decision := selection.Decide(use(selected))
-	winner := selected[decision.Winner]
+	r.use(decision)
 
 	name, component, source := selection.DescribeModel(&service, &service.template)
 	source.NamespaceAnnotations, source.NamespaceLabels = service.namespace.Annotations, service.namespace.Labels
 	model := newComponentModel(name, service.Namespace, cmp.Or(v1beta1.ComponentType(component), v1beta1.PredictorComponent))
 	model.Service = service.Name
-	model.Logger = winner.spec.Logger.ToSpec()
+	model.Logger = winner.Logger().ToSpec()
 	model.Logger.FieldPath = "spec.logger"
 	model.Bindings = slices.Concat([]string{winner.String()}, decision.Restrictions.NotFrom(winner.String()).Strings())
 	// The binding has passed admission, so a cluster would report these in its status.
-	for _, problem := range model.resolve(source, decision.Restrictions) {
+	for _, problem := range model.resolve(source, decision) {
 		model.Warnings = append(model.Warnings, problem.String())
 	}
 	for _, overruled := range decision.Overruled {
