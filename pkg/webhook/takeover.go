@@ -8,6 +8,7 @@ package webhook
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -53,6 +54,7 @@ func (r TakeoverReviewer) Review(ctx context.Context, object metav1.Object) (war
 		warn(fmt.Sprintf("could not check whether this binding replaces or overrules another (%v)", err))
 	}
 	for loss, names := range services {
+		slices.Sort(names)
 		warn(loss.before + v1beta1.JoinTruncated(names) + loss.after) // A FieldError sorts its messages.
 	}
 	return warnings
@@ -67,6 +69,9 @@ type loss struct {
 func describeLosses(proposed selection.Binding, takeover binding.Takeover) (losses []loss) {
 	const amend = "; to only add restrictions or attributes, set effect: Amend"
 	switch {
+	case takeover.StopsLogging:
+		losses = append(losses, loss{"this binding will no longer log ",
+			", because a ClusterLoggerBinding with only restrictions amends; to keep it logging, set effect: Log"})
 	case takeover.ChangesSink:
 		losses = append(losses, loss{fmt.Sprintf("the sink of %s will get no more events of ", takeover.Replaced),
 			", because this binding takes precedence and has another sink" + amend})
@@ -75,9 +80,10 @@ func describeLosses(proposed selection.Binding, takeover binding.Takeover) (loss
 			", because this binding takes precedence" + amend})
 	}
 	for _, part := range takeover.Ignored {
-		cause := fmt.Sprintf(", because %s logs to a sink of its own; ask its owner to exclude them", takeover.Winner)
+		const overrules = "takes precedence, and names its sink or has one outside the namespace"
+		cause := fmt.Sprintf(", because %s %s; ask its owner to exclude them", takeover.Winner, overrules)
 		if proposed.Is(*takeover.Winner) {
-			cause = ", because this binding logs to a sink of its own" + amend
+			cause = ", because this binding " + overrules + amend
 		}
 		losses = append(losses, loss{part + " will be ignored for ", cause})
 	}

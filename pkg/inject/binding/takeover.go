@@ -48,6 +48,8 @@ type Takeover struct {
 	Replaced *selection.Binding
 	// ChangesSink is true if the sink of Replaced would lose the events.
 	ChangesSink bool
+	// StopsLogging is true if the binding itself logs the Service now, and would amend without saying so in its effect.
+	StopsLogging bool
 	// Ignored describes what of the team's bindings would newly yield to the binding Winner, as in "redact in
 	// LoggerBinding payloads".
 	Ignored []string
@@ -65,15 +67,19 @@ func (r NamespaceResolver) With(proposed selection.Binding, loggerConfig *config
 
 // FindTakeover compares the matches of a Knative Service before and after proposed is stored. Either may be nil.
 func FindTakeover(proposed selection.Binding, before, after *Match, cfg *config.Config) Takeover {
+	wasWinner := before != nil && proposed.Is(*before.Decision.Winner)
+	stopsLogging := wasWinner && proposed.Spec.Effect == "" && proposed.Amends()
 	if after == nil {
-		return Takeover{}
+		return Takeover{StopsLogging: stopsLogging}
 	}
 	wasIgnored := listIgnored(before, cfg)
+	isOld := func(part string) bool { return slices.Contains(wasIgnored, part) }
 	takeover := Takeover{
-		Winner:  after.Decision.Winner,
-		Ignored: slices.DeleteFunc(listIgnored(after, cfg), func(part string) bool { return slices.Contains(wasIgnored, part) }),
+		StopsLogging: stopsLogging,
+		Ignored:      slices.DeleteFunc(listIgnored(after, cfg), isOld),
+		Winner:       after.Decision.Winner,
 	}
-	if before == nil || proposed.Is(*before.Decision.Winner) || !proposed.Is(*after.Decision.Winner) {
+	if before == nil || wasWinner || !proposed.Is(*after.Decision.Winner) {
 		return takeover
 	}
 
