@@ -27,7 +27,8 @@ func TestAuditAndTeamBan(t *testing.T) {
 	old.kubectl("label", "namespace", old.name, "stage=production")
 	old.createBroker()
 	old.subscribe("all", "")
-	old.apply(findBlock(t, "docs/guides/bind-services.md", "no-audit"))
+	// Without its namespace, the audit's sink is the Broker of whichever namespace the backup is restored to.
+	old.apply(strings.Replace(findBlock(t, "docs/guides/bind-services.md", "no-audit"), ", namespace: compliance", "", 1))
 	old.apply(`
 apiVersion: bindings.sidenote.dev/v1beta1
 kind: LoggerBinding
