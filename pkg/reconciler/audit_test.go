@@ -25,9 +25,10 @@ import (
 
 // Patches for a binding.
 const (
-	withBan     = "spec: {logger: {payload: None}}"
-	withSink    = "spec: {logger: {url: http://audit.example}}"
-	withOnlyBan = "spec: {logger: {payload: None, metadataAnnotations: null}}"
+	withBan       = "spec: {logger: {payload: None}}"
+	withSink      = "spec: {logger: {url: http://audit.example}}"
+	withEffectLog = "spec: {effect: Log}"
+	withOnlyBan   = "spec: {logger: {payload: None, metadataAnnotations: null}}"
 )
 
 func TestBanHoldsOnlyDownwards(t *testing.T) {
@@ -41,11 +42,18 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 		wantReady, wantReason, wantMessage string
 	}{
 		"team against the cluster": {
-			bindings:    []kubeObject{NewClusterBinding("audit"), NewLoggerBinding("quiet", withOnlyBan)},
+			bindings:    []kubeObject{NewClusterBinding("audit", withSink), NewLoggerBinding("quiet", withOnlyBan)},
 			winner:      "audit",
 			wantReady:   "False",
 			wantReason:  "BanOverruled",
 			wantMessage: `ClusterLoggerBinding "audit" takes precedence, and logs the bodies`,
+		},
+		"team against a binding that sends to the team": {
+			bindings:   []kubeObject{NewClusterBinding("audit"), NewLoggerBinding("quiet", withOnlyBan)},
+			winner:     "audit",
+			wantBan:    "in LoggerBinding quiet",
+			wantReady:  "True",
+			wantReason: "OnlyBans",
 		},
 		"team against a team": {
 			bindings:   []kubeObject{NewLoggerBinding("quiet", withOnlyBan)},
@@ -55,7 +63,7 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 			wantReason: "OnlyBans",
 		},
 		"cluster against the cluster": {
-			bindings:   []kubeObject{NewClusterBinding("audit"), NewClusterBinding("quiet", withOnlyBan)},
+			bindings:   []kubeObject{NewClusterBinding("audit"), NewClusterBinding("quiet", withOnlyBan, withEffectLog)},
 			winner:     "audit",
 			wantBan:    "in ClusterLoggerBinding quiet",
 			wantReady:  "True",
@@ -82,7 +90,7 @@ func TestBanHoldsOnlyDownwards(t *testing.T) {
 			c.assertCondition(test.winner, apis.ConditionReady, "True")
 			c.assertCondition(test.winner, v1beta1.LoggerValid, "True", test.wantBan)
 			message := c.bindingStatus(test.winner).Subjects[0].Message
-			if !strings.Contains(message, test.wantBan) || (message != "") != isBanned {
+			if !strings.Contains(message, test.wantBan) || strings.Contains(message, "overrules") == isBanned {
 				t.Errorf("got the message %q, want %q", message, test.wantBan)
 			}
 			c.assertCondition("quiet", apis.ConditionReady, test.wantReady, test.wantMessage)
@@ -140,7 +148,7 @@ func TestClusterBindingCountsServicesOfInferenceServices(t *testing.T) {
 	c.converge()
 	c.assertCondition("audit", apis.ConditionReady, "False")
 
-	c.patchBinding("audit", "spec: {logger: {url: null}}")
+	c.patchBinding("audit", withEffectLog, "spec: {logger: {url: null}}")
 	c.converge()
 	c.assertCondition("audit", apis.ConditionReady, "True")
 	c.assertEqual("status.notBound", c.bindingStatus("audit").NotBound, int32(2))
@@ -157,6 +165,7 @@ func TestAuditOfTheGuide(t *testing.T) {
 	}
 
 	c.putNamespace(testNamespace, "metadata: {labels: {stage: production}}")
+	c.putNamespace("compliance")
 	c.createReadyService("audited")
 	c.createReadyService("private", `metadata: {labels: {example.com/no-audit: "true"}}`)
 	c.put(FromYAML[bindingsv1beta1.ClusterLoggerBinding](string(example[1]), rolloutNow))

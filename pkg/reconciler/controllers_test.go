@@ -28,9 +28,11 @@ import (
 	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	bindingsclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1beta1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
@@ -273,6 +275,33 @@ func TestInferenceServicesAreEnqueuedOnClusterBindingChange(t *testing.T) {
 	time.Sleep(time.Second)
 	h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "privacy", metav1.DeleteOptions{}))
 	waitForRestrictions()
+
+	time.Sleep(time.Second)
+	h.apply(NewLoggerBinding("quiet", amends, withBan))
+	waitForRestrictions("payload: None in LoggerBinding quiet")
+}
+
+func TestAmendmentIsEnqueuedOnInferenceServiceChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newControllerHarness(t)
+		isvc := FromYAML[v1beta1.InferenceService]("metadata: {name: iris, namespace: models, labels: {tier: gold}}",
+			"spec: {predictor: {containers: [{image: model}], logger: {url: 'http://collector.example'}}}")
+		isvcs := fakeclient.Get(h.ctx).ServingV1beta1().InferenceServices(testNamespace)
+		h.must(createOrUpdate(h.ctx, isvcs, isvc))
+		component := knativeservice.NewComponent(isvc, v1beta1.PredictorComponent)
+		ctx := NewContext(AgentImage)
+		agent := component.LoggedService().DesiredAgent(ctx, config.FromContext(ctx))
+		service, _ := knativeservice.DesiredService(ctx, component, nil, agent, make(v1beta1.Problems))
+		h.apply(NewNamespace(testNamespace), service,
+			NewClusterBinding("privacy", withBan, "spec: {selector: {matchLabels: {tier: gold}}}"))
+		h.start(loggerbinding.NewClusterController(h.ctx, h.configWatcher))
+		agenttest.Eventually(t, "the binding has a subject", func() bool { return len(h.subjects("privacy")) == 1 })
+		// Advance the fake clock past the delayed enqueues from startup.
+		time.Sleep(time.Hour)
+
+		h.must(createOrUpdate(h.ctx, isvcs, Patched(isvc, asUpdate, "metadata: {labels: {tier: silver}}")))
+		h.waitForNoSubjects("privacy")
+	})
 }
 
 func TestSettingsServerInvalidatesETagOnChange(t *testing.T) {

@@ -45,10 +45,12 @@ func TestClusterRedactsWhileEachTeamKeepsItsSink(t *testing.T) {
 	c.assertEqual("restrictions", c.bindingStatus(bindingName).Subjects[0].Restrictions,
 		[]string{"redact in ClusterLoggerBinding a-privacy"})
 
+	c.assertSubjects("a-privacy", "models/iris Bound")
+
 	c.deleteObject(bindingName)
 	c.converge()
-	c.assertSinkURL("iris", defaultBrokerURL)
-	c.assertSubjects("a-privacy", "models/iris Bound")
+	c.assertLoggingDisabled("iris")
+	c.assertSubjects("a-privacy")
 }
 
 func TestOptOutSurvivesANewBinding(t *testing.T) {
@@ -58,7 +60,7 @@ func TestOptOutSurvivesANewBinding(t *testing.T) {
 	c.converge()
 	c.assertEqual("headers", c.pollSettings("iris").OptOutHeaders(), []string{"X-Private", "X-No-Log"})
 
-	c.put(NewClusterBinding("audit"))
+	c.put(NewClusterBinding("audit", withSink))
 	c.converge()
 	c.assertEqual("headers under an audit", len(c.pollSettings("iris").OptOutHeaders()), 0)
 	c.assertCondition(bindingName, apis.ConditionReady, "False", "despite payloadOptOutHeader in this binding")
@@ -116,6 +118,7 @@ func TestStatusNamesRevisionsThatCannotRedact(t *testing.T) {
 	c.put(NewClusterBinding("privacy", withRedact))
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/CannotRedact", "Revision iris-00003", "send no bodies")
+	c.assertCondition("privacy", v1beta1.AgentCurrent, "False/CannotRedact", "Revision iris-00003")
 	c.assertCondition(bindingName, apis.ConditionReady, "True")
 
 	c.deployNewImage("iris")

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package reconciler_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -28,6 +29,57 @@ func TestWebhookWarnsOfTakeover(t *testing.T) {
 	c.put(NewClusterBinding("company", sameSink))
 	c.put(NewClusterBinding("a-paused", otherSink, "spec: {selector: {matchLabels: {app: none}}}"))
 
+	ctx := c.withTakeoverReview()
+
+	const onlyNoisy = "spec: {selector: {matchLabels: {app: noisy}}}"
+	assertWarnings(t, ctx, map[string]warningTest{
+		"another sink":    {NewClusterBinding("audit", otherSink, onlyNoisy), "company will get no more events of models/noisy,"},
+		"wider selector":  {NewClusterBinding("a-paused", otherSink), "models/iris"},
+		"the same sink":   {NewClusterBinding("audit", sameSink), ""},
+		"a lower rank":    {NewClusterBinding("later", otherSink), ""},
+		"a lower scope":   {NewLoggerBinding("audit", otherSink), ""},
+		"only a ban":      {NewClusterBinding("audit", "spec: {logger: {payload: None}}"), ""},
+		"its own sink":    {NewClusterBinding("company", otherSink), ""},
+		"other namespace": {NewClusterBinding("audit", otherSink, "spec: {namespaceSelector: {matchLabels: {a: b}}}"), ""},
+	})
+}
+
+func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
+	c := newFakeCluster(t)
+	c.put(NewLoggerBinding(bindingName, withRedact, "spec: {subject: {selector: {matchLabels: {app: iris}}}}"))
+	c.put(NewLoggerBinding("tags", amends, withSite))
+	const replaced = "the logger of LoggerBinding payloads will no longer apply to models/iris, " +
+		"because this binding takes precedence; to only add restrictions or attributes, set effect: Amend"
+	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
+		"a cost centre that logs":   {NewClusterBinding("billing", withCostCenter), replaced},
+		"a cost centre that amends": {NewClusterBinding("billing", withCostCenter, amends), ""},
+		"only a restriction":        {NewClusterBinding("privacy", withBan), ""},
+		"a team's higher rank":      {NewLoggerBinding("a"), replaced},
+		"a team's lower rank":       {NewLoggerBinding("z"), ""},
+		"a team's amendment":        {NewLoggerBinding("a", amends, withBan), ""},
+		"its own change":            {NewLoggerBinding(bindingName, withSink), ""},
+		"becomes an amendment":      {NewLoggerBinding(bindingName, amends), ""},
+		"an audit's restrictions":   {NewClusterBinding("audit", withSink), "redact in LoggerBinding payloads will be ignored for models/iris,"},
+		"an audit's attributes":     {NewClusterBinding("audit", withSink), "the attributes in LoggerBinding tags will be ignored"},
+	})
+
+	c.put(NewClusterBinding("audit"))
+	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
+		"an audit gets a sink":    {NewClusterBinding("audit", withSink), "redact in LoggerBinding payloads will be ignored"},
+		"an audit only restricts": {NewClusterBinding("audit", withBan), "will no longer log models/iris; models/noisy,"},
+		"an audit amends":         {NewClusterBinding("audit", withBan, amends), ""},
+		"a ban that holds":        {NewLoggerBinding("quiet", amends, withBan), ""},
+	})
+
+	c.put(NewClusterBinding("audit", withSink))
+	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
+		"a ban that yields":    {NewLoggerBinding("quiet", amends, withBan), "because ClusterLoggerBinding audit takes precedence"},
+		"nothing more is lost": {NewClusterBinding("audit", withSink, withCostCenter), ""},
+	})
+}
+
+// withTakeoverReview returns a context in which validation finds the Knative Services iris and noisy.
+func (c *fakeCluster) withTakeoverReview() context.Context {
 	scheme := runtime.NewScheme()
 	c.must(metav1.AddMetaToScheme(scheme))
 	client := metadatafake.NewSimpleMetadataClient(scheme)
@@ -38,23 +90,18 @@ func TestWebhookWarnsOfTakeover(t *testing.T) {
 		}))
 	}
 	reviewer := webhook.TakeoverReviewer{BindingResolver: c.bindingResolver, Client: client}
-	ctx := bindingsv1beta1.WithReview(c.ctx, reviewer.Review)
+	return bindingsv1beta1.WithReview(c.ctx, reviewer.Review)
+}
 
-	const onlyNoisy = "spec: {selector: {matchLabels: {app: noisy}}}"
-	for name, test := range map[string]struct {
-		binding apis.Validatable
-		// want is empty if there must be no warning.
-		want string
-	}{
-		"another sink":    {NewClusterBinding("audit", otherSink, onlyNoisy), "company will get no more events of models/noisy,"},
-		"wider selector":  {NewClusterBinding("a-paused", otherSink), "models/iris"},
-		"the same sink":   {NewClusterBinding("audit", sameSink), ""},
-		"a lower rank":    {NewClusterBinding("later", otherSink), ""},
-		"a lower scope":   {NewLoggerBinding("audit", otherSink), ""},
-		"only a ban":      {NewClusterBinding("audit", "spec: {logger: {payload: None}}"), ""},
-		"its own sink":    {NewClusterBinding("company", otherSink), ""},
-		"other namespace": {NewClusterBinding("audit", otherSink, "spec: {namespaceSelector: {matchLabels: {a: b}}}"), ""},
-	} {
+type warningTest struct {
+	binding apis.Validatable
+	// want is empty if there must be no warning.
+	want string
+}
+
+func assertWarnings(t *testing.T, ctx context.Context, tests map[string]warningTest) {
+	t.Helper()
+	for name, test := range tests {
 		result := test.binding.Validate(ctx)
 		got := result.Filter(apis.WarningLevel).Error()
 		if result.Filter(apis.ErrorLevel) != nil || !strings.Contains(got, test.want) || (got == "") != (test.want == "") {

@@ -63,11 +63,15 @@ func TestUnloggedServicesGauge(t *testing.T) {
 	}
 	other := Apply(NewKnativeService("other"), WithReadyRevision(1))
 
+	audit := NewClusterBinding("audit", "spec: {logger: {url: http://audit.example}}")
+
 	type objects = []runtime.Object
 	tests := map[string]struct {
 		binding string // A patch.
 		objects objects
 		want    string
+		// wantOverruled is the series of the other gauge.
+		wantOverruled string
 	}{
 		"bound":                      {objects: objects{boundIris}},
 		"restored without a sidecar": {objects: objects{iris(), other}, want: "waiting=2"},
@@ -86,11 +90,19 @@ func TestUnloggedServicesGauge(t *testing.T) {
 		"opted out": {
 			objects: objects{Patched(iris(), `metadata: {labels: {bindings.knative.dev/exclude: "true"}}`)},
 		},
-		"the sink itself":          {binding: "spec: {logger: {url: http://iris.models}}", objects: objects{iris()}},
-		"another binding governs":  {objects: objects{iris(), NewLoggerBinding("all")}},
-		"not serving yet":          {objects: objects{NewKnativeService("iris", kserve)}},
-		"queued for a rollout":     {binding: "spec: {rollout: Now}", objects: objects{iris()}},
-		"new Revision is starting": {objects: objects{Patched(boundIris, oldTraffic, starting)}},
+		"the sink itself":         {binding: "spec: {logger: {url: http://iris.models}}", objects: objects{iris()}},
+		"another binding governs": {objects: objects{iris(), NewLoggerBinding("all")}},
+		"ban is overruled": {
+			binding: "spec: {logger: {payload: None}}", objects: objects{boundIris, audit}, wantOverruled: "=1",
+		},
+		"amendment is overruled": {
+			binding: "spec: {effect: Amend, logger: {payload: None}}", objects: objects{boundIris, other, audit}, wantOverruled: "=1",
+		},
+		"ban holds":                        {binding: "spec: {logger: {payload: None}}", objects: objects{boundIris, NewClusterBinding("company")}},
+		"amendment of an unlogged service": {binding: "spec: {effect: Amend}", objects: objects{iris()}},
+		"not serving yet":                  {objects: objects{NewKnativeService("iris", kserve)}},
+		"queued for a rollout":             {binding: "spec: {rollout: Now}", objects: objects{iris()}},
+		"new Revision is starting":         {objects: objects{Patched(boundIris, oldTraffic, starting)}},
 		"rollout skips KServe": {
 			binding: "spec: {rollout: Now}",
 			objects: objects{Patched(iris(), kserve)},
@@ -124,6 +136,7 @@ func TestUnloggedServicesGauge(t *testing.T) {
 
 			_ = store.Add(b)
 			assertUnlogged(t, "as the leader", test.want)
+			assertGauge(t, "sidenote_binding_overruled_services", "as the leader", test.wantOverruled)
 			_ = store.Delete(b)
 			assertUnlogged(t, "without the binding", "")
 			_ = store.Add(b)
@@ -133,8 +146,13 @@ func TestUnloggedServicesGauge(t *testing.T) {
 	}
 }
 
-// assertUnlogged compares the exported series with want, which has the form "reason=value reason=value".
 func assertUnlogged(t *testing.T, when, want string) {
+	t.Helper()
+	assertGauge(t, "sidenote_binding_unlogged_services", when, want)
+}
+
+// assertGauge compares the exported series with want, which has the form "reason=value reason=value".
+func assertGauge(t *testing.T, name, when, want string) {
 	t.Helper()
 	families, err := prometheus.DefaultGatherer.Gather()
 	if err != nil {
@@ -143,7 +161,7 @@ func assertUnlogged(t *testing.T, when, want string) {
 
 	var series []string
 	for _, family := range families {
-		if family.GetName() != "sidenote_binding_unlogged_services" {
+		if family.GetName() != name {
 			continue
 		}
 		for _, metric := range family.GetMetric() {
@@ -166,7 +184,7 @@ func TestClusterBindingCountsOwnedServiceAsUnlogged(t *testing.T) {
 	owned := iris(WithServicePatch(`metadata: {ownerReferences: [
   {apiVersion: serving.kubeflow.org/v1beta1, kind: InferenceService, name: iris, controller: true}]}`))
 	for logger, want := range map[string]int64{"{}": 1, "{payload: None}": 0} {
-		b := NewClusterBinding("audit", "spec: {logger: "+logger+"}")
+		b := NewClusterBinding("audit", "spec: {effect: Log, logger: "+logger+"}")
 		var r *Reconciler
 		row := &TableRow{Objects: []runtime.Object{namespace, b, owned}}
 		MakeFactory(func(ctx context.Context, listers Listers) controller.Reconciler {

@@ -91,6 +91,28 @@ tests:
           Services that it does not log: 2 (reason: obstacle). Its status names them, with a remedy.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoteservicesnotlogged
 
+- name: a team's restriction is overruled while the leader changes, until the audit excludes the service
+  interval: 1m
+  input_series:
+  - series: sidenote_binding_overruled_services{binding_namespace="a", binding="quiet", pod="a"}
+    values: 2x3 stale
+  - series: sidenote_binding_overruled_services{binding_namespace="a", binding="quiet", pod="b"}
+    values: _x6 2x3 stale
+  alert_rule_test:
+  - alertname: SidenoteRestrictionOverruled
+    eval_time: 5m
+    exp_alerts:
+    - exp_labels: {binding_namespace: a, binding: quiet, severity: warning}
+      exp_annotations:
+        summary: A restriction of the binding a/quiet is overruled.
+        description: >-
+          Services whose bodies a ClusterLoggerBinding logs despite that restriction: 2. The status of the binding names
+          them.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/check.md#sidenoterestrictionoverruled
+  - alertname: SidenoteRestrictionOverruled
+    eval_time: 16m
+    exp_alerts: []
+
 - name: the sink of an InferenceService is refused
   interval: 1m
   input_series:

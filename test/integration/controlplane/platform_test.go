@@ -63,3 +63,47 @@ spec:
 		t.Errorf("a binding with another sink: got %v, want a warning that names the services", err)
 	}
 }
+
+// testCostCenter adds an attribute to the events of a team that redacts. kubectl warns unless the binding amends.
+func testCostCenter(t *testing.T, tn *tenant) {
+	apply := func(fields string, args ...string) error {
+		return tn.cluster.runKubectl(t, clusterAdmin, tn.namespace, fmt.Sprintf(`
+apiVersion: bindings.sidenote.dev/v1beta1
+kind: ClusterLoggerBinding
+metadata: {name: billing-%[1]s}
+spec:
+  namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}}
+  logger: {metadata: [{attribute: cost, namespaceAnnotation: cost}]}
+  %s
+`, tn.namespace, fields), append([]string{"apply", "--warnings-as-errors", "-f", "-"}, args...)...)
+	}
+	tn.loggerFields = "redact: {fields: [salary]}"
+	tn.optIn()
+	tn.kubectlAsAdmin("", "annotate", "namespace", tn.namespace, "cost=c1")
+	tn.applyBinding()
+	tn.deployWithAgent()
+
+	for fields, want := range map[string]string{
+		"":                              "set effect: Amend",
+		"effect: Amend\n  rollout: Now": "spec.rollout",
+		"effect: amend":                 `supported values: "Log", "Amend"`,
+	} {
+		if err := apply(fields, "--dry-run=server"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", fields, err, want)
+		}
+	}
+	if err := apply("effect: Amend"); err != nil {
+		t.Fatal(err)
+	}
+	apiserver.Eventually(t, "the settings to have the rule and the attribute", func() error {
+		return tn.forEachService(func(service *servingv1.Service) error {
+			settings, err := tn.pollSettings(service)
+			if err == nil && (!strings.Contains(settings, "cost: c1") || !strings.Contains(settings, "salary")) {
+				return fmt.Errorf("got the settings %s", settings)
+			}
+			return err
+		})
+	})
+	tn.kubectlAsAdmin("", "wait", "clusterloggerbinding/billing-"+tn.namespace,
+		fmt.Sprint("--for=jsonpath={.status.bound}=", len(deployTools)), "--timeout=2m")
+}

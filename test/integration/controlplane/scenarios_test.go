@@ -49,6 +49,7 @@ var namespacedScenarios = []scenario{
 	{name: "large template", run: testLargeTemplate},
 	{name: "cluster binding takes precedence", run: testClusterBindingTakesPrecedence},
 	{name: "company-wide binding", run: testCompanyBinding},
+	{name: "cost centre beside a team's binding", run: testCostCenter},
 	{name: "binding of running services becomes ready", run: testBindingOfRunningServicesBecomesReady},
 	{name: "service created before its binding", run: testServiceCreatedBeforeBinding},
 	{name: "services that KServe owns", run: testServicesThatKServeOwns},
@@ -317,8 +318,8 @@ func testLargeTemplate(t *testing.T, tn *tenant) {
 	}
 }
 
-// testClusterBindingTakesPrecedence verifies that a ClusterLoggerBinding overrides a tenant's LoggerBinding and its
-// ban, and that both bindings report this in their status.
+// testClusterBindingTakesPrecedence verifies that a ClusterLoggerBinding with a sink overrides a tenant's LoggerBinding
+// and its ban, and that both bindings report this in their status.
 func testClusterBindingTakesPrecedence(t *testing.T, tn *tenant) {
 	clusterBindingName := "audit-" + tn.namespace
 	tn.loggerFields = "payload: None"
@@ -330,7 +331,7 @@ kind: ClusterLoggerBinding
 metadata: {name: %s}
 spec:
   namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %s}}
-  logger: {}
+  logger: {sink: {ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}}}
 `, clusterBindingName, tn.namespace), "apply", "-f", "-")
 	tn.deploy()
 
@@ -348,7 +349,7 @@ spec:
 	tn.waitForSubjects(bindingsv1beta1.SubjectNotBound, clusterBindingName+`" takes precedence, and logs the bodies`)
 
 	tn.kubectlAsAdmin("", "patch", "clusterloggerbinding", clusterBindingName, "--type=merge",
-		"--patch", "spec: {logger: {payload: None, mode: all}}") // With mode, it keeps its rank.
+		"--patch", "spec: {logger: {payload: None}}")
 	tn.waitForBindingReady()
 }
 

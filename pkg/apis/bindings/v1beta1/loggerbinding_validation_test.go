@@ -31,6 +31,10 @@ func TestValidateAcceptsValidBindings(t *testing.T) {
 	bindings := map[string]apis.Validatable{
 		"subject selector": loggerBinding(
 			"subject: {name: null, selector: {matchLabels: {a: b}}}, logger: {metadataAnnotations: [team]}"),
+		"amendment": loggerBinding(`effect: Amend, logger: {payload: None, payloadOptOutHeader: X-No-Log,
+			redact: {values: [email]}, metadataAnnotations: [team], metadata: [{attribute: site, value: berlin}]}`),
+		"team's ban with a rollout":     loggerBinding("rollout: Now, logger: {payload: None}"),
+		"cluster's ban that logs":       clusterLoggerBinding("effect: Log, rollout: Always, logger: {payload: None}"),
 		"subject in the same namespace": loggerBinding("subject: {namespace: team-a}"),
 		"sink in another namespace": loggerBinding(`logger: {
 			sink: {ref: {apiVersion: serving.knative.dev/v1, kind: Service, name: iris, namespace: team-b}}}`),
@@ -63,6 +67,22 @@ func TestValidateRejectsInvalidBindings(t *testing.T) {
 		"invalid subject selector": {
 			binding:  loggerBinding("subject: {selector: " + invalidSelector + "}"),
 			wantPath: "spec.subject.selector",
+		},
+		"amendment with a rollout": {
+			binding:  loggerBinding("effect: Amend, rollout: OnNextChange"),
+			wantPath: "spec.rollout",
+		},
+		"implied amendment with a rollout": {
+			binding:  clusterLoggerBinding("rollout: Now, logger: {payload: None}"),
+			wantPath: "spec.rollout",
+		},
+		"amendment with a sink": {
+			binding:  clusterLoggerBinding("effect: Amend, logger: {url: 'http://audit.example'}"),
+			wantPath: "spec.logger.url",
+		},
+		"amendment that asks for bodies": {
+			binding:  loggerBinding("effect: Amend, logger: {payload: All}"),
+			wantPath: "spec.logger.payload",
 		},
 		"denied annotation": {
 			binding:  loggerBinding("logger: {metadataAnnotations: [team-secret]}"),
