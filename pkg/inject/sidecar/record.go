@@ -84,6 +84,22 @@ func TrustsRoot(template *Template, publicKey string) bool {
 	return strings.Contains(recordAnnotation(template), `"settingsRoot":"`+publicKey+`"`)
 }
 
+// RecordedAgent returns the agent in the injection record of a template, or nil if the template has none. It decodes only
+// that last field of the record, so it is cheap enough to call for every Knative Service in a cluster.
+func RecordedAgent(template *Template) *ContainerOptions {
+	const key = `,"agent":`
+	record := recordAnnotation(template)
+	start := strings.LastIndex(record, key+"{")
+	if start < 0 || !HasAgent(template) {
+		return nil
+	}
+	var agent ContainerOptions
+	if err := json.NewDecoder(strings.NewReader(record[start+len(key):])).Decode(&agent); err != nil {
+		return nil
+	}
+	return &agent
+}
+
 func (r InjectionRecord) marshal() string {
 	recordJSON, err := json.Marshal(r)
 	if err != nil {

@@ -56,7 +56,7 @@ func (r *Reconciler) CountOutdated(ctx context.Context, configStore pkgreconcile
 
 	var count int64
 	for _, service := range services {
-		if current.IsOutdated(templateAgent(service)) {
+		if current.IsOutdated(sidecar.RecordedAgent(&service.Spec.Template)) {
 			count++
 			continue
 		}
