@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -303,65 +302,6 @@ func explainRefusal(refusal error) error {
 	return fixable.Errorf("the API server refuses the sidecar: %s", strings.Join(strings.Fields(refusal.Error()), " ")).
 		WithRemedy("meet the policy with the logger's resources or the ConfigMap config-agent, or exempt the container %s",
 			v1beta1.AgentContainerName)
-}
-
-// explainNotGoverned says why binding b does not log a subject that it selects and does not govern.
-func (s *subject) explainNotGoverned(ctx context.Context, b bindingView) evaluation {
-	var reason string
-	var err fixable.Error
-	switch {
-	case s.match == nil:
-		reason = "OwnedByInferenceService"
-		err = fixable.Errorf("its controller is Sidenote's InferenceService %q, whose services no binding logs",
-			metav1.GetControllerOfNoCopy(s.service).Name).
-			WithRemedy("give that InferenceService a logger, and exclude the service in spec.selector")
-
-	case s.match.IsLoggerClusterScoped && !b.IsClusterScoped():
-		if err := explainOverruled(ctx, b, s.match); err != nil {
-			return notBound(bindingsv1beta1.ReasonBanOverruled, err)
-		}
-		reason = bindingsv1beta1.ReasonClusterBindingApplies
-		err = fixable.Error{
-			Message: describePrecedence(b, s.match), Remedy: "add a Trigger to its Broker to receive its events",
-		}
-
-	default:
-		reason = "OtherBindingApplies"
-		err = fixable.Error{Message: describePrecedence(b, s.match), Remedy: "change what one of the two bindings selects"}
-	}
-
-	if s.match != nil {
-		s.match.ReportPatternLimit(b.String(), config.FromContext(ctx), s.problems)
-	}
-	if b.Spec.OnlyRestricts() {
-		return notBound(bindingsv1beta1.ReasonOnlyBans, fixable.Error{Message: err.Message})
-	}
-	if s.match != nil {
-		overridden := sidecar.LoggedService{Namespace: s.service.Namespace, Logger: b.Logger(), Sink: b.Status.Sink}
-		if binding.HasSameSink(overridden, s.match.LoggedService, config.FromContext(ctx).Logger) {
-			return notBound(bindingsv1beta1.ReasonSameSink, fixable.Error{Message: err.Message + "; it has the same sink"})
-		}
-	}
-	return notBound(reason, err)
-}
-
-// describePrecedence says that the binding of a match takes precedence over b, and which restrictions of b still hold.
-func describePrecedence(b bindingView, match *binding.Match) string {
-	message := fmt.Sprintf("the %s %q takes precedence", match.Binding.Kind(), match.Binding.Name)
-	if restrictions := b.Restrictions(); len(restrictions) > 0 && !match.Decision.Yields(b.Binding) {
-		message += ", but " + restrictions.Fields() + " in either binding applies"
-	}
-	return message
-}
-
-// explainOverruled returns an error if the logger of a match ignores a restriction of b.
-func explainOverruled(ctx context.Context, b bindingView, match *binding.Match) error {
-	overruled := match.Overruled(config.FromContext(ctx)).From(b.String())
-	if len(overruled) == 0 {
-		return nil
-	}
-	return fixable.Errorf("the ClusterLoggerBinding %q takes precedence, and logs the bodies despite %s in this binding",
-		match.Binding.Name, overruled.Fields()).WithRemedy("ask its owner to exclude the service")
 }
 
 // isNewService reports whether a Knative Service was just created and is not serving yet.
