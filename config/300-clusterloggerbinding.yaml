@@ -53,8 +53,8 @@ spec:
       openAPIV3Schema:
         description: ClusterLoggerBinding enables payload logging for Knative Services
           across namespaces. It is the cluster-scoped counterpart of LoggerBinding.
-          Unless it only restricts, it takes precedence over any LoggerBinding that
-          selects the same Knative Service.
+          Unless it amends or only restricts, it takes precedence over any LoggerBinding
+          that selects the same Knative Service.
         properties:
           apiVersion:
             description: 'APIVersion defines the versioned schema of this representation
@@ -71,6 +71,20 @@ spec:
           spec:
             description: Spec is the desired state.
             properties:
+              effect:
+                description: 'Effect is Log or Amend. A binding that logs injects
+                  the sidecar, and replaces the logger of a binding with a lower precedence.
+                  A binding that amends never starts logging and creates no Revision:
+                  it adds its restrictions and attributes to whichever logger applies,
+                  also that of a Sidenote InferenceService. Its logger can have only
+                  payload: None, payloadOptOutHeader, redact, metadata and metadataAnnotations.
+                  Without effect, a ClusterLoggerBinding amends if its logger has
+                  payload: None or redact and no field but restrictions, and every
+                  other binding logs.'
+                enum:
+                - Log
+                - Amend
+                type: string
               logger:
                 description: Logger configures which events are sent, their attributes
                   and their sink. It has the same fields as the logger of a Sidenote
@@ -461,8 +475,9 @@ spec:
                 type: object
               namespaceSelector:
                 description: NamespaceSelector selects namespaces by label. Only namespaces
-                  with the label bindings.sidenote.dev/include=true are considered.
-                  Defaults to all such namespaces.
+                  with the label bindings.sidenote.dev/include=true are considered,
+                  except that a binding that amends holds for Sidenote's InferenceServices
+                  in the others too. Defaults to all namespaces.
                 properties:
                   matchExpressions:
                     description: matchExpressions is a list of label selector requirements.
@@ -516,11 +531,14 @@ spec:
                   previews which Knative Services are affected. Switching back to
                   OnNextChange pauses the rollout. The same applies to replacing a
                   sidecar that lacks the current root key or the token for the sink.
-                  A Knative Service that KServe owns always waits for its next change.
-                  Defaults to OnNextChange.
+                  Always does what Now does, and also replaces a sidecar whose image
+                  is outdated, as after an upgrade of Sidenote. A Knative Service
+                  that KServe owns always waits for its next change. A binding that
+                  amends cannot have this field. Defaults to OnNextChange.
                 enum:
                 - OnNextChange
                 - Now
+                - Always
                 type: string
               selector:
                 description: Selector selects Knative Services by label. Defaults
@@ -592,7 +610,9 @@ spec:
                 type: object
               bound:
                 description: Bound is the number of selected Knative Services that
-                  are running with the sidecar.
+                  are running with the sidecar. For a binding that amends, it is the
+                  number that it amends, and those that are not logged are neither
+                  counted nor listed.
                 format: int32
                 type: integer
               conditions:
@@ -653,8 +673,10 @@ spec:
                   and any resolved sink requires an OIDC token.
                 type: boolean
               newRevisions:
-                description: NewRevisions lists the names of up to 100 Knative Services
+                description: 'NewRevisions lists the names of up to 100 Knative Services
                   that get a new Revision if rollout is Now. Use it to preview a rollout.
+                  With rollout: Always, it also lists those whose outdated sidecar
+                  will be replaced.'
                 items:
                   type: string
                 type: array
@@ -733,8 +755,8 @@ spec:
               subjects:
                 description: Subjects lists the state of the selected Knative Services,
                   sorted by name. It is limited to 100 entries and 256 KiB. If not
-                  all fit, those with problems are listed first, and then those in
-                  a state other than Bound.
+                  all fit, those with problems are listed first, then those that a
+                  team restricts, and then those in a state other than Bound.
                 items:
                   description: SubjectStatus is the state of one Knative Service that
                     a binding selects.
@@ -802,9 +824,11 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               waiting:
-                description: Waiting is the number of selected Knative Services that
+                description: 'Waiting is the number of selected Knative Services that
                   need a new Revision to get the sidecar, or to apply a change to
-                  the sidecar's resources or spool. It includes those that are RollingOut.
+                  the sidecar''s resources or spool. With rollout: Always, it also
+                  counts those with an outdated sidecar. It includes those that are
+                  RollingOut.'
                 format: int32
                 type: integer
             required:

@@ -6740,7 +6740,7 @@ spec:
                           type: array
                           x-kubernetes-list-type: atomic
                         restrictions:
-                          description: Restrictions lists the restrictions that ClusterLoggerBindings
+                          description: Restrictions lists the restrictions that bindings
                             add to the logger, such as "redact in ClusterLoggerBinding
                             privacy".
                           items:
@@ -6969,7 +6969,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   restrictions:
-                    description: Restrictions lists the restrictions that ClusterLoggerBindings
+                    description: Restrictions lists the restrictions that bindings
                       add to the logger, such as "redact in ClusterLoggerBinding privacy".
                     items:
                       type: string

@@ -80,10 +80,11 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: LoggerBinding enables payload logging for Knative Services in
+        description: 'LoggerBinding enables payload logging for Knative Services in
           its namespace, whether they are managed by a user, a GitOps tool or KServe.
           It injects a sidecar that sends each request and response to a sink as a
-          CloudEvent.
+          CloudEvent. With effect: Amend, it only adds restrictions and attributes
+          to the logger that applies.'
         properties:
           apiVersion:
             description: 'APIVersion defines the versioned schema of this representation
@@ -100,6 +101,20 @@ spec:
           spec:
             description: Spec is the desired state.
             properties:
+              effect:
+                description: 'Effect is Log or Amend. A binding that logs injects
+                  the sidecar, and replaces the logger of a binding with a lower precedence.
+                  A binding that amends never starts logging and creates no Revision:
+                  it adds its restrictions and attributes to whichever logger applies,
+                  also that of a Sidenote InferenceService. Its logger can have only
+                  payload: None, payloadOptOutHeader, redact, metadata and metadataAnnotations.
+                  Without effect, a ClusterLoggerBinding amends if its logger has
+                  payload: None or redact and no field but restrictions, and every
+                  other binding logs.'
+                enum:
+                - Log
+                - Amend
+                type: string
               logger:
                 description: Logger configures which events are sent, their attributes
                   and their sink. It has the same fields as the logger of a Sidenote
@@ -496,23 +511,28 @@ spec:
                   previews which Knative Services are affected. Switching back to
                   OnNextChange pauses the rollout. The same applies to replacing a
                   sidecar that lacks the current root key or the token for the sink.
-                  A Knative Service that KServe owns always waits for its next change.
-                  Defaults to OnNextChange.
+                  Always does what Now does, and also replaces a sidecar whose image
+                  is outdated, as after an upgrade of Sidenote. A Knative Service
+                  that KServe owns always waits for its next change. A binding that
+                  amends cannot have this field. Defaults to OnNextChange.
                 enum:
                 - OnNextChange
                 - Now
+                - Always
                 type: string
               subject:
                 description: 'Subject selects Knative Services in the binding''s namespace,
                   by name or by label selector. The namespace must have the label
-                  bindings.sidenote.dev/include=true. If several bindings select the
-                  same Knative Service, only one applies: a ClusterLoggerBinding comes
-                  first, then a subject by name before a selector, and then the binding
-                  whose name sorts first. A binding whose logger has payload: None
-                  or redact, and no field but restrictions, comes last. The restrictions
+                  bindings.sidenote.dev/include=true. If several bindings that log
+                  select the same Knative Service, only one applies: a ClusterLoggerBinding
+                  comes first, then a subject by name before a selector, and then
+                  the binding whose name sorts first. A binding whose logger has payload:
+                  None or redact, and no field but restrictions, comes last. The restrictions
                   (payload: None, payloadOptOutHeader and redact) of all of them hold,
-                  except those of a LoggerBinding against a ClusterLoggerBinding.
-                  Required.'
+                  except those of a LoggerBinding against a ClusterLoggerBinding that
+                  names its sink or whose default sink is outside the namespace. A
+                  binding that amends also selects Sidenote''s InferenceServices,
+                  by their own name or labels. Required.'
                 properties:
                   apiVersion:
                     description: APIVersion must be serving.knative.dev/v1. Required.
@@ -609,7 +629,9 @@ spec:
                 type: object
               bound:
                 description: Bound is the number of selected Knative Services that
-                  are running with the sidecar.
+                  are running with the sidecar. For a binding that amends, it is the
+                  number that it amends, and those that are not logged are neither
+                  counted nor listed.
                 format: int32
                 type: integer
               conditions:
@@ -670,8 +692,10 @@ spec:
                   and any resolved sink requires an OIDC token.
                 type: boolean
               newRevisions:
-                description: NewRevisions lists the names of up to 100 Knative Services
+                description: 'NewRevisions lists the names of up to 100 Knative Services
                   that get a new Revision if rollout is Now. Use it to preview a rollout.
+                  With rollout: Always, it also lists those whose outdated sidecar
+                  will be replaced.'
                 items:
                   type: string
                 type: array
@@ -750,8 +774,8 @@ spec:
               subjects:
                 description: Subjects lists the state of the selected Knative Services,
                   sorted by name. It is limited to 100 entries and 256 KiB. If not
-                  all fit, those with problems are listed first, and then those in
-                  a state other than Bound.
+                  all fit, those with problems are listed first, then those that a
+                  team restricts, and then those in a state other than Bound.
                 items:
                   description: SubjectStatus is the state of one Knative Service that
                     a binding selects.
@@ -819,9 +843,11 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               waiting:
-                description: Waiting is the number of selected Knative Services that
+                description: 'Waiting is the number of selected Knative Services that
                   need a new Revision to get the sidecar, or to apply a change to
-                  the sidecar's resources or spool. It includes those that are RollingOut.
+                  the sidecar''s resources or spool. With rollout: Always, it also
+                  counts those with an outdated sidecar. It includes those that are
+                  RollingOut.'
                 format: int32
                 type: integer
             required:

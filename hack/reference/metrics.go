@@ -57,9 +57,9 @@ func renderMetrics(out *bytes.Buffer) error {
 	markdownTable{
 		{"Metric", "Type", "Description"},
 		{code("sidenote_binding_overruled_services"), "gauge",
-			"Number of Knative Services for which [a ClusterLoggerBinding overrules](../guides/bind-services.md#when-a-team-yields) " +
-				"a restriction of a LoggerBinding, by that one's `binding_namespace` and `binding`. Only the leader reports " +
-				"it, and only above 0."},
+			"Number of Knative Services for which a restriction of a LoggerBinding " +
+				"[is overruled](../guides/bind-services.md#when-a-team-yields), by `binding_namespace` and `binding`. " +
+				"Only the leader reports it, and only above 0."},
 		{code("sidenote_binding_unlogged_services"), "gauge",
 			"Number of Knative Services that a binding selects and does not log, by `binding_namespace`, " +
 				"`binding` and [`reason`](../guides/check.md#sidenoteservicesnotlogged). It omits opt-outs, the sink " +

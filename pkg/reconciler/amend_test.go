@@ -192,7 +192,8 @@ func TestLargeAuditNamesTheRestrictedService(t *testing.T) {
 	c.put(NewLoggerBinding("quiet", amends, withBan, "spec: {subject: {selector: null, name: m100}}"))
 	c.converge()
 	first := c.bindingStatus("audit").Subjects[0]
-	c.assertEqual("first subject", append(first.Restrictions, first.Name), []string{"payload: None in LoggerBinding quiet", "m100"})
+	c.assertEqual("first subject", first.Name, "m100")
+	c.assertEqual("its restrictions", first.Restrictions, []string{"payload: None in LoggerBinding quiet"})
 }
 
 func TestAmendmentNamesSidecarsThatCannotApplyIt(t *testing.T) {
@@ -217,7 +218,6 @@ func TestBindingThatOnlyRestrictsStopsLogging(t *testing.T) {
 	c.assertLoggingDisabled("iris")
 	c.assertCondition("privacy", bindingsv1beta1.SubjectsBound, "True/Amended", "amends 0 of 2")
 	c.assertCondition("privacy", v1beta1.LoggerValid, "False/Ignored", "spec.rollout")
-	c.assertEqual("effect", c.getObject("privacy").(*bindingsv1beta1.ClusterLoggerBinding).Spec.Effect, bindingsv1beta1.Effect(""))
 
 	// The upgrade step keeps the events.
 	c.put(NewLoggerBinding(bindingName, "spec: {subject: {selector: null, name: iris}}"))

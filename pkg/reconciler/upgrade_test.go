@@ -116,6 +116,24 @@ func testUpgradeOfRevisions(t *testing.T, program string, inQueueProxy bool) {
 	stored.Pods[revisionName("pinned", 2)].Polled.Metadata["team"] = "changed"
 	c.assertOldSidecars(program, stored.Pods)
 	c.assertEqual("Revisions", c.revisionCounts, stored.RevisionCounts)
+
+	// They also follow an amendment.
+	c.put(NewClusterBinding("sites", amends, withSite))
+	c.converge()
+	stored.Pods = map[string]*storedPod{revisionName("pinned", 2): stored.Pods[revisionName("pinned", 2)]}
+	stored.Pods[revisionName("pinned", 2)].Polled.Metadata["site"] = "berlin"
+	c.assertOldSidecars(program, stored.Pods)
+	c.assertEqual("Revisions", c.revisionCounts, stored.RevisionCounts)
+
+	// Only rollout: Always replaces a sidecar's container. The traffic of iris names an older Revision.
+	c.patchBinding(bindingName, rolloutAlways)
+	if inQueueProxy {
+		c.assertConvergeUpdatesNothing()
+		return
+	}
+	model := c.services["pinned"].Spec.Template.Spec.Containers[0].Image
+	c.assertConvergeUpdates("pinned")
+	c.assertImages("pinned", model, c.config.Agent.Image)
 }
 
 // runEarlier runs a test of an earlier commit, which gets and returns JSON.

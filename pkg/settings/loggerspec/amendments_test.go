@@ -18,12 +18,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
+type source = loggerspec.MetadataSource
+
 var (
-	costCenter = loggerspec.MetadataSource{Attribute: "costcenter", NamespaceLabel: "cost"}
-	tenant     = loggerspec.MetadataSource{Attribute: "tenant", Header: "X-Tenant"}
+	costCenter = source{Attribute: "costcenter", NamespaceLabel: "cost"}
+	tenant     = source{Attribute: "tenant", Header: "X-Tenant"}
 )
 
-func billing(entries ...loggerspec.MetadataSource) []loggerspec.Amendment {
+func billing(entries ...source) []loggerspec.Amendment {
 	return []loggerspec.Amendment{{Source: "billing", Metadata: entries}}
 }
 
@@ -71,25 +73,25 @@ func TestAmendmentsCompeteForNames(t *testing.T) {
 			wantProblems: []string{`billing: namespace label cost: attribute "costcenter" is already used by the logger`},
 		},
 		"header against a missing value": {
-			events:       loggerspec.EventSpec{Metadata: []loggerspec.MetadataSource{{Attribute: "site", Header: "X-Site"}}},
-			amendments:   loggerspec.Amendments{Cluster: billing(loggerspec.MetadataSource{Attribute: "site", NamespaceLabel: "absent"})},
+			events:       loggerspec.EventSpec{Metadata: []source{{Attribute: "site", Header: "X-Site"}}},
+			amendments:   loggerspec.Amendments{Cluster: billing(source{Attribute: "site", NamespaceLabel: "absent"})},
 			want:         map[string]string{},
 			wantProblems: []string{"billing: namespace label absent: not found", ": header X-Site"},
 		},
 		"field that the mode cannot read": {
 			events:       loggerspec.EventSpec{Mode: agentconfig.ModeResponse, MetadataAnnotations: []string{"example.com/team"}},
-			amendments:   loggerspec.Amendments{Cluster: billing(loggerspec.MetadataSource{Attribute: "team", Field: "team"})},
+			amendments:   loggerspec.Amendments{Cluster: billing(source{Attribute: "team", Field: "team"})},
 			want:         map[string]string{},
 			wantProblems: []string{"billing: field team: the mode response", ": example.com/team"},
 		},
 		"same source": {
-			events:     loggerspec.EventSpec{Metadata: []loggerspec.MetadataSource{costCenter}, MetadataAnnotations: []string{"example.com/team"}},
-			amendments: loggerspec.Amendments{Cluster: billing(costCenter, loggerspec.MetadataSource{Attribute: "team", Annotation: "example.com/team"})},
+			events:     loggerspec.EventSpec{Metadata: []source{costCenter}, MetadataAnnotations: []string{"example.com/team"}},
+			amendments: loggerspec.Amendments{Cluster: billing(costCenter, source{Attribute: "team", Annotation: "example.com/team"})},
 			want:       map[string]string{"costcenter": "4711", "team": "ads"},
 		},
 		"same annotation under another name": {
 			events:     pattern,
-			amendments: loggerspec.Amendments{Cluster: billing(loggerspec.MetadataSource{Attribute: "owner", Annotation: "example.com/team"})},
+			amendments: loggerspec.Amendments{Cluster: billing(source{Attribute: "owner", Annotation: "example.com/team"})},
 			want:       map[string]string{"costcenter": "claimed", "owner": "ads", "team": "ads"},
 		},
 	} {
@@ -106,9 +108,9 @@ func TestAmendmentsCompeteForNames(t *testing.T) {
 }
 
 // fixedValues returns count entries, each of which has size bytes with its name.
-func fixedValues(count, size int) (entries []loggerspec.MetadataSource) {
+func fixedValues(count, size int) (entries []source) {
 	for i := range count {
-		entries = append(entries, loggerspec.MetadataSource{Attribute: fmt.Sprintf("a%02d", i), Value: strings.Repeat("v", size-3)})
+		entries = append(entries, source{Attribute: fmt.Sprintf("a%02d", i), Value: strings.Repeat("v", size-3)})
 	}
 	return entries
 }
@@ -116,20 +118,21 @@ func fixedValues(count, size int) (entries []loggerspec.MetadataSource) {
 func TestClusterAttributesCountFirst(t *testing.T) {
 	const costBytes = len("costcenter4711")
 	for name, test := range map[string]struct {
-		own, cluster []loggerspec.MetadataSource
+		own, cluster []source
 		// wantDropped is how many of the logger's own attributes do not fit.
 		wantDropped int
 	}{
-		"at the count":      {own: fixedValues(31, 4), cluster: []loggerspec.MetadataSource{costCenter}},
-		"above the count":   {own: fixedValues(32, 4), cluster: []loggerspec.MetadataSource{costCenter}, wantDropped: 1},
-		"header and count":  {own: fixedValues(32, 4), cluster: []loggerspec.MetadataSource{costCenter, tenant}, wantDropped: 2},
-		"at the size":       {own: fixedValues(26, (metadata.MaxTotalBytes-costBytes)/26), cluster: []loggerspec.MetadataSource{costCenter}},
-		"above the size":    {own: fixedValues(4, 1024), cluster: []loggerspec.MetadataSource{costCenter}, wantDropped: 1},
-		"header fits":       {own: fixedValues(3, 1000), cluster: []loggerspec.MetadataSource{costCenter, tenant}},
-		"header needs room": {own: fixedValues(4, 1000), cluster: []loggerspec.MetadataSource{costCenter, tenant}, wantDropped: 1},
+		"at the count":      {own: fixedValues(31, 4), cluster: []source{costCenter}},
+		"above the count":   {own: fixedValues(32, 4), cluster: []source{costCenter}, wantDropped: 1},
+		"header and count":  {own: fixedValues(32, 4), cluster: []source{costCenter, tenant}, wantDropped: 2},
+		"at the size":       {own: fixedValues(26, (metadata.MaxTotalBytes-costBytes)/26), cluster: []source{costCenter}},
+		"above the size":    {own: fixedValues(4, 1024), cluster: []source{costCenter}, wantDropped: 1},
+		"header fits":       {own: fixedValues(3, 1000), cluster: []source{costCenter, tenant}},
+		"header needs room": {own: fixedValues(4, 1000), cluster: []source{costCenter, tenant}, wantDropped: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			settings, problems := resolveAmended(t, loggerspec.EventSpec{Metadata: test.own}, nil, loggerspec.Amendments{Cluster: billing(test.cluster...)})
+			amendments := loggerspec.Amendments{Cluster: billing(test.cluster...)}
+			settings, problems := resolveAmended(t, loggerspec.EventSpec{Metadata: test.own}, nil, amendments)
 			count := len(settings.Metadata) + len(settings.Headers)
 			if want := len(test.own) + len(test.cluster) - test.wantDropped; count != want || len(problems) != test.wantDropped {
 				t.Errorf("got %d attributes and the problems %q, want %d attributes", count, problems, want)

@@ -236,8 +236,8 @@ func (r *metadataResolver) addListed(entries []metadataEntry) {
 				r.problems = append(r.problems, Problem{
 					Fields:  []string{r.fieldPath(entry.position)},
 					Reason:  AttributeMissing,
-					Message: fmt.Sprintf("%s: an event has at most %d attributes, with those of amendments", entry, metadata.MaxAttributes),
-					Remedy:  "list fewer",
+					Message: fmt.Sprintf("%s: the logger and its amendments exceed %d attributes", entry, metadata.MaxAttributes),
+					Remedy:  "list fewer attributes",
 				})
 			}
 		})
