@@ -205,6 +205,15 @@ func TestAmendmentNamesSidecarsThatCannotApplyIt(t *testing.T) {
 	c.assertCondition("privacy", apis.ConditionReady, "False", "models/iris", "accept no settings")
 }
 
+func TestAttributesDoNotReachAnInvalidLogger(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.patchBinding(bindingName, "spec: {logger: {paths: [invalid]}}")
+	c.put(NewClusterBinding("sites", amends, withSite))
+	c.converge()
+	c.assertEqual("attributes", c.pollSettings("iris").Metadata, attributes{"team": "ai"})
+	c.assertCondition("sites", apis.ConditionReady, "False", "its logger is invalid")
+}
+
 // An earlier release has stored this binding, which logged.
 func TestBindingThatOnlyRestrictsStopsLogging(t *testing.T) {
 	c := newClusterWithServices(t, "iris")

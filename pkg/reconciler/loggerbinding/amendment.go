@@ -159,6 +159,10 @@ func (s *subject) evaluateAmendment(
 				WithRemedy("ask its owner to add them, or to exclude the service"))
 	case frozen != nil:
 		result = notBound(frozen.Reason, frozen.Err)
+	case s.desiredAgent.ValidSettings() == nil && !s.match.IsRestricted(config.FromContext(ctx)):
+		// Under a restriction, the sidecars stop logging instead.
+		result = notBound("LoggerInvalid", fixable.Errorf("its logger is invalid, so its sidecars keep their last settings").
+			WithRemedy("correct that logger"))
 	}
 	if result.state == bindingsv1beta1.SubjectNotBound {
 		s.problems.Add(bindingsv1beta1.SubjectsBound, result.problem.Reason, result.problem.Err)
