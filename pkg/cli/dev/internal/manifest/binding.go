@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -58,6 +59,9 @@ func (o *object) decodeBinding(binding apis.Validatable, spec any, common *bindi
 	if common.Logger == nil {
 		return o.fieldError("spec.logger", errors.New("is required: for the defaults, write logger: {}"))
 	}
+	if effect := common.Effect; effect != "" && effect != bindingsv1beta1.EffectLog && effect != bindingsv1beta1.EffectAmend {
+		return o.fieldError("spec.effect", errors.New("must be Log or Amend"))
+	}
 	if err := binding.Validate(context.Background()).Filter(apis.ErrorLevel); err != nil {
 		return fmt.Errorf("%s: %s: %w", o.filename, o, err)
 	}
@@ -89,6 +93,19 @@ func (r *reader) use(decision selection.Decision) selection.Decision {
 		b.isUsed = b.isUsed || decision.Includes(b.Binding)
 	}
 	return decision
+}
+
+// describeDecision names the binding that logs, if any, and what the others add.
+func describeDecision(decision selection.Decision) (phrases []string) {
+	added := decision.Restrictions
+	if winner := decision.Winner; winner != nil {
+		phrases, added = []string{winner.String()}, added.NotFrom(winner.String())
+	}
+	phrases = append(phrases, added.Strings()...)
+	for _, amendment := range slices.Concat(decision.Amendments.Cluster, decision.Amendments.Team) {
+		phrases = append(phrases, "the attributes in "+amendment.Source)
+	}
+	return phrases
 }
 
 // warnOfUnusedBindings keeps a policy that has no effect from looking like one that works.

@@ -29,6 +29,14 @@ spec:
   logger: {redact: {values: [email]}}
 `
 
+const costCentreYAML = `apiVersion: bindings.sidenote.dev/v1beta1
+kind: ClusterLoggerBinding
+metadata: {name: costs}
+spec:
+  effect: Amend
+  logger: {metadata: [{attribute: costcenter, namespaceLabel: cost-center}]}
+`
+
 const serviceYAML = `apiVersion: serving.knative.dev/v1
 kind: Service
 metadata: {name: hr, annotations: {team: people}}
@@ -106,6 +114,22 @@ func TestReadAppliesBindings(t *testing.T) {
 		"KServe's logger": {
 			[]string{kserve("", "logger: {url: 'http://sink#sidenote'}"), forKServe},
 			[]string{"iris-predictor [] map[]", "KServe's logger ignores LoggerBinding team: to apply it, remove that logger"},
+		},
+		"a cost centre leaves the team's rules and attributes": {
+			[]string{serviceYAML, teamBindingYAML, costCentreYAML, namespaceYAML(optedIn + ", cost-center: c-7")},
+			[]string{"hr [salary] map[costcenter:c-7 team:people]"},
+		},
+		"amendments start no logging": {
+			[]string{serviceYAML, privacyBindingYAML, costCentreYAML},
+			nil,
+		},
+		"amendments need no opt-in for Sidenote's InferenceService": {
+			[]string{inferenceServiceYAML, privacyBindingYAML, costCentreYAML, namespaceYAML("cost-center: c-7")},
+			[]string{"m-predictor-default [email] map[costcenter:c-7 team:risk]"},
+		},
+		"only amendments": {
+			[]string{privacyBindingYAML, costCentreYAML, namespaceYAML("cost-center: c-7")},
+			[]string{"model [email] map[costcenter:c-7]"},
 		},
 		"no model": {
 			[]string{inProduction, strings.Replace(teamBindingYAML, "metadataAnnotations: [team]", "mode: all", 1)},

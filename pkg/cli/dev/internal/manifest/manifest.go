@@ -189,7 +189,6 @@ func (r *reader) addComponent(inferenceService *object, component componentSpec)
 
 	isvc := &v1beta1.InferenceService{ObjectMeta: *meta}
 	decision := r.use(r.bindingsIn(namespace).DecideComponent(isvc, component.componentType))
-	m.Bindings = decision.Restrictions.Strings()
 	source := metadata.Object{
 		Annotations: meta.Annotations, Labels: meta.Labels,
 		NamespaceAnnotations: namespace.Annotations, NamespaceLabels: namespace.Labels,
@@ -197,7 +196,7 @@ func (r *reader) addComponent(inferenceService *object, component componentSpec)
 
 	var errs []error
 	for _, problem := range m.resolve(source, decision) {
-		if !problem.Blocking {
+		if !problem.Blocking || problem.Amendment != "" {
 			m.Warnings = append(m.Warnings, problem.String())
 			continue
 		}
@@ -208,8 +207,9 @@ func (r *reader) addComponent(inferenceService *object, component componentSpec)
 	return errors.Join(errs...)
 }
 
-// resolve sets Settings from Logger and from what bindings add to it.
+// resolve sets Settings and Bindings from Logger and from what bindings add to it.
 func (m *Model) resolve(source metadata.Object, decision selection.Decision) []loggerspec.Problem {
+	m.Bindings = describeDecision(decision)
 	policy := loggerspec.DefaultPolicy()
 	policy.Restrictions, policy.Amendments = decision.Restrictions.Union(), decision.Amendments
 	settings, problems := loggerspec.Resolve(m.Logger, source, policy)

@@ -154,6 +154,18 @@ func TestReadNamesTheInvalidField(t *testing.T) {
 			with:     "[mail]",
 			want:     `ClusterLoggerBinding privacy: redact.values: unknown kind "mail"`,
 		},
+		"unknown effect": {
+			manifest: costCentreYAML,
+			replace:  "Amend",
+			with:     "amend",
+			want:     "spec.effect: must be Log or Amend",
+		},
+		"amendment with a sink": {
+			manifest: costCentreYAML,
+			replace:  "logger: {",
+			with:     "logger: {url: 'http://sink', ",
+			want:     "spec.logger.url",
+		},
 		"binding without a subject": {
 			manifest: teamBindingYAML,
 			replace:  ", name: hr}",

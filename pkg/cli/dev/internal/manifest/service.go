@@ -55,31 +55,34 @@ func (r *reader) addStandInModel() {
 		}
 	}
 	service := knativeService{ObjectMeta: meta, namespace: r.namespace(meta.Namespace)}
-	r.addBoundModel(service, r.bindingsIn(&service.namespace).Combine(selected))
+	decision := r.bindingsIn(&service.namespace).Combine(selected)
+	if !r.addBoundModel(service, decision) && len(selected) > 0 {
+		r.addServiceModel(service, new(v1beta1.LoggerSpec), decision) // Amendments need a logger to amend.
+	}
 }
 
 // addBoundModel adds the model of a Knative Service, and reports whether a binding logs it.
 func (r *reader) addBoundModel(service knativeService, decision selection.Decision) (isLogged bool) {
-	winner := decision.Winner
-	if winner == nil {
+	if r.use(decision).Winner == nil {
 		return false
 	}
-	r.use(decision)
+	r.addServiceModel(service, decision.Winner.Logger(), decision)
+	return true
+}
 
+func (r *reader) addServiceModel(service knativeService, logger *v1beta1.LoggerSpec, decision selection.Decision) {
 	name, component, source := selection.DescribeModel(&service, &service.template)
 	source.NamespaceAnnotations, source.NamespaceLabels = service.namespace.Annotations, service.namespace.Labels
 	model := newComponentModel(name, service.Namespace, cmp.Or(v1beta1.ComponentType(component), v1beta1.PredictorComponent))
 	model.Service = service.Name
-	model.Logger = winner.Logger().ToSpec()
+	model.Logger = logger.ToSpec()
 	model.Logger.FieldPath = "spec.logger"
-	model.Bindings = slices.Concat([]string{winner.String()}, decision.Restrictions.NotFrom(winner.String()).Strings())
 	// The binding has passed admission, so a cluster would report these in its status.
 	for _, problem := range model.resolve(source, decision) {
 		model.Warnings = append(model.Warnings, problem.String())
 	}
-	for _, overruled := range decision.Overruled {
-		model.Warnings = append(model.Warnings, winner.String()+" takes precedence, and ignores "+overruled.String())
+	for _, ignored := range slices.Concat(decision.Overruled.Strings(), decision.IgnoredAttributes()) {
+		model.Warnings = append(model.Warnings, decision.Winner.String()+" takes precedence, and ignores "+ignored)
 	}
 	r.Models = append(r.Models, model)
-	return true
 }
