@@ -13,6 +13,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"k8s.io/apimachinery/pkg/labels"
+
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -59,7 +61,7 @@ type ListedModel struct {
 	Bodies *bool `json:"bodies,omitempty"`
 	// Restrictions names each restriction with its source, as in "redact in ClusterLoggerBinding privacy".
 	Restrictions []string `json:"restrictions,omitempty"`
-	// Rules has the values of those restrictions.
+	// Rules has the values of those restrictions, and the attributes of amendments.
 	Rules []SourceRules `json:"rules,omitempty"`
 	// Unenforced lists where these restrictions, or others that select the model, may not hold.
 	Unenforced []Unenforced `json:"unenforced,omitempty"`
@@ -67,12 +69,16 @@ type ListedModel struct {
 	displayName string
 }
 
-func describeModel(s *Snapshot, m *Model) ListedModel {
+func describeModel(s *Snapshot, m *Model, modelLabels labels.Set) ListedModel {
 	listed := ListedModel{
 		Namespace: s.Namespace, Name: m.Name, Resource: m.Resource, Component: m.Component, displayName: m.String(),
 		Logger: m.Logger, Sink: describeSink(s, m),
 	}
 	restrictions := m.allRestrictions()
+	var amendments loggerspec.Amendments
+	if m.knative != nil && m.kserveLogger == nil {
+		amendments = m.knative.decision.Amendments
+	}
 	listed.Logged, listed.Reason = judgeLogging(s, m)
 	hasBodies, isKnown := m.Settings.Payload != agentconfig.PayloadNone, m.Logger != ""
 
@@ -91,8 +97,8 @@ func describeModel(s *Snapshot, m *Model) ListedModel {
 		isKnown = !hasBodies || cmp.Or(s.LoggerConfigs.Err, s.ClusterBindings.Err, s.Bindings.Err) == nil
 	}
 
-	listed.Restrictions, listed.Rules = restrictions.Strings(), describeRuleSources(restrictions)
-	if listed.Unenforced = m.findUnenforced(s, listed.Logged); len(listed.Unenforced) > 0 {
+	listed.Restrictions, listed.Rules = restrictions.Strings(), describeRuleSources(restrictions, amendments)
+	if listed.Unenforced = m.findUnenforced(s, modelLabels, listed.Logged); len(listed.Unenforced) > 0 {
 		isKnown = isKnown && hasBodies
 		listed.Reason = cmp.Or(listed.Reason, listed.Unenforced[0].Reason)
 	}

@@ -48,8 +48,8 @@ func ListModels(ctx context.Context, cluster Cluster, options ListOptions, now t
 	for _, s := range all.split() {
 		modelLabels := s.modelLabels()
 		for _, model := range findModels(s) {
-			if options.Selector.Matches(labelsOf(model, modelLabels)) {
-				inventory.Items = append(inventory.Items, describeModel(s, model))
+			if set := labelsOf(model, modelLabels); options.Selector.Matches(set) {
+				inventory.Items = append(inventory.Items, describeModel(s, model, set))
 			}
 		}
 	}

@@ -9,13 +9,17 @@ import (
 	"cmp"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
-// SourceRules are the restrictions that one object puts on a model, in the fields of a logger.
+// SourceRules are the restrictions that one object puts on a model, and the attributes that it adds as an amendment, in
+// the fields of a logger.
 type SourceRules struct {
 	// Source names the object, as in "ClusterLoggerBinding privacy".
 	Source string `json:"source"`
@@ -23,6 +27,10 @@ type SourceRules struct {
 	Payload             agentconfig.Payload `json:"payload,omitempty"`
 	PayloadOptOutHeader string              `json:"payloadOptOutHeader,omitempty"`
 	Redact              *loggerspec.Redact  `json:"redact,omitempty"`
+
+	MetadataAnnotations []string                    `json:"metadataAnnotations,omitempty"`
+	Metadata            []loggerspec.MetadataSource `json:"metadata,omitempty"`
+
 	// Unreadable names the fields that the object sets according to a status, if the user may not read the object.
 	Unreadable []agentconfig.RestrictionField `json:"unreadable,omitempty"`
 }
@@ -36,14 +44,17 @@ type Unenforced struct {
 	Reason       string   `json:"reason"`
 }
 
-// describeRuleSources groups restrictions by their source.
-func describeRuleSources(restrictions selection.Restrictions) (sources []SourceRules) {
-	for _, r := range restrictions {
-		i := slices.IndexFunc(sources, func(rules SourceRules) bool { return rules.Source == r.Source })
+// describeRuleSources groups restrictions and amended attributes by their source.
+func describeRuleSources(restrictions selection.Restrictions, amendments loggerspec.Amendments) (sources []SourceRules) {
+	entry := func(source string) *SourceRules {
+		i := slices.IndexFunc(sources, func(rules SourceRules) bool { return rules.Source == source })
 		if i < 0 {
-			i, sources = len(sources), append(sources, SourceRules{Source: r.Source})
+			i, sources = len(sources), append(sources, SourceRules{Source: source})
 		}
-		switch rules := &sources[i]; {
+		return &sources[i]
+	}
+	for _, r := range restrictions {
+		switch rules := entry(r.Source); {
 		case r.Value.IsZero():
 			rules.Unreadable = append(rules.Unreadable, r.Field)
 		case r.Field == agentconfig.FieldPayload:
@@ -53,6 +64,10 @@ func describeRuleSources(restrictions selection.Restrictions) (sources []SourceR
 		case r.Field == agentconfig.FieldRedact:
 			rules.Redact = new(loggerspec.Redact(r.Value.Redact[0]))
 		}
+	}
+	for _, amendment := range slices.Concat(amendments.Cluster, amendments.Team) {
+		rules := entry(amendment.Source)
+		rules.MetadataAnnotations, rules.Metadata = amendment.MetadataAnnotations, amendment.Metadata
 	}
 	return sources
 }
@@ -75,12 +90,23 @@ func (e *enforcement) compare(revision string, followed agentconfig.Restrictions
 	}
 }
 
+// requiredRestrictions returns the model's restrictions, and those that are meant for it although its sidecar reads no
+// bindings. A cluster's amendment is meant for any kind of model that its selectors match.
+func (m *Model) requiredRestrictions(s *Snapshot, modelLabels labels.Set) selection.Restrictions {
+	required := slices.Concat(m.allRestrictions().NotFrom(configSource), m.ignoredRestrictions)
+	for _, b := range s.bindings.Bindings() {
+		isMeant := m.controller == "" && b.IsClusterScoped() && b.Amends() && b.Selects(&metav1.ObjectMeta{Labels: modelLabels})
+		if isMeant && len(required.From(b.String())) == 0 {
+			required = append(required, b.Restrictions()...)
+		}
+	}
+	return append(required, s.configRestrictions()...)
+}
+
 // findUnenforced returns where the model can send what its logger, a binding or config-logger forbids. A Revision without
 // a sidecar sends nothing.
-func (m *Model) findUnenforced(s *Snapshot, logged Logged) []Unenforced {
-	e := &enforcement{
-		required: slices.Concat(m.allRestrictions().NotFrom(configSource), m.ignoredRestrictions, s.configRestrictions()),
-	}
+func (m *Model) findUnenforced(s *Snapshot, modelLabels labels.Set, logged Logged) []Unenforced {
+	e := &enforcement{required: m.requiredRestrictions(s, modelLabels)}
 	switch {
 	case m.knative != nil:
 		for _, r := range m.knative.routes {

@@ -198,7 +198,7 @@ func runScriptedList(t *testing.T, cluster *scriptedCluster, d *datadriven.TestD
 	if d.HasArg("rules") {
 		byName := make(map[string]any)
 		for _, item := range inventory.Items {
-			byName[item.Name] = map[string]any{"rules": item.Rules, "unenforced": item.Unenforced}
+			byName[item.Resource+"/"+item.Name] = map[string]any{"rules": item.Rules, "unenforced": item.Unenforced}
 		}
 		encoded, err := yaml.Marshal(byName)
 		mustSucceed(t, err)
