@@ -13,29 +13,50 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-// maxBatchRows keeps the IDs of a batch below the 10,000 parameters that net/url parses.
+// maxBatchRows is the number of rows that an erasure handles at once, which bounds its memory.
 const maxBatchRows = 8192
+
+// batchSize measures a batch against the limits of one request to a server.
+type batchSize struct {
+	rowBytes int64
+	// A query looks for the correlation IDs of a batch, or for its response IDs.
+	correlationIDs, responseIDs table.IDBudget
+}
+
+func (s *batchSize) add(x *table.Exchange) {
+	s.rowBytes += x.SizeBytes()
+	s.correlationIDs.Add(x.CorrelationID)
+	s.responseIDs.Add(x.ResponseID)
+}
+
+func (s *batchSize) hasMaxIDs() bool {
+	return s.correlationIDs.IsSpent() || s.responseIDs.IsSpent()
+}
+
+func (s *batchSize) hasMaxBytes() bool {
+	return s.rowBytes >= table.MaxScoreTargetBytes
+}
 
 // batches splits rows into groups that each fit into one request to a server. An error ends the sequence.
 func batches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange, error] {
 	return func(yield func([]*table.Exchange, error) bool) {
 		var batch []*table.Exchange
-		var size int64
+		var size batchSize
 		for x, err := range rows {
 			if err != nil {
 				yield(nil, err)
 				return
 			}
 			// The next query resumes after a key, so rows with the same key must stay in one batch.
-			hasMaxRows := len(batch) >= maxBatchRows && batch[len(batch)-1].Key() != x.Key()
-			if hasMaxRows || size >= table.MaxScoreTargetBytes {
+			hasMaxRows := size.hasMaxIDs() && batch[len(batch)-1].Key() != x.Key()
+			if hasMaxRows || size.hasMaxBytes() {
 				if !yield(batch, nil) {
 					return
 				}
-				batch, size = nil, 0
+				batch, size = nil, batchSize{}
 			}
 			batch = append(batch, x)
-			size += x.SizeBytes()
+			size.add(x)
 		}
 		if len(batch) > 0 {
 			yield(batch, nil)
@@ -86,11 +107,11 @@ func (w *walker) readBatches(
 }
 
 func isFull(batch []*table.Exchange) bool {
-	var size int64
+	var size batchSize
 	for _, x := range batch {
-		size += x.SizeBytes()
+		size.add(x)
 	}
-	return len(batch) >= maxBatchRows || size >= table.MaxScoreTargetBytes
+	return size.hasMaxIDs() || size.hasMaxBytes()
 }
 
 func firstBatch(rows iter.Seq2[*table.Exchange, error]) ([]*table.Exchange, error) {

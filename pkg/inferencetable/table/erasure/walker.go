@@ -313,7 +313,7 @@ func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]
 	}
 
 	var matches []*table.Exchange
-	for some := range slices.Chunk(rows, maxBatchRows) {
+	err := inBatches(rows, func(some []*table.Exchange) error {
 		filter.IDs = nil
 		for _, x := range some {
 			filter.IDs = append(filter.IDs, x.CorrelationID)
@@ -321,10 +321,14 @@ func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]
 		found := w.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
 		for x, err := range table.SkipUnreadable(found, &w.unreadable) {
 			if err != nil {
-				return nil, fmt.Errorf("search linked requests: %w", err)
+				return fmt.Errorf("search linked requests: %w", err)
 			}
 			matches = append(matches, x)
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return slices.DeleteFunc(slices.Clone(rows), split.NewSet(w.TeamBy, matches).Contains), nil
 }

@@ -28,8 +28,6 @@ const (
 	// batchRows is the number of rows that one query looks up if they are far apart. Fewer rows span less time, so the
 	// query reads less.
 	batchRows = 50
-	// maxBatchIDBytes bounds the IDs in one query, which may be sent to a table server.
-	maxBatchIDBytes = 1 << 20
 )
 
 // Finder finds the rows that all services logged for the same request. Only Querier is required.
@@ -39,7 +37,7 @@ type Finder struct {
 	// Among restricts the hops to consider. It must not set IDs.
 	Among table.Filter
 	// IsBulk looks up all rows with one query, instead of an hour at a time. That suits thousands of rows from all over the
-	// table, whose small queries would read the same files many times.
+	// table, whose small queries would read the same files many times. Such a query is too long for a table server's API.
 	IsBulk bool
 	// WithScores also reads the scores of the rows found.
 	WithScores bool
@@ -87,14 +85,14 @@ func (f Finder) firstBatch(rows []*table.Exchange) []*table.Exchange {
 	if f.IsBulk {
 		return rows
 	}
-	idBytes := 0
+	var ids table.IDBudget
 	for i, x := range rows {
-		idBytes += len(x.RequestID) + len(x.ClientRequestID) + len(x.ResponseID)
 		// A query reads maxDistance before its first row. Another query for a row this near would read the same rows again.
 		isNear := x.Time.Time().Sub(rows[0].Time.Time()) <= maxDistance
-		if i >= batchRows && (!isNear || idBytes > maxBatchIDBytes) {
+		if ids.IsSpent() || (i >= batchRows && !isNear) {
 			return rows[:i]
 		}
+		ids.Add(sharedIDs(x)...)
 	}
 	return rows
 }
