@@ -54,7 +54,11 @@ func (s *sidecar) send(kind, id string, at time.Time, body string, attributes ma
 	event.SetExtension("agentinstance", s.agent)
 	event.SetExtension("agentsequence", fmt.Sprintf("%012d", s.sequence))
 	for name, value := range attributes {
-		event.SetExtension(name, value)
+		if name == "subject" {
+			event.SetSubject(value)
+		} else {
+			event.SetExtension(name, value)
+		}
 	}
 	event.SetDataContentType("application/json")
 	event.DataEncoded = []byte(body)
@@ -415,6 +419,9 @@ func TestOlderRowWithANumericUserIsNotAccepted(t *testing.T) {
 	if remaining := s.count(table.Filter{Text: "12345"}); remaining != 1 {
 		t.Errorf("got %d rows of the user, want only the older one", remaining)
 	}
-	clitest.CheckResult(t, s.run("erase user_id=12345 --yes --allow-anonymous=all"), 1, "only as a number")
+	result := s.run("erase user_id=12345 --yes --allow-anonymous=all")
+	clitest.CheckResult(t, result, 1, "only as a number")
 	clitest.CheckResult(t, s.run("erase user_id=777 --yes --allow-anonymous=all"), 0)
+	followCommands(t, result)
+	clitest.CheckResult(t, s.run("erase user_id=12345 --yes --allow-anonymous=all"), 0)
 }

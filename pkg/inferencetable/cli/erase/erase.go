@@ -60,9 +60,11 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Use:   "erase [CONDITION]... [TEXT]",
 		Short: "Permanently delete requests from an inference table",
 		Long: `Permanently delete the requests that match the conditions and contain the phrase
-TEXT, with their scores and linked requests. The command is safe to run again.
-It asks for confirmation on a terminal. Without one it needs --yes, and an
-erasure by text then needs --max-delete.
+TEXT, with their scores and their replayed or judged copies. An erasure by user
+or session also deletes what other services logged for the same requests, and one
+by text lists that. The command is safe to run again. It asks for confirmation on
+a terminal. Without one it needs --yes, and an erasure by text then needs
+--max-delete.
 
 Exit status 0 means that these requests are gone from the table. With status 1,
 the command lists what remains or what it could not check, such as anonymous
@@ -258,7 +260,7 @@ func (o *eraseOptions) eraseAll(
 		report.print(out)
 	}
 	if len(report.kept) > 0 {
-		fmt.Fprintln(out, "These linked requests were kept, and may have the same content. To erase them:")
+		fmt.Fprintln(out, "These requests were kept, and may have the same content. To erase them:")
 		fmt.Fprintf(out, "  %s\n", strings.Join(report.kept, "\n  "))
 	}
 	fmt.Fprint(out, strings.Join(report.redacted, ""))
@@ -273,7 +275,7 @@ type erasureReport struct {
 	remains    []string
 	// left counts the matches that a query still finds after the erasure.
 	left erasure.Matches
-	// kept holds, for each linked request that was not erased, the reason and a command that erases it.
+	// kept holds, for each request that was kept, the reason and a command that erases it.
 	kept []string
 	// redacted holds, for each table with placeholders in a filtered field, a count and a command.
 	redacted []string
@@ -355,7 +357,7 @@ func (r *erasureReport) check(request erasure.Request) error {
 		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
 	}
 	if len(r.kept) > 0 {
-		errs = append(errs, errors.New("the linked requests above were kept: a second run does not list them again"))
+		errs = append(errs, errors.New("the requests above were kept: save that list, because a second run cannot find the linked ones"))
 	}
 	if len(r.redacted) > 0 {
 		errs = append(errs, errors.New("the redacted requests above may match: review them, and erase by id or by text"))

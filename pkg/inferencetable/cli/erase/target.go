@@ -91,8 +91,12 @@ func (t *eraseTarget) erase(ctx context.Context, request erasure.Request, report
 		if err != nil && len(kept) == 0 {
 			kept = t.preview.Kept
 		}
+		isListed := make(map[erasure.KeptExchange]bool) // Servers that share a catalog search the same files.
 		for _, x := range kept {
-			report.kept = append(report.kept, t.describeKept(x))
+			if !isListed[x] {
+				isListed[x] = true
+				report.kept = append(report.kept, t.describeKept(x))
+			}
 		}
 	}()
 

@@ -102,8 +102,8 @@ type eraseJob struct {
 	eraseTarget
 	teams teamScope
 
-	// unmatched maps each searched file without a match to its number of bodies that a text search cannot read.
-	unmatched map[objstore.Object]int
+	// unmatched maps each searched file without a match to what it may hold all the same.
+	unmatched map[objstore.Object]doubts
 	// isStale is set if another process has changed a listed file. Its rows may have moved, so the search repeats.
 	isStale bool
 	// skipped lists the unreadable blocks. The result also lists the unreadable files of the head.
@@ -122,10 +122,30 @@ type removal struct {
 }
 
 type finding struct {
-	rows rowset.Selection
-	// opaqueBodies counts the unsearchable bodies among the rows that did not match.
+	rows   rowset.Selection
+	doubts doubts
+	err    error
+}
+
+// doubts describes the rows that do not match a text, but may contain it.
+type doubts struct {
 	opaqueBodies int
-	err          error
+	undecoded    []*table.Exchange
+}
+
+func (e *eraseJob) findDoubts(ctx context.Context, set rowset.RowSet, unmatched rowset.Selection) (d doubts, err error) {
+	if d.opaqueBodies, err = e.matcher.CountOpaqueBodies(ctx, set, unmatched); err != nil {
+		return doubts{}, err
+	}
+	d.undecoded, err = e.matcher.FindUndecoded(ctx, set, unmatched)
+	return d, err
+}
+
+func (e *eraseJob) report(d doubts) {
+	e.result.OpaqueBodies += d.opaqueBodies
+	for _, x := range d.undecoded {
+		e.result.Kept = append(e.result.Kept, erasure.NewKeptExchange(x, erasure.KeptUndecodedText))
+	}
 }
 
 // erasePending deletes the matching pending events, and flushes the rows of all teams.
@@ -178,7 +198,7 @@ func (e *eraseJob) purge(ctx context.Context) (err error) {
 
 // eraseFiles removes the matching rows from all blocks.
 func (e *eraseJob) eraseFiles(ctx context.Context) error {
-	e.unmatched = make(map[objstore.Object]int)
+	e.unmatched = make(map[objstore.Object]doubts)
 	for range maxEraseAttempts {
 		e.isStale, e.failures = false, nil
 		removals, err := e.findRemovals(ctx)
@@ -192,11 +212,11 @@ func (e *eraseJob) eraseFiles(ctx context.Context) error {
 	return errFilesChanging
 }
 
-// findRemovals searches the blocks for matching rows, and counts the bodies that a text search cannot read. It counts
+// findRemovals searches the blocks for matching rows, and reports the bodies that a text search cannot read. It looks
 // in the head first, so that a concurrent flush cannot make it miss a body.
 func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
-	var err error
-	if e.result.OpaqueBodies, err = e.inspectHead(ctx); err != nil {
+	e.result.OpaqueBodies, e.result.Kept = 0, nil
+	if err := e.inspectHead(ctx); err != nil {
 		return nil, err
 	}
 	files, err := e.purger.listSettled(ctx, e.matcher.TimeRange(), e.teams)
@@ -206,8 +226,8 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 
 	var unknown []file
 	for _, f := range files {
-		if opaqueBodies, isKnown := e.unmatched[f.object]; isKnown {
-			e.result.OpaqueBodies += opaqueBodies
+		if known, isKnown := e.unmatched[f.object]; isKnown {
+			e.report(known)
 		} else if f.name.MayMatch(e.matcher) && e.includes(f.name) {
 			unknown = append(unknown, f)
 		}
@@ -219,7 +239,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 
 	var removals []removal
 	for i, found := range findings {
-		e.result.OpaqueBodies += found.opaqueBodies
+		e.report(found.doubts)
 		// Track the Iceberg tables to purge. Another team's table can hold matching rows if --team-by has changed.
 		name := unknown[i].name
 		if len(found.rows) > 0 || e.teams.contains(name) {
@@ -231,7 +251,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 		case len(found.rows) > 0:
 			removals = append(removals, removal{file: unknown[i], rows: found.rows, onlyBodies: e.onlyBodies})
 		default:
-			e.unmatched[unknown[i].object] = found.opaqueBodies
+			e.unmatched[unknown[i].object] = found.doubts
 		}
 	}
 	return removals, nil
@@ -296,8 +316,8 @@ func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Wei
 	if err != nil {
 		return finding{err: err}
 	}
-	opaqueBodies, err := e.matcher.CountOpaqueBodies(ctx, opened, all.Without(rows))
-	return finding{rows: rows, opaqueBodies: opaqueBodies, err: err}
+	found, err := e.findDoubts(ctx, opened, all.Without(rows))
+	return finding{rows: rows, doubts: found, err: err}
 }
 
 func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error {
@@ -341,26 +361,26 @@ func (e *eraseJob) skipFile(name block.Name, err error) {
 	}
 }
 
-// inspectHead counts the bodies of pending events and unflushed rows that a text search cannot read. It also reports
+// inspectHead reports the bodies of pending events and unflushed rows that a text search cannot read. It also reports
 // the head's corrupt files, because they may hold matching rows.
-func (e *eraseJob) inspectHead(ctx context.Context) (opaqueBodies int, err error) {
+func (e *eraseJob) inspectHead(ctx context.Context) error {
 	snapshot, err := e.head.Snapshot()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer snapshot.Release()
 
 	for _, set := range append([]*head.RowSet{snapshot.Pending}, snapshot.Segments...) {
-		bodies, err := e.matcher.CountOpaqueBodies(ctx, set, rowset.AllRows(set))
+		found, err := e.findDoubts(ctx, set, rowset.AllRows(set))
 		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			e.result.AddUnreadable(unreadable)
 		} else if err != nil {
-			return 0, err
+			return err
 		}
-		opaqueBodies += bodies
+		e.report(found)
 	}
 	e.result.AddUnreadable(snapshot.Unreadable...)
-	return opaqueBodies, nil
+	return nil
 }
 
 // apply rewrites the file without the rows, or deletes it if none is left. Call versionPurger.schedule for it first.

@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // AllServices stands for every service in Request.AllowedAnonymous.
@@ -45,7 +44,7 @@ func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
 	filter := w.team.Without(identity.Name, table.AnyValue)
 	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
 	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
-	if err := w.reportNumericUser(ctx, filter); err != nil {
+	if err := w.keepNumericUser(ctx, filter); err != nil {
 		return nil, fmt.Errorf("search the requests without %s: %w", identity.Name, err)
 	}
 	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"namespace", "service"}, Limit: table.MaxGroups}
@@ -99,27 +98,24 @@ func (w *walker) reportOtherSpelling(ctx context.Context, identity *table.Column
 
 var numericID = regexp.MustCompile(`^-?[0-9]+$`)
 
-// reportNumericUser adds a warning to Result.Remains if anonymous rows name the user by a JSON number, which earlier
-// releases did not copy to user_id. It reads bodies, so it runs only if anonymous rows could otherwise be accepted.
-func (w *walker) reportNumericUser(ctx context.Context, anonymous table.Filter) error {
+// keepNumericUser reports the anonymous rows that name the user by a JSON number, which earlier releases did not copy to
+// user_id. No search finds every spelling of a number, such as 1.2345678E7, so it reads the bodies of all anonymous rows.
+// It therefore runs only if those could otherwise be accepted.
+func (w *walker) keepNumericUser(ctx context.Context, anonymous table.Filter) error {
 	user := w.request.Filter.Only("user_id")
 	if len(w.request.AllowedAnonymous) == 0 || !numericID.MatchString(user) {
 		return nil
 	}
-	anonymous.Text = user
-	count := 0
+	var rows []*table.Exchange
+	found := w.Querier.Select(ctx, table.Query{Filter: anonymous, Projection: table.WithoutTexts})
 	// The count of the anonymous rows reports the unreadable files.
-	for x, err := range table.SkipUnreadable(w.Querier.Select(ctx, table.Query{Filter: anonymous}), nil) {
+	for x, err := range table.SkipUnreadable(found, nil) {
 		if err != nil {
 			return err
 		}
-		if x.Decoder().RequestClaims(x.RequestBody()).User.Value == user {
-			count++
+		if len(rows) <= maxKept && x.Decoder().RequestClaims(x.RequestBody()).User.Value == user {
+			rows = append(rows, table.ShortColumns.Apply(x))
 		}
 	}
-	if count > 0 {
-		w.result.Remains = append(w.result.Remains, strutil.Count(count, "request")+" with this user only as a number "+
-			"in the body: search the anonymous requests for that number, and erase the user's by id")
-	}
-	return nil
+	return w.keep(ctx, rows, KeptNumericUser)
 }

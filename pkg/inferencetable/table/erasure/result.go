@@ -21,8 +21,8 @@ type Result struct {
 	Scores int `json:"scores,omitempty"`
 	// Remains describes the places where copies may still exist, such as locked object versions.
 	Remains []string `json:"remains,omitempty"`
-	// Kept lists the exchanges that are linked to erased ones and were not erased, the oldest first. A repeated erasure
-	// no longer finds them.
+	// Kept lists the exchanges that were not erased, although they may have the same data. A repeated erasure no longer
+	// finds those that were linked to an erased one.
 	Kept []KeptExchange `json:"kept,omitempty"`
 	// Anonymous counts the remaining rows without a user or session ID, which may still hold the person's data. It covers
 	// the erasure's namespace, team and period, and is sorted by namespace and service.
@@ -56,7 +56,7 @@ func (r *Result) AcceptsAnonymous() bool {
 	return !slices.ContainsFunc(r.Anonymous, func(rows AnonymousRows) bool { return !rows.IsAccepted })
 }
 
-// KeptExchange identifies an exchange that was not erased, but is linked to an erased one and may share its content.
+// KeptExchange identifies an exchange that was not erased, but may have the data that the erasure was meant for.
 type KeptExchange struct {
 	Namespace     string          `json:"namespace,omitempty"`
 	Service       string          `json:"service,omitempty"`
@@ -66,17 +66,30 @@ type KeptExchange struct {
 	Reason        KeptReason      `json:"reason"`
 }
 
-// KeptReason says why an erasure did not follow a link.
+// NewKeptExchange returns the report of a row that was kept.
+func NewKeptExchange(x *table.Exchange, reason KeptReason) KeptExchange {
+	return KeptExchange{
+		Namespace: x.Namespace, Service: x.Service, Component: x.Component,
+		CorrelationID: x.CorrelationID, Time: x.Time, Reason: reason,
+	}
+}
+
+// KeptReason says what a kept exchange has to do with the erasure.
 type KeptReason string
 
 // Values of KeptReason.
 const (
 	KeptOuterHop  KeptReason = "an outer hop"
+	KeptInnerHop  KeptReason = "an inner hop"
+	KeptLaterTurn KeptReason = "a later turn of a history that the model server has stored"
 	KeptCandidate KeptReason = "a candidate for a hop"
 	KeptOtherTeam KeptReason = "a hop or a copy in another namespace or team"
 	KeptOtherUser KeptReason = "a hop or a GET that names another user"
 	// KeptIndirect is for an exchange that is reachable only through a kept exchange, or through too many links.
 	KeptIndirect KeptReason = "linked only indirectly"
+	// KeptUndecodedText and KeptNumericUser are for rows that would match if this release had stored them.
+	KeptUndecodedText KeptReason = "an older row that has the text in a charset or a form that was not decoded"
+	KeptNumericUser   KeptReason = "an older row that has this user only as a number in its body"
 )
 
 // Add merges the result of one step of an erasure into r, without duplicates in Remains and Unreadable.

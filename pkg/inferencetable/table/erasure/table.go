@@ -11,6 +11,8 @@ SPDX-License-Identifier: Apache-2.0
 //   - the GETs of their responses;
 //   - the inner hops of derived exchanges, and of all matches of an erasure by user or session.
 //
+// An erasure by text only reports the hops of its matches, and the later turns of stored histories.
+//
 // Clients choose the IDs of these links, so nothing is erased in another namespace or team. Whatever depends on a row
 // is erased before that row, so that a second run finds all that an interrupted one has left.
 package erasure

@@ -55,7 +55,9 @@ type walker struct {
 	// matchedTraces counts the anonymous matches in each trace that has a match, as findRelated expects. Every count is 0,
 	// because only an erasure by user or session fills the map.
 	matchedTraces map[string]int
-	hasScores     bool
+	// histories holds the matches of a text that a model server may have stored for later turns.
+	histories storedHistories
+	hasScores bool
 	// scoreTargets counts the rows whose scores have been erased.
 	scoreTargets int
 
@@ -92,11 +94,17 @@ func (w *walker) walk(ctx context.Context) error {
 	err := w.readBatches(ctx, w.request.Filter, &w.unreadable, func(matches []*table.Exchange) error {
 		w.newestMatch = cmp.Or(w.newestMatch, new(matches[0].Time))
 		w.noteRelatedIDs(matches)
+		if w.request.Filter.HasWords() {
+			w.histories.addMatches(w.TeamBy, matches)
+		}
 		w.isLarge = w.isLarge || isFull(matches)
 		return w.follow(ctx, matches, 0)
 	})
 	if err == nil && w.isLarge {
 		err = w.followDerivedOfAllMatches(ctx)
+	}
+	if err == nil {
+		err = w.keepLaterTurns(ctx)
 	}
 	if err != nil {
 		return err
@@ -120,9 +128,6 @@ func (w *walker) follow(ctx context.Context, rows []*table.Exchange, depth int) 
 	// Follow the hops of the separately stored requests and responses (others) too, because only a response carries the
 	// response ID. Use two passes, because package hop would confuse two rows with the same key.
 	for _, part := range [][]*table.Exchange{rows, others} {
-		if isMatchOfUser := depth == 0 && w.matcher.HasIdentity(); !isMatchOfUser {
-			part = slices.DeleteFunc(slices.Clone(part), func(x *table.Exchange) bool { return x.DerivedFrom == "" })
-		}
 		if err := w.followHops(ctx, part, depth); err != nil {
 			return err
 		}
@@ -192,9 +197,17 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 	return split.NewSet(w.TeamBy, others).Rows(), nil
 }
 
-// followHops erases the rows that downstream services logged for the same requests, such as a model behind a gateway.
-// It reads all links first, because a deletion could make an ambiguous link look unique.
+// followHops erases the rows that downstream services logged for the same requests, such as a model behind a gateway, if
+// the request is a user's or a copy. For another match of a text, it only reports them. It reads all links first, because
+// a deletion could make an ambiguous link look unique.
 func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth int) error {
+	takesInnerHops := func(x *table.Exchange) bool {
+		return x.DerivedFrom != "" || (depth == 0 && w.matcher.HasIdentity())
+	}
+	if isMatchOfText := depth == 0 && w.request.Filter.HasWords(); !isMatchOfText {
+		rows = slices.DeleteFunc(slices.Clone(rows), func(x *table.Exchange) bool { return !takesInnerHops(x) })
+	}
+
 	// levels groups the inner hops by their position in the chain.
 	levels := make(map[int][]*table.Exchange)
 	for some := range slices.Chunk(rows, chainRows) {
@@ -214,7 +227,7 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 		for i, chain := range chains {
 			taken := []*table.Exchange{some[i]}
 			for level, x := range chain.Inner() {
-				if w.mayErase(taken, x) {
+				if takesInnerHops(some[i]) && w.mayErase(taken, x) {
 					taken = append(taken, x)
 					levels[chain.Index+level] = append(levels[chain.Index+level], x)
 				}
@@ -260,6 +273,8 @@ func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.E
 		return KeptOuterHop
 	case namesOtherUser(x, erased):
 		return KeptOtherUser
+	case hop.Contains(chain.Inner(), x) && hop.Fit(erased, x):
+		return KeptInnerHop
 	default:
 		return KeptIndirect
 	}
@@ -284,16 +299,16 @@ func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) er
 
 // keep records linked rows as not erased. Another link may still erase them later.
 func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason KeptReason) error {
+	if w.isKeptFull {
+		return nil
+	}
 	rows, err := w.withoutMatches(ctx, w.withoutOpen(rows))
 	for _, x := range rows {
 		if len(w.kept) == maxKept {
 			w.isKeptFull = true
 			break
 		}
-		w.kept[hop.NewRef(x)] = KeptExchange{
-			Namespace: x.Namespace, Service: x.Service, Component: x.Component,
-			CorrelationID: x.CorrelationID, Time: x.Time, Reason: reason,
-		}
+		w.kept[hop.NewRef(x)] = NewKeptExchange(x, reason)
 	}
 	return err
 }
