@@ -86,7 +86,8 @@ func (s Score) Validate() error {
 	case s.Exchange == "" || len(s.Exchange) > MaxScoreExchangeBytes || !utf8.ValidString(s.Exchange):
 		return Invalidf("invalid exchange: give the correlation ID, the response ID or the request ID of the exchange")
 	case !scoreNamePattern.MatchString(s.Name):
-		return Invalidf("invalid name %.100q: use a letter and up to 62 letters, digits, dots, dashes or underscores", s.Name)
+		return Invalidf("invalid name %.100q: use a letter and up to 62 letters, digits, dots, dashes or underscores. "+
+			"Only ASCII letters are allowed", s.Name)
 	case s.Value == nil && s.Label == "":
 		return Invalidf("missing value: give a number as value, or a text as label")
 	case s.Value != nil && (math.IsNaN(*s.Value) || math.Abs(*s.Value) > MaxScoreValue):

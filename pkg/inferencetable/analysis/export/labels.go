@@ -73,6 +73,9 @@ func readLabels(in io.Reader, maxBytes int64) (*Labels, error) {
 			return nil, err
 		}
 		for i, cell := range row.Cells {
+			if err := spreadsheet.CheckCalculated(cell); err != nil && labels.header[i] != "" {
+				return nil, fmt.Errorf("line %d, column %.100q: %w", row.Line, labels.header[i], err)
+			}
 			labels.columns[i].convert(sheet, cell, labels.count(), row.Line)
 		}
 		if err := labels.add(row.Cells, &text); err != nil {

@@ -21,8 +21,9 @@ import (
 // bytesPerCell is the memory of a cell without its text.
 const bytesPerCell = 16
 
-var errNotCalculated = errors.New("its formula has not been calculated: " +
-	"recalculate and save the workbook in a spreadsheet program, or write values")
+// notCalculated stands for a formula without a result. That is an error only in a cell that is read, because pandas saves
+// any text that begins with = as a formula. See [CheckCalculated].
+const notCalculated = "#NOT_CALCULATED!"
 
 // cellReader holds what the sheets of a workbook share. It reads a sheet in one pass. The iterator of package excelize
 // is ten times slower, holds the sheet's XML in memory, and hides merged cells and formulas.
@@ -107,7 +108,7 @@ func (r *cellReader) readCell(m *markup) (string, error) {
 	case m.err != nil:
 		return "", m.err
 	case hasFormula && (!hasResult || (value == "" && kind != "str") || (value == "0" && r.isStale)):
-		return "", errNotCalculated
+		return notCalculated, nil
 	case value == "", kind == "inlineStr", kind == "str":
 		return value, nil
 	case kind == "s":

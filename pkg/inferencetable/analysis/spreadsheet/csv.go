@@ -70,13 +70,16 @@ func readCSV(file *io.SectionReader, separator rune) iter.Seq2[Row, error] {
 var errNotUTF8 = errors.New(`the file is not in UTF-8: save it as "CSV UTF-8", or as .xlsx`)
 
 // tidyReader removes what package csv refuses or misreads: spaces outside the quotes of a cell, and a carriage return
-// that ends a line alone.
+// that ends a line alone. It also limits a line, which that package reads whole.
 type tidyReader struct {
 	text      io.Reader
 	separator byte
 	// previous is the last byte that was not a dropped space, or 0 at the start.
 	previous byte
 	isQuoted bool
+	// lineBreaks counts all line breaks so far, and linesBefore those before the current line, which can quote some.
+	lineBreaks, linesBefore int
+	lineBytes, lineCells    int
 }
 
 func (t *tidyReader) Read(p []byte) (int, error) {
@@ -99,7 +102,29 @@ func (t *tidyReader) Read(p []byte) (int, error) {
 		case char == '\r':
 			char = '\n'
 		}
+		if err := t.count(char); err != nil {
+			return len(kept), err
+		}
 		kept = append(kept, char)
 	}
 	return len(kept), err
+}
+
+// count adds a byte to the current line.
+func (t *tidyReader) count(char byte) error {
+	if char == '\n' {
+		t.lineBreaks++
+	}
+	switch {
+	case char == '\n' && !t.isQuoted:
+		t.linesBefore, t.lineBytes, t.lineCells = t.lineBreaks, 0, 0
+		return nil
+	case char == t.separator && !t.isQuoted:
+		t.lineCells++
+	}
+	if t.lineBytes++; t.lineBytes > MaxLineBytes || t.lineCells >= maxLineCells {
+		return fmt.Errorf("line %d: it exceeds %d MiB or %d cells: shorten it, or close its quotes",
+			t.linesBefore+1, MaxLineBytes>>20, maxLineCells)
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ package spreadsheet
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"strconv"
@@ -22,6 +23,7 @@ import (
 // allocates for each one.
 type markup struct {
 	reader *gosax.Reader
+	source *tokenLimiter
 	// name is that of the current tag, without a namespace. An empty element has a start and an end.
 	name, attributes []byte
 	isStart          bool
@@ -34,18 +36,41 @@ type markup struct {
 	isText, isPhonetic bool
 }
 
+var errCellTooLong = fmt.Errorf("a cell exceeds %d MiB: shorten it, or remove its column", MaxLineBytes>>20)
+
+// tokenLimiter ends the reading of a text or a tag that is too long, because package gosax buffers each one whole.
+type tokenLimiter struct {
+	part io.Reader
+	// tokenBytes is how much has been read for the current token.
+	tokenBytes int
+	isExceeded bool
+}
+
+func (l *tokenLimiter) Read(p []byte) (int, error) {
+	if l.isExceeded = l.tokenBytes > MaxLineBytes; l.isExceeded {
+		return 0, errCellTooLong
+	}
+	n, err := l.part.Read(p)
+	l.tokenBytes += n
+	return n, err
+}
+
 func newMarkup(part io.Reader) *markup {
-	reader := gosax.NewReaderSize(part, 64<<10)
+	source := &tokenLimiter{part: part}
+	reader := gosax.NewReaderSize(source, 64<<10)
 	reader.EmitSelfClosingTag = true
-	return &markup{reader: reader}
+	return &markup{reader: reader, source: source}
 }
 
 // next moves to the next tag. It returns false at the end, and after an error.
 func (m *markup) next() bool {
 	for m.err == nil {
 		var event gosax.Event
+		m.source.tokenBytes = 0
 		event, m.err = m.reader.Event()
 		switch kind := event.Type(); {
+		case len(m.text) > MaxLineBytes || m.source.isExceeded:
+			m.err = errCellTooLong
 		case kind == gosax.EventStart, kind == gosax.EventEnd:
 			m.enter(event)
 			return true

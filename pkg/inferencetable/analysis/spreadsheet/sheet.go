@@ -20,6 +20,13 @@ import (
 // sampleRows is the number of leading rows in which the header and the separator are looked for.
 const sampleRows = 100
 
+const (
+	// MaxLineBytes bounds a line of a text file, and a cell of a workbook. Excel's cells have up to 32,767 characters.
+	MaxLineBytes = 4 << 20
+	// maxLineCells bounds the cells in a line of CSV, which take memory even if they are empty. Excel has 16,384 columns.
+	maxLineCells = 100_000
+)
+
 // ErrEmpty means that a file has no cell with a value.
 var ErrEmpty = errors.New("the file is empty")
 

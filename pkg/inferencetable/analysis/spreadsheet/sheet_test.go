@@ -6,10 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package spreadsheet
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"golang.org/x/text/encoding/unicode"
@@ -149,6 +151,41 @@ func TestTime(t *testing.T) {
 			if got != want {
 				t.Errorf("%s: got %s, want %s", cells, got, want)
 			}
+		}
+	}
+}
+
+func TestLimitOfALine(t *testing.T) {
+	const start = "a,b\n\"two\nlines\",1\n"
+	for line, isValid := range map[string]bool{
+		strings.Repeat("x", MaxLineBytes-2) + ",1":      true,
+		strings.Repeat("x", MaxLineBytes-1) + ",1":      false,
+		`"` + strings.Repeat("x\n", MaxLineBytes/2):     false,
+		strings.Repeat(",", maxLineCells-1):             true,
+		strings.Repeat(",", maxLineCells):               false,
+		`"` + strings.Repeat(",", maxLineCells) + `",1`: true,
+	} {
+		if got := dump(start + line + "\n"); strings.Contains(got, "line 4: it exceeds") == isValid {
+			t.Errorf("a line of %d bytes that begins with %.5q: got %.200s", len(line), line, got)
+		}
+	}
+}
+
+func TestLimitOfACell(t *testing.T) {
+	run := func(bytes int) string { return "<r><t>" + strings.Repeat("x", bytes) + "</t></r>" }
+	unfinished := "<t>" + strings.Repeat("x", 3*MaxLineBytes)
+	for i, test := range []struct {
+		text io.Reader
+		want error
+	}{
+		{strings.NewReader(run(MaxLineBytes)), nil},
+		{strings.NewReader(run(MaxLineBytes/2) + run(MaxLineBytes/2+1)), errCellTooLong},
+		// The limit must apply before the end of the text.
+		{io.MultiReader(strings.NewReader(unfinished), iotest.ErrReader(io.ErrClosedPipe)), errCellTooLong},
+	} {
+		part := io.MultiReader(strings.NewReader(`<c t="inlineStr"><is>`), test.text, strings.NewReader("</is></c>"))
+		if _, err := new(cellReader).readRows(part); !errors.Is(err, test.want) {
+			t.Errorf("cell %d: got the error %v, want %v", i, err, test.want)
 		}
 	}
 }

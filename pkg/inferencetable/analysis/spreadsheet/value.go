@@ -114,13 +114,21 @@ func (s *Sheet) decideMark(cell string, column int) decimalmark.Set {
 	return decimalmark.Decide(cell, cmp.Or(s.separator, ','), inColumn, inTable)
 }
 
-// CheckResult fails for what a spreadsheet program saves in place of a formula that has failed.
+// CheckCalculated fails for a formula without a result. Call it, or [CheckResult], for each cell whose value is used.
+func CheckCalculated(cell string) error {
+	if cell == notCalculated {
+		return errors.New("its formula has not been calculated: write a value, or calculate it in a spreadsheet program")
+	}
+	return nil
+}
+
+// CheckResult is [CheckCalculated], and also fails for what a spreadsheet program saves for a formula that has failed.
 func CheckResult(cell string) error {
 	switch cell {
 	case "#N/A", "#DIV/0!", "#VALUE!", "#REF!", "#NAME?", "#NUM!", "#NULL!", "#SPILL!", "#CALC!":
 		return fmt.Errorf("%s is the error of a formula: correct or empty the cell", cell)
 	default:
-		return nil
+		return CheckCalculated(cell)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // openWorkbook returns the visible sheet that has a key in its header, or else the only one that has a table.
 func openWorkbook(file *io.SectionReader, keys []string) (*Sheet, error) {
 	sheets, names, err := readWorkbook(file, keys)
-	if errors.Is(err, errWorkbookTooLarge) || errors.Is(err, errNotCalculated) {
+	if errors.Is(err, errWorkbookTooLarge) || errors.Is(err, errCellTooLong) {
 		return nil, err
 	}
 	if err != nil {
@@ -43,7 +43,13 @@ func openWorkbook(file *io.SectionReader, keys []string) (*Sheet, error) {
 	case 0:
 		return nil, ErrEmpty
 	case 1:
-		return sheets[best[0]].Sheet, nil
+		sheet := sheets[best[0]].Sheet
+		for i, name := range sheet.Header {
+			if err := CheckCalculated(name); err != nil {
+				return nil, fmt.Errorf("line %d, the name of column %d: %w", sheet.HeaderLine, i+1, err)
+			}
+		}
+		return sheet, nil
 	default:
 		return nil, fmt.Errorf("the sheets %q and %q both have a table: hide or delete all sheets but one",
 			names[best[0]], names[best[1]])

@@ -175,7 +175,7 @@ func TestFormulaNeedsAResult(t *testing.T) {
 	check(t, book.SetCellStr("Sheet1", "A1", "id"), book.SetCellFormula("Sheet1", "A2", "1/2"))
 	packed, err := book.WriteToBuffer()
 	check(t, err)
-	if got, want := dump(packed.String()), `sheet "Sheet1": cell A2: its formula`; !strings.HasPrefix(got, want) {
+	if got, want := dump(packed.String()), notCalculated; !strings.Contains(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 
@@ -190,7 +190,9 @@ func TestFormulaNeedsAResult(t *testing.T) {
 		{`<c><f>1/2</f><v>0.5</v></c><c><v>0</v></c><c/>`, true, true},
 	} {
 		reader := cellReader{isStale: test.isStale}
-		if _, err := reader.readRows(strings.NewReader(test.cell)); (err == nil) != test.isValid {
+		rows, err := reader.readRows(strings.NewReader("<row>" + test.cell + "<c><v>1</v></c></row>"))
+		check(t, err)
+		if err := CheckResult(rows[0].Cells[0]); (err == nil) != test.isValid {
 			t.Errorf("%+v: got the error %v", test, err)
 		}
 	}

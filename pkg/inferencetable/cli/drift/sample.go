@@ -123,6 +123,9 @@ func isCaption(loaded map[int][]rows.Cell, columns []drift.WantedColumn) bool {
 
 // parse converts a cell. In a numeric column, it accepts all spellings of a number, a boolean and a time.
 func (s *recordSample) parse(text string, column drift.WantedColumn) (cell rows.Cell, err error) {
+	if err := spreadsheet.CheckCalculated(text); err != nil {
+		return rows.Cell{}, err
+	}
 	if err := spreadsheet.CheckResult(text); err != nil && column.IsNumeric && !drift.IsMissingMark(text) {
 		return rows.Cell{}, err
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 )
 
-// maxFileBytes bounds --file, and with it the memory for a pipe, for one line, and for finding repeated scores.
+// maxFileBytes bounds --file, and with it the memory for a pipe, and for finding repeated scores.
 const maxFileBytes = 256 << 20
 
 var (
@@ -38,7 +38,12 @@ func makeRereadable(input io.Reader) (*io.SectionReader, error) {
 // fromFile returns the scores in a file, and the names of the columns that it ignores. It reads JSON lines if the text
 // starts with "{", and otherwise a spreadsheet. reviewed is the value of --column.
 func fromFile(file *io.SectionReader, reviewed []string) (scores source, ignored []string, err error) {
-	if startsWithObject(bufio.NewReader(spreadsheet.Text(file))) {
+	text := bufio.NewReader(spreadsheet.Text(file))
+	first := nextNonSpace(text)
+	if first == '[' && nextNonSpace(text) == '{' {
+		return nil, nil, errors.New("it is a JSON array: write each score on a line of its own, as jq -c '.[]' does")
+	}
+	if first == '{' {
 		if len(reviewed) > 0 {
 			return nil, nil, errors.New("it has JSON lines, which have no columns: remove --column")
 		}
@@ -51,25 +56,26 @@ func fromFile(file *io.SectionReader, reviewed []string) (scores source, ignored
 	case err != nil:
 		return nil, nil, err
 	case len(reviewed) > 0:
-		scores, err = fromReview(sheet, reviewed)
-		return scores, nil, err
+		return fromReview(sheet, reviewed)
 	default:
 		return fromSheet(sheet)
 	}
 }
 
-func startsWithObject(reader *bufio.Reader) bool {
+// nextNonSpace returns 0 at the end of the text.
+func nextNonSpace(reader *bufio.Reader) rune {
 	for {
 		if char, _, err := reader.ReadRune(); err != nil || !unicode.IsSpace(char) {
-			return char == '{'
+			return char
 		}
 	}
 }
 
 func readJSONLines(reader io.Reader, visit func(entry) error) error {
 	lines := bufio.NewScanner(reader)
-	lines.Buffer(nil, maxFileBytes+1)
-	for number := 1; lines.Scan(); number++ {
+	lines.Buffer(nil, spreadsheet.MaxLineBytes+len("\n"))
+	number := 1
+	for ; lines.Scan(); number++ {
 		if len(bytes.TrimSpace(lines.Bytes())) == 0 {
 			continue
 		}
@@ -80,6 +86,10 @@ func readJSONLines(reader io.Reader, visit func(entry) error) error {
 		if err != nil {
 			return fmt.Errorf("line %d: %w", number, err)
 		}
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		return fmt.Errorf("line %d: it exceeds %d MiB: write each score on a line of its own",
+			number, spreadsheet.MaxLineBytes>>20)
 	}
 	return lines.Err()
 }

@@ -56,13 +56,23 @@ func (s source) withDefaults(defaults table.Score) source {
 	}
 }
 
-// check counts the scores. It fails for an invalid score, and for one that would overwrite an earlier one.
+// check counts the scores. It fails for an invalid score, for one that would overwrite an earlier one, and for names that
+// differ only in case, which would divide one score between two columns.
 func (s source) check() (count int, err error) {
 	// Only hashes are kept. A collision is unlikely, would only refuse the file, and would not recur in the next run.
 	seed, seen := maphash.MakeSeed(), make(map[uint64]struct{})
+	spellings := make(map[string]string)
 	err = s(func(score entry) error {
 		if err := cmp.Or(score.Validate(), score.CheckTime(time.Now())); err != nil {
 			return err
+		}
+		switch spelling, isKnown := spellings[strings.ToLower(score.Name)]; {
+		case !isKnown:
+			name := strings.Clone(score.Name) // It would keep the whole line in memory.
+			spellings[strings.ToLower(name)] = name
+		case spelling != score.Name:
+			return fmt.Errorf("the score names %s and %s differ only in case: spell them alike, or rename one",
+				spelling, score.Name)
 		}
 		key := maphash.Comparable(seed, [...][3]string{{score.Exchange, score.Name, score.ID}, score.hop})
 		if _, isSeen := seen[key]; isSeen {

@@ -28,7 +28,7 @@ type missingColumnError struct {
 
 func (e *missingColumnError) Error() string {
 	added := slices.DeleteFunc(slices.Clone(e.header), func(name string) bool {
-		return name == "" || export.IsListColumn(name, e.attributes)
+		return name == "" || export.IsListColumn(name, e.attributes) || isExplanation(name)
 	})
 	if len(added) == 0 {
 		return "it is a list of requests without an added column: add one with your scores, and name it with --column"
@@ -36,21 +36,34 @@ func (e *missingColumnError) Error() string {
 	return "it is a list of requests: name each column of scores with --column. The added columns are " + listColumns(added)
 }
 
+// isExplanation reports whether a column has a name for comments, in any spelling.
+func isExplanation(column string) bool {
+	name := strings.ToLower(strings.ReplaceAll(column, " ", "_"))
+	return name == explanationColumn || strings.HasSuffix(name, "_"+explanationColumn)
+}
+
 // reviewColumn is a column that a reviewer has added to a list of requests.
 type reviewColumn struct {
 	index int
 	name  string
+	// explanation is the index of the column with the comments, or -1.
+	explanation int
 	// hasLabels means that a cell is neither a number nor a boolean. Beside "maybe", "no" is a label too.
 	hasLabels bool
 }
 
-// fromReview returns a score for each cell of the named columns that is not empty.
-func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
+// fromReview returns a score for each cell of the named columns that is not empty, and the columns of comments that
+// belong to none of them.
+func fromReview(sheet *spreadsheet.Sheet, names []string) (scores source, ignored []string, err error) {
 	key, columns, err := findReviewColumns(sheet.Header, names)
-	if err != nil {
-		return nil, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
+	if err == nil {
+		ignored, err = findExplanations(sheet.Header, columns)
 	}
-	hopOf := findHop(sheet.Header)
+	if err != nil {
+		return nil, nil, fmt.Errorf("line %d: %w", sheet.HeaderLine, err)
+	}
+	hopColumns := findHopColumns(sheet.Header)
+	identifying := append([]int{key}, hopColumns...)
 	err = visitRows(sheet, func(cells []string) error {
 		for _, column := range columns {
 			cell := cells[column.index]
@@ -65,9 +78,21 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
 				if cells[column.index] == "" {
 					continue
 				}
+				for _, index := range identifying {
+					if err := checkCalculated(sheet, cells, index); err != nil {
+						return err
+					}
+				}
 				score, err := column.parse(sheet, cells[column.index])
-				if score.Exchange = usage.ParseCSVCell(cells[key]); err == nil {
-					err = visit(entry{score, hopOf(cells)})
+				score.Exchange = usage.ParseCSVCell(cells[key])
+				if column.explanation >= 0 {
+					if err := checkCalculated(sheet, cells, column.explanation); err != nil {
+						return err
+					}
+					score.Explanation = cells[column.explanation]
+				}
+				if err == nil {
+					err = visit(entry{score, readHop(cells, hopColumns)})
 				}
 				if err != nil {
 					return fmt.Errorf("column %s: %w", column.name, err)
@@ -75,26 +100,67 @@ func fromReview(sheet *spreadsheet.Sheet, names []string) (source, error) {
 			}
 			return nil
 		})
-	}, err
+	}, ignored, err
 }
 
-// findHop returns a function that reads the hop of a row. Unless the header has all of the download's columns for it, a
-// column such as service may mean something else, and the hop is empty.
-func findHop(header []string) func(cells []string) hop {
+func checkCalculated(sheet *spreadsheet.Sheet, cells []string, index int) error {
+	if err := spreadsheet.CheckCalculated(cells[index]); err != nil {
+		return fmt.Errorf("column %.100s: %w", sheet.Header[index], err)
+	}
+	return nil
+}
+
+// findExplanations gives each column its comments: NAME_explanation, or else explanation if it is the only one. It
+// returns the columns of comments that are left.
+func findExplanations(header []string, columns []*reviewColumn) (ignored []string, err error) {
+	isUsed := make(map[int]bool)
+	for _, column := range columns {
+		isUsed[column.index] = true
+	}
+	for _, column := range columns {
+		names := []string{column.name + "_" + explanationColumn}
+		if len(columns) == 1 {
+			names = append(names, explanationColumn)
+		}
+		respelled, err := spreadsheet.Respell(header, names)
+		if err != nil {
+			return nil, err
+		}
+		column.explanation = -1
+		for _, name := range names {
+			if index := slices.Index(respelled, name); index >= 0 && !isUsed[index] {
+				column.explanation, isUsed[index] = index, true
+				break
+			}
+		}
+	}
+	for i, name := range header {
+		if isExplanation(name) && !isUsed[i] && !export.IsListColumn(name, nil) {
+			ignored = append(ignored, name)
+		}
+	}
+	return ignored, nil
+}
+
+// findHopColumns returns the index of each of hopFields. Unless the header has all of them, as a download does, a column
+// such as service may mean something else, and it returns nil.
+func findHopColumns(header []string) []int {
 	header, _ = spreadsheet.Respell(header, hopFields[:]) // An ambiguous header has no hop.
 	var columns []int
 	for _, field := range hopFields {
 		columns = append(columns, slices.Index(header, field))
 	}
 	if slices.Contains(columns, -1) {
-		columns = nil
+		return nil
 	}
-	return func(cells []string) (h hop) {
-		for i, column := range columns {
-			h[i] = usage.ParseCSVCell(cells[column])
-		}
-		return h
+	return columns
+}
+
+func readHop(cells []string, columns []int) (h hop) {
+	for i, column := range columns {
+		h[i] = usage.ParseCSVCell(cells[column])
 	}
+	return h
 }
 
 func findReviewColumns(header, names []string) (key int, columns []*reviewColumn, err error) {

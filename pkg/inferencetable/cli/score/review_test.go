@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package score
 
 import (
+	"errors"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -117,5 +119,70 @@ func TestReviewScoresTheHopOfItsRow(t *testing.T) {
 		clitest.CheckResult(t, run(file, "score -f - --column both --column one"+flags), 0, "Attached 3 of 3")
 		clitest.CheckResult(t, run("", "find --where component=transformer"), 0, "both=1  one=3\n")
 		clitest.CheckResult(t, run("", "find --where component=predictor"), 0, "both=2\n")
+	}
+}
+
+func TestCommentsOfAReview(t *testing.T) {
+	for _, test := range []struct {
+		header, flags string
+		// want has the explanations of the scores grade and tone.
+		want, wantNote string
+	}{
+		{"grade,tone,explanation,x", "--column grade", `"first"`, ""},
+		{"Grade,tone,x,Grade Explanation", "--column grade", `"second"`, ""},
+		{"grade,tone,explanation,grade_explanation", "--column grade", `"second"`, `ignored: "explanation"`},
+		{"grade,tone,tone_explanation,grade_explanation", "--column grade --column tone", `"second" "first"`, ""},
+		{"grade,tone,explanation,x", "--column grade --column tone", "", `ignored: "explanation"`},
+		{"grade,tone,x,grade_explanation", "--column grade --column grade_explanation", "", ""},
+	} {
+		_, run := newTable(t)
+		file := "correlation_id," + test.header + "\nexchange-1,1,kind,first,second\nexchange-2,,,unrated,\n"
+		clitest.CheckResult(t, run(file, "score -f - "+test.flags), 0, test.wantNote)
+		var got []string
+		for _, match := range explanationField.FindAllStringSubmatch(run("", "find -o json").Stdout, -1) {
+			got = append(got, match[1])
+		}
+		if strings.Join(got, " ") != test.want {
+			t.Errorf("%+v: got the explanations %s", test, got)
+		}
+	}
+}
+
+var explanationField = regexp.MustCompile(`"explanation":("\w+")`)
+
+func TestFormulaWithoutAResultFailsOnlyWhereItIsRead(t *testing.T) {
+	header := []any{"correlation_id", "input", "grade", "explanation"}
+	for cell, want := range map[string]string{
+		"B2": "", "C1": "the name of column 3", "A2": "column correlation_id", "C2": "column grade", "D2": "column explanation",
+	} {
+		book := excelize.NewFile()
+		_, err := book.NewSheet("Summary")
+		err = errors.Join(err, book.SetCellFormula("Summary", "A1", "1+1"), book.SetSheetRow("Sheet1", "A1", &header),
+			book.SetSheetRow("Sheet1", "A2", &[]any{"exchange-1", "Hello", 1, "Good"}),
+			book.SetCellValue("Sheet1", cell, nil), book.SetCellFormula("Sheet1", cell, "== Notes ==="))
+		packed, packErr := book.WriteToBuffer()
+		if err := errors.Join(err, packErr); err != nil {
+			t.Fatal(err)
+		}
+		_, run := newTable(t)
+		if result := run(packed.String(), "score -f - --column grade"); want == "" {
+			clitest.CheckResult(t, result, 0, "Attached 1 of 1")
+		} else {
+			clitest.CheckResult(t, result, 2, want, "has not been calculated")
+		}
+	}
+}
+
+func TestErrorsOfAFileNameTheirCause(t *testing.T) {
+	_, run := newTable(t)
+	const header = "exchange,name,value\nexchange-1,quality,1\n"
+	for file, want := range map[string]string{
+		header + "exchange-2,Quality,1":                  "line 3: the score names quality and Quality differ only in case",
+		header + "exchange-2,Qualität,1":                 "Only ASCII letters",
+		header + strings.Repeat("x", 5<<20):              "line 3: it exceeds 4 MiB",
+		"\n{" + strings.Repeat(" ", 5<<20):               "line 2: it exceeds 4 MiB",
+		`[ {"exchange": "exchange-1", "name": "grade"}]`: "JSON array",
+	} {
+		clitest.CheckResult(t, run(file, "score -f -"), 2, want)
 	}
 }

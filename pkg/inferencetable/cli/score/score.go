@@ -50,10 +50,13 @@ replaces the earlier score, unless you give another --id.
 name, and value or label. exchange is a correlation, response or request ID. The
 fields explanation, source, id and time are optional, and take precedence over the
 flags. A time without a zone is in UTC. Nothing is sent unless the whole file is
-valid. It may have up to 256 MiB, and a workbook up to 128 MiB.
+valid. It may have up to 256 MiB, a workbook up to 128 MiB, and a line or a cell
+up to 4 MiB.
 
 With --column, the file is a list of requests from find -o xlsx, find -o csv or the
 web UI, to which you have added that column. Each cell with a value becomes a score.
+Its explanation is in the column NAME_explanation, or with a single --column also
+in the column explanation.
 
 The exit status is 1 if an ID matches no request, or several. The server keeps
 such a score hidden for up to 14 days, in case its request still arrives.

@@ -15,9 +15,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-const exchangeColumn = "exchange"
+const (
+	exchangeColumn    = "exchange"
+	explanationColumn = "explanation"
+)
 
-var scoreColumns = []string{exchangeColumn, "name", "value", "label", "explanation", "source", "id", "time"}
+var scoreColumns = []string{exchangeColumn, "name", "value", "label", explanationColumn, "source", "id", "time"}
 
 // fromSheet returns the scores of a sheet with one score in each row, and the names of its other columns.
 func fromSheet(sheet *spreadsheet.Sheet) (scores source, ignored []string, err error) {
@@ -67,6 +70,9 @@ func parseRow(sheet *spreadsheet.Sheet, header, cells []string) (score table.Sco
 		if cell == "" {
 			continue
 		}
+		if err := spreadsheet.CheckCalculated(cell); err != nil && slices.Contains(scoreColumns, header[i]) {
+			return score, fmt.Errorf("invalid %s: %w", header[i], err)
+		}
 		switch header[i] {
 		case exchangeColumn:
 			score.Exchange = cell
@@ -77,7 +83,7 @@ func parseRow(sheet *spreadsheet.Sheet, header, cells []string) (score table.Sco
 				return score, fmt.Errorf("invalid label: %w", err)
 			}
 			score.Label = cell
-		case "explanation":
+		case explanationColumn:
 			score.Explanation = cell
 		case "source":
 			score.Source = table.ScoreSource(strings.ToLower(cell))
