@@ -34,10 +34,14 @@ write_manifest() {
 # KServe's users need no second InferenceService, so its files are released apart from the rest.
 write_manifest release config/!(*inferenceservice*).yaml
 write_manifest inferenceservice config/*inferenceservice*.yaml
-for component in llminferenceservice monitoring table; do
+for component in llminferenceservice monitoring table-volume; do
   write_manifest "$component" "config/$component"
 done
-write_manifest table-direct config/table/table.yaml config/table-direct
+# Never release table.yaml or table-direct.yaml again. They had the claim and the Trigger, which Argo CD and Flux would
+# prune if a file of that name lacked them.
+write_manifest table-server config/table
+write_manifest table-server-direct config/table config/table-direct
+write_manifest sample-table-trigger samples/table
 write_manifest sample-deployment samples/deployment
 write_manifest sample-judge samples/judge/cluster.yaml
 write_manifest sample-gate samples/gate/{rbac,job}.yaml

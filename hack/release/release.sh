@@ -52,7 +52,7 @@ package_charts() {
   cp -r charts "$work_dir"
   mkdir "$work_dir/charts/sidenote/manifests"
   cp dist/{release,inferenceservice}.yaml "$work_dir/charts/sidenote/manifests"
-  sed -n 's/^ *image: //p' dist/table.yaml >"$work_dir/charts/sidenote-table/image.txt"
+  sed -n 's/^ *image: //p' dist/table-server.yaml >"$work_dir/charts/sidenote-table/image.txt"
   for chart in "$work_dir"/charts/*; do
     cp LICENSE "$chart"
     helm package --version="${VERSION#v}" --app-version="$VERSION" --destination=dist "$chart"

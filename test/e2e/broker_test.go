@@ -190,7 +190,7 @@ func TestCheckOneBlockedSidecar(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
 	ns.createAsyncBroker()
-	ns.applyManifest("table.yaml")
+	ns.applyTable()
 	ns.kubectl("delete", "networkpolicy/sidenote-table")
 	ns.kubectl("patch", "service/sidenote-table", "--type=json", "--patch",
 		`[{"op": "replace", "path": "/spec/ports/0/targetPort", "value": 8081}]`)

@@ -34,7 +34,7 @@ func TestTableChart(t *testing.T) {
 	ns := newTestNamespace(t)
 	shell := newCheckoutShell(t)
 	buildHelm(t, shell.dir)
-	image := regexp.MustCompile(`(\S+/sidenote-table):(\S+)`).FindStringSubmatch(shell.mustRun("cat table.yaml"))
+	image := regexp.MustCompile(`(\S+/sidenote-table):(\S+)`).FindStringSubmatch(shell.mustRun("cat table-server.yaml"))
 	values := fmt.Sprintf(companyValues, image[1], image[2])
 	if err := os.WriteFile(filepath.Join(shell.dir, "values.yaml"), []byte(values), 0o600); err != nil {
 		t.Fatal(err)

@@ -313,7 +313,7 @@ spec:
 func TestCheckTable(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)
-	in.applyManifest("table.yaml")
+	in.applyTable()
 	in.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
 	in.waitForReady("trigger/sidenote-table")
 	in.waitForReport(func(r *checkReport) error { return r.expectResult("table", "ok") })

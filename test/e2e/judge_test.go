@@ -21,8 +21,8 @@ func TestJudge(t *testing.T) {
 	ns := newTestNamespace(t)
 	ns.createAsyncBroker()
 	brokerURL := ns.kubectl("get", "broker/default", "--output=jsonpath={.status.address.url}")
-	ns.installTableWithRoute("--exchange-events", "--team-by=team",
-		"--sink="+strings.Replace(strings.TrimSpace(brokerURL), ns.name, "{namespace}", 1))
+	ns.installTableWithRoute("exchange-events=true", "team-by=team",
+		"sink="+strings.Replace(strings.TrimSpace(brokerURL), ns.name, "{namespace}", 1))
 	model := ns.deployInferenceService(inferenceServiceOptions{
 		name:        "my-model",
 		annotations: "team: Zürich",

@@ -133,7 +133,7 @@ var buildManifests = sync.OnceValues(func() (string, error) {
 	return filepath.Abs(filepath.Join(repoRoot, dir))
 })
 
-// applyManifest applies a file of buildManifests, such as table.yaml. It does not wait for the pods.
+// applyManifest applies a file of buildManifests, such as table-server.yaml. It does not wait for the pods.
 func (ns *testNamespace) applyManifest(name string) {
 	ns.t.Helper()
 	dir, err := buildManifests()

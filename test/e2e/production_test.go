@@ -121,7 +121,7 @@ func deployBehindBroker(t *testing.T) *testModel {
 	ns := newTestNamespace(t)
 	ns.denyByDefault()
 	ns.createAsyncBroker()
-	ns.applyManifest("table.yaml")
+	ns.applyTable()
 	ns.applyLoggerBinding("")
 	ns.waitForReady(payloadsBinding)
 	model := ns.deployOnePod()
@@ -165,7 +165,7 @@ func TestCheckBlockedBroker(t *testing.T) {
 	want := cause{step: "table", message: []string{"have not arrived"}, remedy: []string{"networkpolicies"}}
 	model.predictUntilReport(want.verify)
 
-	ns.applyManifest("table.yaml")
+	ns.applyManifest("table-server.yaml")
 	model.predictUntilReport(expectNoFailure)
 }
 

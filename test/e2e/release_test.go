@@ -32,7 +32,9 @@ func TestRelease(t *testing.T) {
 	withManifests := shell.follow(kservePage+"#with-knative", verifyModel(t, "iris/predictor", "opt-in")...)
 	withCharts := shell.follow(knativePage+"#log-a-knative-service",
 		"kubectl apply -f release.yaml", findCommand(t, knativePage, "helm install sidenote "),
-		"kubectl -n team-a apply -f table.yaml", findCommand(t, installPage, "helm install table "))
+		findCommand(t, installPage, "kubectl -n team-a apply -f table-volume.yaml "),
+		findCommand(t, installPage, "helm install table "),
+		"kubectl -n team-a create -f sample-table-trigger.yaml", "")
 	models := []*testModel{
 		{t: t, ns: withManifests, gvr: knativeServiceGVR, name: "iris-predictor", serviceName: "iris-predictor"},
 		{t: t, ns: withCharts, gvr: knativeServiceGVR, name: "my-model", serviceName: "my-model"},
@@ -51,7 +53,7 @@ func TestRelease(t *testing.T) {
 		next.mustRun(findCommand(t, knativePage, "helm upgrade sidenote "))
 		upgradeTable := findCommand(t, "docs/table/install.md", "helm upgrade table ")
 		next.mustRun(strings.ReplaceAll(upgradeTable, "team-a", withCharts.name))
-		next.mustRun("kubectl apply -f table.yaml -n " + withManifests.name)
+		next.mustRun("kubectl apply -f table-server.yaml -n " + withManifests.name)
 		for _, step := range parsePage(readSection(t, kservePage+"#replace-the-image-of-kserves-agent")) {
 			next.mustRun(step.commands)
 		}
@@ -69,7 +71,7 @@ func TestRelease(t *testing.T) {
 
 	underLoad(models, func() {
 		shell.mustRun(findCommand(t, knativePage, "kubectl delete loggerbindings"))
-		deleteTable := findCommand(t, "docs/table/install.md", "kubectl -n team-a delete -f table.yaml ")
+		deleteTable := findCommand(t, "docs/table/install.md", "kubectl -n team-a delete -f table-server.yaml")
 		shell.mustRun(strings.ReplaceAll(deleteTable, "team-a", withManifests.name))
 		shell.expect("kubectl get pvc sidenote-table -n "+withManifests.name, "Bound")
 		shell.mustRun("helm uninstall table -n " + withCharts.name)

@@ -146,10 +146,8 @@ func (ns *testNamespace) checkDriftEvents(route string) {
 	ns.t.Helper()
 	ns.subscribe("risk-drift", fmt.Sprintf("exact: {type: %s, team: risk}", monitor.EventType))
 	brokerURL := ns.kubectl("get", "broker/default", "--output=jsonpath={.status.address.url}")
-	ns.patchTable(fmt.Sprintf(`[
-		{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--drift-interval=2s"},
-		{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--sink=%s"}
-	]`, strings.Replace(strings.TrimSpace(brokerURL), ns.name, "{namespace}", 1)))
+	sinkURL := strings.Replace(strings.TrimSpace(brokerURL), ns.name, "{namespace}", 1)
+	ns.configureTable(fmt.Sprintf("{drift-interval: 2s, sink: %q}", sinkURL))
 
 	// Each model causes one event, which a new Trigger can drop and midnight can prevent. So further models follow.
 	const modelInterval = 20 * time.Second
@@ -203,33 +201,44 @@ func (ns *testNamespace) postBrokenTraffic(route string) error {
 	return nil
 }
 
-// installTable applies config/table, and then a merge patch to its Trigger's subscriber and a JSON patch to its
-// Deployment.
-func (ns *testNamespace) installTable(subscriberPatch, deploymentPatch string) {
+// applyTable installs a table server with its claim and its Trigger. It does not wait for the pod.
+func (ns *testNamespace) applyTable() {
 	ns.t.Helper()
-	ns.applyManifest("table.yaml")
-	ns.kubectl("patch", "trigger/sidenote-table", "--type=merge", "--patch", "spec: {subscriber: "+subscriberPatch+"}")
-	ns.patchTable(deploymentPatch)
+	for _, file := range []string{"table-volume.yaml", "table-server.yaml", "sample-table-trigger.yaml"} {
+		ns.applyManifest(file)
+	}
 }
 
-// installTableWithRoute takes the steps of docs/table/install.md, with the same result as the chart. It adds
-// arguments to the table server, and returns the path of the route.
-func (ns *testNamespace) installTableWithRoute(args ...string) (route string) {
+// installTable installs a table server with some settings, which are NAME=VALUE, and applies a merge patch to its
+// Trigger's subscriber.
+func (ns *testNamespace) installTable(subscriberPatch string, settings ...string) {
+	ns.t.Helper()
+	args := []string{"create", "configmap", "sidenote-table"}
+	for _, setting := range settings {
+		args = append(args, "--from-literal="+setting)
+	}
+	ns.kubectl(args...)
+	ns.applyTable()
+	ns.kubectl("patch", "trigger/sidenote-table", "--type=merge", "--patch", "spec: {subscriber: "+subscriberPatch+"}")
+	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
+}
+
+// installTableWithRoute takes the steps of docs/table/install.md, with the same result as the chart. It adds settings
+// to the table server, and returns the path of the route.
+func (ns *testNamespace) installTableWithRoute(settings ...string) (route string) {
 	ns.t.Helper()
 	route = "/" + rand.Text()
 	ns.kubectl("create", "secret", "generic", "sidenote-table-routes", "--from-literal=routes=own "+route+" "+ns.name)
-	operations := []string{
-		`{"op": "add", "path": "/spec/template/spec/volumes/-",
-			"value": {"name": "routes", "secret": {"secretName": "sidenote-table-routes"}}}`,
-		`{"op": "add", "path": "/spec/template/spec/containers/0/volumeMounts/-",
-			"value": {"name": "routes", "mountPath": "/etc/sidenote/routes"}}`,
-	}
-	for _, arg := range append(args, "--routes=/etc/sidenote/routes/routes") {
-		operations = append(operations,
-			fmt.Sprintf(`{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": %q}`, arg))
-	}
-	ns.installTable(fmt.Sprintf("{uri: %s}", route), "["+strings.Join(operations, ",")+"]")
+	ns.installTable(fmt.Sprintf("{uri: %s}", route), append(settings, "routes=/etc/sidenote/routes/routes")...)
 	return route
+}
+
+// configureTable merges YAML into the data of the table server's ConfigMap, and waits for a new pod.
+func (ns *testNamespace) configureTable(data string) {
+	ns.t.Helper()
+	ns.kubectl("patch", "configmap/sidenote-table", "--patch", "data: "+data)
+	ns.kubectl("rollout", "restart", tableDeployment)
+	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
 }
 
 // patchTable applies a JSON patch to the table server's Deployment, and waits for the new pod.

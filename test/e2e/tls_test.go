@@ -115,21 +115,14 @@ func TestStrictTLSTable(t *testing.T) {
 	if err := json.Unmarshal([]byte(document), &discovery); err != nil {
 		t.Fatalf("decode the OIDC discovery document: %v", err)
 	}
-	withSender := func(sender string) string {
-		return fmt.Sprintf(`[
-			{"op": "replace", "path": "/spec/template/spec/automountServiceAccountToken", "value": true},
-			{"op": "replace", "path": "/spec/template/spec/containers/0/args",
-				"value": ["table", "--dir=/data", "--ui-token=false", "--issuer=%s", "--sender=%s"]}
-		]`, discovery.Issuer, sender)
-	}
 	subject := "system:serviceaccount:" + ns.name + ":sidenote-table-oidc-eventing.knative.dev-trigger"
 
-	ns.installTable("{audience: sidenote-table}", withSender(subject))
+	ns.installTable("{audience: sidenote-table}", "issuer="+discovery.Issuer, "sender="+subject)
 	model.predictUntilStored()
 
-	ns.patchTable(withSender(subject + "=team-b"))
+	ns.configureTable(fmt.Sprintf("{sender: %q}", subject+"=team-b"))
 	model.predictUntilRefused(subject + " may not carry the namespace " + ns.name)
 
-	ns.patchTable(withSender("system:serviceaccount:" + ns.name + ":someone-else"))
+	ns.configureTable(fmt.Sprintf("{sender: %q}", "system:serviceaccount:"+ns.name+":someone-else"))
 	model.predictUntilRefused(subject + " may not send events")
 }

@@ -25,7 +25,7 @@ func TestCanaryGate(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
 	ns.createBroker()
-	ns.applyManifest("table.yaml")
+	ns.applyTable()
 	ns.applyLoggerBinding("")
 	ns.kubectl("patch", "loggerbinding/payloads", "--type=merge",
 		`--patch={"spec": {"logger": {"metadataAnnotations": ["version"]}}}`)

@@ -103,6 +103,7 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: issuer-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             {{- if $.Values.routes.enabled }}
             - {name: routes, mountPath: /etc/sidenote/routes, readOnly: true}
             {{- end }}
@@ -118,6 +119,12 @@ spec:
       volumes:
         - name: data
           persistentVolumeClaim: {claimName: {{ $name }}}
+        # The server shows this token only to an OIDC issuer that demands one for its keys. Its account has no role.
+        - name: issuer-token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
         {{- if $.Values.routes.enabled }}
         - name: routes
           secret:

@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,8 +34,6 @@ const (
 
 // tableLabels select the pods of table servers.
 var tableLabels = labels.Set{nameLabelKey: "sidenote", "app.kubernetes.io/component": "table"}
-
-var bucketFlag = regexp.MustCompile(`--(bucket|catalog)($|[= ].)`)
 
 // tableServer is the Deployment of a table server, with the objects of its namespace.
 type tableServer struct {
@@ -78,13 +75,6 @@ func hasLabels(actual, selector map[string]string) bool {
 }
 
 func (t *tableServer) isReady() bool { return t.Status.ReadyReplicas > 0 }
-
-// hasBucket reports whether flushed rows leave the volume, so that deleting them frees no space there.
-func (t *tableServer) hasBucket() bool {
-	return slices.ContainsFunc(t.Spec.Template.Spec.Containers, func(container corev1.Container) bool {
-		return slices.ContainsFunc(slices.Concat(container.Command, container.Args), bucketFlag.MatchString)
-	})
-}
 
 // metrics returns the table server's metrics, or nil if they were not read.
 func (t *tableServer) metrics() tableMetrics {
@@ -150,6 +140,16 @@ func (m tableMetrics) total(name string) uint64 {
 // lastEvent returns when the server last got an event with a result such as "accepted", or the Unix epoch if never.
 func (m tableMetrics) lastEvent(result string) time.Time {
 	return time.Unix(0, 0).Add(seconds(m[`last_event_timestamp_seconds{result="`+result+`"}`]))
+}
+
+// missingRetention returns the name of a retention flag that the server remembers and no longer gets, or "".
+func (m tableMetrics) missingRetention() string {
+	for _, flag := range []string{"retention", "body-retention"} {
+		if m[`retention_missing{flag="`+flag+`"}`] > 0 {
+			return flag
+		}
+	}
+	return ""
 }
 
 // startTime returns when the table server's process started. Its counters and times cover nothing earlier.
@@ -240,7 +240,7 @@ func describeUnusedTable(s *Snapshot, m *Model) Result {
 		return infof("%s does not get these events from its Trigger", name).about(name)
 	default:
 		return warningf("%s has no Trigger, so it does not get these events", name).about(name).
-			withRemedy("Create a Trigger for %s with its Service as the subscriber, as in config/table/trigger.yaml.",
+			withRemedy("Create a Trigger for %s with its Service as the subscriber, as in sample-table-trigger.yaml.",
 				s.describe(sink))
 	}
 }
@@ -292,7 +292,7 @@ func describeTableDown(server *tableServer, name string) Result {
 		claim := findNamed(server.objects.Claims.Items, claimName)
 		if claim == nil {
 			return failuref("%s has no volume: PersistentVolumeClaim %s does not exist", name, claimName).
-				withRemedy("Apply the table server's manifest again.")
+				withRemedy("Apply table-volume.yaml, or upgrade the chart's release.")
 		}
 		if claim.Status.Phase != corev1.ClaimBound {
 			return failuref("%s has no volume: PersistentVolumeClaim %s is %s", name, claimName, claim.Status.Phase).
@@ -372,7 +372,7 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 	unflushed := metrics["oldest_unflushed_row_age_seconds"]
 
 	switch {
-	case metrics["volume_full"] > 0 && server.hasBucket():
+	case metrics["volume_full"] > 0 && metrics["flushes_to_remote_storage"] > 0:
 		return failuref("%s refuses events, because its volume is full of unflushed rows", name).
 			withRemedy("Fix any failing flush that the log names, or expand the claim %s:\n%s", server.Name, readLog)
 	case metrics["volume_full"] > 0:
@@ -384,6 +384,11 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 			withRemedy("Give the sender its route, or allow it with --sender. The log says which:\n%s", readLog)
 	case isRefusing("rejected", http.StatusServiceUnavailable):
 		return failuref("%s cannot store events", name).withRemedy("The log says why:\n%s", readLog)
+	case metrics.missingRetention() != "":
+		return failuref("%s once ran with --%s, and now runs without it, so expired data remains",
+			name, metrics.missingRetention()).
+			withRemedy("Set it again in the ConfigMap sidenote-table or the chart's values, or give it an empty value, and "+
+				"restart the server. The log has the former value:\n%s", readLog)
 	case unflushed > metrics["flush_interval_seconds"]+flushGraceSeconds:
 		return warningf("%s has not flushed its rows for %s", name, formatAge(seconds(unflushed))).
 			withRemedy("Its bucket may be unavailable. The log says why:\n%s", readLog)

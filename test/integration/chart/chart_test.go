@@ -38,24 +38,31 @@ var (
 	documentSeparator = regexp.MustCompile(`(?m)^---$`)
 )
 
-// releaseManifests concatenates the manifests of a release file, such as "table", and resolves their images, as
-// hack/release/manifests.sh does.
-func releaseManifests(t *testing.T, name string) string {
-	t.Helper()
-	dir := name
-	if name == "release" || name == "inferenceservice" {
-		dir = "."
-	}
-	files, err := filepath.Glob(filepath.Join("../../../config", dir, "*.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+// releaseDirs has the directories of each file that hack/release/manifests.sh writes.
+var releaseDirs = map[string][]string{
+	"release":              {"config"},
+	"inferenceservice":     {"config"},
+	"table-volume":         {"config/table-volume"},
+	"table-server":         {"config/table"},
+	"table-server-direct":  {"config/table", "config/table-direct"},
+	"sample-table-trigger": {"samples/table"},
+}
 
-	files = slices.DeleteFunc(files, func(file string) bool {
-		return strings.Contains(file, "inferenceservice") != (name == "inferenceservice")
-	})
-	if name == "table-direct" {
-		files = append(files, "../../../config/table/table.yaml")
+// releaseManifests concatenates the manifests of some release files, such as "table-server", and resolves their images,
+// as hack/release/manifests.sh does.
+func releaseManifests(t *testing.T, names ...string) string {
+	t.Helper()
+	var files []string
+	for _, name := range names {
+		for _, dir := range releaseDirs[name] {
+			inDir, err := filepath.Glob(filepath.Join("../../..", dir, "*.yaml"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			files = append(files, slices.DeleteFunc(inDir, func(file string) bool {
+				return strings.Contains(file, "inferenceservice") != (name == "inferenceservice")
+			})...)
+		}
 	}
 
 	var manifests strings.Builder

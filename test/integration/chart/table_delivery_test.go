@@ -61,7 +61,7 @@ func TestTableTriggerOutlastsRestart(t *testing.T) {
 		"Kafka Broker": 1,
 	}
 	installations := map[string]objectSet{
-		"manifest":                      parseManifests(t, releaseManifests(t, "table")),
+		"manifest":                      parseManifests(t, releaseManifests(t, "sample-table-trigger")),
 		"chart":                         renderTable(t, ""),
 		"chart with a dead letter sink": renderTable(t, "delivery: {deadLetterSink: {uri: 'http://dead-letters'}}"),
 	}

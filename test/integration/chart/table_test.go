@@ -37,15 +37,16 @@ func renderTable(t *testing.T, valuesYAML string) objectSet {
 }
 
 func TestTableChartMatchesRelease(t *testing.T) {
-	for component, values := range map[string]string{
-		"table":        withoutSecrets,
-		"table-direct": "{broker: '', routes: {enabled: false}}",
+	for files, values := range map[string]string{
+		"table-volume table-server sample-table-trigger": withoutSecrets,
+		"table-volume table-server-direct":               "{broker: '', routes: {enabled: false}}",
 	} {
-		t.Run(component, func(t *testing.T) {
+		t.Run(files, func(t *testing.T) {
 			// The chart keeps the volume on uninstall.
-			want := parseManifests(t, releaseManifests(t, component))
+			want := parseManifests(t, releaseManifests(t, strings.Fields(files)...))
 			claimMetadata := nestedField(want["PersistentVolumeClaim /sidenote-table"], "metadata").(map[string]any)
 			claimMetadata["annotations"].(map[string]any)["helm.sh/resource-policy"] = "keep"
+			removeOperatorSettings(want["Deployment /sidenote-table"])
 
 			if diff := cmp.Diff(want, renderTable(t, values)); diff != "" {
 				t.Errorf("objects differ (-release, +chart): %s", diff)
@@ -54,8 +55,37 @@ func TestTableChartMatchesRelease(t *testing.T) {
 	}
 }
 
+// removeOperatorSettings removes what reads the operator's ConfigMap and Secrets. The chart has values for that.
+func removeOperatorSettings(deployment map[string]any) {
+	pod := nestedField(deployment, "spec", "template", "spec").(map[string]any)
+	container := pod["containers"].([]any)[0].(map[string]any)
+	isSettings := func(item any) bool {
+		name := item.(map[string]any)["name"]
+		return name == "settings" || name == "routes"
+	}
+	pod["volumes"] = slices.DeleteFunc(pod["volumes"].([]any), isSettings)
+	container["volumeMounts"] = slices.DeleteFunc(container["volumeMounts"].([]any), isSettings)
+	container["args"] = slices.DeleteFunc(container["args"].([]any), func(arg any) bool {
+		return arg == "--config-dir=/etc/sidenote/table"
+	})
+	delete(container, "envFrom")
+}
+
+// Applying or deleting the server's files must not touch what the operator owns.
+func TestServerFilesHaveNoDataOrSettings(t *testing.T) {
+	objects := parseManifests(t, releaseManifests(t, "table-server-direct"))
+	if objects["Deployment /sidenote-table"] == nil {
+		t.Fatal("the file has no Deployment")
+	}
+	for key, object := range objects {
+		if slices.Contains([]any{"PersistentVolumeClaim", "Trigger", "ConfigMap", "Secret"}, object["kind"]) {
+			t.Errorf("the file has %s", key)
+		}
+	}
+}
+
 func TestGitOpsToolsKeepTheClaim(t *testing.T) {
-	claim := parseManifests(t, releaseManifests(t, "table"))["PersistentVolumeClaim /sidenote-table"]
+	claim := parseManifests(t, releaseManifests(t, "table-volume"))["PersistentVolumeClaim /sidenote-table"]
 	want := map[string]any{
 		"argocd.argoproj.io/sync-options":   "Prune=false,Delete=false",
 		"kustomize.toolkit.fluxcd.io/prune": "disabled",

@@ -25,9 +25,10 @@ func (o *tableOptions) endsAuthentication() bool {
 	return o.senders.Issuer == "" && slices.Equal(o.senders.Subjects, []string{"none"})
 }
 
-// restrictSenders applies --routes or --sender. Without them it applies those of an earlier run, because applying a
-// manifest again resets its arguments.
+// restrictSenders applies --routes or --sender. Without them it applies those of an earlier run, so that lost
+// settings do not open the table to every sender.
 func (o *tableOptions) restrictSenders() (err error) {
+	areRoutesGiven := o.hasRoutes
 	switch {
 	case o.endsAuthentication():
 		o.server.Senders = new(embedded.Senders)
@@ -46,7 +47,9 @@ func (o *tableOptions) restrictSenders() (err error) {
 		o.senders.Logger = o.server.Logger
 		o.server.Authenticator, err = ingest.NewAuthenticator(o.senders)
 	case o.hasRoutes:
-		o.server.Routes, err = readRoutes(o.routesPath)
+		if o.server.Routes, err = readRoutes(o.routesPath); err == nil {
+			o.server.Routes.AreRemembered = !areRoutesGiven
+		}
 	case o.catalogURL != "" || o.teamUIAddress != "":
 		o.server.Logger.Warn("any sender can write to the table of any team; set --routes or --sender")
 	}

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package serve
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -55,6 +57,19 @@ func TestTableRemembersItsSenders(t *testing.T) {
 		must(err)
 		must(s.Close())
 
+		if routes := options.server.Routes; routes != nil {
+			want := http.StatusForbidden
+			if start.args == "" {
+				want = http.StatusServiceUnavailable
+			}
+			for path, want := range map[string]int{"/": want, "/a-strangers-guess": http.StatusForbidden} {
+				response := httptest.NewRecorder()
+				s.EventHandler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, path, nil))
+				if response.Code != want {
+					t.Errorf("start %d with %+v: got status %d at %s, want %d", i, start, response.Code, path, want)
+				}
+			}
+		}
 		hasRoutes, hasIssuer := options.server.Routes != nil, options.server.Authenticator != nil
 		if hasRoutes != start.hasRoutes || hasIssuer != start.hasIssuer {
 			t.Errorf("start %d with %+v: got routes %t, and an issuer %t", i, start, hasRoutes, hasIssuer)

@@ -21,6 +21,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server"
@@ -52,6 +53,10 @@ const (
 
 type tableOptions struct {
 	server embedded.Options
+
+	configDir string
+	// configuredFlags names the flags whose values come from configDir.
+	configuredFlags []string
 
 	bucketURL     string
 	catalogURL    string
@@ -102,11 +107,21 @@ empty one.`,
   # Query the files with DuckDB:
   duckdb -c "FROM 'my-table/requests/month=*/*.parquet'"`,
 		Args: cobra.NoArgs,
+		// cobra checks the groups of flags after this.
+		PreRunE: func(command *cobra.Command, _ []string) (err error) {
+			if command.Flags().Changed(configDirFlag) {
+				options.configuredFlags, err = applyConfigDir(command.Flags(), options.configDir)
+			}
+			return err
+		},
 		RunE: func(command *cobra.Command, _ []string) error {
 			options.complete(command.Flags())
 			return options.run(command.Context(), backends, command.OutOrStdout())
 		},
 	}
+	command.Flags().StringVar(&options.configDir, configDirFlag, "",
+		"`directory`, such as a mounted ConfigMap, in which a file named after a flag has that flag's value, or a line "+
+			"for each value. It is read at startup, and takes precedence over the command line. Names with a dot are skipped")
 	options.addStorageFlags(command, backends)
 	options.addEventFlags(command)
 	options.addSinkFlags(command)
@@ -142,6 +157,9 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	}
 	if o.server.Logger, err = newLogger(os.Stderr, terminal.IsTerminal(os.Stderr)); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
+	}
+	if len(o.configuredFlags) > 0 {
+		o.server.Logger.Info("read settings", zap.String("dir", o.configDir), zap.Strings("flags", o.configuredFlags))
 	}
 	if o.server.DB.Location, err = objstore.NewLocation(o.bucketURL, o.catalogURL); err != nil {
 		return err

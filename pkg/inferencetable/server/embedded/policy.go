@@ -24,7 +24,7 @@ import (
 // policyName is the file in the table's directory that holds a policy.
 const policyName = "policy.json"
 
-// policy is what a table remembers of its flags, because applying a manifest again resets them.
+// policy is what a table remembers of its flags, in case its settings are lost or reset.
 type policy struct {
 	Names             []string `json:"redact,omitempty"`
 	Values            []string `json:"redact_values,omitempty"`

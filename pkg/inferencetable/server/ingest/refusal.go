@@ -26,7 +26,7 @@ const (
 
 // refusalError says that a sender may not deliver an event, until an operator corrects the sender or the server.
 type refusalError struct {
-	// status is the HTTP status: 401, 403, or 404 for a path that takes no events.
+	// status is the HTTP status: 401, 403, 404 for a path that takes no events, or 503: see [Routes.AreRemembered].
 	status int
 	reason string
 	// holder names the sender's route or OIDC subject. It is empty if the sender is unknown.

@@ -19,6 +19,10 @@ var routePathPattern = regexp.MustCompile(`^/[A-Za-z0-9_-]{22,}$`)
 
 // Routes admits the senders that know a secret path. Each path names the namespaces that it may carry.
 type Routes struct {
+	// AreRemembered means that the routes come from an earlier run. Whatever has reset the server's settings may have reset
+	// the path of its Trigger too, so the sender of an event at / is asked to retry, which it would not do after a 403.
+	AreRemembered bool
+
 	// grants is keyed by the hash of a path, so the time that a lookup takes says nothing about any path.
 	grants map[[sha256.Size]byte]grant
 }
@@ -79,8 +83,12 @@ func (r *Routes) contains(path string) bool {
 func (r *Routes) authenticate(request *http.Request) (grant, error) {
 	g, exists := r.grants[sha256.Sum256([]byte(request.URL.Path))]
 	if !exists {
+		status := http.StatusForbidden
+		if r.AreRemembered && request.URL.Path == "/" {
+			status = http.StatusServiceUnavailable
+		}
 		return grant{}, &refusalError{
-			status:  http.StatusForbidden,
+			status:  status,
 			reason:  reasonRoute,
 			message: "unknown route: end the sender's URL, or the Trigger's subscriber.uri, with a path from --routes",
 		}

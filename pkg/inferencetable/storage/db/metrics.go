@@ -49,6 +49,12 @@ func (db *DB) collect(metrics chan<- prometheus.Metric) {
 	}
 	gauge("sidenote_table_volume_full", isFull,
 		"Whether the server refuses events, because its volume has only the room that flushes and deletions need.")
+	var isRemote float64
+	if db.options.Location != (objstore.Location{}) {
+		isRemote = 1
+	}
+	gauge("sidenote_table_flushes_to_remote_storage", isRemote,
+		"Whether flushed rows leave the volume for a bucket or a catalog.")
 	gauge("sidenote_table_head_bytes", float64(s.headBytes),
 		"Size of the head, which holds the unflushed rows on disk, in bytes.")
 	gauge("sidenote_table_head_rows", float64(s.headRows),

@@ -1,7 +1,8 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Subscribes the table server to the Broker "default". Without Knative Eventing, apply config/table-direct instead.
+# Subscribes the table server to the Broker "default". Copy this file once, and keep your changes in the copy:
+# applying the sample again would reset the route, the retries and the filter.
 apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata:
