@@ -62,6 +62,8 @@ type Database interface {
 	// CheckSpace returns an error while the database refuses events because its volume is full. The message begins with
 	// "volume is full", and gives the remedy.
 	CheckSpace() error
+	// HasRoomForLargeBody is as in [ingest.Options].
+	HasRoomForLargeBody(bodyBytes int64) bool
 	// Run does the database's background work until ctx is done.
 	Run(ctx context.Context)
 	// Close flushes the rows, and releases the database. Run must have returned.
@@ -204,6 +206,8 @@ func Open(options Options, openDatabase func(DatabaseOptions) (Database, error))
 		LatestTime:    database.LatestTime,
 		Logger:        options.Logger,
 		Registerer:    s.Metrics,
+
+		HasRoomForLargeBody: database.HasRoomForLargeBody,
 	})
 	s.Drift = monitor.New(monitor.Options{
 		Querier:    database,

@@ -76,6 +76,8 @@ const (
 	OmittedHistory = "history"
 	// OmittedRedaction means that the event had a body, which could not be redacted.
 	OmittedRedaction = "redaction"
+	// OmittedVolume means that a large body arrived while the table server's volume was nearly full.
+	OmittedVolume = "volume"
 	// OmittedExpired means that the row had a body until it was older than the body retention.
 	OmittedExpired = "expired"
 )

@@ -444,6 +444,24 @@ tests:
     eval_time: 17m
     exp_samples: [{labels: '{flag="retention"}', value: 1}]
 
+- name: large bodies give way
+  interval: 1m
+  input_series:
+  - series: sidenote_table_large_bodies_reduced_total{server="table", result="shortened"}
+    values: 0x9 1x80
+  - series: sidenote_table_large_bodies_reduced_total{server="table", result="omitted"}
+    values: 0x90
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableReducingBodies", alertstate="firing"})
+    eval_time: 8m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableReducingBodies", alertstate="firing"})
+    eval_time: 15m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableReducingBodies", alertstate="firing"})
+    eval_time: 80m
+    exp_samples: []
+
 - name: a table server cannot be scraped
   interval: 1m
   input_series:

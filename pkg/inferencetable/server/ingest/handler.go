@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package ingest turns CloudEvents into the events that the inference table stores.
 //
-// A [Handler] takes each HTTP request through these steps. Its method storeEvent has the last four in one sequence.
+// A [Handler] takes each HTTP request through these steps. Its method storeEvent has the last five in one sequence.
 //
 //	authenticate   authenticator.go   the sender's OIDC token, or else
 //	               routes.go          its secret path, if senders are restricted
@@ -13,6 +13,7 @@ SPDX-License-Identifier: Apache-2.0
 //	validate       event.go           valid attributes become columns
 //	               grant.go           the sender must be allowed to carry the event's namespace
 //	redact         package redact     credentials, and what the operator named
+//	reduce         largebody.go       a large body gives way while the volume is nearly full
 //	decode         package decode     bodies become input, output and search_text
 //	append                            the table.Appender makes the event durable, and then the sender gets 200
 //
@@ -62,6 +63,9 @@ type Options struct {
 	// LatestTime optionally returns the latest time that the database has seen. If the clock jumps back, event
 	// timestamps up to that time are still accepted.
 	LatestTime func() time.Time
+	// HasRoomForLargeBody is optional, and is asked for each body above 700 KiB. If it returns false, the body is stored
+	// without its media, or else omitted.
+	HasRoomForLargeBody func(bodyBytes int64) bool
 	// Logger and Registerer are optional.
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer
@@ -201,7 +205,9 @@ func (h *Handler) storeEvent(
 		pipeline.Redactor.Redact(x)
 	}
 
-	// Decode what redaction has left.
+	reduction := h.reduceLargeBody(event)
+
+	// Decode what is left of the body.
 	switch kind {
 	case table.KindRequest:
 		request := decode.Request(x)
@@ -222,6 +228,9 @@ func (h *Handler) storeEvent(
 	h.arrivals.record(instance, kind, sequence)
 	if isTruncated {
 		h.metrics.truncated.Inc()
+	}
+	if reduction != keptWhole {
+		h.metrics.reduced.WithLabelValues(string(reduction)).Inc()
 	}
 	return nil
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// metrics count each event under exactly one outcome, except that truncated is a subset of accepted.
+// metrics count each event under exactly one outcome, except that truncated and reduced are subsets of accepted.
 type metrics struct {
 	accepted, truncated, ignored, rejected, invalid, tooLarge prometheus.Counter
-	unauthorized                                              *prometheus.CounterVec
+	unauthorized, reduced                                     *prometheus.CounterVec
 	// The gauges hold the time of the latest event with an outcome.
 	lastAccepted, lastRejected, lastUnauthorized prometheus.Gauge
 }
@@ -56,6 +56,11 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 			Help: "Total number of events rejected with a retryable status " +
 				"because they could not be received or stored.",
 		}),
+		reduced: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "sidenote_table_large_bodies_reduced_total",
+			Help: "Total number of bodies above 700 KiB that were not stored whole because the volume was nearly full, " +
+				"by result: shortened or omitted.",
+		}, []string{"result"}),
 		invalid:  invalid.WithLabelValues("malformed"),
 		tooLarge: invalid.WithLabelValues("too_large"),
 		unauthorized: factory.NewCounterVec(prometheus.CounterOpts{
@@ -66,6 +71,9 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 	}
 	for _, reason := range []string{reasonRoute, reasonToken, reasonSubject, reasonNamespace} {
 		m.unauthorized.WithLabelValues(reason)
+	}
+	for _, result := range []reduction{shortened, omitted} {
+		m.reduced.WithLabelValues(string(result))
 	}
 	return m
 }

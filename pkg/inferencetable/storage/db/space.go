@@ -24,6 +24,13 @@ const (
 	// flushGrowth is how many times its size a segment can need while it is flushed: for its blocks and their search
 	// index, and for the copies of its pending events.
 	flushGrowth = 2
+	// Large bodies give way while more than maxUsedPercent of the volume is used, or when they would leave less than
+	// 1/roomDivisor of it for other events. That can come first, because a flush needs room too.
+	maxUsedPercent = 70
+	roomDivisor    = 10
+	// ampleBytes of free space are always enough for a large body. A directory often shares a large disk that is mostly
+	// full. It is the size of the default volume.
+	ampleBytes = 10 << 30
 	// largestFileMaxAge is how long the size of the largest file is remembered.
 	largestFileMaxAge = time.Second
 	// volumeListTimeout bounds the listing of the volume, for which events wait.
@@ -48,19 +55,35 @@ type spaceGuard struct {
 	listedAt    time.Time
 }
 
+// reservedBytes returns the free space that the flush of a head, and then the rewrite of a file, need.
+func (g *spaceGuard) reservedBytes(space VolumeSpace, headBytes, fileBytes int64) int64 {
+	margin := min(space.Capacity/marginDivisor, maxMarginBytes)
+	return margin + flushGrowth*min(headBytes, g.options.SegmentBytes) + fileBytes
+}
+
+// hasRoomForLargeBody reports whether the volume can take a body without coming close to refusing other events.
+func (g *spaceGuard) hasRoomForLargeBody(bodyBytes int64) bool {
+	space := g.options.MeasureVolume(g.options.Dir)
+	switch {
+	case space.Capacity == 0 || space.Free >= ampleBytes:
+		return true
+	case 100*(space.Capacity-space.Free) > maxUsedPercent*space.Capacity:
+		return false
+	default:
+		reserved := g.reservedBytes(space, g.takeSample().headBytes+bodyBytes, g.measureLargestFile())
+		return space.Free-bodyBytes-reserved >= space.Capacity/roomDivisor
+	}
+}
+
 // check returns an error if the volume has no room for events.
 func (g *spaceGuard) check() error {
 	space := g.options.MeasureVolume(g.options.Dir)
-	reserved := func(headBytes, fileBytes int64) int64 {
-		margin := min(space.Capacity/marginDivisor, maxMarginBytes)
-		return margin + flushGrowth*min(headBytes, g.options.SegmentBytes) + fileBytes
-	}
 	// Most volumes have room for the worst case, and need no listing.
-	if space.Capacity == 0 || space.Free >= reserved(g.options.SegmentBytes, maxMerge.bytes) {
+	if space.Capacity == 0 || space.Free >= g.reservedBytes(space, g.options.SegmentBytes, maxMerge.bytes) {
 		return nil
 	}
 	heads := g.takeSample()
-	needed := reserved(heads.headBytes, g.measureLargestFile())
+	needed := g.reservedBytes(space, heads.headBytes, g.measureLargestFile())
 	if space.Free >= needed {
 		return nil
 	}

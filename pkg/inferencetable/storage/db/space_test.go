@@ -147,3 +147,33 @@ func TestUnlistedVolumeKeepsRoomForTheLargestRewrite(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeBodiesGiveWayBeforeTheVolumeIsFull(t *testing.T) {
+	const mib, gib = 1 << 20, 1 << 30
+	var space VolumeSpace
+	dir := t.TempDir()
+	db, err := Open(Options{
+		Dir: dir, Bucket: faultyDirectory(dir), Now: atNoon, MeasureVolume: func(string) VolumeSpace { return space },
+	})
+	check(t, err)
+	defer db.Close()
+	for _, test := range []struct {
+		free, capacity, bodyBytes int64
+		hasRoom                   bool
+	}{
+		{3 * gib, 10 * gib, mib, true},
+		{3*gib - 1, 10 * gib, mib, false},
+		{10 * gib, 1000 * gib, mib, true},
+		{10*gib - 1, 1000 * gib, mib, false},
+		// The flush of the body needs room too.
+		{40 * mib, 100 * mib, 8 * mib, true},
+		{40 * mib, 100 * mib, 9 * mib, false},
+		{0, 0, mib, true},
+	} {
+		space = VolumeSpace{Free: test.free, Capacity: test.capacity}
+		if got := db.HasRoomForLargeBody(test.bodyBytes); got != test.hasRoom {
+			t.Errorf("%+v: got room %t", test, got)
+		}
+		check(t, db.CheckSpace())
+	}
+}

@@ -18,13 +18,14 @@ import (
 // LossReason is why the body or the row of a received event is missing from the table.
 type LossReason string
 
-// Values of LossReason. All but LossStorage mean that the event came without its body.
+// Values of LossReason. All but LossStorage mean that the row lacks a body.
 const (
 	LossSize       LossReason = table.OmittedSize
 	LossMemory     LossReason = "memory"
 	LossEncoding   LossReason = "encoding"
 	LossIncomplete LossReason = "incomplete"
 	LossSettings   LossReason = "settings"
+	LossVolume     LossReason = table.OmittedVolume
 	// LossOther stands for any unknown value of an event's "omitted" attribute, which a sender can set freely.
 	LossOther LossReason = "other"
 	// LossStorage means that a row or a pending event became corrupt in the head, after it was acknowledged.
@@ -40,7 +41,7 @@ func BodyLoss(omitted string) LossReason {
 	switch reason := LossReason(omitted); reason {
 	case "", "policy", table.OmittedRedaction, table.OmittedExpired, "upgrade":
 		return ""
-	case LossSize, LossMemory, LossEncoding, LossIncomplete, LossSettings:
+	case LossSize, LossMemory, LossEncoding, LossIncomplete, LossSettings, LossVolume:
 		return reason
 	default:
 		return LossOther
@@ -62,6 +63,9 @@ func (r LossReason) Explain() string {
 	case LossSettings:
 		return "A new pod had no answer from the controller, so it could not know whether bodies were allowed. " +
 			"To find the cause, run: sidenote check"
+	case LossVolume:
+		return "The body was large, and the table server's volume was nearly full. Expand the volume, or shorten the " +
+			"retention."
 	case LossStorage:
 		return "Data became corrupt on the table server's volume before it was flushed. Check the volume."
 	default:

@@ -243,7 +243,8 @@ func describeOmission(noun, reason string) string {
 	case table.OmittedExpired:
 		return "The " + noun + " has expired."
 	case table.OmittedMedia:
-		return "Files or log probabilities were left out of the " + noun + ", because it exceeded maxPayloadBytes."
+		return "Files or log probabilities were left out of the " + noun + ", because it exceeded maxPayloadBytes, or " +
+			"the table's volume was nearly full."
 	case table.OmittedHistory:
 		return "Sidenote left older messages out of the logged " + noun + ", because it exceeded maxPayloadBytes. " +
 			"The client did send them."
