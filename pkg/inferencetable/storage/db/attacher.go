@@ -282,25 +282,41 @@ func (a *attacher) attachBatch(
 	}
 
 	states := make(map[*waiting.Entry]table.ScoreState)
-	var appends errgroup.Group
-	appends.SetLimit(maxParallelAppends)
+	var attached []*lookup
 	for _, l := range lookups {
 		isSettled := l.exchange != nil && len(l.matches) > 0 && a.isSettled(l.exchange) && a.isSettled(l.matches[0])
 		switch {
 		case l.isExact || isSettled:
 			states[l.entry] = table.ScoreAttached
-			appends.Go(func() error { return store.table.head.Append(ctx, a.newScoreEvent(l.exchange, l.entry)) })
+			attached = append(attached, l)
 		case l.isAmbiguous:
 			states[l.entry] = table.ScoreAmbiguous
 		case since.IsZero():
 			states[l.entry] = table.ScoreWaiting
 		}
 	}
-	if err := appends.Wait(); err != nil {
+	if err := a.appendScores(ctx, store, attached); err != nil {
 		return nil, fmt.Errorf("store scores: %w", err)
 	}
 	store.waiting.Record(states)
 	return states, nil
+}
+
+// appendScores stores the scores of lookups that have an exchange. Each goroutine takes several, because growing a new
+// stack for each score would cost a good part of the append.
+func (a *attacher) appendScores(ctx context.Context, store *scoreStore, lookups []*lookup) error {
+	var appends errgroup.Group
+	for part := range slices.Chunk(lookups, len(lookups)/maxParallelAppends+1) {
+		appends.Go(func() error {
+			for _, l := range part {
+				if err := store.table.head.Append(ctx, a.newScoreEvent(l.exchange, l.entry)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return appends.Wait()
 }
 
 // isSettled reports whether a score can safely be attached to x. x must not be pending, as its time can still change.

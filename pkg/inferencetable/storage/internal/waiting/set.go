@@ -46,9 +46,13 @@ type Entry struct {
 	Where      map[string]string `json:"where,omitempty"`
 	Namespaces []string          `json:"namespaces,omitzero"`
 	ReceivedAt time.Time         `json:"received_at"`
-	// IsAwaited may be nil. It is true while the request that added the entry searches for the exchange. [Set.TakeDue]
-	// then skips the entry, because that search can take longer than [TwinDelay], and should not run twice.
+	// IsAwaited may be nil. It is true while the request that added the entry searches for the exchange. [Set.TakeNew]
+	// and [Set.TakeDue] then skip the entry, so that it is not searched for and stored twice.
 	IsAwaited *atomic.Bool `json:"-"`
+}
+
+func (e *Entry) isAwaited() bool {
+	return e.IsAwaited != nil && e.IsAwaited.Load()
 }
 
 // entryState is a waiting score, with the progress of the search for its exchange.
@@ -314,6 +318,9 @@ func (s *Set) All() []*Entry {
 // TakeNew returns the unambiguous scores that were added, or whose ID matched a new exchange, since the last call.
 func (s *Set) TakeNew() []*Entry {
 	return s.take(func(e *entryState) bool {
+		if e.isAwaited() {
+			return false
+		}
 		wasNew := e.isNew
 		e.isNew = false
 		return wasNew && !e.IsAmbiguous
@@ -325,8 +332,7 @@ func (s *Set) TakeNew() []*Entry {
 func (s *Set) TakeDue(now time.Time, includeIdle bool) []*Entry {
 	return s.take(func(e *entryState) bool {
 		skipsAsIdle := e.dueAt.IsZero() && !includeIdle
-		isAwaited := e.IsAwaited != nil && e.IsAwaited.Load()
-		if e.dueAt.After(now) || skipsAsIdle || isAwaited {
+		if e.dueAt.After(now) || skipsAsIdle || e.isAwaited() {
 			return false
 		}
 		e.dueAt = time.Time{}

@@ -181,7 +181,7 @@ func TestRestartKeepsTheSendersNamespaces(t *testing.T) {
 	}
 }
 
-func TestAwaitedEntryIsNotDue(t *testing.T) {
+func TestAwaitedEntryIsNeitherNewNorDue(t *testing.T) {
 	set := open(t, t.TempDir(), fsync.None{})
 	var isAwaited atomic.Bool
 	entries := newEntries("awaited", 0)
@@ -192,6 +192,9 @@ func TestAwaitedEntryIsNotDue(t *testing.T) {
 		isAwaited.Store(awaits)
 		if isDue := len(set.TakeDue(noon.Add(time.Minute), false)) > 0; isDue == awaits {
 			t.Errorf("got due=%t for an entry with awaited=%t", isDue, awaits)
+		}
+		if isNew := len(set.TakeNew()) > 0; isNew == awaits {
+			t.Errorf("got new=%t for an entry with awaited=%t", isNew, awaits)
 		}
 	}
 }
