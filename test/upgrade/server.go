@@ -23,8 +23,14 @@ type server struct {
 	eventsURL, ui string
 }
 
-// startServer starts a table server on dir. remote holds the flags for a bucket or a catalog, if any.
+// startServer starts a table server that redacts email addresses.
 func startServer(t *testing.T, build Build, dir string, remote []string, flags ...string) *server {
+	t.Helper()
+	return startPlainServer(t, build, dir, remote, append(flags, "--redact-values=email")...)
+}
+
+// startPlainServer starts a table server on dir. remote holds the flags for a bucket or a catalog, if any.
+func startPlainServer(t *testing.T, build Build, dir string, remote []string, flags ...string) *server {
 	t.Helper()
 	name := "sidenote"
 	if len(remote) > 0 {
@@ -34,7 +40,7 @@ func startServer(t *testing.T, build Build, dir string, remote []string, flags .
 	events, ui := reserveAddress(t), reserveAddress(t)
 	args := slices.Concat([]string{
 		"table", "--dir", dir, "--listen", events, "--ui-address", ui, "--ui-token=false",
-		"--team-by=team", "--redact-values=email", "--drift-interval=0",
+		"--team-by=team", "--drift-interval=0",
 	}, remote, flags)
 	s := &server{process: startProcess(t, program, args...), build: build, eventsURL: "http://" + events, ui: "http://" + ui}
 	s.await("it was ready", func() bool { return responds(s.eventsURL+"/healthz") && responds(s.ui+"/api/v1/removals") })
