@@ -129,6 +129,7 @@ func TestCommandsAtScale(t *testing.T) {
 		{chats, []string{"find --limit 0 user_id=42"}, 0, "100,000 of 100,000 requests"},
 		{chats, []string{"find --limit 0 Marisol -o json"}, 0, `"exchange-99999"`},
 		{chats, []string{"find --limit 0 -o csv"}, 0, "exchange-99999"},
+		{chats, []string{"find --limit 0 -o xlsx"}, 0, "xl/worksheets/"},
 		{chats, []string{"show exchange-50000"}, 0, "parcel 50000"},
 		{chats, []string{"usage --by user_id -o csv"}, 0, "42,"},
 		{chats, []string{"usage --compare=v0,v1 component=predictor"}, 0, "v1"},
