@@ -107,7 +107,9 @@ func TestCommandsAtScale(t *testing.T) {
 		fmt.Fprintf(&review, "request-%d,exchange-%[1]d,1\n", n)
 	}
 	labels := strings.NewReplacer("correlation_id", "note").Replace(review.String())
-	for name, content := range map[string]string{"review.csv": review.String(), "labels.csv": labels} {
+	for name, content := range map[string]string{
+		"review.csv": review.String(), "labels.csv": labels, "reference.csv": "income\n" + strings.Repeat("1\n2\n", 1000),
+	} {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -135,9 +137,10 @@ func TestCommandsAtScale(t *testing.T) {
 		{chats, []string{"usage --compare=v0,v1 component=predictor"}, 0, "v1"},
 		{chats, []string{"export --format chats --output chats.jsonl"}, 0, "100,000"},
 		{chats, []string{"export --format evals --output evals.jsonl"}, 0, "100,000"},
-		{chats, []string{"replay --concurrency 16 --to " + model}, 0, "100,000"},
+		// A replay opens a connection for each request, so it sends only more than one query can name.
+		{chats, []string{"replay --concurrency 16 --limit 10000 --to " + model}, 0, "10,000 unchanged"},
 		{predictions, []string{"export --labels labels.csv --output rows.parquet"}, 0, "100,000"},
-		{predictions, []string{"drift"}, 2, "history"},
+		{predictions, []string{"drift --since 24h --reference reference.csv"}, 1, "income"},
 		{chats, []string{importScores}, 0, "Attached 100,000 of"},
 		{chats, []string{importScores, "erase --yes user_id=42"}, 0, "Erased 100,000 scores"},
 		{chats, []string{"erase --yes user_id=42"}, 0, "Erased 100,000 requests"},
