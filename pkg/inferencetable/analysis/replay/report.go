@@ -144,6 +144,21 @@ func (r *Report) FailedShare() float64 {
 	return float64(r.Outcomes[OutcomeFailed]) / float64(max(r.Requests, 1))
 }
 
+// DescribeIncomplete returns a phrase such as "18 of 20 requests were skipped, because they are redacted or incomplete"
+// if that is true of most requests that would otherwise have been sent. The others then cannot show that a model
+// passes. Otherwise the phrase is empty.
+func (r *Report) DescribeIncomplete() string {
+	incomplete := 0
+	for _, reason := range incompleteReasons {
+		incomplete += r.Skipped[reason]
+	}
+	if incomplete <= r.Requests {
+		return ""
+	}
+	return fmt.Sprintf("%s requests were skipped, because they are redacted or incomplete",
+		format.Part(incomplete, incomplete+r.Requests))
+}
+
 // PathHint returns a sentence that ends with the flags that would include the UnknownPaths, the most frequent first and
 // quoted for a POSIX shell. It is empty if there are none.
 func (r *Report) PathHint() string {

@@ -20,6 +20,20 @@ import (
 // ReasonUnknownPath is the [SkipReason] of a request that would be replayed if its path were allowed.
 const ReasonUnknownPath = "not a known inference path"
 
+// These reasons mean that the request would be replayed if the table had it as it was sent.
+const (
+	reasonRedacted     = "request was redacted"
+	reasonNoMedia      = "media of the request not stored"
+	reasonNoHistory    = "older messages of the request not stored"
+	reasonNoBody       = "request body not stored"
+	reasonNoPath       = "no path (logged by KServe's logger)"
+	reasonPartialQuery = "query parameters not recorded"
+)
+
+var incompleteReasons = []string{
+	reasonRedacted, reasonNoMedia, reasonNoHistory, reasonNoBody, reasonNoPath, reasonPartialQuery,
+}
+
 // refusedStatuses mean that the client had no right to make a request, or that the server has no such route.
 var refusedStatuses = []int64{
 	http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed,
@@ -40,21 +54,12 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 		return table.UnsplitSummary
 	case slices.Contains(refusedStatuses, x.Status):
 		return "refused with 401, 403, 404 or 405"
-	case x.RequestRedacted:
-		return "request was redacted"
-	case x.RequestOmitted == table.OmittedMedia:
-		return "media of the request not stored"
-	case x.RequestOmitted == table.OmittedHistory:
-		return "older messages of the request not stored"
-	case !x.HasWholeRequest():
-		return "request body not stored"
-	case x.Path == "":
-		return "no path (logged by KServe's logger)"
-	case !egress.IsRequestPath(x.Path + "?" + x.Query), strings.Contains(x.Path, "?"):
+	case x.Path != "" && !egress.IsRequestPath(x.Path+"?"+x.Query), strings.Contains(x.Path, "?"):
 		return "invalid path"
 	case dotSegment.MatchString(x.Path):
 		return "path with dot segments"
-	case requestMethod(x) != http.MethodPost:
+	case requestMethod(x) != http.MethodPost && (x.Method != "" || x.HasWholeRequest()):
+		// A missing method is inferred from the body, so it is unknown if that is missing too.
 		return "not a POST request"
 	case x.Metadata[cloudevent.MCPMethod] != "":
 		// Skip calls that the sidecar marked as MCP. It may have recognized them by headers, which are not recorded.
@@ -63,13 +68,37 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 	if blocker := replayable.FindBlocker(x.Decoder(), x.RequestBody()); blocker != replayable.Safe {
 		return string(blocker)
 	}
-	if x.QueryPartial {
-		return "query parameters not recorded"
-	}
-	if !isInference(x) && !slices.Contains(allowedPaths, x.Path) {
+
+	incomplete := incompleteReason(x)
+	switch {
+	case x.Path == "" || isInference(x) || slices.Contains(allowedPaths, x.Path):
+		return incomplete
+	case incomplete != "":
+		// Neither the whole request nor an allowed path would be enough.
+		return incomplete + ", and " + ReasonUnknownPath
+	default:
 		return ReasonUnknownPath
 	}
-	return ""
+}
+
+// incompleteReason returns one of incompleteReasons, or "" if the table has the request as it was sent.
+func incompleteReason(x *table.Exchange) string {
+	switch {
+	case x.RequestRedacted:
+		return reasonRedacted
+	case x.RequestOmitted == table.OmittedMedia:
+		return reasonNoMedia
+	case x.RequestOmitted == table.OmittedHistory:
+		return reasonNoHistory
+	case !x.HasWholeRequest():
+		return reasonNoBody
+	case x.Path == "":
+		return reasonNoPath
+	case x.QueryPartial:
+		return reasonPartialQuery
+	default:
+		return ""
+	}
 }
 
 // isInference reports whether the request went to a known inference path. A path with an unknown prefix counts only if

@@ -152,3 +152,33 @@ func TestOnlyInferenceIsReplayed(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyRequestsThatWouldBeSentCountAsIncomplete(t *testing.T) {
+	redacted := func(x *table.Exchange) { x.RequestRedacted = true }
+	for name, test := range map[string]struct {
+		path, body string
+		modify     func(*table.Exchange)
+		want       bool
+	}{
+		"redacted":      {chatPath, `{}`, redacted, true},
+		"payload: None": {chatPath, "", func(x *table.Exchange) { x.RequestOmitted = "policy" }, true},
+		"only the response": {
+			chatPath, "", func(x *table.Exchange) { x.Method, x.RequestBytes = "", nil }, true,
+		},
+		"KServe's logger":     {"", `{}`, func(*table.Exchange) {}, true},
+		"poll without a body": {chatPath, "", func(x *table.Exchange) { x.Method, x.RequestOmitted = "GET", "policy" }, false},
+		"redacted login":      {"/login", `{}`, redacted, false},
+		"redacted MCP call":   {"/mcp", `{"jsonrpc":"2.0","id":1,"method":"tools/call"}`, redacted, false},
+	} {
+		x := newExchange(test.path, test.body, `{}`)
+		x.Method = http.MethodPost
+		test.modify(x)
+		reason := SkipReason(x)
+		for sent, isMost := range map[int]bool{1: true, 2: false} {
+			report := Report{Requests: sent, Skipped: map[string]int{reason: 2}}
+			if got := report.DescribeIncomplete(); (got != "") != (test.want && isMost) || reason == ReasonUnknownPath {
+				t.Errorf("%s, skipped twice as %q beside %d sent: got %q", name, reason, sent, got)
+			}
+		}
+	}
+}

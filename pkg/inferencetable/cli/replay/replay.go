@@ -50,7 +50,8 @@ other paths with --path. The report counts the skipped requests by reason.
 
 The command exits with status 1 if --max-failed or --max-changed is exceeded. By
 default, that is when any output changed, or any request fails that succeeded
-before. It exits with status 2 if it could not run, or could not check a limit.`,
+before. It exits with status 2 if it could not run, or could not check a limit,
+as when most requests are redacted or incomplete.`,
 		Example: `  # Compare a new model on a team's traffic of the last 24 hours:
   sidenote replay --since 24h --where team=risk --to http://new-model
 
@@ -173,6 +174,9 @@ func (l replayLimits) check(report *replay.Report) error {
 			100*share, 100*l.maxFailed))
 	}
 	switch passes := len(exceeded) == 0; {
+	case passes && report.DescribeIncomplete() != "":
+		errs = append(errs, fmt.Errorf("cannot evaluate the model: %s. To judge it by the others alone, add the filters "+
+			"request_redacted=false and 'request_omitted!=(any)'", report.DescribeIncomplete()))
 	case passes && report.Constant > 0:
 		errs = append(errs, errors.New("cannot evaluate the model: --ignore leaves the same output for every request to a "+
 			"path. Ignore fewer fields, or replay more varied requests. If the path only starts jobs, filter it out"))
