@@ -25,6 +25,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/parquet-go/parquet-go"
 	"go.uber.org/zap"
 
@@ -293,6 +294,42 @@ func TestReplayWithoutRecordedOutputsChecksOnlyFailures(t *testing.T) {
 	for flags, wantStatus := range map[string]int{"": 2, "--max-failed 0%": 0} {
 		if _, got := replayJSON(t, "--from %s --to %s %s", source.URL, model, flags); got.Status() != wantStatus {
 			t.Errorf("%q: want status %d, got %s", flags, wantStatus, got)
+		}
+	}
+}
+
+func TestReplayDoesNotPassIfMostRequestsAreRedacted(t *testing.T) {
+	for _, test := range []struct {
+		redacted        int
+		response, flags string
+		wantStatus      int
+	}{
+		{2, "1", "", 0},
+		{3, "1", "", 2},
+		{3, "1", "--max-failed 0%", 2},
+		{3, "2", "", 1},
+		{3, "1", "request_redacted=false request_omitted!=(any)", 0},
+	} {
+		source := clitest.NewTable(t)
+		for n := range 2 + test.redacted {
+			event := cloudevents.New()
+			event.SetID(fmt.Sprint(n))
+			event.SetSource("my-model")
+			event.SetSubject("/invocations")
+			event.SetType("io.kubeflow.serving.inference.request")
+			event.SetExtension("correlationid", fmt.Sprint("exchange-", n))
+			if n >= 2 {
+				event.SetExtension("sidenoteredacted", "data")
+			}
+			if err := errors.Join(event.SetData("application/json", n), source.Handler.Ingest(t.Context(), &event)); err != nil {
+				t.Fatal(err)
+			}
+			source.AddEvent(n, "response", "/invocations", "1")
+		}
+		model := clitest.ServeHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, test.response) })
+		report, got := replayJSON(t, "--from %s --to %s %s", source.URL, model, test.flags)
+		if got.Status() != test.wantStatus || report.Requests != 2 {
+			t.Errorf("%+v: got %s", test, got)
 		}
 	}
 }
