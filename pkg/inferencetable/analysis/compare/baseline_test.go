@@ -95,11 +95,11 @@ func TestGateIgnoresOnlyAFinishedRollout(t *testing.T) {
 	}{
 		"replaced":               {[]rowset.Rows{steady("a-1", 600, 0, 300), serving, canary}, "false <nil>"},
 		"slower, after a canary": {[]rowset.Rows{steady("a-1", 900, 0, 500, slow), serving, canary}, "false <nil>"},
-		"died beside the canary": {[]rowset.Rows{steady("a-1", 700, 0, 605), serving, canary}, `"a-1" has logged no request`},
+		"died beside the canary": {[]rowset.Rows{steady("a-1", 700, 0, 605), serving, canary}, "false <nil>"},
 		"the canary has died": {
 			[]rowset.Rows{steady("a-1", 600, 0, 300), serving, steady("a-3", 400, 600, 700)}, `"a-3" has logged no request`,
 		},
-		"no later rollout": {[]rowset.Rows{steady("a-1", 600, 0, 300), serving}, `"a-1" has logged no request`},
+		"no later rollout": {[]rowset.Rows{steady("a-1", 600, 0, 300), serving}, "did not run at the same time"},
 		"both are worse": {
 			[]rowset.Rows{steady("a-1", 600, 0, 300), steady("a-2", 1200, 300, 900, slow), steady("a-3", 600, 600, 900, slow)},
 			"true <nil>",

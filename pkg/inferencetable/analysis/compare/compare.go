@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -45,8 +46,9 @@ type Comparison struct {
 	Report *usage.Report
 
 	now time.Time
-	// isNamed is true if the caller has named the baseline and the candidate.
+	// isNamed is true if the caller has named the baseline and the candidate, as names.
 	isNamed bool
+	names   [2]string
 	// unpaired counts the groups of requests, such as services, that lack two values to compare.
 	unpaired int
 	// lacksBodies is true if a side has no requests left, and requests with an empty body were left out.
@@ -75,12 +77,17 @@ type Pair struct {
 
 	// service holds the conditions that select the pair's service, such as "namespace=prod service=shop".
 	service string
-	// silence describes the side that has stopped logging requests. It is nil if neither has.
+	// silence describes the side that has stopped logging requests. It is nil if neither has, or the verdict is Worse.
 	silence *silence
 	// mayBeChance is true if the verdict Worse would not survive a correction for the pairs of all services.
 	mayBeChance bool
 	// isPast is true for a finished rollout in which the candidate was not worse. The gate ignores such a pair.
 	isPast bool
+}
+
+// LacksSide reports whether one of the two values has logged no request, not even in the day before the period.
+func (p Pair) LacksSide() bool {
+	return p.silence == nil && min(p.Baseline.whole.Logged, p.Candidate.whole.Logged) == 0
 }
 
 // Side is the baseline or the candidate of a [Pair].
@@ -93,6 +100,8 @@ type Side struct {
 	whole usage.Totals
 	// firstRequest and lastRequest are the times of the side's oldest and newest request, once findSpans has set them.
 	firstRequest, lastRequest time.Time
+	// strays counts the requests after lastRequest that [Comparison.trimStrays] has left out.
+	strays int
 }
 
 // MarshalText encodes a Side as just its Value, such as the name of a Revision.
@@ -135,9 +144,9 @@ func New(
 	if isNamed && (baseline == "" || candidate == "" || baseline == candidate) {
 		return nil, table.Invalidf("cannot compare %.100q with %.100q: name two different values", candidate, baseline)
 	}
-	c := &Comparison{Field: query.By[len(query.By)-1], now: now, isNamed: isNamed}
+	c := &Comparison{Field: query.By[len(query.By)-1], now: now, isNamed: isNamed, names: [2]string{baseline, candidate}}
 	query.Step, query.SeparatesEmptyBodies, query.KeepsLargest = "", false, false
-	query.SamplesHops = true // A comparison adds up no services.
+	query.IgnoresHops = true // A comparison adds up no services.
 	query.By = withServiceFields(query.By)
 	query.Filter = query.Filter.Without(derivedFromField, table.AnyValue)
 	selection := query.Filter
@@ -290,6 +299,10 @@ func (c *Comparison) newPair(
 	if err := c.findSpans(ctx, querier, m.baseline, m.candidate); err != nil {
 		return Pair{}, err
 	}
+	m, err := c.trimStrays(ctx, querier, m)
+	if err != nil {
+		return Pair{}, err
+	}
 	period := c.choosePeriod(m)
 	isNull := func(value string) bool { return value == "" }
 	pair := Pair{
@@ -312,7 +325,14 @@ func (c *Comparison) newPair(
 		if pair.silence, err = c.findSilence(ctx, querier, m); err != nil {
 			return Pair{}, err
 		}
-		if pair.silence != nil {
+		if pair.silence == nil || c.isRetired(m, pair.silence) {
+			replaced, err := c.findReplacement(ctx, querier, m)
+			if err != nil {
+				return Pair{}, err
+			}
+			pair.silence = cmp.Or(replaced, pair.silence)
+		}
+		if pair.silence != nil && !c.isRetired(m, pair.silence) {
 			pair.Verdict = Silent
 		} else if pair.Period.IsSequential {
 			pair.Verdict = TooFewRequests

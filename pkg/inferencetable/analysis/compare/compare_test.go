@@ -327,9 +327,18 @@ func TestGateNeedsBothSides(t *testing.T) {
 			[]rowset.Rows{old, steady("shop-2", 300, 0, 300)},
 			`"shop-2" has logged no request since 2026-11-02 12:04:59 UTC, while "shop-1" has logged 600`,
 		},
-		"the baseline has died": {
-			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
+		"the baseline has stopped": {[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, pass},
+		"the baseline has stopped too soon": {
+			[]rowset.Rows{steady("shop-1", 30, 0, 30), steady("shop-2", 900, 0, 900)}, "too few requests ran side by side",
 		},
+		"the baseline has stopped before the period": {
+			[]rowset.Rows{steady("shop-1", 30, -60, -30), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
+		},
+		"a third Revision has replaced both": {
+			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 500, 0, 500), steady("shop-3", 400, 500, 900)},
+			`"shop-2" has logged no request since`,
+		},
+		"a third Revision serves too": {[]rowset.Rows{old, steady("shop-2", 899, 0, 899), steady("shop-3", 400, 500, 900)}, pass},
 		"the canary has died before the period": {
 			[]rowset.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02 11:58:59 UTC`,
 		},

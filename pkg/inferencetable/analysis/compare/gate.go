@@ -36,6 +36,9 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 		return false, fmt.Errorf("failures have no %s, so they would be left out: use model instead", responseModelField)
 	case len(c.Report.Unreadable) > 0:
 		return false, fmt.Errorf("some files are unreadable (%d)", len(c.Report.Unreadable))
+	case len(c.Pairs) == 0 && c.isNamed:
+		return false, fmt.Errorf("neither %q nor %q has logged a request: check the names, the filter and the period",
+			c.names[0], c.names[1])
 	case len(c.Pairs) == 0:
 		return false, fmt.Errorf("no service has two such values of %s: check the names, the filter and the period", c.Field)
 	case c.isNamed && len(services) > 1:
@@ -75,7 +78,7 @@ func (c *Comparison) services() []string {
 // missingEvidence says why a pair cannot be evaluated, and what to do about it.
 func (p Pair) missingEvidence() error {
 	switch {
-	case p.silence != nil:
+	case p.Verdict == Silent:
 		return fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", p.silence)
 	case p.Baseline.whole.Logged == 0:
 		return fmt.Errorf("the baseline %q has never logged a request, or none for over a day: check its name. "+
@@ -86,6 +89,8 @@ func (p Pair) missingEvidence() error {
 	case p.Period.IsSequential:
 		return fmt.Errorf("%q and %q did not run at the same time: split the traffic between them",
 			p.Baseline.Value, p.Candidate.Value)
+	case p.silence != nil:
+		return fmt.Errorf("too few requests ran side by side, and %s: split the traffic between them", p.silence)
 	default:
 		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
 			p.Candidate.Value, p.Baseline.Value)

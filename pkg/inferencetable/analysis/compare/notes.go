@@ -24,6 +24,17 @@ func (c *Comparison) summarize(pair Pair) string {
 	if pair.Scope != "" {
 		subject += fmt.Sprintf(" of %q", pair.Scope)
 	}
+	if pair.LacksSide() {
+		missing := pair.Candidate
+		if pair.Baseline.whole.Logged == 0 {
+			missing = pair.Baseline
+		}
+		return c.describeMissing(fmt.Sprintf("%q has logged no matching request in this period, or in the day before",
+			missing.Value))
+	}
+	if pair.Verdict == TooFewRequests && pair.Period.IsSequential {
+		return fmt.Sprintf("The %s cannot be evaluated: it did not serve beside %q.", subject, pair.Baseline.Value)
+	}
 	var nouns []string
 	for _, m := range pair.Measures {
 		if m.Verdict == pair.Verdict {
@@ -47,6 +58,14 @@ func (c *Comparison) summarize(pair Pair) string {
 		subject, pair.Verdict, pair.Baseline.Value, strings.Join(nouns, ", "))
 }
 
+func (c *Comparison) describeMissing(evidence string) string {
+	field := c.Field
+	if field == revisionField {
+		field = "Revision"
+	}
+	return fmt.Sprintf("No such %s: %s. Check the name.", field, evidence)
+}
+
 func (p Pair) describeTolerances() string {
 	var tolerances []string
 	for _, m := range p.Measures {
@@ -66,11 +85,19 @@ func (c *Comparison) Notes() []string {
 	if c.lacksBodies {
 		notes = append(notes, emptyBodiesAdvice+".")
 	}
+	if len(c.Pairs) == 0 && c.isNamed {
+		evidence := fmt.Sprintf("neither %.100q nor %.100q has logged a matching request in this period",
+			c.names[0], c.names[1])
+		return append(notes, c.describeMissing(evidence))
+	}
 	if len(c.Pairs) == 0 {
 		return append(notes, fmt.Sprintf("There is nothing to compare: no service has two such values of %s.", c.Field))
 	}
 	notes = append(notes, "The verdicts treat requests as independent, "+
 		"so sticky routing or a batch that fails together can cause a false one.")
+	if slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.silence != nil && pair.Verdict != Silent }) {
+		notes = append(notes, "A verdict says nothing about the time after its baseline has stopped.")
+	}
 	if slices.ContainsFunc(c.Pairs, func(pair Pair) bool { return pair.mayBeChance }) {
 		notes = append(notes, "Each service is evaluated on its own, so among several, one can look worse by chance.")
 	}

@@ -18,13 +18,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
+// sameMoment is how far apart two requests can be without showing that one side served alone.
+const sameMoment = time.Second
+
 // Period is the time range over which a [Pair] is compared. A request counts if it began within the range.
 type Period struct {
 	// Since is when the newer side got its first request, so that an outage or a busy hour affects both sides or
 	// neither. If IsSequential is true, it is when the older side got its first request.
 	Since time.Time `json:"since"`
-	// Until is the exclusive end. Unless IsSequential is true, it precedes now by at least the baseline's p99 latency, so
-	// that each request has had time to get its response. It equals Since if no request is that old.
+	// Until is the exclusive end. Unless IsSequential is true, it follows the last request of the side that stopped first,
+	// so that later load counts against neither. It also precedes now by at least the baseline's p99 latency, so that
+	// each request has had time to get its response. It equals Since if no request is that old.
 	Until time.Time `json:"until"`
 	// IsSequential is true if one side has replaced the other, as in a rollout without a canary. The period then has
 	// all requests of both, and the candidate cannot pass.
@@ -77,6 +81,11 @@ func (c *Comparison) choosePeriod(m match) Period {
 	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
 	since := later.firstRequest
 	until := slices.MinFunc([]time.Time{c.now.Add(-p99), c.queryEnd()}, time.Time.Compare)
+	firstStop := slices.MinFunc([]time.Time{earlier.lastRequest, later.lastRequest}, time.Time.Compare)
+	wentOn := earlier.lastRequest.Sub(later.lastRequest).Abs() > sameMoment
+	if wentOn && !firstStop.Before(since) && firstStop.Before(until) {
+		until = firstStop.Add(time.Microsecond)
+	}
 	if since.IsZero() || since.After(until) {
 		since = until
 	}

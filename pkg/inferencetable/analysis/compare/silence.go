@@ -9,11 +9,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -33,11 +35,25 @@ type silence struct {
 	lastRequest time.Time
 	// laterRequests counts the requests after lastRequest on the side (baseline or candidate) that kept logging.
 	laterRequests int
+	// strays counts the requests that the quiet side has logged long after lastRequest.
+	strays int
 }
 
 func (s *silence) String() string {
-	return fmt.Sprintf("%q has logged no request since %s, while %q has logged %s",
-		s.quiet, format.Time(s.lastRequest), s.busy, format.Count(s.laterRequests))
+	requests := "no request"
+	if s.strays > 0 {
+		requests = "only " + strutil.Count(s.strays, "request")
+	}
+	return fmt.Sprintf("%q has logged %s since %s, while %q has logged %s",
+		s.quiet, requests, format.Time(s.lastRequest), s.busy, format.Count(s.laterRequests))
+}
+
+// isRetired reports whether the silent side is the baseline of a finished rollout. Unless the user has named the sides,
+// or Revision numbers show which is newer, the baseline may really be a canary that has died.
+func (c *Comparison) isRetired(m match, s *silence) bool {
+	isOlder := c.isNamed || (c.Field == revisionField && revisionNumber(m.baseline.Value) > 0 &&
+		revisionNumber(m.baseline.Value) < revisionNumber(m.candidate.Value))
+	return isOlder && s.quiet == m.baseline.Value && m.baseline.whole.Logged > 0
 }
 
 // findSilence detects that one side has stopped logging, or returns nil. The side must have missed [minMissedRequests],
@@ -64,7 +80,7 @@ func (c *Comparison) findSilence(ctx context.Context, querier table.Querier, m m
 		if err != nil || lastBefore.IsZero() {
 			return nil, err
 		}
-		return &silence{quiet.Value, busy.Value, lastBefore.In(c.Report.Zone()), busy.whole.Logged}, nil
+		return &silence{quiet.Value, busy.Value, lastBefore.In(c.Report.Zone()), busy.whole.Logged, 0}, nil
 	}
 
 	// Estimate the quiet side's share of the traffic only between its first and last request, because a canary may have
@@ -85,7 +101,32 @@ func (c *Comparison) findSilence(ctx context.Context, querier table.Querier, m m
 	if quiet.whole.Logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
 		return nil, nil
 	}
-	return &silence{quiet.Value, busy.Value, quietLast.In(c.Report.Zone()), busyAfter.Exchanges}, nil
+	return &silence{quiet.Value, busy.Value, quietLast.In(c.Report.Zone()), busyAfter.Exchanges, quiet.strays}, nil
+}
+
+// findReplacement detects that a named candidate has stopped while a third Revision went on, or returns nil.
+func (c *Comparison) findReplacement(ctx context.Context, querier table.Querier, m match) (*silence, error) {
+	if !c.isNamed || c.Field != revisionField || m.candidate.whole.Logged == 0 {
+		return nil, nil
+	}
+	for _, s := range c.scopes() {
+		for _, third := range s.sides {
+			if !slices.Equal(s.values, m.scope) || slices.Contains(c.names[:], third.Value) {
+				continue
+			}
+			var err error
+			if third.lastRequest, err = findLastRequest(ctx, querier, third.Filter); err != nil {
+				return nil, err
+			}
+			if !third.lastRequest.After(m.candidate.lastRequest) {
+				continue
+			}
+			if found, err := c.findSilence(ctx, querier, match{m.scope, third, m.candidate}); err != nil || found != nil {
+				return found, err
+			}
+		}
+	}
+	return nil, nil
 }
 
 // findLastRequest returns the time of the latest readable exchange, or else the zero time.
