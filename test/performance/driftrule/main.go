@@ -94,6 +94,7 @@ func evaluate(path string) error {
 		calm:     strings.Fields(string(calm)),
 		random:   rand.New(rand.NewPCG(1, 1)),
 		lasting:  &evaluation{features: header[2:], random: rand.New(rand.NewPCG(2, 2))},
+		hours:    &evaluation{features: header[2:], random: rand.New(rand.NewPCG(3, 3))},
 		tallies:  map[string]*tally{},
 	}
 	var today day
@@ -137,6 +138,8 @@ type evaluation struct {
 	tallies        map[string]*tally
 	// lasting has the days with lastingFault.
 	lasting *evaluation
+	// hours has the latest hours of the days and of the mornings.
+	hours *evaluation
 }
 
 func (e *evaluation) count(name string, hit bool) {
@@ -153,6 +156,8 @@ func (e *evaluation) addDay(rows day) {
 	morning := slices.DeleteFunc(slices.Clone(rows), func(row []string) bool { return row[0] >= date(row)+" 09" })
 	e.days = append(e.days, e.summarize(rows))
 	e.mornings = append(e.mornings, e.summarize(morning))
+	e.hours.days = append(e.hours.days, e.hours.summarize(latestHours(rows, 24)))
+	e.hours.mornings = append(e.hours.mornings, e.hours.summarize(latestHours(rows, 9)))
 	broken, isPlanted := e.lasting.plant(lastingFault, rows)
 	e.lasting.days = append(e.lasting.days, broken)
 	today := len(e.days) - 1
@@ -162,7 +167,9 @@ func (e *evaluation) addDay(rows day) {
 
 	history := e.days[today-drift.HistoryDays : today]
 	report := drift.Compare(e.days[today], history)
+	inHours := drift.CompareHours(e.hours.days[today], e.hours.days[today-drift.HistoryDays:today])
 	e.count("whole days: alarm", report.Verdict == drift.Drifted)
+	e.count("whole days: unusual latest hours", len(inHours) > 0)
 	e.count("whole days: too few rows", report.Verdict == drift.TooFewRows)
 	if *verbose {
 		for _, finding := range report.Drifted() {
@@ -170,7 +177,9 @@ func (e *evaluation) addDay(rows day) {
 		}
 	}
 	early := drift.Compare(e.mornings[today], e.mornings[today-drift.HistoryDays:today])
+	inHours = drift.CompareHours(e.hours.mornings[today], e.hours.mornings[today-drift.HistoryDays:today])
 	e.count("until 09:00: alarm", early.Verdict == drift.Drifted)
+	e.count("until 09:00: unusual latest hours", len(inHours) > 0)
 	e.count("until 09:00: too few rows", early.Verdict == drift.TooFewRows)
 
 	// Every third day covers all days of the week.
@@ -182,6 +191,14 @@ func (e *evaluation) addDay(rows day) {
 		history = slices.Concat(history[:len(history)-lastingDays], e.lasting.days[today-lastingDays:today])
 		e.countFound(lastingFault, date(rows[0]), drift.Compare(broken, history), isPlanted)
 	}
+}
+
+// latestHours returns the rows of the [drift.LatestHours] before an hour of the day.
+func latestHours(rows day, until int) day {
+	since := until - int(drift.LatestHours.Hours())
+	return slices.DeleteFunc(slices.Clone(rows), func(row []string) bool {
+		return row[0] < fmt.Sprintf("%s %02d", date(row), since) || row[0] >= fmt.Sprintf("%s %02d", date(row), until)
+	})
 }
 
 // plant breaks all features at once, because each is judged alone.

@@ -28,6 +28,10 @@ const (
 // Compare like with like. If the current period is a part of a day, such as midnight to 09:00, each day of the
 // reference must be sampled from the same hours. Otherwise a daily pattern looks like drift.
 func Compare(current *Summary, reference []*Summary) *Report {
+	return compareColumns(current, reference, (*comparison).evaluate)
+}
+
+func compareColumns(current *Summary, reference []*Summary, evaluate func(*comparison) Finding) *Report {
 	reference = slices.DeleteFunc(slices.Clone(reference), func(s *Summary) bool { return s.rows == 0 })
 	report := &Report{Rows: current.rows, ReferencePeriods: len(reference), Findings: []Finding{}}
 	days := 0
@@ -60,7 +64,7 @@ func Compare(current *Summary, reference []*Summary) *Report {
 			}
 			continue
 		}
-		finding := newComparison(current.distribution(column), days, len(columns)).evaluate()
+		finding := evaluate(newComparison(current.distribution(column), days, len(columns)))
 		finding.Column = column
 		report.Findings = append(report.Findings, finding)
 	}
@@ -120,6 +124,9 @@ func (r *Report) conclude(columns int) {
 		r.Notes = append(r.Notes, "There are no rows to compare.")
 	case r.ReferenceRows == 0:
 		r.Notes = append(r.Notes, "There are no reference rows to compare with.")
+	case !r.VariationKnown && r.ReferencePeriods >= MinDays:
+		r.Notes = append(r.Notes, fmt.Sprintf("Ordinary variation is unknown, because fewer than %d earlier days have %d "+
+			"rows in these hours. An ordinary change may count as drift, so choose a longer period.", MinDays, minDayRows))
 	case !r.VariationKnown:
 		r.Notes = append(r.Notes, fmt.Sprintf(
 			"Ordinary variation is unknown without %d days of history, so an ordinary change may count as drift.",

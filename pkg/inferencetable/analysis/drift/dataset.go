@@ -61,37 +61,37 @@ func (e *MismatchError) Error() string {
 		listNames(e.Columns), listNames(e.Features))
 }
 
-// match summarizes the columns that occur in both the data set and the traffic, and lists the unmatched names in
-// result.
+// match summarizes the data set's columns that the traffic has too, aligns the traffic with them, and lists the
+// unmatched names in result.
 func (d *Dataset) match(
 	ctx context.Context, s *sampler, current *reservoir, result *Result,
-) (features, outputs sides, err error) {
+) (reference columnSides, isMatched map[string]bool, err error) {
 	featureNames, outputNames := current.names()
 	isUnknown := func(name string) bool {
 		return !slices.Contains(featureNames, name) && !slices.Contains(outputNames, name)
 	}
 	if d, err = d.asTraffic(ctx, func(name string) bool { return !isUnknown(name) }); err != nil {
-		return sides{}, sides{}, err
+		return columnSides{}, nil, err
 	}
 	if d, err = d.respelled(featureNames, outputNames); err != nil {
-		return sides{}, sides{}, err
+		return columnSides{}, nil, err
 	}
 	if len(featureNames) > 0 && slices.ContainsFunc(d.Names, isUnknown) {
 		// Read earlier traffic too, to tell a vanished feature from a column that was never sent, such as the label.
 		var earlier reservoir
 		history := Period{Since: result.Period.History()[0].Since, Until: result.Period.Since}
 		if _, _, err := s.visit(ctx, history, s.fill(ctx, &earlier)); err != nil {
-			return sides{}, sides{}, err
+			return columnSides{}, nil, err
 		}
 		earlierFeatures, earlierOutputs := earlier.names()
 		if d, err = d.respelled(featureNames, outputNames, earlierFeatures, earlierOutputs); err != nil {
-			return sides{}, sides{}, err
+			return columnSides{}, nil, err
 		}
 		isIrrelevant := func(name string) bool { return !isUnknown(name) || !slices.Contains(d.Names, name) }
 		featureNames = append(featureNames, slices.DeleteFunc(earlierFeatures, isIrrelevant)...)
 		outputNames = append(outputNames, slices.DeleteFunc(earlierOutputs, isIrrelevant)...)
 	}
-	isMatched := make(map[string]bool)
+	isMatched = make(map[string]bool)
 	for _, name := range d.Names {
 		isMatched[name] = !isUnknown(name)
 		if !isMatched[name] && len(featureNames) > 0 {
@@ -104,7 +104,7 @@ func (d *Dataset) match(
 		}
 	}
 	if len(featureNames) > 0 && len(result.UnmatchedFeatures) == len(featureNames) {
-		return sides{}, sides{}, &MismatchError{Columns: d.Names, Features: featureNames}
+		return columnSides{}, nil, &MismatchError{Columns: d.Names, Features: featureNames}
 	}
 
 	// A reference may lack outputs, but an output whose column is unreadable must be reported. Match by prefix, because
@@ -117,14 +117,13 @@ func (d *Dataset) match(
 	}
 
 	if err := d.preload(ctx, current, isMatched); err != nil {
-		return sides{}, sides{}, fmt.Errorf("read the reference: %w", err)
+		return columnSides{}, nil, fmt.Errorf("read the reference: %w", err)
 	}
-	if features.reference, err = d.summarize(ctx, current, featureNames, false); err != nil {
-		return sides{}, sides{}, err
+	if reference.features.reference, err = d.summarize(ctx, current, featureNames, false); err != nil {
+		return columnSides{}, nil, err
 	}
-	outputs.reference, err = d.summarize(ctx, current, outputNames, true)
-	features.current, outputs.current = current.summarize(isMatched)
-	return features, outputs, err
+	reference.outputs.reference, err = d.summarize(ctx, current, outputNames, true)
+	return reference, isMatched, err
 }
 
 // respelled returns d with the traffic's spelling of each name, if d is a spreadsheet.

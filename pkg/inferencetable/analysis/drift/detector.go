@@ -68,15 +68,19 @@ type Result struct {
 // from about 350 rows on, and later if there are many features.
 const minThinnedRows = 500
 
-// Compare samples up to MaxRows rows of each period, and evaluates the current period. The result is deterministic. The
-// error matches [table.ErrInvalid] if a period does not start before it ends, and is a [*MismatchError] if no column of
-// the reference matches a feature.
+// Compare samples up to MaxRows rows of each period, and evaluates the current period, each of its days and its latest
+// hours. The result is deterministic. The error matches [table.ErrInvalid] if a period does not start before it ends,
+// and is a [*MismatchError] if no column of the reference matches a feature.
 func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
+	usesHistory := query.Baseline == nil && query.Reference == nil
 	if query.Baseline == nil {
 		query.Baseline = query.Current.History()
 	}
 	s := d.newSampler(query.Service)
 	s.memory = reservation{scope: membudget.NewScope(ctx), periods: 1 + len(query.Baseline)}
+	if usesHistory {
+		s.memory.periods *= 2 // Each day also has a summary of the latest hours.
+	}
 	defer s.memory.scope.Release()
 
 	current := &reservoir{normalizesCategories: query.Reference != nil && query.Reference.IsSpreadsheet}
@@ -92,26 +96,33 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	isSmall := sampled < spreadExchanges || rowCount < minThinnedRows
 	isThinnedOut := (isSmall && s.thinnedTraffic > minChange*s.traffic) || s.bias > minChange
 
-	var features, outputs sides
+	parts := &partFinder{period: query.Current, usesHistory: usesHistory}
+	var whole columnSides
 	if query.Reference != nil {
-		features, outputs, err = query.Reference.match(ctx, s, current, result)
+		whole, err = parts.readDataset(ctx, s, query.Reference, current, result)
 	} else {
-		features.current, outputs.current = current.summarize(nil)
-		s.memory.keep(features.current, outputs.current)
-		if rowCount > 0 {
-			features.reference, outputs.reference, err = s.summarizeEach(ctx, query.Baseline, current)
-		}
+		whole, err = parts.readBaseline(ctx, s, query.Baseline, current)
 	}
 	if err != nil {
 		return nil, err
 	}
 
+	features, outputs := whole.features, whole.outputs
 	result.Problems, result.Unreadable = s.problems, s.unreadable
 	result.compareFeatures(features, outputs, rowCount)
 	// With logger.mode request, no responses are logged, so there are no outputs to evaluate.
 	if result.Rows > 0 && result.ReferenceRows > 0 && s.responses > 0 {
 		result.addOutputs(outputs, rowsWithoutOutput)
 	}
+	if query.Reference == nil && result.Rows > 0 && result.ReferenceRows > 0 {
+		// Another sampler reads the days, so that no problem of a request is counted twice.
+		daySampler := d.newSampler(query.Service)
+		daySampler.memory = s.memory
+		if err := parts.readDays(ctx, daySampler, whole, current); err != nil {
+			return nil, err
+		}
+	}
+	parts.addTo(&result.Report)
 	result.noteIgnoredContent()
 	result.noteLargeRequests(sizes)
 	if isThinnedOut {
@@ -127,6 +138,21 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 type sides struct {
 	current   *Summary
 	reference []*Summary
+}
+
+// columnSides holds the sides of all columns.
+type columnSides struct {
+	features, outputs sides
+}
+
+func (c columnSides) withCurrent(features, outputs *Summary) columnSides {
+	c.features.current, c.outputs.current = features, outputs
+	return c
+}
+
+func (c *columnSides) addReference(features, outputs *Summary) {
+	c.features.reference = append(c.features.reference, features)
+	c.outputs.reference = append(c.outputs.reference, outputs)
 }
 
 func (s sides) hasReference() bool {

@@ -35,7 +35,8 @@ const (
 
 // reservation holds the memory of one comparison: one reservoir, and the summaries of all periods.
 type reservation struct {
-	scope   *membudget.Scope
+	scope *membudget.Scope
+	// periods counts the summaries of the features that are kept at once.
 	periods int
 	// summaryBytes is the size of the summaries so far.
 	summaryBytes int
@@ -65,20 +66,32 @@ func (m *reservation) reserveFor(ctx context.Context, r *reservoir, batch *rows.
 	return m.scope.ReserveAtLeast(ctx, int64(bytes+m.summaryBytes))
 }
 
-// keep counts summaries that stay in memory until the comparison ends.
+// keep counts summaries that stay in memory until the comparison ends, or until forget.
 func (m *reservation) keep(summaries ...*Summary) {
 	for _, summary := range summaries {
-		for column, d := range summary.byName {
-			m.summaryBytes += distributionBytes + len(column.Name)
-			if d == nil {
-				continue
-			}
-			m.summaryBytes += len(d.points)*pointBytes + len(d.allCategories)*int(unsafe.Sizeof(categoryCount{}))
-			for category := range d.categories {
-				m.summaryBytes += entryBytes + len(category)
-			}
+		m.summaryBytes += summary.sizeBytes()
+	}
+}
+
+func (m *reservation) forget(summaries ...*Summary) {
+	for _, summary := range summaries {
+		m.summaryBytes -= summary.sizeBytes()
+	}
+}
+
+func (s *Summary) sizeBytes() int {
+	bytes := 0
+	for column, d := range s.byName {
+		bytes += distributionBytes + len(column.Name)
+		if d == nil {
+			continue
+		}
+		bytes += len(d.points)*pointBytes + len(d.allCategories)*int(unsafe.Sizeof(categoryCount{}))
+		for category := range d.categories {
+			bytes += entryBytes + len(category)
 		}
 	}
+	return bytes
 }
 
 // categoryBytes returns the memory of the strings. It counts a string in full even if other rows share it.

@@ -15,6 +15,10 @@ const (
 	Drifted Status = "drifted"
 	// Usual means that the values were compared, and that no change stands out.
 	Usual Status = "usual"
+	// Changing means that the latest hours of a day, or of a shorter period, are grossly unusual, but the whole is not
+	// yet. Bad weather or one large customer can do that for a few hours, so it raises no alarm. It does not rule out
+	// drift.
+	Changing Status = "changing"
 	// TooFewRows means that sampling noise could hide even a large change. It does not rule out drift.
 	TooFewRows Status = "too_few_rows"
 	// Partial means that some columns or rows were not compared, and that the rest is usual. Report.Notes names what was
@@ -40,7 +44,7 @@ const (
 // Report is the result of Compare. Its Findings contain names and values from payloads. All its numbers are finite.
 type Report struct {
 	// Verdict is Drifted if any finding drifted. Otherwise it is TooFewRows if any finding is TooFewRows or either sample
-	// is empty, Partial if IsPartial is true, and else Usual.
+	// is empty, Changing if any finding is, Partial if IsPartial is true, and else Usual.
 	Verdict Status `json:"verdict"`
 	// Rows and ReferenceRows are the sizes of the samples.
 	Rows          int `json:"rows"`
@@ -76,11 +80,14 @@ func (r *Report) skip(note string) {
 type Finding struct {
 	Column
 	Verdict Status `json:"verdict"`
-	// Reason is set if the verdict is Drifted.
+	// Reason is set if the verdict is Drifted or Changing.
 	Reason Reason `json:"reason,omitempty"`
 	// Sentence is always set, for example to "missing in 60 % of rows, usually 0 %". It may quote untrusted values.
 	Sentence string `json:"sentence"`
-	// Condition selects the rows that Sentence describes. It is set if the verdict is Drifted.
+	// Period is set if only a part of the report's period is unusual: a day, or its latest hours. Sentence, Condition and
+	// Histogram then describe that part.
+	Period *Period `json:"period,omitempty"`
+	// Condition selects the rows that Sentence describes. It is set together with Reason.
 	Condition *Condition `json:"condition,omitempty"`
 	// Histogram holds up to 26 bins: ranges of numbers in ascending order, then categories, then missing values.
 	Histogram []Bin `json:"histogram"`

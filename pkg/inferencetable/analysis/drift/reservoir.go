@@ -222,8 +222,32 @@ func (r *reservoir) sorted() []*sampledRow {
 // summarize returns summaries of the columns in included, or of all columns if included is nil. It consumes the rows,
 // so the reservoir must be reset before it is used again.
 func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summary) {
-	times := make([]table.Timestamp, len(r.rows))
-	for i, row := range r.rows {
+	return summarizeRows(r.sorted(), included)
+}
+
+// maxPartRows bounds the rows that summarizeDuring copies.
+const maxPartRows = MaxRows / 4
+
+// summarizeDuring is like summarize for the rows within some periods, and leaves the reservoir as it is.
+func (r *reservoir) summarizeDuring(included map[string]bool, periods ...Period) (features, outputs *Summary) {
+	var part reservoir
+	for _, row := range r.rows {
+		if slices.ContainsFunc(periods, func(p Period) bool { return p.contains(row.time.Time()) }) {
+			part.rows = append(part.rows, row)
+		}
+	}
+	rows := part.sorted()[:min(len(part.rows), maxPartRows)]
+	for i, row := range rows {
+		rows[i] = new(*row)
+		rows[i].features.numbers = slices.Clone(row.features.numbers)
+		rows[i].outputs.numbers = slices.Clone(row.outputs.numbers)
+	}
+	return summarizeRows(rows, included)
+}
+
+func summarizeRows(rows []*sampledRow, included map[string]bool) (features, outputs *Summary) {
+	times := make([]table.Timestamp, len(rows))
+	for i, row := range rows {
 		times[i] = row.time
 	}
 	slices.Sort(times)
@@ -235,7 +259,7 @@ func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summ
 
 	featureSample, outputSample := rowSample{included: included}, rowSample{included: included, isOutput: true}
 	featureSample.numbers, outputSample.numbers = make([][]float64, 0, len(times)), make([][]float64, 0, len(times))
-	for _, row := range r.sorted() {
+	for _, row := range rows {
 		part, _ := slices.BinarySearch(bounds, row.time)
 		// Features that cannot be read are unknown, and must not count as missing.
 		if len(row.features.names) > 0 {

@@ -211,20 +211,3 @@ func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
 		}
 	}
 }
-
-// summarizeEach summarizes each period. It reuses r, so only one period's rows are in memory at a time.
-func (s *sampler) summarizeEach(
-	ctx context.Context, periods []Period, r *reservoir,
-) (features, outputs []*Summary, err error) {
-	for _, period := range periods {
-		r.reset()
-		if _, _, err := s.visit(ctx, period, s.fill(ctx, r)); err != nil {
-			return nil, nil, err
-		}
-		periodFeatures, periodOutputs := r.summarize(nil)
-		s.memory.keep(periodFeatures, periodOutputs)
-		features = append(features, periodFeatures)
-		outputs = append(outputs, periodOutputs)
-	}
-	return features, outputs, nil
-}

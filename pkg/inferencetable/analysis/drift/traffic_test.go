@@ -80,7 +80,7 @@ func TestLargeRequestsDoNotSpeakForAllCallers(t *testing.T) {
 	detector, _ := newDetector(day(0, broken), day(1, calmRow))
 	result := compareOnlyService(t, detector, nil)
 	advice := regexp.MustCompile(`'(request_bytes<\d+)'`).FindStringSubmatch(fmt.Sprint(result.Notes))
-	if result.Verdict != drift.Partial || advice == nil {
+	if !result.IsPartial || result.Verdict == drift.Drifted || advice == nil {
 		t.Fatalf("got %s and %q, want a partial report with a filter", result.Verdict, result.Notes)
 	}
 

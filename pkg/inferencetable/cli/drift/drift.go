@@ -55,14 +55,16 @@ deterministic sample of up to 10000 rows per day.
 
 To check another period, use --since and --until. To choose another baseline, name
 a file with --reference, or a time window with --reference-since. The other
-filters apply to both the period and the baseline.
+filters apply to both the period and the baseline. Each day of the period, and its
+latest three hours, are also checked by themselves.
 
 If a feature becomes constant, disappears or changes its type, it is reported for
 up to 28 days. If the change was intended, choose a baseline from after it.
 
 The exit status is 0 if everything was compared and nothing drifted. It is 1 if
 something drifted. Otherwise it is 2, for example because a model has too few
-rows or no history, or because a column or a file could not be read.`,
+rows or no history, because a column or a file could not be read, or because
+only the latest hours of a day are unusual.`,
 		Example: `  # Compare today with the 28 days before:
   sidenote drift
 
@@ -229,6 +231,10 @@ func (r *driftRun) compareAll(ctx context.Context) error {
 		unreadable.Add(result.Unreadable...)
 		if result.Verdict == drift.TooFewRows {
 			failures = append(failures, r.explainUndecided(ctx, result))
+		}
+		if result.Verdict == drift.Changing {
+			failures = append(failures, fmt.Errorf("%s is unusual only in its latest hours, so drift is not ruled out: "+
+				"check again later, or evaluate those hours alone", service))
 		}
 		if result.IsPartial {
 			failures = append(failures, fmt.Errorf("%s was compared only in part: see the notes of its report", service))

@@ -53,6 +53,8 @@ func summarizeDrift(result *drift.Result) string {
 	switch {
 	case result.Verdict == drift.Drifted:
 		return fmt.Sprintf("drift in %d of %s", len(result.Drifted()), countColumns(len(result.Findings)))
+	case result.Verdict == drift.Changing:
+		return "changing in the latest hours"
 	case result.Verdict == drift.Partial:
 		return "compared only in part"
 	case result.Verdict == drift.Usual:
@@ -66,15 +68,22 @@ func summarizeDrift(result *drift.Result) string {
 
 func formatFinding(finding drift.Finding) string {
 	mark := " "
-	if finding.Verdict == drift.Drifted {
+	switch finding.Verdict {
+	case drift.Drifted:
 		mark = "!"
+	case drift.Changing:
+		mark = "?"
 	}
 	name := strutil.Preview(finding.Name)
 	if finding.Output {
 		name += " (output)"
 	}
 	now, usual := formatHistograms(finding.Histogram)
-	return fmt.Sprintf("%s %s\t%s\t%s\t%s", mark, name, now, usual, oneLine(finding.Sentence))
+	sentence := oneLine(finding.Sentence)
+	if finding.Period != nil {
+		sentence = formatPeriod(*finding.Period) + ": " + sentence
+	}
+	return fmt.Sprintf("%s %s\t%s\t%s\t%s", mark, name, now, usual, sentence)
 }
 
 // oneLine collapses white space, so that a name or a value cannot forge a line of the report.

@@ -99,17 +99,21 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	}
 	finding := page.result.Findings[index]
 
+	periods := page.periods
+	if finding.Period != nil {
+		periods.Current = *finding.Period
+	}
 	view := featureView{
 		Line:    newFeatureLine(finding),
 		Service: page.service.String(),
 		BackURL: page.url(r.filter, featuresPath),
-		Periods: page.periods,
+		Periods: periods,
 		Notes:   page.result.Notes,
 	}
 	view.Line.URL = page.url(r.filter, featurePath, columnParameter(finding.Column), finding.Name)
 	query := drift.MatchQuery{
 		Service:   page.service,
-		Period:    page.periods.Current,
+		Period:    periods.Current,
 		Column:    finding.Column,
 		Condition: drift.Condition{Operator: drift.IsPresent},
 		Limit:     maxFeatureRequests,

@@ -158,16 +158,21 @@ type featureLine struct {
 	drift.Column
 	URL, Sentence        string
 	IsDrifted, IsUnknown bool
+	IsChanging           bool
 	Histogram            histogramView
+	// Period is set if Sentence and Histogram describe only a part of the page's period.
+	Period *drift.Period
 }
 
 func newFeatureLine(finding drift.Finding) featureLine {
 	return featureLine{
-		Column:    finding.Column,
-		Sentence:  finding.Sentence,
-		IsDrifted: finding.Verdict == drift.Drifted,
-		IsUnknown: finding.Verdict == drift.TooFewRows,
-		Histogram: newHistogramView(labelBins(finding.Histogram)),
+		Column:     finding.Column,
+		Sentence:   finding.Sentence,
+		Period:     finding.Period,
+		IsDrifted:  finding.Verdict == drift.Drifted,
+		IsChanging: finding.Verdict == drift.Changing,
+		IsUnknown:  finding.Verdict == drift.TooFewRows,
+		Histogram:  newHistogramView(labelBins(finding.Histogram)),
 	}
 }
 
@@ -246,7 +251,7 @@ func newFeaturesView(r *request, page *driftPage) featuresView {
 	for _, finding := range page.result.Findings {
 		line := newFeatureLine(finding)
 		line.URL = page.url(r.filter, featurePath, columnParameter(finding.Column), finding.Name)
-		if line.IsDrifted {
+		if line.IsDrifted || line.IsChanging {
 			drifted = append(drifted, line)
 		} else {
 			others = append(others, line)
@@ -283,6 +288,8 @@ func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 		return columns + " drifted"
 	case result.Verdict == drift.TooFewRows:
 		return "Too few rows to rule out drift"
+	case result.Verdict == drift.Changing:
+		return "The latest hours are unusual, so drift is not ruled out"
 	case result.Verdict == drift.Partial || hasUnreadableFiles:
 		return "Compared only in part, so drift is not ruled out"
 	default:
