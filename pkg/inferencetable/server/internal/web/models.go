@@ -109,7 +109,7 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 		CountedUntil:   report.CountedUntil(),
 	}
 	services = services[:min(len(services), maxModelRows)]
-	samples, err := sampleAnnotations(ctx, r.querier, report.Filter, services)
+	annotations, err := findAnnotations(ctx, r.querier, report.Filter, services)
 	if err != nil {
 		return err
 	}
@@ -122,9 +122,7 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 	cost := s.costMeasure(column...)
 	for _, service := range services {
 		row := newModelRow(filter, service, analyses, cost, steps, r.now.Location())
-		if sample := samples[serviceKey{service.Namespace, service.Name}]; sample != nil {
-			row.Annotations = newRowTags(filter, sample.attributes)
-		}
+		row.Annotations = newRowTags(filter, annotations[serviceKey{service.Namespace, service.Name}])
 		view.Rows = append(view.Rows, row)
 	}
 	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)

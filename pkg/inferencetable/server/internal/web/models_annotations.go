@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -19,14 +20,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
-// A row does not say whether an attribute comes from an annotation or from a client's header. So an attribute counts as
-// an annotation if it has the same value in all of a service's latest requests. At most annotationRequests requests are
-// compared, from the annotationWindow before the service's last request.
+// A row does not say whether an attribute comes from an annotation or from a client's header. So a service is labeled
+// with the attributes that have the same value in all its requests of the period. The candidates are those that agree
+// in at most annotationRequests requests, from the annotationWindow before the service's last request.
 const (
 	annotationRequests = 10
 	annotationWindow   = time.Hour
 	// annotationBatch is how many rows are read before services with enough requests are dropped from the query.
-	annotationBatch = 500
+	annotationBatch    = 500
+	maxAnnotationNames = 20
 )
 
 // annotationSample holds the attributes whose values are equal in all sampled requests of a service.
@@ -52,6 +54,58 @@ func (s *annotationSample) add(x *table.Exchange) {
 		_, isDefined := cloudevent.Lookup(name)
 		return isDefined || metadata.ValidateName(name) != nil || x.Metadata[name] != value
 	})
+}
+
+// findAnnotations returns the attributes that all requests of each service have in common.
+func findAnnotations(
+	ctx context.Context, querier table.Querier, period table.Filter, services []*usage.Service,
+) (map[serviceKey]map[string]string, error) {
+	samples, err := sampleAnnotations(ctx, querier, period, services)
+	if err != nil {
+		return nil, err
+	}
+	candidates := make(url.Values)
+	for _, sample := range samples {
+		for name, value := range sample.attributes {
+			candidates.Add(name, value)
+		}
+	}
+	rows := make(map[serviceKey]int)
+	for _, service := range services {
+		for _, component := range service.Components {
+			rows[serviceKey{service.Namespace, service.Name}] += component.Logged
+		}
+	}
+
+	// Each name costs a query, and clients can invent names. The most widely used ones come first.
+	names := slices.SortedFunc(maps.Keys(candidates), func(a, b string) int {
+		return cmp.Or(cmp.Compare(len(candidates[b]), len(candidates[a])), cmp.Compare(a, b))
+	})
+	annotations := make(map[serviceKey]map[string]string)
+	for _, name := range names[:min(len(names), maxAnnotationNames)] {
+		query := table.AggregateQuery{
+			Filter: period.OnlyInferences(), GroupBy: []string{"namespace", "service", table.MetadataField(name)},
+			Limit: table.MaxGroups,
+		}
+		// Select the candidates, because another service may have a value for each of its users.
+		slices.Sort(candidates[name])
+		query.Filter.Where = url.Values{table.MetadataField(name): slices.Compact(candidates[name])}
+		result, err := querier.Aggregate(ctx, query)
+		if err != nil {
+			return nil, fmt.Errorf("count the requests with an annotation: %w", err)
+		}
+		for _, group := range result.Groups {
+			key, value := serviceKey{group.Values[0], group.Values[1]}, group.Values[2]
+			if sample := samples[key]; sample == nil || sample.attributes[name] != value || group.Exchanges < rows[key] {
+				continue
+			}
+			if annotations[key] == nil {
+				annotations[key] = make(map[string]string)
+			}
+			annotations[key][name] = value
+		}
+	}
+	return annotations, nil
 }
 
 // sampleAnnotations returns a sample for each service that has requests in the period. It reads backwards in time for

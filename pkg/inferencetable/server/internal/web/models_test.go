@@ -110,7 +110,13 @@ func (p page) annotations(service string) []string {
 
 func TestModelsShowAnnotationsThatFilter(t *testing.T) {
 	store := newStore()
-	store.addRequests("busy", 50*time.Minute, 2000, 0)
+	for _, x := range store.addRequests("busy", 50*time.Minute, 2000, 0) {
+		x.Metadata["team"] = "sales"
+	}
+	store.addRequests("by-header", 3*time.Hour, 40, 0)
+	for _, x := range store.addRequests("by-header", time.Minute, 20, 0) {
+		x.Metadata["team"] = "support"
+	}
 	for i, x := range store.addRequests("busy", time.Minute, 600, 0) {
 		x.Metadata = map[string]string{"team": "sales", "tenant": fmt.Sprint(i)}
 	}
@@ -125,8 +131,8 @@ func TestModelsShowAnnotationsThatFilter(t *testing.T) {
 
 	p := c.get("/models?since=7d")
 	for service, want := range map[string][]string{
-		"busy": {"team=sales"}, "quiet": {"owner=ML & Co", "team=risk"}, "weekly": {"owner=ML & Co"},
-		"shared": nil, "silent": nil,
+		"busy": {"team=sales"}, "quiet": {"team=risk"}, "weekly": {"owner=ML & Co"},
+		"shared": nil, "silent": nil, "by-header": nil,
 	} {
 		assertEqual(t, service, p.annotations(service), want)
 	}
@@ -134,7 +140,7 @@ func TestModelsShowAnnotationsThatFilter(t *testing.T) {
 	for _, query := range store.queries {
 		read += query.Filter.Until.Sub(query.Filter.Since)
 	}
-	if read > 5*time.Hour {
+	if read > 6*time.Hour {
 		t.Errorf("the page has read the rows of %s, want only the hours before the last requests", read)
 	}
 	assertEqual(t, "link", c.get(p.find(`href="([^"]*)">owner=ML`)).rowInputs(), []string{"quiet", "weekly"})
