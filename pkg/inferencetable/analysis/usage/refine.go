@@ -23,11 +23,11 @@ const (
 )
 
 // refine returns r, or reads the table again if the first pass has shown that the rows must be formed in another way:
-// by hop, with the empty bodies apart, or only for the largest groups. Most reports need none of that, and so read each
-// file once.
+// by hop, without some routes, with the empty bodies apart, or only for the largest groups. Most reports need none of
+// that, and so read each file once.
 func (r *reportBuilder) refine(ctx context.Context, querier table.Querier) (*reportBuilder, error) {
 	var err error
-	if by := r.withHopFields(); len(by) > len(r.By) || r.hasEmptyBodies {
+	if by := r.withHopFields(); len(by) > len(r.By) || r.hasEmptyBodies || len(r.leftOut) > 0 {
 		if r, err = r.repeat(ctx, querier, by, nil); err != nil {
 			return nil, err
 		}
@@ -50,13 +50,13 @@ func (r *reportBuilder) repeat(
 	next, err := newReportBuilder(query)
 	if err == nil && r.timeline != nil {
 		timeline := r.timeline.Query
-		timeline.By = by
+		timeline.By, timeline.leftOut = by, r.leftOut
 		next.timeline, err = newReportBuilder(timeline)
 	}
 	if err != nil {
 		return nil, err
 	}
-	next.scores, next.omittedScores, next.mix, next.hopFields = r.scores, r.omittedScores, r.mix, r.hopFields
+	next.scores, next.omittedScores, next.hops = r.scores, r.omittedScores, r.hops
 	next.readsEmptyBodiesApart, next.keptRows = r.hasEmptyBodies, keptRows
 	return next, next.addPeriods(ctx, querier)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
@@ -157,7 +158,6 @@ func TestRepeatsOutsideTheSamplesAreFound(t *testing.T) {
 	for name, pair := range map[string][2]*table.Exchange{
 		"response ID":  {newRow(middle, "g", "", id), newRow(middle, "m", "", id)},
 		"token counts": {withTokens(newRow(middle, "g", "", ""), 9), withTokens(newRow(middle, "m", "", ""), 9)},
-		"transformer":  {newRow(middle, "s", "transformer", ""), newRow(middle, "s", "predictor", "")},
 		"namespaces":   {edge, newRow(middle, "m", "", id)},
 		"ensemble":     {withTokens(newRow(middle, "g", "", ""), 9), withTokens(newRow(middle, "m", "", ""), 8)},
 	} {
@@ -168,8 +168,13 @@ func TestRepeatsOutsideTheSamplesAreFound(t *testing.T) {
 			x.Namespace = like.Namespace
 			rows = append(rows, x)
 		}
-		if mustReport(t, rows, usage.Query{SamplesHops: true}).MixesHops() {
-			t.Fatalf("%s: the samples contain the pair", name)
+		executor := query.NewExecutor(querytest.RowsSource(rows))
+		counts, err := hop.CountOrigins(t.Context(), executor, table.Filter{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if mix, err := hop.FindMix(t.Context(), executor, table.Filter{}, counts, nil); err != nil || mix.IsDecided(counts) {
+			t.Fatalf("%s: the samples contain the pair, or failed with %v", name, err)
 		}
 		if got := mustReport(t, rows, usage.Query{}).MixesHops(); got == (name == "ensemble") {
 			t.Errorf("%s: MixesHops returned %t", name, got)

@@ -41,13 +41,19 @@ type Query struct {
 	Prices *Prices
 	// IgnoresHops skips the check for requests that several services logged: see [Report.MixesHops].
 	IgnoresHops bool
-	// SamplesHops limits that check to samples. It suits a page, which must not read every row at each visit.
-	SamplesHops bool
+	// DefersHopCheck limits that check to samples if the report is large, so that a page can show its rows at once: see
+	// [Report.AwaitsHopCheck].
+	DefersHopCheck bool
+	// CountsOnce leaves out each route, such as a gateway's rows for one model, whose rows all repeat an inner hop.
+	CountsOnce bool
 	// SeparatesEmptyBodies counts the requests with an empty body in [Totals.EmptyBodies], unless the filter names a
 	// route or a size.
 	SeparatesEmptyBodies bool
 	// KeepsLargest makes a report with too many rows keep the largest ones, instead of failing.
 	KeepsLargest bool
+
+	// leftOut is what CountsOnce has found. A copy of a report's query leaves out the same routes.
+	leftOut []hop.Route
 }
 
 // Report is the usage in a period, together with what it is known to lack.
@@ -57,7 +63,7 @@ type Report struct {
 	Rows []Row
 	// OmittedRows counts the rows that [Query.KeepsLargest] has left out. Total includes them.
 	OmittedRows int
-	// Total sums all rows. If [Report.MixesHops], it shows only which measures are known, and the means of the scores.
+	// Total sums all rows. Unless [Report.HasTotal], it shows only which measures are known, and the means of the scores.
 	Total Totals
 	// Timeline splits the same requests into time steps, as unsorted Rows without scores. Revisions groups them by
 	// [RevisionFields], with each group's first step as its Start. Only [NewReportWithTimeline] sets these fields.
@@ -82,10 +88,8 @@ type Report struct {
 	omittedScores map[string]bool
 	// unpricedModels names the models of the requests that Total.WithoutPrice counts.
 	unpricedModels map[string]bool
-	// mix lists the services that logged the same requests.
-	mix hop.Mix
-	// hopFields is the result of [Report.HopFields].
-	hopFields []string
+	hops           hopFindings
+	omissions      omissions
 
 	zone *time.Location
 	// steps lists the start of each step, followed by the end of the last step.
@@ -109,7 +113,7 @@ type reportBuilder struct {
 	timeline *reportBuilder
 	// rowIndexes locates the elements of Rows until they are sorted.
 	rowIndexes map[rowKey]int
-	// origins counts the requests of each service and component.
+	// origins counts the requests of each origin. The keys lack the namespace if the query has no room to group by it.
 	origins map[hop.Origin]int64
 	// lastRequests maps each origin to the time of its last request.
 	lastRequests map[hop.Origin]table.Timestamp
@@ -132,6 +136,9 @@ type Row struct {
 	// Last is the time of the row's latest request, in whole seconds. It is set only with time steps or a timeline.
 	Last table.Timestamp
 	Totals
+
+	// origins lists who has logged the row's requests. It is set only if the report leaves out routes.
+	origins []hop.Origin
 }
 
 // NewReport computes a report of the inferences that match. It also asks for lost events and removed rows, if the
@@ -189,7 +196,7 @@ func (r *Report) CheckFields(ctx context.Context, querier table.Querier, known .
 	suspects := table.Filter{Engine: table.EngineAuto}
 	for i, name := range r.By {
 		isSet := func(row Row) bool { return row.Values[i] != "" }
-		if !slices.ContainsFunc(r.Rows, isSet) && !slices.Contains(r.hopFields, name) && !slices.Contains(known, name) {
+		if !slices.ContainsFunc(r.Rows, isSet) && !slices.Contains(r.HopFields(), name) && !slices.Contains(known, name) {
 			suspects = suspects.With(name, table.AnyValue)
 		}
 	}
@@ -245,15 +252,9 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 		return nil, err
 	}
 	if !r.IgnoresHops {
-		if r.SamplesHops || r.Filter.Engine == table.EngineTrino {
-			r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests)
-		} else {
-			r.mix, err = hop.FindExactMix(ctx, querier, r.Filter, r.origins, r.lastRequests)
-		}
-		if err != nil {
+		if err := r.checkHops(ctx, querier); err != nil {
 			return nil, err
 		}
-		r.hopFields = r.mix.Fields(r.origins)
 	}
 	if r, err = r.refine(ctx, querier); err != nil {
 		return nil, err
@@ -289,17 +290,6 @@ func (r *reportBuilder) addPeriods(ctx context.Context, querier table.Querier) e
 		}
 	}
 	return nil
-}
-
-// sampleFilter returns the filter for finding requests that several services logged. That search always runs on the
-// table server, so for a report that another engine has answered, it covers only the last 24 hours of the period.
-func (r *reportBuilder) sampleFilter() table.Filter {
-	filter := r.Filter
-	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-24 * time.Hour)
-	if isOffloaded := !r.CompleteUntil.IsZero(); isOffloaded && lastDay.After(filter.Since) {
-		filter.Since = lastDay
-	}
-	return filter
 }
 
 // FindFirstRequest returns the time of the oldest readable exchange that matches a filter, or else the zero time. A
@@ -372,6 +362,9 @@ func (q Query) aggregation(period table.Filter) table.AggregateQuery {
 			aggregation.GroupBy = append(aggregation.GroupBy, name)
 		}
 	}
+	if !slices.Contains(q.By, "namespace") && len(aggregation.GroupBy) < table.MaxGroupFields {
+		aggregation.GroupBy = append(aggregation.GroupBy, "namespace")
+	}
 	return aggregation
 }
 
@@ -442,11 +435,18 @@ func halve(ctx context.Context, querier table.Querier, period table.Filter) (fir
 
 func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Group) error {
 	for _, group := range groups {
+		origin := newOrigin(query, group)
+		values := group.Values[:len(r.By)]
+		if r.leavesOut(origin, groupValue(query, group, "model")) {
+			r.omitGroup(values, newTotals(group, "", "", r.scores, Price{}))
+			continue
+		}
 		totals := r.priceGroup(query, group)
 		r.Total.Add(totals)
+		r.origins[origin] += totals.Requests
+		r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
 		r.hasEmptyBodies = r.hasEmptyBodies || (r.SeparatesEmptyBodies && hasEmptyBodies(group))
 
-		values := group.Values[:len(r.By)]
 		key := newRowKey(values, group.Start, r.Step != "")
 		if r.KeepsLargest {
 			if err := r.sizes.add(key.id(), totals); err != nil {
@@ -471,19 +471,27 @@ func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Gro
 		row := &r.Rows[r.rowIndexes[key]]
 		row.Add(totals)
 		row.Last = max(row.Last, group.Last)
+		if len(r.leftOut) > 0 && !slices.Contains(row.origins, origin) {
+			row.origins = append(row.origins, origin)
+		}
 	}
 	return nil
 }
 
-// priceGroup returns a group's totals, including their cost. For [Report.Warnings], it also records which service
-// logged the requests, and whether their model lacks a price.
+// groupValue returns a group's value for a field, or "" if the query does not group by it.
+func groupValue(query table.AggregateQuery, group table.Group, field string) string {
+	if i := slices.Index(query.GroupBy, field); i >= 0 {
+		return group.Values[i]
+	}
+	return ""
+}
+
+// priceGroup returns a group's totals, including their cost. For [Report.Warnings], it also records whether their model
+// lacks a price.
 func (r *reportBuilder) priceGroup(query table.AggregateQuery, group table.Group) Totals {
-	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
+	value := func(field string) string { return groupValue(query, group, field) }
 	price, hasPrice := r.Prices.lookup(value("service"), value("response_model"), value("model"), query.Filter.Since)
 	totals := newTotals(group, value("failed"), value("cancelled"), r.scores, price)
-	origin := hop.Origin{Service: value("service"), Component: value("component")}
-	r.origins[origin] += totals.Requests
-	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
 	totals.Cost = price.cost(totals)
 	// If empty bodies are separated, only OnlyEmptyBodies can have named a size.
 	if r.SeparatesEmptyBodies && namesSize(query.Filter) {
@@ -509,7 +517,17 @@ func GroupField(by string) string {
 	return by
 }
 
-// RowFilter returns the filter that selects exactly the requests of a row.
+// RequestsFilter returns the filter that selects the requests that a row counts in [Totals.Requests], or its empty
+// bodies if it has no others. exists is false if no filter tells them from the rows that the report has left out.
+func (r *Report) RequestsFilter(row Row) (filter table.Filter, exists bool) {
+	filter = r.RowFilter(row)
+	if row.EmptyBodies > 0 && row.Requests > 0 {
+		filter = WithoutEmptyBodies(filter)
+	}
+	return r.withoutLeftOut(filter, row)
+}
+
+// RowFilter returns the filter that selects the requests with the values and the step of a row.
 func (r *Report) RowFilter(row Row) table.Filter {
 	filter := r.Filter.OnlyInferences()
 	for i, name := range r.By {

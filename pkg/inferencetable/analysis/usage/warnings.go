@@ -74,24 +74,7 @@ func (r *Report) Warnings() []string {
 			"cost. To list or download all, add a filter or choose a shorter period.",
 			format.Count(len(r.Rows)+r.OmittedRows), format.Count(table.MaxGroups), format.Count(KeptRows))
 	}
-	return slices.Concat(warnings, r.mix.Warnings("Each hop is shown apart, without a total"), r.completenessWarnings())
-}
-
-// MixesHops reports whether some requests were logged several times, as by a gateway and its model. Each row then
-// belongs to one hop, and rows must not be added up.
-func (r *Report) MixesHops() bool {
-	return len(r.mix.Conditions) > 0
-}
-
-// HopFields returns the fields of [Query.By] that tell the hops apart. It returns nil unless [Report.MixesHops].
-func (r *Report) HopFields() []string {
-	return r.hopFields
-}
-
-// HopConditions returns the filter conditions to add so that a request logged by several services, such as a gateway
-// and its model, counts only once. It returns nil if each request already counts once.
-func (r *Report) HopConditions() []table.Comparison {
-	return r.mix.Conditions
+	return slices.Concat(warnings, r.HopWarnings(), r.completenessWarnings())
 }
 
 // MayLackUnflushed reports whether the report may lack recent rows. That is the case if Trino, which sees only flushed

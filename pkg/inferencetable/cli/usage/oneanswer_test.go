@@ -140,3 +140,28 @@ func TestOneQuestionHasOneAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandAndDownloadAgreeOnHops(t *testing.T) {
+	opened, err := embedded.Open(embedded.Options{DB: db.Options{Dir: t.TempDir(), Syncer: fsync.None{}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer opened.Close()
+	ui := httptest.NewServer(opened.UIHandler(access.Guard{}))
+	defer ui.Close()
+	const hop = chat + "genairequestmodel=llama genairesponseid=chatcmpl-8c1f04b7e2d94a6b inferenceservicename="
+	addResponses(&clitest.Table{DB: opened.DB, T: t, Handler: opened.Ingest}, time.Now().Add(-time.Hour),
+		hop+"gateway durationms=90", hop+"llama", chat+"genairequestmodel=gpt inferenceservicename=gateway")
+
+	until := time.Now().UTC().Format(time.RFC3339)
+	for flag, want := range map[string]string{"false": "without a total", "true": "gateway for the model llama"} {
+		got := cli.Run(t, "usage --time-zone UTC -o csv --until "+until+" --count-once="+flag+" --from "+ui.URL).Stdout
+		download := getBody(t, ui.URL+"/usage/download.csv?_by=model&since=all&until="+until+"&_count_once="+flag)
+		if "\uFEFF"+got != download || !strings.Contains(got, want) {
+			t.Errorf("got\n%s\nand the download\n%s\nwant %q in both", got, download, want)
+		}
+	}
+	if got := cli.Run(t, "usage --count-once --from "+ui.URL).Stdout; findGroups(t, got, `TOTAL +(\d+)`)[0] != "2" {
+		t.Errorf("got %s, want a total of 2 requests", got)
+	}
+}

@@ -59,13 +59,17 @@ func writeText(out io.Writer, report *usage.Report) error {
 		}
 		printLine(labels, formatTotals(row.Totals, columns, costWidth))
 	}
-	if len(report.Rows) > 1 && !report.MixesHops() {
+	if len(report.Rows) > 1 && report.HasTotal() {
 		labels := make([]string, len(names))
 		labels[0] = "TOTAL"
 		printLine(labels, formatTotals(report.Total, columns, costWidth))
 	}
 	if err := w.Flush(); err != nil {
 		return err
+	}
+
+	if caveat := report.TotalCaveat(); caveat != "" {
+		fmt.Fprintln(out, caveat)
 	}
 
 	lost := "unknown"

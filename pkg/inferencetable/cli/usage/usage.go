@@ -47,7 +47,8 @@ A dash is an unknown value, and ~ marks an estimate from sampling weights.
 Warnings on stderr say which requests are missing.
 
 If several hops have logged a request, such as a gateway and its model, each hop
-gets its own rows, and there is no total. A report has at most 50,000 rows.`,
+gets its own rows, and there is no total. --count-once gives one. A report has at
+most 50,000 rows.`,
 		Example: `  # Tokens and cost per team, model and day:
   sidenote usage --by team,model --step day --since 30d
 
@@ -73,11 +74,15 @@ gets its own rows, and there is no total. A report has at most 50,000 rows.`,
 		"also group by `period`: day, month, or a duration such as 1h")
 	flags.StringVar(&options.query.TimeZone, "time-zone", "",
 		"time `zone` of days, months, --since and --until, such as UTC or Europe/Berlin. By default the local one")
+	flags.BoolVar(&options.query.CountsOnce, "count-once", false,
+		"count each request once: leave out a transformer, and a gateway's rows for a model, if an inner hop has logged "+
+			"all their requests")
 	pricesflag.AddTo(command, &options.query.Prices,
 		"YAML `file` with the prices of models. By default, the prices of the table server are used")
 	options.output.AllowsCSV = true
 	options.output.AddTo(command, "the report is printed as one object")
 	options.compare.addTo(command)
+	command.MarkFlagsMutuallyExclusive("compare", "count-once")
 	return command
 }
 

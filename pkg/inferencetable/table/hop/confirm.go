@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxConfirmedRows bounds the rows that [Mix.Confirm] reads. Reading a row costs far more than adding it to a sum.
-	maxConfirmedRows = 200_000
+	// MaxConfirmedRows bounds the rows that [Mix.Confirm] reads. Reading a row costs far more than adding it to a sum.
+	MaxConfirmedRows = 200_000
 	// maxSuspects is the number of rows whose hops it looks up at once.
 	maxSuspects = 2000
 )
@@ -23,33 +23,38 @@ const (
 // FindExactMix is [FindMix] and then [Mix.Confirm]. It may open each file of the selection, but reads no row if the IDs
 // rule out hops.
 func FindExactMix(
-	ctx context.Context, querier table.Querier, filter table.Filter,
-	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
+	ctx context.Context, querier table.Querier, filter table.Filter, counts map[Origin]int64,
 ) (Mix, error) {
 	var total int64
 	for _, count := range counts {
 		total += count
 	}
-	if len(counts) > 1 && total <= maxConfirmedRows && rulesOutHops(ctx, querier, filter) {
+	needsIDs := len(counts) > 1 && len(listTransformers(counts)) == 0
+	if needsIDs && total <= MaxConfirmedRows && rulesOutHops(ctx, querier, filter) {
 		return Mix{}, nil
 	}
-	sampled, err := FindMix(ctx, querier, filter, counts, lastRequests)
+	sampled, err := FindMix(ctx, querier, filter, counts, nil)
 	if err != nil {
 		return Mix{}, err
 	}
 	return sampled.Confirm(ctx, querier, filter, counts)
 }
 
-// Confirm returns m if its samples have shown repeats, or there is only one service component. Otherwise it checks every
-// row that can repeat another, or notes in [Mix.Warnings] that there are too many. The arguments are as for [FindMix].
+// IsDecided reports whether no further row can change the answer: m has found repeats, or there is only one origin.
+func (m Mix) IsDecided(counts map[Origin]int64) bool {
+	return len(m.Conditions) > 0 || len(counts) <= 1
+}
+
+// Confirm returns m if it [Mix.IsDecided]. Otherwise it checks every row that can repeat another, or sets
+// [Mix.IsUnconfirmed] if there are too many. The arguments are as for [FindMix].
 func (m Mix) Confirm(
 	ctx context.Context, querier table.Querier, filter table.Filter, counts map[Origin]int64,
 ) (Mix, error) {
-	if len(m.Conditions) > 0 || len(counts) <= 1 {
+	if m.IsDecided(counts) {
 		return m, nil
 	}
 	candidates, rows, err := findCandidates(ctx, querier, filter)
-	if m.isUnconfirmed = rows > maxConfirmedRows; err != nil || rows == 0 || m.isUnconfirmed {
+	if m.IsUnconfirmed = rows > MaxConfirmedRows; err != nil || rows == 0 || m.IsUnconfirmed {
 		return m, err
 	}
 	if rulesOutHops(ctx, querier, candidates) {
@@ -90,41 +95,22 @@ func (m Mix) Confirm(
 func findCandidates(
 	ctx context.Context, querier table.Querier, filter table.Filter,
 ) (candidates table.Filter, rows int64, err error) {
-	listOrigins := func(filter table.Filter) (map[Origin]int64, error) {
-		query := table.AggregateQuery{
-			Filter: filter, GroupBy: []string{"namespace", "service", "component"}, Limit: table.MaxGroups,
-		}
-		result, err := querier.Aggregate(ctx, query)
-		if err != nil {
-			return nil, fmt.Errorf("list the services: %w", err)
-		}
-		origins := make(map[Origin]int64)
-		for _, group := range result.Groups {
-			origin := Origin{Namespace: group.Values[0], Service: group.Values[1], Component: group.Values[2]}
-			origins[origin] = int64(group.Exchanges)
-		}
-		return origins, nil
-	}
-	all, err := listOrigins(filter)
+	all, err := CountOrigins(ctx, querier, filter)
 	if err != nil {
 		return filter, 0, err
 	}
 
 	// A row without a service cannot be left out by that name.
 	canRepeat := map[string]bool{"": true}
-	for origin := range all {
-		predictor := Origin{Namespace: origin.Namespace, Service: origin.Service, Component: "predictor"}
-		if origin.Component == "transformer" && all[predictor] > 0 {
-			canRepeat[origin.Service] = true
-		}
-	}
 	for _, field := range []string{"response_id", "output_tokens"} {
-		origins, err := listOrigins(filter.With(field, table.AnyValue))
+		origins, err := CountOrigins(ctx, querier, filter.With(field, table.AnyValue))
 		if err != nil {
 			return filter, 0, err
 		}
+		// A transformer and its predictor need no clue.
+		hasSeveral := len(origins)-len(listTransformers(origins)) > 1
 		for origin := range origins {
-			canRepeat[origin.Service] = canRepeat[origin.Service] || len(origins) > 1
+			canRepeat[origin.Service] = canRepeat[origin.Service] || hasSeveral
 		}
 	}
 	for origin, count := range all {
@@ -137,9 +123,10 @@ func findCandidates(
 	return filter, rows, nil
 }
 
-// clue is what two rows have in common if one [Repeats] the other. The steps of an ensemble share only an ID.
+// clue is what two rows of different services have in common if one [Repeats] the other. The steps of an ensemble share
+// only an ID.
 type clue struct {
-	id, service               string
+	id                        string
 	inputTokens, outputTokens int64
 }
 
@@ -151,9 +138,6 @@ func listClues(x *table.Exchange) []clue {
 	for _, id := range sharedIDs(x) {
 		if hasTellingCounts(x) {
 			clues = append(clues, clue{id: id, inputTokens: *x.InputTokens, outputTokens: *x.OutputTokens})
-		}
-		if x.Component == "transformer" || x.Component == "predictor" {
-			clues = append(clues, clue{id: id, service: x.Service})
 		}
 	}
 	return clues

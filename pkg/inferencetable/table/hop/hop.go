@@ -49,6 +49,15 @@ func (o Origin) Name() string {
 	return o.Service + "/" + o.Component
 }
 
+// restrict narrows a filter to the origin. An empty field is not restricted.
+func (o Origin) restrict(filter table.Filter) table.Filter {
+	return filter.With("namespace", o.Namespace).With("service", o.Service).With("component", o.Component)
+}
+
+func compareOrigins(a, b Origin) int {
+	return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a.Namespace, b.Namespace))
+}
+
 // Ref identifies a row. A key alone does not, because a client of KServe's logger can choose the correlation ID.
 type Ref struct {
 	Origin Origin

@@ -332,7 +332,7 @@ func TestRowsAreReadOnlyIfOriginsShareAnID(t *testing.T) {
 	} {
 		var queries int
 		querier := countingQuerier{rowsQuerier{rows: parseRows(first + "b " + second + " input_tokens=9 output_tokens=9")}, &queries}
-		exact, exactErr := hop.FindExactMix(t.Context(), querier, table.Filter{}, counts, nil)
+		exact, exactErr := hop.FindExactMix(t.Context(), querier, table.Filter{}, counts)
 		confirmed, err := hop.Mix{}.Confirm(t.Context(), querier, table.Filter{}, counts)
 		if exactErr != nil || err != nil {
 			t.Fatal(exactErr, err)

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
 const (
@@ -31,26 +30,34 @@ const (
 
 // Mix describes the rows of a selection that several services have logged under one ID.
 type Mix struct {
-	// Conditions exclude the upstream rows that [Repeats] finds, so that no request is counted twice.
+	// Conditions exclude each transformer whose predictor is selected too, and the upstream rows that [Repeats] finds, so
+	// that no request is counted twice.
 	Conditions []table.Comparison
 	// spansNamespaces is true if only the namespace tells two hops apart.
 	spansNamespaces bool
 	// sharesIDs is true if linked rows remain after Conditions.
 	sharesIDs bool
-	// isUnconfirmed is true if the selection was too large for [Mix.Confirm].
-	isUnconfirmed bool
+	// IsUnconfirmed is true if a total may count requests twice, because only samples were checked.
+	IsUnconfirmed bool
 }
 
-// CountOrigins counts the matching rows by service and component. The keys leave Namespace empty.
+// originFields are the columns of an [Origin], in the order of its fields.
+var originFields = []string{"namespace", "service", "component"}
+
+func newGroupOrigin(group table.Group) Origin {
+	return Origin{Namespace: group.Values[0], Service: group.Values[1], Component: group.Values[2]}
+}
+
+// CountOrigins counts the matching rows of each origin.
 func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filter) (map[Origin]int64, error) {
-	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"service", "component"}, Limit: sampledOrigins}
+	query := table.AggregateQuery{Filter: filter, GroupBy: originFields, Limit: table.MaxGroups}
 	result, err := querier.Aggregate(ctx, query)
 	if err != nil {
 		return nil, fmt.Errorf("list the services: %w", err)
 	}
 	counts := make(map[Origin]int64)
 	for _, group := range result.Groups {
-		counts[Origin{Service: group.Values[0], Component: group.Values[1]}] = int64(group.Exchanges)
+		counts[newGroupOrigin(group)] = int64(group.Exchanges)
 	}
 	return counts, nil
 }
@@ -62,15 +69,18 @@ func FindMix(
 	ctx context.Context, querier table.Querier, filter table.Filter,
 	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
 ) (Mix, error) {
+	if len(counts) <= 1 {
+		return Mix{}, nil
+	}
 	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
-		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), compareOrigins(a, b))
 	})
 	// Group the sampled rows by the day of their service's last request, and call Finder.Find once per day. Rows from
 	// distant days in one call would make it scan all the days in between.
 	samples := make(map[int64][]*table.Exchange)
 	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
 		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
-		query.Filter = filter.With("service", origin.Service).With("component", origin.Component)
+		query.Filter = origin.restrict(filter)
 		last := lastRequests[origin].Time()
 		if lastRequests[origin] != 0 && last.After(filter.Since) {
 			query.Filter.Since = slices.MaxFunc([]time.Time{filter.Since, last.Add(-day)}, time.Time.Compare)
@@ -89,14 +99,12 @@ func FindMix(
 	for _, lastDay := range slices.Sorted(maps.Keys(samples)) {
 		batches = append(batches, samples[lastDay])
 	}
-	if len(origins) > 1 {
-		last := slices.Max(append(slices.Collect(maps.Values(lastRequests)), 0))
-		ends, err := readEnds(ctx, querier, filter, last)
-		if err != nil {
-			return Mix{}, err
-		}
-		batches = append(batches, ends...)
+	last := slices.Max(append(slices.Collect(maps.Values(lastRequests)), 0))
+	ends, err := readEnds(ctx, querier, filter, last)
+	if err != nil {
+		return Mix{}, err
 	}
+	batches = append(batches, ends...)
 
 	var chains []Chain
 	for _, rows := range batches {
@@ -119,16 +127,34 @@ func newMix(chains []Chain, counts map[Origin]int64) Mix {
 					continue
 				}
 				mix.spansNamespaces = mix.spansNamespaces || NewOrigin(outer).Name() == NewOrigin(inner).Name()
-				if !mix.leavesOut(outer) && !mix.leavesOut(inner) {
-					mix.Conditions = append(mix.Conditions, leaveOut(outer, inner, counts))
-				}
+				mix.separate(outer, inner, counts)
 			}
 		}
+	}
+	for _, transformer := range listTransformers(counts) {
+		mix.separate(findExample(chains, transformer), findExample(chains, transformer.predictor()), counts)
 	}
 	mix.sharesIDs = slices.ContainsFunc(chains, func(chain Chain) bool {
 		return len(slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)) > 1
 	})
 	return mix
+}
+
+// separate adds a condition that leaves out the outer hop, unless a condition leaves out one of the two already.
+func (m *Mix) separate(outer, inner *table.Exchange, counts map[Origin]int64) {
+	if !m.leavesOut(outer) && !m.leavesOut(inner) {
+		m.Conditions = append(m.Conditions, leaveOut(outer, inner, counts))
+	}
+}
+
+// findExample returns a sampled row of an origin, or else a row that has only the origin's columns.
+func findExample(chains []Chain, origin Origin) *table.Exchange {
+	for _, chain := range chains {
+		if x := chain.Hops[chain.Index]; NewOrigin(x) == origin {
+			return x
+		}
+	}
+	return &table.Exchange{Namespace: origin.Namespace, Service: origin.Service, Component: origin.Component}
 }
 
 // readEnds returns the newest and the oldest rows of a selection. If the time of its last request is given, it reads
@@ -157,7 +183,7 @@ func readEnds(
 }
 
 // Repeats reports whether there is evidence that two linked rows record the same inference. The link is no evidence,
-// because an application can call two models under one request ID. Each kind of evidence has its [clue].
+// because an application can call two models under one request ID. Evidence from a response has its [clue].
 func Repeats(a, b *table.Exchange) bool {
 	sharesCounts := hasSameTokens(a, b) && hasTellingCounts(a)
 
@@ -181,15 +207,11 @@ func (m Mix) Warnings(consequence string) []string {
 	var warnings []string
 	if len(m.Conditions) > 0 {
 		warnings = append(warnings, consequence+", because several hops have logged some requests, such as a gateway and "+
-			"its model. To leave out the outer hops, add the filter "+table.JoinSearch(m.Conditions, ""))
+			"its model. To leave out the outer hops with all their requests, add the filter "+
+			table.JoinSearch(m.Conditions, ""))
 	}
 	if m.sharesIDs {
 		warnings = append(warnings, "Some rows of different services or components share an ID. Each row is counted.")
-	}
-	if m.isUnconfirmed {
-		warnings = append(warnings, fmt.Sprintf("Only samples were checked for requests that several hops have logged, and "+
-			"they show none. To check all, select one service, or a period with at most %s requests.",
-			format.Count(maxConfirmedRows)))
 	}
 	return warnings
 }
@@ -203,11 +225,11 @@ func (m Mix) Fields(counts map[Origin]int64) []string {
 	if m.spansNamespaces {
 		fields = []string{"namespace", "service"}
 	}
-	services := make(map[string]bool)
+	services, names := make(map[string]bool), make(map[string]bool)
 	for origin := range counts {
-		services[origin.Service] = true
+		services[origin.Service], names[origin.Name()] = true, true
 	}
-	if len(services) < len(counts) {
+	if len(services) < len(names) {
 		fields = append(fields, "component")
 	}
 	return fields
@@ -239,12 +261,12 @@ func leaveOut(outer, inner *table.Exchange, counts map[Origin]int64) table.Compa
 
 // isOnlyComponent reports whether some service logs only this component, such as a transformer without its predictor.
 func isOnlyComponent(component string, counts map[Origin]int64) bool {
-	components := make(map[string]int)
+	components := make(map[[2]string]int)
 	for origin := range counts {
-		components[origin.Service]++
+		components[[2]string{origin.Namespace, origin.Service}]++
 	}
 	for origin := range counts {
-		if origin.Component == component && components[origin.Service] == 1 {
+		if origin.Component == component && components[[2]string{origin.Namespace, origin.Service}] == 1 {
 			return true
 		}
 	}

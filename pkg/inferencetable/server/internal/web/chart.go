@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -180,6 +181,24 @@ func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxi
 	return axis, err
 }
 
+// inDays returns an axis whose days sum up the hours of a. It returns nil if a has other steps or at most two days, or
+// if the days of the time zone do not begin with one of its hours.
+func (a *timeAxis) inDays(zone *time.Location) (*timeAxis, error) {
+	if a.step != table.Step(time.Hour.String()) || a.Until.Sub(a.Since) <= 2*day {
+		return nil, nil
+	}
+	days := &timeAxis{Since: a.Since, Until: a.Until, step: table.Day}
+	bounds, err := days.divide(usage.Query{TimeZone: zone.String()}).Steps()
+	for _, bound := range bounds {
+		start := bound.Time().UTC()
+		if start.Sub(a.Bounds[0])%time.Hour != 0 {
+			return nil, nil
+		}
+		days.Bounds = append(days.Bounds, start)
+	}
+	return days, err
+}
+
 // divide returns query with the time range and the step length of the axis.
 func (a *timeAxis) divide(query usage.Query) usage.Query {
 	query.Filter.Since, query.Filter.Until, query.Step = a.Since, a.Until, a.step
@@ -197,7 +216,7 @@ func (a *timeAxis) totals(report *usage.Report, values ...string) []usage.Totals
 	steps := make([]usage.Totals, len(a.Bounds)-1)
 	for _, row := range report.Rows {
 		if slices.Equal(row.Values[:len(values)], values) {
-			i, _ := slices.BinarySearchFunc(a.Bounds[:len(steps)-1], row.Start, time.Time.Compare)
+			i := sort.Search(len(steps)-1, func(i int) bool { return a.Bounds[i+1].After(row.Start) })
 			steps[i].Add(row.Totals)
 		}
 	}
@@ -209,6 +228,8 @@ type chartTable struct {
 	Columns []string
 	// Rows omits the steps without requests.
 	Rows []chartTableRow
+	// IsDaily is true for a table that sums up the hours of a chart.
+	IsDaily bool
 }
 
 type chartTableRow struct {

@@ -38,6 +38,7 @@ type chartsView struct {
 	Charts                []chart
 	Table                 chartTable
 	IsEstimate, MixesHops bool
+	TotalCaveat           string
 
 	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is how far Trino's data is complete, or zero.
 	UsesTrino     bool
@@ -68,7 +69,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 		return err
 	}
 	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
-	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.now.Location().String(), SamplesHops: true}
+	query := usage.Query{Filter: filter, By: []string{tokensBy}, TimeZone: r.now.Location().String()}
 	report, err := axis.report(ctx, r.querier, query)
 	if errors.Is(err, table.ErrInvalid) {
 		// The field has too many values to group by. Retry without it, so that the totals are still shown.
@@ -81,7 +82,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 
 	total, steps := report.Total, axis.totals(report)
 	v.Unreadable, v.CompleteUntil = newUnreadableView(report.Unreadable), report.CompleteUntil
-	v.IsEstimate, v.MixesHops = total.IsEstimate(), report.MixesHops()
+	v.IsEstimate, v.MixesHops, v.TotalCaveat = total.IsEstimate(), report.MixesHops(), report.TotalCaveat()
 	if total.Requests == 0 {
 		return nil
 	}

@@ -42,19 +42,26 @@ const (
 	orderParameter = "_order"
 	// stepParameter is the time interval, such as a day or a month, that each row of a CSV download covers.
 	stepParameter = "_step"
+	// onceParameter is "true" to count each request once, as --count-once does.
+	onceParameter = "_count_once"
+	// checkedParameter makes the page wait for the whole check for repeated requests. The page itself asks for that.
+	checkedParameter = "_checked"
 )
 
 // withUsageFilter wraps a handler of the Usage page. It sets the filter's page options, end time and query engine.
 func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(http.ResponseWriter, *request) error {
 	return func(w http.ResponseWriter, r *request) error {
 		r.filter.page, r.filter.options = usagePath, url.Values{}
-		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter} {
+		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter, onceParameter} {
 			if value := r.URL.Query().Get(name); value != "" {
 				r.filter.options.Set(name, value)
 			}
 		}
 		if len(r.filter.options.Encode()) > maxFilterBytes {
 			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, maxFilterBytes)
+		}
+		if once := r.filter.options.Get(onceParameter); !slices.Contains([]string{"", "true", "false"}, once) {
+			return table.Invalidf("invalid parameter %s: must be true or false", onceParameter)
 		}
 		r.filter.Filter = r.filter.bounded(r.now)
 		ctx, cancel, err := r.chooseEngine(&r.filter.Filter, usageTimeout)
@@ -71,7 +78,7 @@ func (s *Server) newUsageQuery(r *request, by string) usage.Query {
 	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
 	return usage.Query{
 		Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices,
-		SeparatesEmptyBodies: true,
+		SeparatesEmptyBodies: true, CountsOnce: r.filter.options.Get(onceParameter) == "true",
 	}
 }
 
@@ -106,7 +113,7 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
 	// Excel needs a byte order mark to read the file as UTF-8. If this write fails, the next fails too and is logged.
 	_, _ = w.Write([]byte("\uFEFF"))
-	if err := report.WriteCSVWithWarning(w, report.LossWarning()); err != nil {
+	if err := report.WriteCSV(w, report.LossWarning()); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
 	}
 	return nil
@@ -128,8 +135,12 @@ type usageView struct {
 	EngineNote string
 	// LossesURL leads to the missing events that Warnings counts. It is empty without any.
 	LossesURL string
-	// WithoutOuterHopsURL filters out double counts if several components logged the same requests. It may be empty.
-	WithoutOuterHopsURL string
+	// HopsLink switches between counting each request once and showing each hop. It has no URL if no request repeats.
+	HopsLink link
+	// CheckedURL is set while the totals wait for the check for repeats. The browser replaces the report with that page's.
+	CheckedURL string
+	// TotalCaveat stands beside the totals.
+	TotalCaveat string
 	// Headers labels the group column, and then the cells of Rows and Total. OmittedRows counts the rows not shown.
 	// Total is empty if the rows are hops that must not be added up.
 	Headers     []sortHeader
@@ -186,6 +197,7 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	view.Parameters = r.URL.Query()
 	view.Parameters.Del(byParameter)
 	view.Parameters.Del(compareParameter)
+	view.Parameters.Del(checkedParameter)
 
 	status := http.StatusOK
 	if err := s.queryUsage(r, query, &view); err != nil {
@@ -254,7 +266,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		return err
 	}
 	timeline := axis.divide(query)
-	query.KeepsLargest, query.SamplesHops = true, true
+	query.KeepsLargest, query.DefersHopCheck = true, !r.URL.Query().Has(checkedParameter)
 	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, timeline)
 	if err == nil {
 		err = s.checkGrouping(r, report)
@@ -265,26 +277,28 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	if report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.querier, query.Filter); err != nil {
 		return err
 	}
-	view.Warnings, view.EngineNote = report.Warnings(), report.EngineNote()
+	view.EngineNote, view.TotalCaveat = report.EngineNote(), report.TotalCaveat()
+	view.Warnings = slices.DeleteFunc(report.Warnings(), func(warning string) bool { return warning == view.TotalCaveat })
 	if report.LossWarning() != "" && s.isOperator {
 		view.LossesURL = usageLossesURL(r.filter)
 	}
 	if len(report.Rows) == 0 {
 		return nil
 	}
-	if report.MixesHops() {
-		parameters := r.filter.query()
-		for _, condition := range report.HopConditions() {
-			parameters.Add(condition.Parameter())
-		}
-		view.WithoutOuterHopsURL = usagePath + "?" + parameters.Encode()
+	switch {
+	case query.CountsOnce:
+		view.HopsLink = link{Label: "Show each hop", URL: r.filter.url(usagePath, onceParameter, "")}
+	case report.MixesHops():
+		view.HopsLink = link{Label: "Count each request once", URL: r.filter.url(usagePath, onceParameter, "true")}
+	case report.AwaitsHopCheck():
+		view.CheckedURL = r.filter.url(usagePath, checkedParameter, "true")
 	}
 
 	measures := s.usageMeasures(report.Total)
 	measure := s.chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
 	for _, m := range measures {
 		tab := measureTab{link: r.filter.link(m.Label, measureParameter, m.Name)}
-		if !report.MixesHops() {
+		if report.HasTotal() {
 			tab.Total = newMeasureCell(m, report.Total)
 		}
 		tab.IsCurrent = m.Name == measure.Name
@@ -394,13 +408,17 @@ func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter url
 		view.Rows = append(view.Rows, usageRow{Series: series, Name: newGroupLink(report, row), Cells: cells(row.Totals)})
 	}
 	view.OmittedRows = report.OmittedRows + len(report.Rows) - len(view.Rows)
-	if !report.MixesHops() {
+	if report.HasTotal() {
 		view.Total = cells(report.Total)
 	}
 }
 
 func newGroupLink(report *usage.Report, row usage.Row) link {
-	return link{Label: formatGroup(row.Values), URL: requestsURL(report.RowFilter(row))}
+	name := link{Label: formatGroup(row.Values)}
+	if filter, exists := report.RequestsFilter(row); exists {
+		name.URL = requestsURL(filter)
+	}
+	return name
 }
 
 // requestsURL leads to the list of the requests that match a filter. It is empty if the filter is too long.

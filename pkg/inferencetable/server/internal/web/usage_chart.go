@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -30,6 +31,8 @@ const (
 type usageChart struct {
 	chart
 	Table chartTable
+	// Days sums up Table by day. It is nil unless that has the hours of several days.
+	Days *chartTable
 	// UnmarkedRevisions counts the new Revisions if they are too many to mark.
 	UnmarkedRevisions int
 	// Omitted is set if some groups are in no series.
@@ -63,14 +66,13 @@ func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure u
 		if err := view.querySeries(r, report, measure); err != nil {
 			return usageChart{}, err
 		}
-		view.Table = newChartTable(r.filter, view.chart)
 	}
 	err := view.markRevisions(r, report)
 	return view, err
 }
 
 // querySeries draws a summed measure as stacked bars, with "others" on top, and any other measure as one line per
-// group. Hops get lines too, because a stack would add them up.
+// group. Hops get lines too, because a stack would add them up. It also fills the tables.
 func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage.Measure) error {
 	query := report.Query
 	query.IgnoresHops, query.KeepsLargest = true, false
@@ -89,6 +91,15 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 		}
 	}
 
+	charts := []*chart{&c.chart}
+	days, err := c.Axis.inDays(report.Zone())
+	if err != nil {
+		return err
+	}
+	if days != nil {
+		charts = append(charts, &chart{Axis: days})
+	}
+
 	for rank, row := range report.Rows[:min(len(report.Rows), maxUsageGroups)] {
 		steps := all
 		if hasManyGroups {
@@ -97,13 +108,18 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 				return err
 			}
 		}
-		c.Series = append(c.Series, newGroupSeries(rank, row.Values).measured(measure, c.Axis.totals(steps, row.Values...)))
+		for _, target := range charts {
+			series := newGroupSeries(rank, row.Values).measured(measure, target.Axis.totals(steps, row.Values...))
+			target.Series = append(target.Series, series)
+		}
 	}
 	others := groups - len(c.Series)
 	if measure.IsSum && !report.MixesHops() {
 		c.Kind = asStack
-		if others > 0 {
-			c.addOthers(others, measure, c.Axis.totals(all))
+		for _, target := range charts {
+			if others > 0 {
+				target.addOthers(others, measure, target.Axis.totals(all))
+			}
 		}
 	} else if others > 0 {
 		c.Omitted = &omittedGroups{Count: others}
@@ -112,6 +128,17 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 		if _, isKnown := measure.Value(highest.Totals); isKnown && report.OmittedRows == 0 {
 			c.Omitted.Highest, c.Omitted.Value = newGroupLink(report, highest), measure.Describe(highest.Totals)
 		}
+	}
+
+	requests := r.filter
+	if report.Total.EmptyBodies > 0 && report.Total.Requests > 0 {
+		requests.parameters = maps.Clone(requests.parameters)
+		requests.parameters["request_bytes!"] = append(slices.Clip(requests.parameters["request_bytes!"]), "0")
+	}
+	c.Table = newChartTable(requests, c.chart)
+	if days != nil {
+		c.Days = new(newChartTable(requests, *charts[1]))
+		c.Days.IsDaily = true
 	}
 	return nil
 }

@@ -129,9 +129,12 @@ func TestChartsOfAWeekShowItsBusiestHour(t *testing.T) {
 	store.addRequests("chat", 49*time.Hour, 1, 0)
 	c := newClient(t, store)
 
-	for _, target := range []string{"/charts?since=7d", "/usage?since=7d&_measure=requests"} {
-		assertEqual(t, target, c.get(target).findAll(`</time></a></td><td>(\d+)`), []string{"9", "1"})
-	}
+	const cells, page = `</time></a></td><td>(\d+)`, "/usage?since=7d&_measure=requests"
+	assertEqual(t, "hours", c.get("/charts?since=7d").findAll(cells), []string{"9", "1"})
+	assertEqual(t, "hours and days", c.get(page).findAll(cells), []string{"9", "1", "10"})
+	// Midnight lies between the two hours in Auckland, and within an hour in Kolkata.
+	assertEqual(t, "in Auckland", c.inZone("Pacific/Auckland").get(page).findAll(cells), []string{"9", "1", "9", "1"})
+	c.inZone("Asia/Kolkata").get(page).assertLacks("As a table of days")
 	c.get(c.get("/usage?since=7d").find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-19,risk,10,")
 }
 
@@ -149,11 +152,13 @@ func TestUsageReadsEachFileOnce(t *testing.T) {
 		} else if age <= 10 {
 			x.Revision = "new"
 		}
-		file := querytest.NewPartition(x.CorrelationID, rowset.Rows{x})
+		// A smaller table would also be checked for repeats at once.
+		rows := slices.Repeat(rowset.Rows{x}, 700)
+		file := querytest.NewPartition(x.CorrelationID, rows)
 		file.CacheKey = file.Name
 		file.Open = func(context.Context) (rowset.RowSet, func(), error) {
 			opens[age].Add(1)
-			return rowset.Rows{x}, nil, nil
+			return rows, nil, nil
 		}
 		files = append(files, file)
 	}
@@ -170,7 +175,7 @@ func TestUsageReadsEachFileOnce(t *testing.T) {
 			clock := func() time.Time { return now.Add(time.Duration(visit) * time.Minute) }
 			options := web.Options{Store: store, Replays: store.replays, Prices: newPrices(t), Now: clock}
 			p := client{t: t, handler: web.New(options)}.get("/usage?since=" + target)
-			p.assertContains("Cost <b>7.50 EUR</b>", `new</a> <time class="minute" datetime="2026-12-11T11:10:30.000Z"`)
+			p.assertContains("<td>5,250.00 EUR</td>", `new</a> <time class="minute" datetime="2026-12-11T11:10:30.000Z"`)
 			for age := range opens {
 				// Attributes, hops and first requests are looked up where a service or a Revision begins or ends.
 				isLookedUp := slices.Contains([]int{0, 1, 2, 9, 10, 20, 21, 28, 29}, age)

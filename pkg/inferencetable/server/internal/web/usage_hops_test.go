@@ -1,0 +1,139 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+)
+
+const onceLinkPattern = `href="([^"]*)">Count each request once<`
+
+// addHops adds a row of each service for requests to a model, 10 s apart. Those of the model llama cost 0.25 EUR.
+func (s *memoryStore) addHops(age time.Duration, requests int, model string, services ...string) []*table.Exchange {
+	first := len(s.rows)
+	for i := range requests {
+		id := fmt.Sprintf("chatcmpl-%016d", len(s.rows))
+		for depth, service := range services {
+			x := s.addUsage("", age-time.Duration(i)*10*time.Second)
+			x.Service, x.Model, x.ResponseModel, x.ResponseID = service, model, model, id
+			x.DurationMS = new(int64(90 - 10*depth))
+		}
+	}
+	return s.rows[first:]
+}
+
+func TestUsageNeverAddsATransformerToItsPredictor(t *testing.T) {
+	for name, weight := range map[string]int64{"without IDs": 1, "sampled apart": 100} {
+		store := newStore()
+		for i, x := range store.addHops(time.Hour, 40, "llama", "iris") {
+			x.Component, x.ResponseID, x.SampledRate = []string{"transformer", "predictor"}[i%2], "", &weight
+		}
+		c := newPricedClient(t, store)
+
+		p := c.get("/usage?_by=model")
+		assertEqual(t, name, p.findAll(usageRowPattern), []string{"llama, iris, predictor", "llama, iris, transformer"})
+		p.assertLacks("<tfoot>", "Requests <b>")
+		c.get("/charts").assertContains("Requests by hop")
+		c.get(p.find(`href="([^"]*)">Download CSV`)).assertContains(",until,warning\n", "without a total")
+
+		once := c.get(p.find(onceLinkPattern))
+		want := map[int64]string{1: "20", 100: "~2,000"}[weight]
+		once.assertContains("Requests <b>"+want+"</b>", "each of their requests: default/iris/transformer.")
+		assertEqual(t, "requests of the row", len(c.get(once.find(usageLinkPattern)).rowInputs()), 20)
+	}
+}
+
+func TestCountingOnceDropsNoRequest(t *testing.T) {
+	store := newStore()
+	store.addHops(3*time.Hour, 50, "llama", "gateway", "llama")
+	store.addHops(2*time.Hour, 20, "gpt-4o", "gateway")
+	store.addHops(time.Hour, 10, "llama", "llama")
+	for _, x := range store.rows {
+		if x.Service == "gateway" {
+			x.Metadata = map[string]string{"team": "search"}
+		}
+	}
+	c := newPricedClient(t, store)
+
+	once := c.get(c.get("/usage").find(onceLinkPattern))
+	once.assertContains("Requests <b>80</b>", "Cost <b>15.00 EUR</b>", "Cost by team", "Show each hop",
+		"each of their requests: default/gateway for the model llama.", "those requests count under (none)")
+	// No filter tells the team's hosted model from its repeats.
+	assertEqual(t, "rows with a link", len(once.findAll(usageLinkPattern)), 1)
+	c.get(once.find(`href="([^"]*)">Download CSV`)).assertContains("\n,60,", "\nsearch,20,", "for the model llama")
+	c.get("/usage?_count_once=true&_by=model").assertContains("Requests <b>80</b>", "gpt-4o", "<td>60</td>")
+
+	store.addHops(time.Minute, 1, "llama", "gateway")
+	partly := c.get("/usage?_count_once=true")
+	partly.assertContains("only some requests of default/gateway for the model llama (50 of 51)")
+	partly.assertLacks("<tfoot>", "Requests <b>")
+	c.do(http.MethodGet, "/usage?_count_once=yes", nil).assertStatus(http.StatusBadRequest)
+}
+
+func TestUsageShowsNoTotalBeforeItHasCheckedAllRows(t *testing.T) {
+	for _, size := range []int{1100, 10_100} {
+		store := newStore()
+		store.addHops(6*oneDay, size/2, "gpt-4o", "gateway")
+		store.addHops(6*oneDay, size/2, "llama", "llama")
+		store.addHops(oneDay, size/2, "gpt-4o", "gateway")
+		store.addHops(oneDay, size/2, "llama", "llama")
+		c := newClient(t, store)
+		checked := func(p page) page {
+			if target := p.find(`hx-get="(/usage\?[^"]*)"`); size > 10_000 {
+				p.assertLacks("<tfoot>", "Requests <b>")
+				return c.get(target)
+			}
+			return p
+		}
+		checked(c.get("/usage?since=7d")).assertContains("<tfoot>", "Requests <b>")
+
+		store.addHops(3*oneDay, 4, "llama", "gateway", "llama")
+		p := checked(c.get("/usage?since=7d"))
+		p.assertContains("without a total")
+		p.assertLacks("<tfoot>", "Requests <b>", "_checked")
+		c.get("/charts?since=7d").assertContains("Requests by hop")
+	}
+}
+
+func TestUsageRowLeadsPastItsPolls(t *testing.T) {
+	store := newStore()
+	store.addRequests("chat", time.Hour, 10, 2)
+	for _, x := range store.addRequests("chat", time.Hour, 10, 5) {
+		x.Method, x.RequestBytes = http.MethodGet, new(int64(0))
+	}
+	c := newClient(t, store)
+
+	p := c.get("/usage?_measure=requests")
+	for name, pattern := range map[string]string{"row": usageLinkPattern, "step": `<tr><td><a href="([^"]*)"`} {
+		assertEqual(t, "requests of the "+name, len(c.get(p.find(pattern)).rowInputs()), 10)
+	}
+}
+
+func TestCompareShowsWhatServedSideBySide(t *testing.T) {
+	store := newStore()
+	serve := func(revision string, age time.Duration, durationMS int64) {
+		for _, x := range store.addHops(age, 300, "llama", "shop") {
+			x.Revision, x.DurationMS = revision, &durationMS
+		}
+	}
+	serve("shop-00001", 5*time.Hour, 50)
+	serve("shop-00002", 5*time.Hour, 50)
+	serve("shop-00002", 4*time.Hour, 500)
+	c := newClient(t, store)
+
+	const verdict = `<summary><span class="badge[^>]*>([^<]*)`
+	assertEqual(t, "verdict after the rollout", c.get("/usage?_by=revision").find(verdict), "no difference")
+	for _, names := range []string{"shop-00001,shop-0002", "shop-0001,shop-00002", "a,b"} {
+		p := c.get("/usage?_by=revision&_compare=" + names)
+		p.assertContains("No such Revision")
+		p.assertLacks("oo few requests")
+	}
+}
