@@ -78,6 +78,30 @@ func (p page) sampleText() string {
 	return strings.Join(strings.Fields(p.find(`id="sample">(.*?)</p>`)), " ")
 }
 
+func TestFeaturesNameTheTimeOfALateFault(t *testing.T) {
+	const interval = 6 * time.Minute
+	store := newStore()
+	for age := interval; age < 9*oneDay; age += interval {
+		n := int(age / interval)
+		income := 1000 + n*37%500
+		if age <= 14*time.Hour {
+			income *= 100
+		}
+		row := fmt.Sprintf(`{"age":%d,"income":%d}`, 20+n%40, income)
+		store.rows = append(store.rows, newBatch(age, []string{row}, []string{fmt.Sprint(n % 2)}))
+	}
+	c := newClient(t, store)
+
+	p := c.get("/features?since=7d")
+	assertEqual(t, "verdict", p.verdict(), "1 feature drifted")
+	p.assertContains("20 Dec 12:10:30 UTC</time> to ", "in 58 % of rows")
+	c.get(p.featureURLs()[0]).assertContains("Found in 140 of 240 requests")
+
+	lastHour := c.get("/features?since=1h")
+	lastHour.assertContains("fewer than 7 earlier days have 30 rows in these hours")
+	lastHour.assertLacks("without 7 days of history")
+}
+
 func TestFeaturesDivideAFirstTryAtItsPause(t *testing.T) {
 	p := newClient(t, newFirstTry()).get("/features")
 	assertEqual(t, "verdict", p.verdict(), "1 feature drifted")
@@ -332,28 +356,4 @@ func TestFeatureThatGetsStuckLateListsOnlyThoseRequests(t *testing.T) {
 		}
 	}
 	assertEqual(t, "findings", slices.Compact(findings), []string{"stuck at 0 in 8 % of rows, usually 0 %: 12"})
-}
-
-func TestFeaturesNameTheTimeOfALateFault(t *testing.T) {
-	const interval = 6 * time.Minute
-	store := newStore()
-	for age := interval; age < 9*oneDay; age += interval {
-		n := int(age / interval)
-		income := 1000 + n*37%500
-		if age <= 14*time.Hour {
-			income *= 100
-		}
-		row := fmt.Sprintf(`{"age":%d,"income":%d}`, 20+n%40, income)
-		store.rows = append(store.rows, newBatch(age, []string{row}, []string{fmt.Sprint(n % 2)}))
-	}
-	c := newClient(t, store)
-
-	p := c.get("/features?since=7d")
-	assertEqual(t, "verdict", p.verdict(), "1 feature drifted")
-	p.assertContains("20 Dec 12:10:30 UTC</time> to ", "in 58 % of rows")
-	c.get(p.featureURLs()[0]).assertContains("Found in 140 of 240 requests")
-
-	lastHour := c.get("/features?since=1h")
-	lastHour.assertContains("fewer than 7 earlier days have 30 rows in these hours")
-	lastHour.assertLacks("without 7 days of history")
 }
