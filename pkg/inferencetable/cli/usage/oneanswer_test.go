@@ -149,9 +149,9 @@ func TestCommandAndDownloadAgreeOnHops(t *testing.T) {
 	defer opened.Close()
 	ui := httptest.NewServer(opened.UIHandler(access.Guard{}))
 	defer ui.Close()
-	const hop = chat + "genairequestmodel=llama genairesponseid=chatcmpl-8c1f04b7e2d94a6b inferenceservicename="
+	const hop = chat + "genairesponseid=chatcmpl-8c1f04b7e2d94a6b inferenceservicename="
 	addResponses(&clitest.Table{DB: opened.DB, T: t, Handler: opened.Ingest}, time.Now().Add(-time.Hour),
-		hop+"gateway durationms=90", hop+"llama", chat+"genairequestmodel=gpt inferenceservicename=gateway")
+		hop+"gateway durationms=90", hop+"llama", chat+"genairesponsemodel=gpt inferenceservicename=gateway")
 
 	until := time.Now().UTC().Format(time.RFC3339)
 	for flag, want := range map[string]string{"false": "without a total", "true": "gateway for the model llama"} {
