@@ -13,9 +13,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -58,22 +60,30 @@ func (c *client) send(parent context.Context, result *Result) {
 	replayed := copyRequest(result.Recorded)
 	replayed.Source = c.endpoint.URL.Host
 	result.Replayed = replayed
+	reserve := func(bytes int64) error {
+		result.budgetErr = memory.ReserveAtLeast(parent, bytes)
+		return result.budgetErr
+	}
+	var isConnected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
+	})
 	var waited time.Duration
 	for attempt := 1; ; attempt++ {
 		result.Sent = time.Now()
-		response, err := roundTrip(c.transport, newHTTPRequest(ctx, c.endpoint, result.Recorded))
+		response, err := roundTrip(c.transport, newHTTPRequest(ctx, c.endpoint, result.Recorded), reserve)
 		end := time.Now()
 		replayed.DurationMS = new(end.Sub(result.Sent).Milliseconds())
 		if err != nil {
 			replayed.Failed = new(true)
 			result.Failure = connectionFailure(err)
+			result.Failure.IsUnreachable, result.Failure.IsUnanswered = !isConnected.Load(), response == nil
 			return
 		}
 
 		// Reserve memory to decode and compare the response. The comparison runs after this scope is released, but is
 		// still covered, because the budget keeps the peak reservation.
-		result.budgetErr = memory.ReserveAtLeast(parent, ResponseCopies*int64(len(response.body)))
-		if result.budgetErr != nil {
+		if reserve(ResponseCopies*int64(len(response.body))) != nil {
 			result.Failure = &Failure{Kind: "out of memory"}
 			return
 		}

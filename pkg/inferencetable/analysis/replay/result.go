@@ -61,6 +61,8 @@ type Failure struct {
 	Kind string
 	// Message is an excerpt of the response. It is empty for a connection error.
 	Message string
+	// IsUnanswered is true if not even the head of a response arrived, and IsUnreachable if there was no connection.
+	IsUnanswered, IsUnreachable bool
 }
 
 // Error implements error.

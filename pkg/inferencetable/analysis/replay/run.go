@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 )
 
@@ -33,6 +34,8 @@ type job struct {
 	done    chan struct{}
 	// consumed is closed once the consumer has had the result.
 	consumed chan struct{}
+	// reservation holds the job's part of the table server's memory budget until its result is consumed.
+	reservation *membudget.Scope
 }
 
 func (j *job) isDone() bool {
@@ -130,6 +133,7 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 			if !yield(next.result, nil) {
 				return
 			}
+			next.reservation.Release()
 			close(next.consumed)
 		}
 		if dispatchErr != nil {
@@ -152,6 +156,10 @@ func (r *run) dispatch(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 		}
 		next := &job{recorded: recorded, done: make(chan struct{}), consumed: make(chan struct{})}
 		if err := r.memory.Acquire(ctx, next.weight()); err != nil {
+			return err
+		}
+		next.reservation = membudget.NewScope(ctx)
+		if err := next.reservation.Reserve(ctx, recorded.SizeBytes()+next.weight()); err != nil {
 			return err
 		}
 		for _, queue := range []chan *job{r.ordered, r.work} {

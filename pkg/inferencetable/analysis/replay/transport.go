@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -45,7 +46,9 @@ func newTransport(timeout time.Duration) *http.Transport {
 }
 
 // roundTrip sends a request once, and reads a response body of at most table.MaxEventBytes. It follows no redirects.
-func roundTrip(transport *http.Transport, request *http.Request) (*response, error) {
+// If only the body fails, it returns the response with the error. The body's memory is reserved with reserve as it
+// arrives, and an error from that ends the reading.
+func roundTrip(transport *http.Transport, request *http.Request, reserve func(bytes int64) error) (*response, error) {
 	received, err := transport.RoundTrip(request)
 	if err != nil {
 		return nil, err
@@ -59,14 +62,29 @@ func roundTrip(transport *http.Transport, request *http.Request) (*response, err
 	}
 
 	reader := &firstByteReader{reader: io.LimitReader(received.Body, table.MaxEventBytes+1)}
-	if result.body, err = io.ReadAll(reader); err != nil {
-		return nil, err
+	if result.body, err = io.ReadAll(&reservingReader{reader: reader, reserve: reserve}); err != nil {
+		return result, err
 	}
 	if len(result.body) > table.MaxEventBytes {
-		return nil, errResponseTooLarge
+		return result, errResponseTooLarge
 	}
 	result.firstChunk = reader.firstByte
 	return result, nil
+}
+
+// reservingReader calls reserve with the memory that [io.ReadAll] needs for the bytes so far.
+type reservingReader struct {
+	reader    io.Reader
+	reserve   func(bytes int64) error
+	readBytes int64
+}
+
+func (r *reservingReader) Read(buffer []byte) (int, error) {
+	const bufferCopies = 3 // A growing buffer has spare capacity, and is copied.
+
+	n, err := r.reader.Read(buffer)
+	r.readBytes += int64(n)
+	return n, cmp.Or(r.reserve(bufferCopies*r.readBytes), err)
 }
 
 // firstByteReader notes when the first byte was read.

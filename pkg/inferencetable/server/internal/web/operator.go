@@ -32,9 +32,9 @@ func New(options Options) *Server {
 	s.handle("GET "+lossesPath, s.handleLosses)
 	s.handle("POST /exchange/{key}/thumb", s.handleThumb)
 	s.handle("GET /exchange/{key}/resend", s.handleResendForm)
-	s.handle("POST /exchange/{key}/resend", s.handleResend)
+	s.handleRoute("POST /exchange/{key}/resend", route{handler: s.handleResend, account: replayAccount})
 	s.handle("GET "+comparePath, s.handleCompareForm)
-	s.handle("POST "+comparePath, s.handleCompare)
+	s.handleRoute("POST "+comparePath, route{handler: s.handleCompare, account: replayAccount})
 
 	// Replay results are not stored in the table, and are filtered by their own field, outcome.
 	s.handleRoute("GET /replays", route{handler: s.handleReplays, hasOwnFields: true})

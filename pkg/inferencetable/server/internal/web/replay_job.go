@@ -18,16 +18,16 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
 
 const (
-	// replayBytes is the memory for the requests and answers that a replay has in flight.
-	replayBytes = 96 << 20
+	// replayAccount is charged for the memory of all running replays. They can last for minutes, so they must not use up
+	// the share of the operator's pages and commands.
+	replayAccount = "(replays)"
 	// maxConcurrency limits a replay's parallel requests. It is low, because responses use the table server's memory.
 	maxConcurrency = 4
-	// maxUnanswered is how many requests may go unanswered at the start of a replay before its URL counts as wrong.
-	maxUnanswered = 3
+	// maxUnreachable is how many connections may fail before the first response until a replay's URL counts as wrong.
+	maxUnreachable = 3
 	// heartbeatInterval is the longest silence of a running replay, which tells a slow model from a lost server.
 	heartbeatInterval = 5 * time.Second
 	// progressHeader marks a form that replay.js has submitted. It shows the progress and any error beside that form.
@@ -49,9 +49,6 @@ type replayJob struct {
 // runReplay runs a job, saves its results, and returns the replay's name. If ctx ends early, it saves the results so
 // far as an interrupted replay. It fails without saving if the model never responds, which usually means a wrong URL.
 func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
-	if err := membudget.Reserve(ctx, replayBytes); err != nil {
-		return "", err
-	}
 	options := replay.Options{
 		Target:          job.target,
 		Comparer:        replay.DefaultComparer(),
@@ -80,7 +77,7 @@ func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter
 	return func(yield func(*table.Exchange, error) bool) {
 		// failure is why the replay is not worth saving. The first response clears it.
 		failure := table.Invalidf("none of the requests can be replayed")
-		unanswered := 0
+		unreachable := 0
 		for result, err := range replayer.Run(ctx, j.exchanges) {
 			if err != nil && failure == nil && ctx.Err() != nil {
 				j.report.Interrupt(errReplayCancelled)
@@ -90,12 +87,15 @@ func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter
 				failure = err
 				break
 			}
-			if result.Replayed.Status != 0 {
+			if result.Failure == nil || !result.Failure.IsUnanswered {
 				failure = nil
 			} else if failure != nil {
 				failure = fmt.Errorf("%w from %s: %w. Check the URL, and that the model is running",
 					errNoResponse, j.target.URL.Host, result.Failure)
-				if unanswered++; unanswered == maxUnanswered {
+				if result.Failure.IsUnreachable {
+					unreachable++
+				}
+				if unreachable == maxUnreachable {
 					break
 				}
 			}

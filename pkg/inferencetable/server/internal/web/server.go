@@ -218,6 +218,8 @@ type route struct {
 	handler func(http.ResponseWriter, *request) error
 	// hasOwnFields skips the check that the filter's fields exist in the table, for pages that filter other data.
 	hasOwnFields bool
+	// account optionally replaces the user's account in the memory budget.
+	account string
 	// renderInvalid optionally replaces the error page for table.ErrInvalid.
 	renderInvalid func(http.ResponseWriter, *request, error)
 }
@@ -236,7 +238,7 @@ func (s *Server) handleRoute(pattern string, route route) {
 			return
 		}
 
-		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, user.account)
+		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, cmp.Or(route.account, user.account))
 		defer lease.Close()
 		if isFragment := r.Header.Get("HX-Request") != ""; err != nil && isFragment {
 			w.Header().Set("Retry-After", admission.RetryAfter)
