@@ -5,8 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package replaycache keeps the results of recent replays in memory, for the web UI.
 //
-// All replays, including running ones, share one byte budget. If it is exceeded, results are evicted from the oldest
-// replay, starting with those closest to the recorded response. A finished replay without results is dropped next.
+// All replays, including running ones, share one byte budget. If it is exceeded, results are evicted from a replay that
+// has more than half of it, or else from the oldest. Those closest to the recorded response go first. A finished replay
+// without results is dropped next.
 package replaycache
 
 import (
@@ -31,9 +32,12 @@ const entryBytes = 512
 
 var (
 	// ErrDropped means that a replay or a result is not in the cache.
-	ErrDropped = fmt.Errorf("replay %w: the table server keeps only recent results, in memory, "+
-		"and drops them at a restart or an erasure. Run the replay again", table.ErrNotFound)
+	ErrDropped = fmt.Errorf("replay %w", table.ErrNotFound)
 
+	errCleared = fmt.Errorf("%w: the table server keeps only recent results, in memory, "+
+		"and drops them at a restart or an erasure. Run the replay again", ErrDropped)
+	errEvicted = fmt.Errorf("%w: newer replays needed the memory of its results. "+
+		"Run it again, and download the results to keep them", ErrDropped)
 	errErased = fmt.Errorf("requests were erased during the replay, so its results were discarded: %w",
 		table.ErrConflict)
 )
@@ -48,6 +52,8 @@ type Cache struct {
 	// replays is in the order of their starts.
 	replays   []*Replay
 	usedBytes int
+	// generation begins the name of each replay since the last Clear, which tells why a missing replay is gone.
+	generation string
 }
 
 // Replay is a replay in a [Cache]. It does not keep its results alive: the cache can drop them at any time.
@@ -57,11 +63,12 @@ type Replay struct {
 
 	cache *Cache
 	// results is sorted worst first. Eviction removes results only from the end.
-	results    []result
-	report     []byte
-	isFinished bool
-	isErased   bool
-	targetURL  string
+	results     []result
+	resultBytes int
+	report      []byte
+	isFinished  bool
+	isErased    bool
+	targetURL   string
 }
 
 // result is one replayed exchange. It is stored as CBOR, so that its size is exact and it retains no larger buffer.
@@ -83,7 +90,13 @@ func compareResults(a, b result) int {
 
 // New returns a cache of at most maxBytes. prepare redacts each result before it is kept.
 func New(maxBytes int, prepare func(*table.Exchange)) *Cache {
-	return &Cache{maxBytes: maxBytes, prepare: prepare}
+	return &Cache{maxBytes: maxBytes, prepare: prepare, generation: randomName()}
+}
+
+func randomName() string {
+	const length = 10
+
+	return strings.ToLower(rand.Text()[:length])
 }
 
 // SaveReplay implements api.ReplaySaver. Results that do not fit in memory are dropped without an error, so the report
@@ -117,11 +130,9 @@ func (c *Cache) SaveReplay(
 }
 
 func (c *Cache) start() *Replay {
-	const nameLength = 12
-
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	running := &Replay{Name: strings.ToLower(rand.Text()[:nameLength]), cache: c}
+	running := &Replay{Name: c.generation + randomName(), cache: c}
 	c.replays = append(c.replays, running)
 	return running
 }
@@ -141,7 +152,7 @@ func (c *Cache) add(running *Replay, added result) error {
 	}
 	position, _ := slices.BinarySearchFunc(running.results, added, compareResults)
 	running.results = slices.Insert(running.results, position, added)
-	c.usedBytes += added.sizeBytes()
+	c.charge(running, added.sizeBytes())
 	c.evict()
 	return nil
 }
@@ -162,7 +173,7 @@ func (c *Cache) finish(running *Replay, report []byte) error {
 		_, isConstant := slices.BinarySearch(decoded.ConstantRoutes, kept.route)
 		if isConstant && kept.rank.Outcome == replay.OutcomeSame {
 			running.results[i].rank.Outcome = replay.OutcomeNew
-			c.usedBytes += running.results[i].sizeBytes() - kept.sizeBytes()
+			c.charge(running, running.results[i].sizeBytes()-kept.sizeBytes())
 		}
 	}
 	slices.SortStableFunc(running.results, compareResults)
@@ -181,15 +192,28 @@ func (c *Cache) dropUnfinished(r *Replay) {
 	}
 }
 
-// evict drops results of the oldest replays until the cache fits maxBytes. The caller must hold c.mu.
+// charge counts bytes of a replay's results. The caller must hold c.mu.
+func (c *Cache) charge(r *Replay, bytes int) {
+	r.resultBytes += bytes
+	c.usedBytes += bytes
+}
+
+// evict drops results until the cache fits maxBytes. The caller must hold c.mu.
 func (c *Cache) evict() {
 	hasBytes := func(r *Replay) bool { return len(r.results) > 0 || r.isFinished }
+	// Without this limit, one replay of large requests would displace all others.
+	exceedsHalf := func(r *Replay) bool {
+		return len(r.results) > 0 && r.resultBytes-r.results[len(r.results)-1].sizeBytes() > c.maxBytes/2
+	}
 	for c.usedBytes > c.maxBytes {
-		oldest := c.replays[slices.IndexFunc(c.replays, hasBytes)]
-		if len(oldest.results) > 0 {
-			c.truncate(oldest, len(oldest.results)-1)
+		index := slices.IndexFunc(c.replays, exceedsHalf)
+		if index < 0 {
+			index = slices.IndexFunc(c.replays, hasBytes)
+		}
+		if victim := c.replays[index]; len(victim.results) > 0 {
+			c.truncate(victim, len(victim.results)-1)
 		} else {
-			c.drop(oldest)
+			c.drop(victim)
 		}
 	}
 }
@@ -197,7 +221,7 @@ func (c *Cache) evict() {
 // truncate keeps the first results of a replay. The caller must hold c.mu.
 func (c *Cache) truncate(r *Replay, length int) {
 	for _, dropped := range r.results[length:] {
-		c.usedBytes -= dropped.sizeBytes()
+		c.charge(r, -dropped.sizeBytes())
 	}
 	r.results = slices.Delete(r.results, length, len(r.results))
 	if length <= cap(r.results)/4 {
@@ -225,6 +249,7 @@ func (c *Cache) Clear() {
 	}
 	c.replays = nil
 	c.usedBytes = 0
+	c.generation = randomName()
 }
 
 // List returns the finished replays, the latest first.
@@ -242,12 +267,22 @@ func (c *Cache) List() []*Replay {
 
 // Get returns a finished replay, or [ErrDropped].
 func (c *Cache) Get(name string) (*Replay, error) {
-	for _, r := range c.List() {
-		if r.Name == name {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.replays {
+		if r.Name == name && r.isFinished {
 			return r, nil
 		}
 	}
-	return nil, ErrDropped
+	return nil, c.explainDropped(name)
+}
+
+// explainDropped returns why a replay or one of its results is gone. The caller must hold c.mu.
+func (c *Cache) explainDropped(name string) error {
+	if strings.HasPrefix(name, c.generation) {
+		return errEvicted
+	}
+	return errCleared
 }
 
 // Report returns the report as it was saved. The caller must not modify it.
@@ -293,7 +328,7 @@ func (r *Replay) Read(entry Entry) (*table.Exchange, error) {
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
 	if entry.position >= len(r.results) {
-		return nil, ErrDropped
+		return nil, r.cache.explainDropped(r.Name)
 	}
 	x := new(table.Exchange)
 	if err := cbor.Unmarshal(r.results[entry.position].encoded, x); err != nil {

@@ -83,11 +83,12 @@ func wantContent(t *testing.T, cache *replaycache.Cache, want ...string) {
 
 func TestEviction(t *testing.T) {
 	tests := map[string]struct{ replays, want []string }{
-		"all fit":               {[]string{"b:same a:same c:failed"}, []string{"c a b"}},
-		"the worst stay":        {[]string{"a:same b:changed c:same d:same e:failed"}, []string{"e b a"}},
-		"the oldest loses":      {[]string{"a:same b:changed", "c:same d:same"}, []string{"c d", "b"}},
-		"then it is dropped":    {[]string{"a:failed", "b:same", "c:same d:same e:same"}, []string{"c d e", ""}},
-		"too large for a cache": {[]string{"a:same", "huge:failed b:same"}, []string{"b", "a"}},
+		"all fit":                        {[]string{"b:same a:same c:failed"}, []string{"c a b"}},
+		"the worst stay":                 {[]string{"a:same b:changed c:same d:same e:failed"}, []string{"e b a"}},
+		"the oldest loses":               {[]string{"a:same b:changed", "c:same d:same"}, []string{"c d", "b"}},
+		"then it is dropped":             {[]string{"a:failed", "b:same", "c:same d:same", "e:same"}, []string{"e", "c d", ""}},
+		"a large one spares a small one": {[]string{"a:same", "b:same c:same d:same e:failed"}, []string{"e b", "a"}},
+		"too large for a cache":          {[]string{"a:same", "huge:failed b:same"}, []string{"b", "a"}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -144,6 +145,26 @@ func TestClear(t *testing.T) {
 		save(t, cache, results("d:same e:same f:same", nil))
 		wantContent(t, cache, "d e f")
 	}
+}
+
+func TestMissingReplaySaysWhy(t *testing.T) {
+	cache := newCache(threeResults)
+	save(t, cache, results("a:same", nil))
+	name := cache.List()[0].Name
+	wantReason := func(cache *replaycache.Cache, want string) {
+		t.Helper()
+		if _, err := cache.Get(name); !errors.Is(err, table.ErrNotFound) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got error %v, want %q", err, want)
+		}
+	}
+
+	for range 4 {
+		save(t, cache, results("b:same", nil))
+	}
+	wantReason(cache, "newer replays")
+	wantReason(newCache(threeResults), "a restart or an erasure")
+	cache.Clear()
+	wantReason(cache, "a restart or an erasure")
 }
 
 func TestResultThatIsDecodedToInvalidUTF8StaysReadable(t *testing.T) {
