@@ -189,7 +189,7 @@ func collectGeminiField(c *Collector, at Cursor, name string, value gjson.Result
 		if !jsonview.IsEmpty(value.Get("parts")) {
 			at = c.MarkInexact(at, llm.Media)
 		}
-		at.section = sectionResult
+		at.section, at.isFailedResult = sectionResult, isErrorValue(value.Get("response.error"))
 		c.results++
 		result := c.fragmentAt(at)
 		result.id, result.Name = jsonview.Label(value.Get("id")), jsonview.Label(value.Get("name"))
