@@ -28,6 +28,8 @@ type Report struct {
 	// as [OutcomeNew], although their individual results say [OutcomeSame].
 	Constant       int      `json:"constant,omitempty"`
 	ConstantRoutes []string `json:"constant_routes,omitempty"`
+	// Recovered counts the requests that failed when they were recorded, and succeed now. Their outcome is [OutcomeNew].
+	Recovered int `json:"recovered,omitempty"`
 	// BaselineNoise is how many of the changed responses the original model's own variation explains.
 	BaselineNoise int `json:"baseline_noise,omitempty"`
 	// SignTests tell real changes from chance, for each API in which the baseline's responses vary. They are sorted.
@@ -219,7 +221,10 @@ func (r *Report) Text() string {
 	}
 	text.line("outputs", "%s unchanged, %s changed (%s%s)",
 		format.Count(r.Outcomes[OutcomeSame]), format.Count(r.Changed()), format.Percent(r.ChangedShare()), noise)
-	if count := r.Outcomes[OutcomeNew] - r.Constant; count > 0 {
+	if r.Recovered > 0 {
+		text.line("", "%s failed before, and succeeded now", format.Count(r.Recovered))
+	}
+	if count := r.Outcomes[OutcomeNew] - r.Constant - r.Recovered; count > 0 {
 		text.line("", "%s without a recorded output to compare with, or with a redacted one", format.Count(count))
 	}
 	if r.Constant > 0 {

@@ -33,6 +33,7 @@ type ReportBuilder struct {
 
 	requests      int
 	retries       int
+	recovered     int
 	outcomes      counter
 	skipped       counter
 	unknownPaths  counter
@@ -96,6 +97,9 @@ func (b *ReportBuilder) Add(result Result) {
 	b.requests++
 	b.retries += result.Retries
 	b.outcomes.add(result.Replayed.Outcome)
+	if IsRecovered(result.Recorded, result.Replayed) {
+		b.recovered++
+	}
 	b.addTokens(result)
 	if result.Failure != nil {
 		b.addFailure(result.Failure)
@@ -237,6 +241,7 @@ func (b *ReportBuilder) summary() *Report {
 		Setup:           b.Setup,
 		Requests:        b.requests,
 		Retries:         b.retries,
+		Recovered:       b.recovered,
 		Outcomes:        maps.Clone(b.outcomes),
 		Failures:        maps.Clone(b.failureKinds),
 		Skipped:         maps.Clone(b.skipped),

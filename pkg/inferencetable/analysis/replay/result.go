@@ -54,6 +54,11 @@ type Result struct {
 	budgetErr error
 }
 
+// IsRecovered reports whether the model failed a request when it was recorded, and has answered its replay.
+func IsRecovered(recorded, replayed *table.Exchange) bool {
+	return replayed.Outcome == OutcomeNew && recorded.HasFailed() && !recorded.IsCancelled()
+}
+
 // Failure is the reason why a request has no usable response.
 type Failure struct {
 	// Kind is the status code, with a reason if that is 2xx, or the cause of a connection error. It never quotes the
