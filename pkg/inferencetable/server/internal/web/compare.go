@@ -36,12 +36,15 @@ func compareConversationURL(id string) string {
 
 type compareFormView struct {
 	Back link
-	// Requests is how many exchanges the form selects, and HasMore whether the filter selects older ones too.
-	Requests int
+	// Selected is how many exchanges the form selects, and HasMore whether the filter selects older ones too.
+	Selected int
 	HasMore  bool
-	// Target is nil if no selected exchange can be replayed. SkipReason then says why, unless the selection is empty.
-	Target     *targetForm
-	SkipReason string
+	// Sendable counts those that can be replayed, and Skipped the others by reason. OnUnknownPaths is the part of
+	// Sendable that is sent only if the user selects its paths.
+	Sendable, OnUnknownPaths int
+	Skipped                  map[string]int
+	// Target is nil if no selected exchange can be replayed.
+	Target *targetForm
 	// Models are links that each select one recorded model. The list is empty unless several models occur.
 	Models []link
 	// Command is the equivalent "sidenote replay" command, and Arguments are its flags for the target model.
@@ -61,7 +64,8 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 	}
 	view := compareFormView{
 		Back:      link{Label: "All requests", URL: r.filter.url("/")},
-		Requests:  latest.count,
+		Selected:  latest.count,
+		Skipped:   make(map[string]int),
 		HasMore:   latest.hasMore,
 		Command:   filterCommand(r, "replay"),
 		Arguments: "--to http://new-model",
@@ -80,10 +84,18 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 		if err != nil {
 			return err
 		}
-		// Prefer to prefill the form from a request that replay would not skip.
-		view.SkipReason = replay.SkipReason(x)
-		needsUnknownPath := view.SkipReason == replay.ReasonUnknownPath && !latest.hasKnownPath
-		if view.SkipReason != "" && !needsUnknownPath {
+		reason := replay.SkipReason(x)
+		switch reason {
+		case "":
+		case replay.ReasonUnknownPath:
+			view.OnUnknownPaths++
+		default:
+			view.Skipped[reason]++
+			continue
+		}
+		view.Sendable++
+		// Prefill the form from the latest request, and prefer one with a known path.
+		if view.Target != nil || (reason != "" && latest.hasKnownPath) {
 			continue
 		}
 		target, err := s.newTargetForm(r, x)
@@ -98,7 +110,6 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 		if target.NamesModel {
 			view.Arguments = "--to " + strutil.ShellWord(target.URL) + " --as-model " + placeholderModel
 		}
-		break
 	}
 	status := http.StatusOK
 	if submitErr != nil {
@@ -244,7 +255,10 @@ func (s *operatorServer) handleCompare(w http.ResponseWriter, r *request) error 
 	if err != nil {
 		return err
 	}
-	job := &replayJob{target: target}
+	job := &replayJob{target: target, selection: &replaySelection{
+		Filter: r.filter.searchBox(), Since: latest.filter.Since, Until: latest.filter.Until,
+		Requests: latest.count, HasMore: latest.hasMore,
+	}}
 	recorded := latest.read(r.Context(), r.querier, true)
 	job.exchanges = replayableExchanges(recorded, r.PostForm[allowedPathField], &job.report)
 	s.streamReplay(w, r, job, latest.count, replayPath)

@@ -126,7 +126,7 @@ func (s *operatorServer) handleReplay(w http.ResponseWriter, r *request) error {
 	}
 
 	view := replayView{
-		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(saved.Report)},
+		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(&saved.Report.Report)},
 		BackURL:    r.filter.withoutConditions().url("/replays"),
 		Outcomes:   newOutcomeLinks(saved, r.filter),
 	}

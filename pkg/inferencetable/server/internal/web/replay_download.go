@@ -55,7 +55,7 @@ func (s *operatorServer) handleReplayHTML(w http.ResponseWriter, r *request) err
 	}
 	entries := saved.cached.Entries("")
 
-	view := replayDownloadView{reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(saved.Report)}}
+	view := replayDownloadView{reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(&saved.Report.Report)}}
 	size := 0
 	for _, entry := range entries[:min(len(entries), maxDownloadResults)] {
 		pair, err := saved.read(r.Context(), entry, true)

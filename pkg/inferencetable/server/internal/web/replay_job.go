@@ -42,6 +42,8 @@ type replayJob struct {
 	// exchanges yields the requests to send. It may count skipped exchanges in report.
 	exchanges iter.Seq2[*table.Exchange, error]
 	report    replay.ReportBuilder
+	// selection describes the exchanges. It is nil for a single request.
+	selection *replaySelection
 	// onProgress is called concurrently: with nil after each result, and with the cause before each wait. It may be nil.
 	onProgress func(*replay.Refusal)
 }
@@ -58,7 +60,8 @@ func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string,
 	}
 	job.report.Setup = replay.NewSetup(options, s.now())
 	name, err := s.replays.SaveReplay(ctx, job.results(ctx, replay.New(options)), func() []byte {
-		summary, _ := json.Marshal(job.report.Summary()) // All of its numbers are finite.
+		// All of its numbers are finite.
+		summary, _ := json.Marshal(storedReport{Report: *job.report.Summary(), Selection: job.selection})
 		return summary
 	})
 	if saved, getErr := s.replays.Get(name); getErr == nil {
@@ -124,7 +127,8 @@ func (s *Server) newReplayProblem(err error) replayProblem {
 }
 
 type replayProgressView struct {
-	Done, Total int
+	// Done includes Skipped.
+	Done, Skipped, Total int
 	// Wait says why a request waits, if one does.
 	Wait string
 }
@@ -163,10 +167,8 @@ func (s *operatorServer) streamReplay(
 				wait = ""
 			}
 			summary := job.report.Summary()
-			progress := replayProgressView{Done: summary.Requests, Total: total, Wait: wait}
-			for _, count := range summary.Skipped {
-				progress.Done += count
-			}
+			skipped := sumCounts(summary.Skipped)
+			progress := replayProgressView{Done: summary.Requests + skipped, Skipped: skipped, Total: total, Wait: wait}
 			s.write(w, "replay-progress", progress)
 		})
 	}

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/replaycache"
@@ -26,10 +27,28 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
+// storedReport is the report in the replay cache, and in the JSON download.
+type storedReport struct {
+	replay.Report
+	// Selection is nil unless the replay came from the form "Compare with another model".
+	Selection *replaySelection `json:"selection,omitempty"`
+}
+
+// replaySelection says which requests a replay was to send.
+type replaySelection struct {
+	// Filter is the text of the search box. Since and Until enclose the selected requests.
+	Filter string    `json:"filter,omitempty"`
+	Since  time.Time `json:"since"`
+	Until  time.Time `json:"until"`
+	// Requests counts the selected requests. HasMore is true if older ones matched too, and exceeded the limit.
+	Requests int  `json:"requests"`
+	HasMore  bool `json:"has_more,omitempty"`
+}
+
 // savedReplay reads one replay: its results from memory, and the recorded exchanges from the table.
 type savedReplay struct {
 	Name   string
-	Report *replay.Report
+	Report *storedReport
 	// From and To name the recorded and the new model.
 	From, To string
 
@@ -49,7 +68,7 @@ func (s *operatorServer) openReplay(r *request) (*savedReplay, error) {
 }
 
 func newSavedReplay(r *request, cached *replaycache.Replay) (*savedReplay, error) {
-	saved := &savedReplay{Name: cached.Name, Report: new(replay.Report), cached: cached, recorded: r.querier}
+	saved := &savedReplay{Name: cached.Name, Report: new(storedReport), cached: cached, recorded: r.querier}
 	if err := json.Unmarshal(cached.Report(), saved.Report); err != nil {
 		return nil, fmt.Errorf("decode the report of replay %s: %w", cached.Name, err)
 	}
@@ -131,7 +150,11 @@ func serviceName(host string) string {
 func (s *savedReplay) Title() string {
 	report := s.Report
 	var counts []string
-	if report.Interrupted != "" {
+	switch {
+	case report.Interrupted == "":
+	case report.Selection != nil:
+		counts = append(counts, "interrupted after "+format.Part(report.Requests, report.Selection.Requests)+" requests")
+	default:
 		counts = append(counts, "interrupted after "+strutil.Count(report.Requests, "request"))
 	}
 	if s.setup().IsEdited {
@@ -147,10 +170,23 @@ func (s *savedReplay) Title() string {
 			fmt.Sprintf("%s failed (%s also before)", format.Count(failed+failedBefore), format.Count(failedBefore)))
 	case failed > 0:
 		counts = append(counts, format.Count(failed)+" failed")
-	case report.Compared() == 0:
+	case report.Compared() == 0 && report.Recovered == 0:
 		counts = append(counts, "nothing to compare")
 	}
+	if report.Recovered > 0 {
+		counts = append(counts, format.Count(report.Recovered)+" recovered")
+	}
+	if skipped := sumCounts(report.Skipped); skipped > 0 {
+		counts = append(counts, format.Count(skipped)+" skipped")
+	}
 	return fmt.Sprintf("%s → %s: %s", s.From, s.To, strings.Join(counts, ", "))
+}
+
+func sumCounts(counts map[string]int) (sum int) {
+	for _, count := range counts {
+		sum += count
+	}
+	return sum
 }
 
 // DescribeFailure adds the name of the status to a kind of failure that is only a number.
@@ -261,6 +297,10 @@ func (s *savedReplay) summarize(pair resultPair) resultSummary {
 	case replay.OutcomeSame:
 		summary.Class = "success"
 	case replay.OutcomeNew:
+		if pair.recorded != nil && replay.IsRecovered(pair.recorded, replayed) {
+			summary.Label, summary.Class = "recovered", "success"
+			summary.Verdict = "The request failed before, and succeeds now."
+		}
 	default:
 		severity := replay.StoredRank(replayed).Severity
 		summary.Verdict = changeVerdicts[severity]
