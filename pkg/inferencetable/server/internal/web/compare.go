@@ -116,7 +116,7 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 		if view.Target == nil {
 			return submitErr
 		}
-		view.Target.keepSubmitted(r, s.newReplayProblem(submitErr))
+		view.Target.keepSubmitted(r, s.newReplayProblem(r, submitErr))
 		status = statusCode(submitErr)
 	}
 	s.renderPage(w, r, status, "Compare models", "compare_form.html", view)

@@ -117,13 +117,17 @@ func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter
 // replayProblem says why a replay has no result. It is zero if there is none.
 type replayProblem struct {
 	Message string
-	// IsInvalidJSON offers to send an edit anyway.
-	IsInvalidJSON bool
+	// IsInvalidJSON offers to send an edit anyway. AllowsAnyText is true if the user has chosen that already.
+	IsInvalidJSON, AllowsAnyText bool
 }
 
-func (s *Server) newReplayProblem(err error) replayProblem {
+func (s *Server) newReplayProblem(r *request, err error) replayProblem {
 	s.logError(err)
-	return replayProblem{Message: describeError(err), IsInvalidJSON: errors.Is(err, errInvalidJSON)}
+	return replayProblem{
+		Message:       describeError(err),
+		IsInvalidJSON: errors.Is(err, errInvalidJSON),
+		AllowsAnyText: r.PostForm.Has(anyTextField),
+	}
 }
 
 type replayProgressView struct {
@@ -182,7 +186,7 @@ func (s *operatorServer) streamReplay(
 	case r.Context().Err() != nil:
 		return // The page is gone, or the server is about to be.
 	case err != nil:
-		end.Problem = s.newReplayProblem(err)
+		end.Problem = s.newReplayProblem(r, err)
 	default:
 		end.ResultURL = r.filter.withoutConditions().url(resultPath(name))
 	}

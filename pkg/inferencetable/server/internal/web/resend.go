@@ -85,43 +85,74 @@ func (s *operatorServer) renderResendForm(w http.ResponseWriter, r *request, sub
 	}
 	status := http.StatusOK
 	if submitErr != nil {
-		view.Target.keepSubmitted(r, s.newReplayProblem(submitErr))
+		view.Target.keepSubmitted(r, s.newReplayProblem(r, submitErr))
 		if view.Request != "" {
 			view.Request = cmp.Or(r.PostFormValue("request"), view.Request)
 		}
 		status = statusCode(submitErr)
-	} else if name := r.URL.Query().Get(replayParameter); name != "" {
-		if err := s.restoreReplay(r, &view, name, x.Key()); err != nil {
-			view.Target.Problem = s.newReplayProblem(err)
+	} else if r.URL.Query().Get(replayParameter) != "" {
+		if restored, err := s.restoreReplay(r, x); err != nil {
+			view.Target.Problem = s.newReplayProblem(r, err)
+		} else {
+			view.Target.URL, view.Target.Model = restored.url, restored.model
+			view.Target.AllowedPaths = view.Target.UnknownPaths
+			view.Request = cmp.Or(editableRequest(restored.exchange), view.Request)
 		}
 	}
 	s.renderPage(w, r, status, "Send again", "resend_form.html", view)
 	return nil
 }
 
-// restoreReplay fills the form with the values that a replay has used for a request.
-func (s *operatorServer) restoreReplay(r *request, view *resendFormView, name string, key table.Key) error {
-	cached, err := s.replays.Get(name)
+// resendValues are what the form "Send again" starts with.
+type resendValues struct {
+	url, model string
+	// exchange has the request to edit.
+	exchange *table.Exchange
+}
+
+// restoreReplay returns the values that the replay in the URL has used for x.
+func (s *operatorServer) restoreReplay(r *request, x *table.Exchange) (resendValues, error) {
+	cached, err := s.replays.Get(r.URL.Query().Get(replayParameter))
 	if err != nil {
-		return err
+		return resendValues{}, err
 	}
 	saved, err := newSavedReplay(r, cached)
 	if err != nil {
-		return err
+		return resendValues{}, err
 	}
 	// The URL of a replay from a terminal is unknown. Leave the field empty then, rather than offer the old model.
-	view.Target.URL, view.Target.Model = cached.TargetURL(), saved.setup().Model
-	view.Target.AllowedPaths = view.Target.UnknownPaths
+	values := resendValues{url: cached.TargetURL(), model: saved.setup().Model, exchange: x}
 	entries := cached.Entries("")
-	index := slices.IndexFunc(entries, func(entry replaycache.Entry) bool { return entry.Key == key })
-	if index < 0 || !saved.setup().IsEdited {
-		return nil
+	index := slices.IndexFunc(entries, func(entry replaycache.Entry) bool { return entry.Key == x.Key() })
+	if index >= 0 && saved.setup().IsEdited {
+		values.exchange, err = cached.Read(entries[index])
 	}
-	replayed, err := cached.Read(entries[index])
-	if err == nil {
-		view.Request = cmp.Or(editableRequest(replayed), view.Request)
+	return values, err
+}
+
+// chooseModel returns the name that replaces the model in the submitted request, or "". The user can name a model in
+// the field for it or in the request's text. If the two differ, the one that the user has changed counts.
+func (s *operatorServer) chooseModel(r *request, inField string) (string, error) {
+	if inField == "" || !r.PostForm.Has("request") {
+		return inField, nil
 	}
-	return err
+	x, err := r.exchange()
+	if err != nil {
+		return "", err
+	}
+	initial, err := s.restoreReplay(r, x)
+	if err != nil {
+		initial = resendValues{exchange: x}
+	}
+	switch inText := requestedModel(withEdits(x, r.PostFormValue("request"))); {
+	case inText == "", inText == inField, inText == requestedModel(initial.exchange):
+		return inField, nil
+	case inField == initial.model:
+		return "", nil
+	default:
+		return "", table.Invalidf("the model name is %.100q, but the request names %.100q: clear the name, or make them equal",
+			inField, inText)
+	}
 }
 
 // withHistory returns the exchange as replay would send it, with any server-side history inlined.
@@ -168,6 +199,9 @@ func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 // download.
 func (s *operatorServer) handleResend(w http.ResponseWriter, r *request) error {
 	target, err := s.parseTarget(r)
+	if err == nil {
+		target.Model, err = s.chooseModel(r, target.Model)
+	}
 	if err != nil {
 		return s.renderResendForm(w, r, err)
 	}
