@@ -206,6 +206,7 @@ func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 		isFromCurrent := earlier != nil && earlier.Turn == current.Number
 		if isFromCurrent && call.id != "" && call.id == result.ToolCallID && call.appended < maxAppendedParts {
 			earlier.Text += "\n" + result.Text
+			earlier.IsError = earlier.IsError || result.IsError
 			c[i].appended++
 			return true
 		}

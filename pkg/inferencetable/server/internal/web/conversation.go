@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web/markup"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 func conversationPath(id string) string {
@@ -37,6 +38,8 @@ const (
 	turnsPerPage = 250
 	// contextTurns is how many turns are read before a page's first turn, to tell its new messages from resent history.
 	contextTurns = 50
+	// maxFailedTools bounds the tools that the link to a turn with failed calls names.
+	maxFailedTools = 3
 	// turnPageParameter numbers the pages of a conversation from 1.
 	turnPageParameter = "_page"
 	// dayParameter is a date in UTC on which a conversation has a turn. Without it, the whole table is searched.
@@ -280,6 +283,9 @@ type conversationView struct {
 	ToolCalls int
 	ToolsMS   *int64
 	Timeline  []timelineSpan
+	// FailedCalls counts the failed tool calls of this page, and FailedTurns links to each turn that has some.
+	FailedCalls int
+	FailedTurns []link
 	// Related lists the other requests that share a trace with one of Turns, and began before the first of them.
 	Related      []relatedView
 	RelatedNotes []string
@@ -362,6 +368,13 @@ func (c *conversationReader) readView(
 		formatted := formatter.format(turn)
 		view.Turns = append(view.Turns, formatted)
 		view.ToolCalls += formatted.toolCalls
+		if failed := formatted.failedTools; len(failed) > 0 {
+			view.FailedCalls += len(failed)
+			view.FailedTurns = append(view.FailedTurns, link{
+				Label: fmt.Sprintf("%s in turn %d", strutil.JoinFirst(failed, maxFailedTools), turn.Number),
+				URL:   fmt.Sprintf("#turn-%d", turn.Number),
+			})
+		}
 		if turn.ToolsMS != nil {
 			toolsMS += *turn.ToolsMS
 			view.ToolsMS = &toolsMS

@@ -256,6 +256,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	}
 	marker.HoldAnchor(place != "output")
 	view.Output = formatter.format(outputRole, x.Output)
+	view.Output.HasFailedTool = slices.ContainsFunc(contents.Response(x.Decoder(), x.ResponseBody()).Messages, hasFailedTool)
 	marker.HoldAnchor(place != "input")
 	view.Input = formatter.format(llm.RoleUser, x.Input)
 	marker.HoldAnchor(place != "reasoning")

@@ -89,6 +89,7 @@ func (f *messageFormatter) format(role, text string) message {
 // formatRequest sets view's History from the messages before the user's input, and its Steps, LastStep and Results from
 // those after it. It omits the tool definitions. It also omits the input's message, unless that contains more text.
 func (f *messageFormatter) formatRequest(view *chatView, all []llm.Message, input string) {
+	all = separateFailedResults(all)
 	end := len(all)
 	for end > 0 && all[end-1].Role == llm.RoleTool {
 		end--
@@ -106,6 +107,32 @@ func (f *messageFormatter) formatRequest(view *chatView, all []llm.Message, inpu
 		view.Steps, view.LastStep = view.Steps[:last], &view.Steps[last]
 	}
 	view.History = f.formatMessages(history)
+}
+
+// separateFailedResults splits each tool message that has a failed result into one message for each call. Anthropic and
+// Gemini put the results of parallel calls into one message, which would not show whose failure it is.
+func separateFailedResults(all []llm.Message) []llm.Message {
+	var separated []llm.Message
+	for _, original := range all {
+		if original.Role != llm.RoleTool || !hasFailedTool(original) {
+			separated = append(separated, original)
+			continue
+		}
+		var previous llm.Part
+		for i, part := range original.Parts {
+			isSameCall := part.ToolCallID == previous.ToolCallID && part.ToolName == previous.ToolName
+			if i == 0 || !isSameCall || part.IsError != previous.IsError {
+				separated = append(separated, llm.Message{Role: llm.RoleTool})
+			}
+			last := &separated[len(separated)-1]
+			last.Parts, previous = append(last.Parts, part), part
+		}
+	}
+	return separated
+}
+
+func hasFailedTool(original llm.Message) bool {
+	return slices.ContainsFunc(original.Parts, func(part llm.Part) bool { return part.IsError })
 }
 
 // findInput returns the index of the last message of the user that contains the input, or -1.
@@ -170,7 +197,7 @@ func (f *messageFormatter) formatWithReasoning(original llm.Message) message {
 		}
 	}
 	formatted := f.format(original.Role, llmtext.Text(said))
-	formatted.HasFailedTool = slices.ContainsFunc(said.Parts, func(part llm.Part) bool { return part.IsError })
+	formatted.HasFailedTool = hasFailedTool(said)
 	if text := llmtext.Text(thought); text != "" {
 		formatted.Reasoning = new(f.format(original.Role, text))
 	}

@@ -63,6 +63,8 @@ type turnView struct {
 	SubAgents []relatedView
 
 	toolCalls int
+	// failedTools names the tool of each call that has failed.
+	failedTools []string
 }
 
 // partView is one part of a message. Only one of Text, Folded and Call is set.
@@ -170,6 +172,9 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 	for _, part := range turn.Parts() {
 		if part.Kind == transcript.ToolCall {
 			view.toolCalls++
+		}
+		if part.IsError || (part.Result != nil && part.Result.IsError) {
+			view.failedTools = append(view.failedTools, toolLabel(part))
 		}
 	}
 	return view
@@ -297,9 +302,13 @@ func (f *turnFormatter) formatPart(role, label string, part *transcript.Part) pa
 	}
 }
 
+func toolLabel(part *transcript.Part) string {
+	return strutil.Truncate(cmp.Or(part.ToolName, "tool"), partBytes)
+}
+
 func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
 	call := &callView{
-		Name: strutil.Truncate(cmp.Or(part.ToolName, "tool"), partBytes),
+		Name: toolLabel(part),
 		ID:   strutil.Truncate(part.ToolCallID, partBytes),
 	}
 	call.MarkedName = f.marker.MarkText(call.Name)
