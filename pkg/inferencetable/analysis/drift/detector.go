@@ -334,6 +334,8 @@ type MatchQuery struct {
 	Condition Condition
 	// Limit is the maximum number of matches to return, and must be positive.
 	Limit int
+	// Before optionally skips the matches from this key on, which earlier pages have shown.
+	Before *table.Key
 }
 
 // Matches is the result of [Detector.Matches].
@@ -343,7 +345,9 @@ type Matches struct {
 	// Total counts the matching exchanges in the sample. SampledExchanges is the size of the sample, and Exchanges the
 	// number of exchanges in the period.
 	Total, SampledExchanges, Exchanges int
-	Unreadable                         []*table.UnreadableError
+	// Skipped is the part of Total that MatchQuery.Before has left out.
+	Skipped    int
+	Unreadable []*table.UnreadableError
 }
 
 // Match is an exchange with at least one row that satisfies a condition.
@@ -372,6 +376,10 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 			return nil
 		}
 		result.Total++
+		if query.Before != nil && x.Key().Compare(*query.Before) >= 0 {
+			result.Skipped++
+			return nil
+		}
 		position, _ := slices.BinarySearchFunc(result.Matches, x, func(m Match, x *table.Exchange) int {
 			return cmp.Or(cmp.Compare(x.Time, m.Exchange.Time), cmp.Compare(x.CorrelationID, m.Exchange.CorrelationID))
 		})
