@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -50,6 +51,9 @@ type featureView struct {
 	IsBin  bool
 
 	Requests []featureRequest
+	// First and Last are the positions of Requests among all matches, from 1. The URLs lead to other pages, if any.
+	First, Last         int
+	LatestURL, OlderURL string
 	// Exchanges counts the exchanges in the period, Sampled those that were examined, and Total the matches among them.
 	Total, Sampled, Exchanges int
 	Unreadable                unreadableView
@@ -122,6 +126,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 		query.Condition = *finding.Condition
 	}
 	view.Values = describeCondition(query.Condition)
+	listURL := view.Line.URL
 	for i, bin := range labelBins(finding.Histogram) {
 		number := strconv.Itoa(i)
 		row := binRow{
@@ -132,14 +137,27 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 		if parameters.Get(binParameter) == number {
 			row.Link.IsCurrent = true
 			view.Values, view.IsBin = bin.Label, true
-			query.Condition = bin.Condition
+			query.Condition, listURL = bin.Condition, row.Link.URL
 		}
 		view.Bins = append(view.Bins, row)
 	}
 
+	before, err := r.keyParameter(beforeParameter)
+	if err != nil {
+		return featureView{}, err
+	}
+	query.Before = before
 	matches, err := page.detector.Matches(ctx, query)
 	if err != nil {
 		return featureView{}, err
+	}
+	view.First, view.Last = matches.Skipped+1, matches.Skipped+len(matches.Matches)
+	if before != nil {
+		view.LatestURL = listURL
+	}
+	if view.Last < matches.Total {
+		last := matches.Matches[len(matches.Matches)-1].Exchange.Key()
+		view.OlderURL = listURL + "&" + url.Values{beforeParameter: {last.String()}}.Encode()
 	}
 	view.Total, view.Sampled, view.Exchanges = matches.Total, matches.SampledExchanges, matches.Exchanges
 	view.Unreadable = newUnreadableView(slices.Concat(page.result.Unreadable, matches.Unreadable))
