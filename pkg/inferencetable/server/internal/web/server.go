@@ -196,6 +196,9 @@ type request struct {
 	now time.Time
 }
 
+// ownResponseHeader marks each response to an authorized user. connection.js tells them from a sign-in page by it.
+const ownResponseHeader = "Sidenote-Authorized"
+
 // timeZoneCookie stores the IANA name of the browser's time zone. app.js sets it.
 const timeZoneCookie = "sidenote-time-zone"
 
@@ -237,6 +240,7 @@ func (s *Server) handleRoute(pattern string, route route) {
 			http.Error(w, err.Error(), statusCode(err))
 			return
 		}
+		w.Header().Set(ownResponseHeader, "true")
 
 		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, cmp.Or(route.account, user.account))
 		defer lease.Close()

@@ -3,14 +3,6 @@
 
 "use strict";
 
-const parseHTML = (text) => new DOMParser().parseFromString(text, "text/html");
-
-// errorText returns the message of an error page, or all the text of another response, such as a proxy's.
-function errorText(html) {
-  const page = parseHTML(html);
-  return (page.querySelector("main .empty p") ?? page.body).textContent.trim().slice(0, 1000);
-}
-
 // A button with data-copy="ID" copies the text of that element. Without an ID it copies its own value.
 function setUpCopyButtons() {
   const feedbackMS = 2000;
@@ -76,9 +68,9 @@ function setUpFilter(form) {
     event.target.querySelector(".options").replaceChildren();
     if (!event.target.open) event.preventDefault();
   });
-  form.addEventListener("htmx:error", ({ target }) => {
+  form.addEventListener("htmx:error", ({ target, detail }) => {
     const problem = Object.assign(document.createElement("p"), { className: "error", role: "alert" });
-    problem.textContent = "The values cannot be loaded: the server does not respond.";
+    problem.textContent = `The values cannot be loaded: ${describeError(detail.error)}`;
     target.querySelector(".options")?.replaceChildren(problem);
   });
   // Keep empty fields out of the URL, the spaces around a pasted value, and times that depend on the time zone.
@@ -113,10 +105,10 @@ function setUpRangePicker(picker, searchBox) {
   async function check(chosen) {
     const range = new URLSearchParams([...chosen].filter(([name]) => rangeNames.includes(name)));
     try {
-      const response = await fetch(`${picker.dataset.check}?${range}`);
+      const response = await fetchOwn(`${picker.dataset.check}?${range}`);
       return response.status === 400 ? await response.text() : "";
-    } catch {
-      return "The server does not respond.";
+    } catch (error) {
+      return `The range cannot be applied: ${describeError(error)}`;
     }
   }
 
@@ -190,9 +182,8 @@ function setUpPolling(indicator) {
   });
   document.addEventListener("htmx:before:response", (event) => {
     if (event.target !== list()) return;
-    const isOK = event.detail.ctx.response.raw.ok && !list().dataset.isExtended;
+    const isOK = !list().dataset.isExtended;
     lastSuccess = isOK ? Date.now() : 0;
-    // Keep the rows instead of swapping in an error page.
     if (!isOK) event.preventDefault();
     updateIndicator();
   });
@@ -263,13 +254,7 @@ function setUpThumbs() {
     if (isEdited && !form.contains(relatedTarget)) form.requestSubmit(note.nextElementSibling);
   });
   document.addEventListener("htmx:before:request", ({ target }) => report(target, "Saving…"));
-  document.addEventListener("htmx:error", ({ target }) => report(target, "Not saved: the server does not respond"));
-  document.addEventListener("htmx:after:request", (event) => {
-    const { response, text } = event.detail.ctx;
-    if (response.raw.ok || !event.target.matches?.(".thumbs")) return;
-    event.preventDefault();
-    report(event.target, `Not saved: ${text}`);
-  });
+  document.addEventListener("htmx:error", ({ target, detail }) => report(target, `Not saved: ${describeError(detail.error)}`));
 }
 
 // An open request or conversation gets its answer: it is loaded again for as long as a response is missing.
@@ -287,9 +272,9 @@ function setUpPendingAnswers() {
   async function refresh() {
     if (document.hidden || panel?.hidden || !pending(content)) return;
     const url = address();
-    const response = await fetch(url);
+    const response = await fetchOK(url);
     const main = parseHTML(await response.text()).querySelector("main");
-    if (!response.ok || url !== address() || isInUse() || pending(main) === pending(content)) return;
+    if (url !== address() || isInUse() || pending(main) === pending(content)) return;
     if (panel) main.querySelector("#notice")?.remove();
     // The answer comes last, so what the user has expanded keeps its position.
     const fresh = main.querySelectorAll("details");
@@ -321,15 +306,14 @@ function setUpDownloads(status) {
     document.getElementById("download").open = false;
     report("Preparing the download…");
     try {
-      const response = await fetch(link.href);
-      const name = response.headers.get("Content-Disposition")?.match(/filename=(.+)/)?.[1];
-      if (!name) return report(errorText(await response.text()), true);
+      const response = await fetchOK(link.href);
+      const name = response.headers.get("Content-Disposition").match(/filename=(.+)/)[1];
       const href = URL.createObjectURL(await response.blob());
       Object.assign(document.createElement("a"), { href, download: name }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);
       report("");
-    } catch {
-      report("Nothing was downloaded: the server does not respond.", true);
+    } catch (error) {
+      report(error instanceof ResponseError ? error.message : `Nothing was downloaded: ${describeError(error)}`, true);
     }
   });
 }

@@ -49,10 +49,9 @@ function navigate(link, row) {
 }
 
 async function fetchPage(url, signal) {
-  const response = await fetch(url, { signal });
-  const text = await response.text();
-  if (!response.headers.get("Content-Type")?.startsWith("text/html")) throw new Error(text);
-  const page = new DOMParser().parseFromString(text, "text/html");
+  const response = await fetchOwn(url, { signal });
+  if (!response.headers.get("Content-Type")?.startsWith("text/html")) throw await readError(response);
+  const page = parseHTML(await response.text());
   page.getElementById("notice")?.remove();
   return page;
 }
@@ -116,7 +115,7 @@ async function load(url) {
     } catch (error) {
       if (signal.aborted) return;
       shownURL = null;
-      showError(`The request cannot be loaded: ${error.message}`);
+      showError(`The request cannot be loaded: ${describeError(error)}`);
     }
     content.inert = false;
     panel.scrollTop = 0;
@@ -140,14 +139,14 @@ async function extendList() {
   try {
     const page = await fetchPage(olderLink().href);
     const rows = page.querySelector("#exchanges tbody");
-    if (!rows) throw new Error(page.querySelector("main .empty p").textContent);
+    if (!rows) throw new ResponseError(page.querySelector("main .empty p").textContent);
     byID("exchanges").dataset.isExtended = "true";
     document.querySelector("#exchanges tbody").append(...rows.children);
     olderLink().replaceWith(page.querySelector("#exchanges a[rel=next]") ?? "");
     document.dispatchEvent(new Event("panel:load"));
   } catch (error) {
     shownURL = null;
-    showError(`The next requests cannot be loaded: ${error.message}`);
+    showError(`The next requests cannot be loaded: ${describeError(error)}`);
   }
   isExtending = false;
 }

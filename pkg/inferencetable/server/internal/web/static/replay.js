@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // The forms "Send again" and "Compare with another model". They stay on the page while a replay runs, so that an error
-// loses nothing that was typed. This file runs after app.js, and uses its parseHTML and errorText.
+// loses nothing that was typed.
 
 "use strict";
 
@@ -55,7 +55,7 @@ function setUpSending(form) {
     if (results) return location.assign(results.getAttribute("href"));
     if (state.querySelector(".notice")) return;
     if (response.ok) throw new Error("incomplete response");
-    report(errorText(html));
+    throw await readError(new Response(html, { headers: response.headers }));
   }
 
   form.addEventListener("submit", async (event) => {
@@ -68,11 +68,12 @@ function setUpSending(form) {
     setSending(true);
     watchSilence();
     try {
-      await follow(await fetch(form.action, { ...request, signal }));
-    } catch {
+      await follow(await fetchOwn(form.action, { ...request, signal }));
+    } catch (error) {
       // The browser's own Stop looks like a lost connection.
       const lost = "The page was stopped, or the connection to the table server was lost";
-      reportEnd(signal.aborted ? "The replay was cancelled" : lost);
+      if (error instanceof ResponseError) report(`There is no result: ${error.message}`);
+      else reportEnd(signal.aborted ? "The replay was cancelled" : lost);
     }
     clearTimeout(silence);
     setSending(false);
