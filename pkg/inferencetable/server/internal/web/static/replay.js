@@ -12,13 +12,14 @@ function setUpSending(form) {
   const send = form.querySelector("button");
   const cancel = document.getElementById("replay-cancel");
   const state = document.getElementById("replay-state");
+  const runningLine = document.getElementById("replay-running");
   let running, silence;
 
   function setSending(isSending) {
     send.classList.toggle("primary", !isSending);
     send.disabled = isSending;
     send.textContent = isSending ? "Sending…" : "Send";
-    cancel.hidden = !isSending;
+    runningLine.hidden = !isSending;
   }
 
   function report(...content) {
@@ -41,7 +42,8 @@ function setUpSending(form) {
     silence = setTimeout(() => report("The table server does not respond. You can wait, or cancel."), maxSilenceMS);
   }
 
-  // follow shows the page of a running replay as it arrives. It throws if that ends early.
+  // follow shows the page of a running replay as it arrives, and returns the URL of its results, if it has any. It
+  // throws if the page ends early.
   async function follow(response) {
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let html = "";
@@ -52,7 +54,7 @@ function setUpSending(form) {
       if (latest) state.replaceChildren(...latest.childNodes);
     }
     const results = parseHTML(html).getElementById("replay-results");
-    if (results) return location.assign(results.getAttribute("href"));
+    if (results) return results.getAttribute("href");
     if (state.querySelector(".notice")) return;
     if (response.ok) throw new Error("incomplete response");
     throw await readError(new Response(html, { headers: response.headers }));
@@ -67,8 +69,9 @@ function setUpSending(form) {
     state.replaceChildren();
     setSending(true);
     watchSilence();
+    let resultsURL;
     try {
-      await follow(await fetchOwn(form.action, { ...request, signal }));
+      resultsURL = await follow(await fetchOwn(form.action, { ...request, signal }));
     } catch (error) {
       // The browser's own Stop looks like a lost connection.
       const lost = "The page was stopped, or the connection to the table server was lost";
@@ -76,9 +79,18 @@ function setUpSending(form) {
       else reportEnd(signal.aborted ? "The replay was cancelled" : lost);
     }
     clearTimeout(silence);
-    setSending(false);
+    if (!resultsURL) return setSending(false);
+    // Send stays disabled, because a fast model answers between the two clicks of a double click.
+    runningLine.hidden = true;
+    location.assign(resultsURL);
   });
   cancel.addEventListener("click", () => running.abort());
+  addEventListener("beforeunload", (event) => {
+    if (!runningLine.hidden) event.preventDefault();
+  });
+  addEventListener("pageshow", ({ persisted }) => {
+    if (persisted) setSending(false);
+  });
   addEventListener("pagehide", () => running?.abort());
 }
 
