@@ -242,21 +242,6 @@ function setUpShortcuts(searchBox) {
   });
 }
 
-// A thumb that was not saved keeps its form and its note, and says why.
-function setUpThumbs() {
-  const report = (element, text) => element.closest?.(".thumbs")?.querySelector("output").replaceChildren(text);
-  document.addEventListener("input", ({ target }) => report(target, ""));
-  // Leaving the form saves its note, because the panel may be about to show the next request.
-  document.addEventListener("focusout", ({ target, relatedTarget }) => {
-    const form = target.closest(".thumbs");
-    const note = form?.elements.note;
-    const isEdited = note && note.value !== note.defaultValue;
-    if (isEdited && !form.contains(relatedTarget)) form.requestSubmit(note.nextElementSibling);
-  });
-  document.addEventListener("htmx:before:request", ({ target }) => report(target, "Saving…"));
-  document.addEventListener("htmx:error", ({ target, detail }) => report(target, `Not saved: ${describeError(detail.error)}`));
-}
-
 // An open request or conversation gets its answer: it is loaded again for as long as a response is missing.
 function setUpPendingAnswers() {
   const minIntervalMS = 2000;
@@ -324,7 +309,6 @@ function main() {
   setUpCopyButtons();
   setUpLocalTimes();
   setUpRowClicks();
-  setUpThumbs();
   setUpPendingAnswers();
 
   const filterForm = document.querySelector("form.filter");

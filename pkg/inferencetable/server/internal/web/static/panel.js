@@ -25,6 +25,10 @@ let shownURL, rowID, loading;
 // rowIndex outlasts a row that leaves the list, as when a new thumb no longer matches the filter.
 let rowIndex = 0;
 let isExtending = false;
+// shownEntry is the entry of the browser's history that render() has followed last.
+let shownEntry;
+// warnedNotes are the unsaved notes for which the panel has stayed once.
+let warnedNotes;
 
 // pageURL returns the page that the address names, or null.
 function pageURL() {
@@ -34,8 +38,27 @@ function pageURL() {
   return isPage(path) ? new URL(`${path}?${query}${location.hash}`, location.origin) : null;
 }
 
+// mayLeave saves the notes in the panel. If that fails, the panel stays and shows why. At the next attempt it asks.
+async function mayLeave() {
+  if (unsavedThumbs().length === 0) return true;
+  if (content.contains(document.activeElement)) panel.focus({ preventScroll: true });
+  await thumbsSettled();
+  const unsaved = unsavedThumbs();
+  if (unsaved.length === 0) return true;
+
+  unsaved[0].scrollIntoView({ block: "nearest" });
+  const notes = JSON.stringify([shownURL, ...unsaved.map((form) => form.elements.note?.value)]);
+  const hasWarned = notes === warnedNotes;
+  warnedNotes = notes;
+  if (!hasWarned || !confirm("Your thumb or note was not saved. Discard it?")) return false;
+  shownURL = warnedNotes = null;
+  content.replaceChildren();
+  return true;
+}
+
 // navigate opens the target of a link. Without a link it closes the panel.
-function navigate(link, row) {
+async function navigate(link, row) {
+  if (!(await mayLeave())) return;
   const query = new URLSearchParams(location.search);
   for (const name of ["_open", ...pageParameters]) query.delete(name);
   if (link) query.set("_open", link.pathname);
@@ -59,6 +82,7 @@ async function fetchPage(url, signal) {
 function render() {
   const url = pageURL();
   if (url && !wideScreen.matches) return location.replace(url);
+  shownEntry = { state: history.state, address: location.href };
 
   const previousRow = byID(rowID);
   const links = rowLinks();
@@ -107,8 +131,6 @@ async function load(url) {
     content.inert = true;
     try {
       const page = await fetchPage(target, signal);
-      // htmx drops the response to a form that is gone, and the row would lack its thumb.
-      while (content.querySelector(".thumbs.htmx-request")) await new Promise(requestAnimationFrame);
       signal.throwIfAborted();
       content.replaceChildren(...page.querySelector("main").childNodes);
       document.title = page.title;
@@ -153,7 +175,7 @@ async function extendList() {
 
 // step opens the next row for 1, and the previous one for -1.
 async function step(direction) {
-  if (isExtending) return;
+  if (isExtending || !(await mayLeave())) return;
   if (direction > 0 && !neighbour(direction) && olderLink()) await extendList();
   const link = neighbour(direction);
   if (link && !panel.hidden) navigate(link, link.id);
@@ -199,6 +221,12 @@ document.addEventListener("htmx:after:swap", ({ target, detail }) => {
 byID("panel-previous").addEventListener("click", () => step(-1));
 byID("panel-next").addEventListener("click", () => step(1));
 byID("panel-close").addEventListener("click", () => navigate(null));
-addEventListener("popstate", render);
+addEventListener("popstate", async () => {
+  // A link to a turn changes only the fragment, and keeps the forms.
+  const url = pageURL();
+  const isSamePage = url && url.pathname + url.search === shownURL;
+  if (isSamePage || (await mayLeave())) render();
+  else history.pushState(shownEntry.state, "", shownEntry.address);
+});
 wideScreen.addEventListener("change", render);
 render();
