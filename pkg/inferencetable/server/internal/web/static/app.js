@@ -242,29 +242,46 @@ function setUpShortcuts(searchBox) {
   });
 }
 
-// An open request or conversation gets its answer: it is loaded again for as long as a response is missing.
-function setUpPendingAnswers() {
+// An open request gets its answer, and an open conversation its new turns.
+function setUpOpenPage() {
   const minIntervalMS = 2000;
   const intervalFactor = 20;
   const panel = document.getElementById("panel");
   const content = document.getElementById("panel-content") ?? document.querySelector("main");
   const address = () => (panel ? document.getElementById("panel-page").href : location.href);
-  const pending = (root) => [...root.querySelectorAll("h1 .pending, .turn-meta .pending")]
-    .map((badge) => badge.closest("li")?.id ?? "request").join();
-  const isInUse = () => content.inert || content.querySelector(".thumbs:focus-within, .thumbs.htmx-request") ||
-    [...content.querySelectorAll("[name=note]")].some((note) => note.value !== note.form.elements.stored_note.value);
+
+  // progress describes what can still change on a page. It is empty for a request that has its response.
+  function progress(root) {
+    const turns = root.querySelector("[data-turns]")?.dataset.turns ?? "";
+    const pending = [...root.querySelectorAll("h1 .pending, .turn-meta .pending")];
+    return turns + pending.map((badge) => ` ${badge.closest("li")?.id ?? "request"}`).join("");
+  }
+
+  function isInUse() {
+    const selection = getSelection();
+    const hasSelection = !selection.isCollapsed && content.contains(selection.anchorNode);
+    return content.inert || hasSelection || content.querySelector("[name=note]:focus") || unsavedThumbs().length > 0;
+  }
 
   async function refresh() {
-    if (document.hidden || panel?.hidden || !pending(content)) return;
+    if (document.hidden || panel?.hidden || !progress(content) || isInUse()) return;
     const url = address();
     const response = await fetchOK(url);
     const main = parseHTML(await response.text()).querySelector("main");
-    if (url !== address() || isInUse() || pending(main) === pending(content)) return;
+    if (url !== address() || isInUse() || progress(main) === progress(content)) return;
     if (panel) main.querySelector("#notice")?.remove();
-    // The answer comes last, so what the user has expanded keeps its position.
+    // What is new comes last, so what the user has expanded keeps its position.
     const fresh = main.querySelectorAll("details");
     content.querySelectorAll("details").forEach(({ open }, index) => fresh[index]?.toggleAttribute("open", open));
+    // Turns that are out of view get an estimated height, which would move the one that the user is reading.
+    const isInView = (turn) => turn.getBoundingClientRect().bottom > 0;
+    const anchor = [...content.querySelectorAll(".turns > li")].find(isInView);
+    const top = anchor?.getBoundingClientRect().top;
+    const focusedID = content.contains(document.activeElement) && document.activeElement.id;
     content.replaceChildren(...main.childNodes);
+    const moved = document.getElementById(anchor?.id)?.getBoundingClientRect().top - top;
+    if (top < 0 && moved) (panel ?? window).scrollBy(0, moved);
+    if (focusedID) document.getElementById(focusedID)?.focus({ preventScroll: true });
     htmx.process(content);
     document.dispatchEvent(new Event("panel:load"));
   }
@@ -274,7 +291,7 @@ function setUpPendingAnswers() {
     await refresh().catch(() => {}); // The next poll tries again.
     setTimeout(poll, Math.max(minIntervalMS, intervalFactor * (Date.now() - start)));
   }
-  if (panel || pending(content)) setTimeout(poll, minIntervalMS);
+  if (panel || progress(content)) setTimeout(poll, minIntervalMS);
 }
 
 // A download that fails says why above the list, which a plain link would replace with an error page.
@@ -309,7 +326,7 @@ function main() {
   setUpCopyButtons();
   setUpLocalTimes();
   setUpRowClicks();
-  setUpPendingAnswers();
+  setUpOpenPage();
 
   const filterForm = document.querySelector("form.filter");
   if (filterForm) {

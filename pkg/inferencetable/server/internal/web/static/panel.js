@@ -182,6 +182,9 @@ async function step(direction) {
 }
 
 function handleClick(event) {
+  // The list is loaded again with its new rows, and the address keeps the panel open.
+  if (!panel.hidden) event.target.closest(".new-rows")?.setAttribute("href", location.pathname + location.search);
+
   const link = event.target.closest("#exchanges .row-input, #panel-content a[href]");
   const isModified = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
   if (!link || isModified || event.defaultPrevented || !wideScreen.matches || !isPage(link.pathname)) return;
