@@ -132,7 +132,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	costs, err := s.sumTurns(r, page.Conversations)
+	totals, err := s.sumTurns(r, page.Conversations)
 	if err != nil {
 		return err
 	}
@@ -141,9 +141,13 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	if isPaused {
 		view.ToggleURL = resumedURL(r)
 	}
+	costs := s.formatCosts(totals)
 	for i, row := range view.Rows {
 		view.Rows[i].showHit(r.filter, hits[row.Latest])
 		view.Rows[i].Cost = costs[i]
+		if len(totals[i].scores) > 0 || page.Conversations[i].Turns > 1 {
+			view.Rows[i].Scores = newConversationScores(r.filter, row.Latest.ConversationID, totals[i].scores)
+		}
 	}
 	view.Form = newListForm(r, page.Conversations)
 	view.Download = newDownloadMenu(r)
@@ -172,9 +176,9 @@ func (s *Server) pollIntervalMS(start time.Time) int64 {
 	return max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
 }
 
-// sumTurns returns the formatted cost of each row, or "" if it is unknown. It reads a conversation's turns again,
-// because its token totals may mix models with different prices. If hops repeat a turn, it also corrects rows in place.
-func (s *Server) sumTurns(r *request, rows []table.Conversation) ([]string, error) {
+// sumTurns returns the totals of each row. It reads a conversation's turns again, for their scores, and because its
+// token totals may mix models with different prices. If hops repeat a turn, it also corrects rows in place.
+func (s *Server) sumTurns(r *request, rows []table.Conversation) ([]*turnSum, error) {
 	totals := make([]*turnSum, len(rows))
 	filter := r.filter.With(table.ConversationIDColumn.Name, "")
 	var since table.Timestamp
@@ -191,29 +195,38 @@ func (s *Server) sumTurns(r *request, rows []table.Conversation) ([]string, erro
 	if len(rowsByID) > 0 {
 		filter.Where[table.ConversationIDColumn.Name] = slices.Collect(maps.Keys(rowsByID))
 		filter.Since, filter.Until = since.Time(), (rows[0].Latest.Time + 1).Time()
-		turns := r.querier.Select(r.Context(), table.Query{Filter: filter, Projection: table.ShortColumns})
+		turns := r.querier.Select(r.Context(), table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true})
 		for x, err := range table.SkipUnreadable(turns, nil) {
 			if err != nil {
 				return nil, err
 			}
-			totals[rowsByID[x.ConversationID]].Add(x)
+			total := totals[rowsByID[x.ConversationID]]
+			total.scores.add(x)
+			total.Add(x)
 		}
 	}
 
-	amounts := make([]float64, len(rows))
 	for i, total := range totals {
 		total.Flush()
 		rows[i] = total.correct(rows[i])
+	}
+	return totals, nil
+}
+
+// formatCosts returns the cost of each row, or "" if it is unknown.
+func (s *Server) formatCosts(totals []*turnSum) []string {
+	amounts := make([]float64, len(totals))
+	for i, total := range totals {
 		amounts[i] = total.Cost.Decimal.InexactFloat64()
 	}
-	costs := make([]string, len(rows))
+	costs := make([]string, len(totals))
 	formatCost := format.MoneyColumn(amounts, s.costMeasure().Unit)
 	for i, total := range totals {
 		if total.Cost.Valid {
 			costs[i] = atLeast(total.WithoutCost > 0) + formatCost(amounts[i])
 		}
 	}
-	return costs, nil
+	return costs
 }
 
 // atLeast returns the prefix that marks an incomplete sum as a lower bound.
@@ -365,7 +378,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 		Duration: formatDuration(latest.DurationMS),
 		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
 		Tags:     newRowTags(filter, latest.Metadata),
-		Scores:   rowScores{Key: latest.Key(), Tags: newScoreTags(filter, latest)},
+		Scores:   newExchangeScores(filter, latest),
 	}
 	for i, model := range append([]string{latest.Model}, conversation.Models...) {
 		if model != "" && model != latest.Service && (i == 0 || model != latest.Model) {

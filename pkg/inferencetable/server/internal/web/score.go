@@ -7,25 +7,24 @@ package web
 
 import (
 	"cmp"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // A thumbs-up or thumbs-down is stored as this score. The UI has no logins, so all users share one per exchange.
 const thumbName, thumbID = "helpful", table.ScoreIDFromUI
 
+// thumbWithdrawn is the label of a thumb that was taken back. Scores are only ever replaced, so this is a version
+// without a value, which no mean counts.
+const thumbWithdrawn = "withdrawn"
+
 // thumbLabels explain 0 and 1 in the filter menu of the score thumbName.
 var thumbLabels = map[string]string{"0": "0 (thumbs down)", "1": "1 (thumbs up)"}
-
-// maxRowScores bounds the scores in a row of the list.
-const maxRowScores = 5
 
 // scoreLimits bound what a page shows of the scores of one exchange.
 type scoreLimits struct {
@@ -48,25 +47,14 @@ type scoresView struct {
 type thumbsView struct {
 	Key table.Key
 	URL string
-	// Value is 1 for up, 0 for down, and empty if there is no thumb yet.
+	// Value is 1 for up, 0 for down, thumbWithdrawn, or empty if there is no thumb yet.
 	Value, Note string
 	// StoredNote is the note in the table. The form sends it back, which shows whether the user has edited Note.
 	StoredNote string
 	// Status is the message that is shown after the user submits a rating, such as "Saved".
 	Status string
-	// Row holds the new scores after a rating is saved, to update the exchange's row in the request list.
-	Row *rowScores
-}
-
-// rowScores are the scores in a row of the list.
-type rowScores struct {
-	Key  table.Key
-	Tags []scoreTag
-}
-
-// scoreTag is a score in a row of the list. Its URL filters the list to that score's value.
-type scoreTag struct {
-	Name, Value, URL string
+	// Rows holds the new scores after a rating is saved, for the rows that the exchange can have in the request list.
+	Rows []rowScores
 }
 
 // thumbDirection returns "up" or "down" for a score that a page shows as a thumb, and otherwise "".
@@ -84,7 +72,7 @@ func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEd
 	}
 	for _, score := range x.Scores {
 		switch {
-		case view.Thumbs != nil && isThumb(score):
+		case view.Thumbs != nil && isThumb(score), isWithdrawn(score) && score.Explanation == "":
 		case len(view.Scores) < limits.scores:
 			score.Explanation = strutil.Truncate(score.Explanation, limits.explanationBytes)
 			view.Scores = append(view.Scores, score)
@@ -98,7 +86,10 @@ func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEd
 func newThumbsView(x *table.Exchange, filter urlFilter) *thumbsView {
 	view := &thumbsView{Key: x.Key(), URL: filter.url(exchangePath(x.Key()) + "/thumb")}
 	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
-		view.Value, view.Note = table.FormatScoreValue(*x.Scores[i].Value), x.Scores[i].Explanation
+		view.Value, view.Note = thumbWithdrawn, x.Scores[i].Explanation
+		if value := x.Scores[i].Value; value != nil {
+			view.Value = table.FormatScoreValue(*value)
+		}
 	}
 	view.StoredNote = view.Note
 	return view
@@ -120,10 +111,14 @@ func mergeNote(form url.Values, stored string) (note string, isConflict bool) {
 
 func isThumb(score table.Score) bool {
 	isBinary := score.Value != nil && (*score.Value == 0 || *score.Value == 1)
-	return score.Name == thumbName && score.ID == thumbID && isBinary
+	return isWithdrawn(score) || (score.Name == thumbName && score.ID == thumbID && isBinary)
 }
 
-// handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which app.js shows.
+func isWithdrawn(score table.Score) bool {
+	return score.Name == thumbName && score.ID == thumbID && score.Value == nil && score.Label == thumbWithdrawn
+}
+
+// handleThumb saves a thumbs-up or thumbs-down, and renders the form again. Errors are plain text, which thumbs.js shows.
 func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
 	view, err := s.saveThumb(r)
 	if err != nil {
@@ -143,14 +138,20 @@ func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 	}
 	// The button that saves a note sends no value, so that it keeps a thumb from another tab.
 	stored := newThumbsView(x, r.filter)
-	value, isValid := map[string]float64{"0": 0, "1": 1}[cmp.Or(r.PostFormValue("value"), stored.Value)]
-	if !isValid {
-		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, or 0 for a thumb down")
-	}
 	note, isConflict := mergeNote(r.PostForm, stored.Note)
 	score := table.Score{
 		Exchange: x.CorrelationID, Name: thumbName, ID: thumbID, Source: table.ScoreSourceHuman,
-		Value: &value, Explanation: note,
+		Explanation: note,
+	}
+	switch cmp.Or(r.PostFormValue("value"), stored.Value) {
+	case "0":
+		score.Value = new(0.0)
+	case "1":
+		score.Value = new(1.0)
+	case thumbWithdrawn:
+		score.Label = thumbWithdrawn
+	default:
+		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, 0 for a thumb down, or %s", thumbWithdrawn)
 	}
 	where := x.ScoreWhere()
 	if team := x.Metadata[s.teamBy]; team != "" {
@@ -170,7 +171,7 @@ func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 		return nil, err
 	}
 	view := newThumbsView(x, r.filter)
-	view.Row = &rowScores{Key: x.Key(), Tags: newScoreTags(r.filter, x)}
+	view.Rows = readRowScores(r, x)
 	view.Status = "Saved"
 	if states[0] == table.ScoreWaiting {
 		view.Status = "Saved, but not attached to the request yet. Reload later."
@@ -180,16 +181,4 @@ func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 		view.Status = "Not saved: the note was changed meanwhile, to “" + note + "”. Save again to replace it."
 	}
 	return view, nil
-}
-
-// newScoreTags returns links that narrow the filter to the scores of an exchange.
-func newScoreTags(filter urlFilter, x *table.Exchange) []scoreTag {
-	var tags []scoreTag
-	values := scoring.Values(x.Scores)
-	names := slices.Sorted(maps.Keys(values))
-	for _, name := range names[:min(len(names), maxRowScores)] {
-		tag := filter.link(values[name], table.ScorePrefix+name, values[name])
-		tags = append(tags, scoreTag{Name: name, Value: tag.Label, URL: tag.URL})
-	}
-	return tags
 }

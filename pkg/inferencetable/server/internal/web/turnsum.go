@@ -22,10 +22,12 @@ type turnSum struct {
 	// withoutTokens counts the turns that are missing in the sums of tokens.
 	withoutTokens int
 	durationMS    int64
+	// scores is filled by the caller, from the rows of all hops.
+	scores scoreRanges
 }
 
 func newTurnSum(prices *usage.Prices) *turnSum {
-	s := &turnSum{}
+	s := &turnSum{scores: make(scoreRanges)}
 	addTokens := func(sum, count *int64) {
 		if count != nil {
 			*sum += min(max(*count, 0), math.MaxInt64-*sum)

@@ -41,6 +41,11 @@ async function thumbsSettled() {
     if (note && note.value === detail.ctx.request.body.get("note")) note.value = note.defaultValue;
   });
 
+  // The second click of a double click would take the thumb back.
+  document.addEventListener("click", (event) => {
+    if (event.detail > 1 && event.target.closest(".thumbs [aria-pressed=true]")) event.preventDefault();
+  });
+
   // A link waits for the save that its click has begun, so that the browser asks only after a failure.
   async function delayLink(event) {
     const link = event.target.closest("a[href]");
