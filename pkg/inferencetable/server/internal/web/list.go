@@ -278,7 +278,8 @@ func withExcerpts(x *table.Exchange) *table.Exchange {
 // countAfter counts the matching exchanges that are later than a key. The list reports unreadable files itself.
 func countAfter(r *request, key table.Key) (int, error) {
 	if r.filter.HasWords() {
-		return countHitsAfter(r, key)
+		query := table.Query{Filter: r.filter.Filter, OldestFirst: true, After: &table.Position{Key: key}}
+		return countHits(r.Context(), r.querier, query)
 	}
 	filter := r.filter.Filter
 	if since := (key.Time + 1).Time(); since.After(filter.Since) {

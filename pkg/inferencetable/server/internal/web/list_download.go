@@ -56,6 +56,14 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("format %w", table.ErrNotFound)
 	}
 	chosen := downloadFormats[i]
+	// A live list holds new rows back while the user reads it, and so does its download.
+	asOf, err := r.keyParameter(asOfParameter)
+	if err != nil {
+		return err
+	}
+	if asOf != nil && r.filter.Until.IsZero() {
+		r.filter.Until = (asOf.Time + 1).Time()
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), downloadTimeout)
 	defer cancel()
 	if err := membudget.Reserve(ctx, downloadMemory); err != nil {

@@ -20,6 +20,10 @@ type totalView struct {
 	IsSampled, ExceedsDownload  bool
 	IsIncomplete                bool
 	Error                       string
+	// Resent is the part of Stored that only resends the words of a search, which the list and its download omit.
+	// MayHaveResent replaces it if there are more than maxResentCheck matches.
+	Resent        int
+	MayHaveResent bool
 	// Unsearched is the sentence about the requests that had no body to search, or empty.
 	Unsearched string
 	// CompleteUntil is the time up to which Trino's data is complete. It is zero if Trino did not run the query.
@@ -31,6 +35,9 @@ type totalView struct {
 
 // liveParameter asks for a total that updates itself.
 const liveParameter = "_live"
+
+// maxResentCheck bounds the matches among which the resent turns are counted, because that reads their bodies.
+const maxResentCheck = 1000
 
 func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
 	start := s.now()
@@ -48,9 +55,6 @@ func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
 	if err == nil {
 		view.Unsearched, err = table.DescribeUnsearched(ctx, r.querier, query.Filter)
 	}
-	if err != nil {
-		view.Error = s.fragmentError(err)
-	}
 	for _, group := range result.Groups {
 		view.Stored += group.Exchanges
 		if group.Values[0] == table.InferenceAuxiliary {
@@ -58,6 +62,16 @@ func (s *Server) handleTotal(w http.ResponseWriter, r *request) error {
 		} else {
 			view.Weighted += int(group.Weight)
 		}
+	}
+	if err == nil && r.filter.HasWords() && r.filter.sort != costSort {
+		if view.MayHaveResent = view.Stored > maxResentCheck; !view.MayHaveResent {
+			var hits int
+			hits, err = countHits(ctx, r.querier, table.Query{Filter: query.Filter})
+			view.Resent = max(view.Stored-hits, 0)
+		}
+	}
+	if err != nil {
+		view.Error = s.fragmentError(err)
 	}
 	view.IsSampled = view.Weighted != view.Stored-view.Auxiliary
 	view.ExceedsDownload = view.Stored > maxDownloadRows && r.filter.sort != costSort

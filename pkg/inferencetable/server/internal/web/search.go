@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"context"
 	"html/template"
 	"slices"
 
@@ -16,16 +17,11 @@ import (
 // listHits maps each listed exchange to its search hit.
 type listHits map[*table.Exchange]table.Hit
 
-// countHitsAfter counts the results of a text search that are newer than key.
-func countHitsAfter(r *request, key table.Key) (int, error) {
-	query := table.Query{
-		Filter:      r.filter.Filter,
-		OldestFirst: true,
-		After:       &table.Position{Key: key},
-		Projection:  table.ShortColumns,
-	}
+// countHits counts the rows that the list has for a text search.
+func countHits(ctx context.Context, querier table.Querier, query table.Query) (int, error) {
+	query.Projection = table.ShortColumns
 	count := 0
-	for _, err := range table.SkipUnreadable(r.querier.Search(r.Context(), table.SearchQuery{Query: query}), nil) {
+	for _, err := range table.SkipUnreadable(querier.Search(ctx, table.SearchQuery{Query: query}), nil) {
 		if err != nil {
 			return 0, err
 		}

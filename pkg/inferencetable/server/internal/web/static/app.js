@@ -308,7 +308,10 @@ function setUpDownloads(status) {
     document.getElementById("download").open = false;
     report("Preparing the download…");
     try {
-      const response = await fetchOK(link.href);
+      const url = new URL(link.href);
+      const { asOf } = document.getElementById("exchanges").dataset;
+      if (asOf) url.searchParams.set("_as_of", asOf);
+      const response = await fetchOK(url);
       const name = response.headers.get("Content-Disposition").match(/filename=(.+)/)[1];
       const href = URL.createObjectURL(await response.blob());
       Object.assign(document.createElement("a"), { href, download: name }).click();
