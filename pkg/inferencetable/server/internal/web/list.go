@@ -139,7 +139,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 
 	view := newListView(r.filter, query, page, isPaused)
 	if isPaused {
-		view.ToggleURL = resumedURL(r)
+		view.ToggleURL, view.Headers = resumedURL(r), newSortHeaders(r.keepingPause())
 	}
 	costs := s.formatCosts(totals)
 	for i, row := range view.Rows {
@@ -365,7 +365,7 @@ func newListForm(r *request, rows []table.Conversation) filterForm {
 			scoreFields = append(scoreFields, table.ScorePrefix+name)
 		}
 	}
-	form := newFilterForm(r.filter, commonAttributes(rows), scoreFields...)
+	form := newFilterForm(r.keepingPause(), commonAttributes(rows), scoreFields...)
 	form.Sort = r.filter.sort.String()
 	return form
 }

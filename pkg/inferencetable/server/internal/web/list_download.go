@@ -40,8 +40,9 @@ type downloadFormat struct {
 }
 
 var downloadFormats = []downloadFormat{
-	{"xlsx", "requests", ".xlsx", "Spreadsheet", "Each request, with the columns of this list"},
-	{"csv", "requests", ".csv", "CSV", "The same columns, with each text on one line"},
+	{"xlsx", "requests", ".xlsx", "Spreadsheet", "Each request, with the columns of this list. Times are in UTC"},
+	{"csv", "requests", ".csv", "CSV",
+		"The same columns, but it alters texts: each is one line, and an apostrophe precedes what looks like a formula"},
 	{"evals", "evals", ".jsonl", "Test cases", "Each chat request with its answer and scores"},
 	{"chats", "chats", ".jsonl", "Chats",
 		"Conversations for training, without failed or unfinished answers. Adds the turns that resend a searched word"},

@@ -7,6 +7,7 @@ package web
 
 import (
 	"cmp"
+	"net/url"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -29,6 +30,16 @@ func pausedURL(r *request) string {
 	until := r.now.Truncate(time.Millisecond).Add(time.Millisecond).Format(time.RFC3339Nano)
 	return r.filter.url("/", table.SinceParameter, since, table.UntilParameter, until,
 		pausedParameter, cmp.Or(r.filter.period.since, pausedByDefault))
+}
+
+// keepingPause returns the request's filter for the links and forms that change its conditions or its order. Those that
+// change the time range end the pause.
+func (r *request) keepingPause() urlFilter {
+	filter := r.filter
+	if since, isPaused := r.URL.Query()[pausedParameter]; isPaused {
+		filter.options = url.Values{pausedParameter: since}
+	}
+	return filter
 }
 
 // resumedURL returns the live list with the range that it had before the pause.

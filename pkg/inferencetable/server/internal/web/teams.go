@@ -88,6 +88,12 @@ func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 		return user, nil
 	}
 
+	for _, path := range []string{"/replays", "/replay/", comparePath} {
+		s.handleRoute("GET "+path, route{hasOwnFields: true, handler: func(http.ResponseWriter, *request) error {
+			return fmt.Errorf("page %w: only the operator's web UI has replays", table.ErrNotFound)
+		}})
+	}
+
 	s.pathPrefix = strings.TrimSuffix(options.ExternalURL.Path, "/")
 	mux := http.NewServeMux()
 	mux.Handle(s.pathPrefix+"/", http.StripPrefix(s.pathPrefix, s))

@@ -20,6 +20,8 @@ import (
 var (
 	// rangeText matches "14:00 – 14:10", "from 14:00 to 14:10", "Since 14:00" and "Last 90m", in lower case.
 	rangeText = regexp.MustCompile(`^(?:(?:last|since|from) )?(.+?)(?:(?: to | - | ?– ?)(.+))?$`)
+	// clockRange matches "14:00-14:10". After a date in digits, the second half could be an offset from UTC.
+	clockRange = regexp.MustCompile(`(^|[a-z] )(\d{1,2}:\d\d(?::\d\d)?)-(\d{1,2}:\d\d(?::\d\d)?)$`)
 	// printedTime matches a time as a page shows it, such as "21 Dec", "14:00:05 UTC" or "21 Dec 2026, 14:00:05 GMT+9".
 	printedTime = regexp.MustCompile(
 		`^(?:(\d{1,2}) ([a-z]{3})[a-z]*(?: (\d{4}))?,? ?)?(?:(\d{1,2}:\d\d)(:\d\d)?(?: ([a-z]+)([+-]\d+)?(?::(\d\d))?)?)?$`)
@@ -37,6 +39,7 @@ func expandTypedRange(typed string, now time.Time) url.Values {
 	if end, isEnd := strings.CutPrefix(text, "until "); isEnd {
 		return url.Values{table.UntilParameter: {resolvePrinted(end, now, time.Time{})}}
 	}
+	text = clockRange.ReplaceAllString(text, "$1$2 to $3")
 	match := rangeText.FindStringSubmatch(text)
 	if match == nil {
 		return url.Values{table.TimeColumn.Name: {typed}}

@@ -54,6 +54,7 @@ func splitTools(sets []table.Group) []table.Group {
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
 func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	field := r.PathValue("field")
+	r.filter = r.keepingPause()
 	filter := r.filter.bounded(r.now).With(field, "")
 	groupBy := field
 	if columns := table.ParseField(field).Columns; len(columns) > 1 {

@@ -94,6 +94,7 @@ function setUpRangePicker(picker, searchBox) {
 
   function keepSearch(chosen) {
     const query = new URLSearchParams(new FormData(searchBox.form));
+    query.delete("_paused");
     for (const name of rangeNames) {
       query.delete(name);
       if (chosen.get(name)) query.set(name, chosen.get(name));
