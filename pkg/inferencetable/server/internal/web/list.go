@@ -145,7 +145,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	for i, row := range view.Rows {
 		view.Rows[i].showHit(r.filter, hits[row.Latest])
 		view.Rows[i].Cost = costs[i]
-		if len(totals[i].scores) > 0 || page.Conversations[i].Turns > 1 {
+		if totals[i].scores != nil {
 			view.Rows[i].Scores = newConversationScores(r.filter, row.Latest.ConversationID, totals[i].scores)
 		}
 	}
@@ -189,7 +189,7 @@ func (s *Server) sumTurns(r *request, rows []table.Conversation) ([]*turnSum, er
 			totals[i].Add(row.Latest)
 			continue
 		}
-		rowsByID[row.Latest.ConversationID] = i
+		rowsByID[row.Latest.ConversationID], totals[i].scores = i, make(scoreRanges)
 		since = min(cmp.Or(since, row.Start), row.Start)
 	}
 	if len(rowsByID) > 0 {

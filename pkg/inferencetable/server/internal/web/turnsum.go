@@ -22,12 +22,12 @@ type turnSum struct {
 	// withoutTokens counts the turns that are missing in the sums of tokens.
 	withoutTokens int
 	durationMS    int64
-	// scores is filled by the caller, from the rows of all hops.
+	// scores covers the rows of all hops. Only the list sets it, for a row of several turns.
 	scores scoreRanges
 }
 
 func newTurnSum(prices *usage.Prices) *turnSum {
-	s := &turnSum{scores: make(scoreRanges)}
+	s := &turnSum{}
 	addTokens := func(sum, count *int64) {
 		if count != nil {
 			*sum += min(max(*count, 0), math.MaxInt64-*sum)

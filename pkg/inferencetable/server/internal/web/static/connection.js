@@ -7,6 +7,7 @@
 "use strict";
 
 const parseHTML = (text) => new DOMParser().parseFromString(text, "text/html");
+const isHTML = (response) => response.headers.get("Content-Type")?.startsWith("text/html");
 
 // A ResponseError has a phrase for the user about a response that has arrived. Any other error means that none has.
 class ResponseError extends Error {}
@@ -46,7 +47,7 @@ async function fetchOwn(url, options) {
 // readError returns the message in an error response of the table server.
 async function readError(response) {
   const text = await response.text();
-  if (!response.headers.get("Content-Type")?.startsWith("text/html")) return new ResponseError(text.trim());
+  if (!isHTML(response)) return new ResponseError(text.trim());
   const page = parseHTML(text);
   return new ResponseError((page.querySelector("main :is(.empty p, [role=alert])") ?? page.body).textContent.trim());
 }
@@ -58,10 +59,20 @@ async function fetchOK(url, options) {
   return response;
 }
 
-// htmx would swap in any response. Now it sends the event htmx:error instead.
-document.addEventListener("htmx:config:request", ({ detail }) => (detail.ctx.fetch = fetchOK));
+// fetchFragment is the fetch of htmx, which would swap in any response. An error becomes the event htmx:error,
+// unless its page has the element that htmx selects.
+async function fetchFragment(url, options, selector) {
+  const response = await fetchOwn(url, options);
+  if (response.ok) return response;
+  if (selector && isHTML(response) && parseHTML(await response.clone().text()).querySelector(selector)) return response;
+  throw await readError(response);
+}
 
-// A part of the page that has never loaded says why, unless the notice does.
-document.addEventListener("htmx:error", ({ target, detail }) => {
-  if (target.matches?.(":empty") && signInNotice().hidden) target.textContent = `Not loaded: ${describeError(detail.error)}`;
+document.addEventListener("htmx:config:request", ({ detail: { ctx } }) => {
+  ctx.fetch = (url, options) => fetchFragment(url, options, ctx.select);
+});
+
+// A part that loads after its page says why it is missing.
+document.addEventListener("htmx:error", ({ target, detail: { ctx, error } }) => {
+  if (ctx?.sourceEvent?.type === "load") target.textContent = `Not loaded: ${describeError(error)}`;
 });

@@ -73,7 +73,7 @@ async function navigate(link, row) {
 
 async function fetchPage(url, signal) {
   const response = await fetchOwn(url, { signal });
-  if (!response.headers.get("Content-Type")?.startsWith("text/html")) throw await readError(response);
+  if (!isHTML(response)) throw await readError(response);
   const page = parseHTML(await response.text());
   page.getElementById("notice")?.remove();
   return page;
