@@ -7,12 +7,14 @@ package table
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"testing"
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 )
 
@@ -136,6 +138,27 @@ func (b *browser) pressKeys(keys ...string) {
 	for _, key := range keys {
 		b.run(chromedp.KeyEvent(key))
 	}
+}
+
+// answerDialog runs an action that opens a dialog of the browser, and accepts or dismisses that.
+func (b *browser) answerDialog(action chromedp.Action[chromedp.Void], accept bool) {
+	b.t.Helper()
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	defer cancel()
+	dialogs := chromedp.Events(ctx, page.JavascriptDialogOpening)
+	// The action can last until the dialog is closed.
+	done := make(chan error, 1)
+	go func() { done <- chromedp.Do(ctx, action) }()
+	for _, err := range dialogs {
+		if err == nil {
+			_, err = chromedp.Call(ctx, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{Accept: accept})
+		}
+		if err := errors.Join(err, <-done); err != nil {
+			b.t.Fatalf("answer a dialog: %v", err)
+		}
+		return
+	}
+	b.t.Fatal("no dialog has opened")
 }
 
 // expandDetails opens every <details> element on the page.

@@ -113,7 +113,7 @@ func TestRunningReplayFollowsWhatHappens(t *testing.T) {
 	b.waitForText("#replay-state", "connection to the table server was lost")
 
 	b.navigate(server.url + "/replays")
-	b.waitForText(".replays", "interrupted after 2 requests")
+	b.waitForText(".replays", "interrupted after 2 of 5 requests")
 }
 
 func TestListDownloadSavesAFile(t *testing.T) {

@@ -357,3 +357,17 @@ func TestFeatureThatGetsStuckLateListsOnlyThoseRequests(t *testing.T) {
 	}
 	assertEqual(t, "findings", slices.Compact(findings), []string{"stuck at 0 in 8 % of rows, usually 0 %: 12"})
 }
+
+func TestFeatureListsAllItsRequests(t *testing.T) {
+	store := newStore(newPredictions(time.Hour, 200, false)...)
+	store.rows = append(store.rows, newPredictions(17*time.Minute, 140, true)...)
+	c := newClient(t, store)
+	requests := func(p page) []string { return p.findAll(`<td><a href="(/exchange/[^"]*)"`) }
+
+	latest := c.get(c.get("/features").featureURLs()[0])
+	older := c.get(latest.nextURL())
+	older.assertContains("These are 101 to 140", "Back to the latest")
+	assertEqual(t, "link after the last page", older.nextURL(), "")
+	all := slices.Sorted(slices.Values(append(requests(latest), requests(older)...)))
+	assertEqual(t, "listed and distinct requests", []int{len(all), len(slices.Compact(all))}, []int{140, 140})
+}

@@ -35,6 +35,13 @@ func TestPauseHoldsAPointInTime(t *testing.T) {
 	file.assertContains("early")
 	file.assertLacks("late,")
 	assertEqual(t, "link to resume", reloaded.find(`id="pause" href="([^"]*)"`), "/?since=2h")
+
+	reloaded.assertContains(`type="hidden" name="_paused" value="2h"`)
+	menu := c.get(reloaded.find(`hx-get="(/values/status[^"]*)"`))
+	for _, target := range []string{reloaded.headerURL("Latency"), menu.find(`href="([^"]*)">200`)} {
+		c.get(target).assertContains(">Paused<")
+	}
+	c.get(reloaded.find(`href="([^"]*)">Last hour`)).assertContains(">Live<")
 }
 
 func TestDownloadOmitsTurnsThatResendTheWord(t *testing.T) {
@@ -48,6 +55,15 @@ func TestDownloadOmitsTurnsThatResendTheWord(t *testing.T) {
 		file.assertLacks("thanks")
 	}
 	c.get("/download/chats?search=kettle").assertContains("thanks")
+	c.get("/total?search=kettle").assertContains("<b>2</b> stored", "omit 1 that only resends")
+	c.get("/total?search=thanks").assertLacks("omit")
+}
+
+func TestDownloadOmitsRowsThatTheListHoldsBack(t *testing.T) {
+	shown, later := newChat(1, "shown", "ok"), newChat(2, "later", "ok")
+	file := newClient(t, newStore(shown, later)).get("/download/csv?_as_of=" + url.QueryEscape(shown.Key().String()))
+	file.assertContains("shown")
+	file.assertLacks("later")
 }
 
 func TestToolResultShowsItsFailureAndItsRest(t *testing.T) {
@@ -96,7 +112,7 @@ func TestCompareLeavesOutEarlierReplays(t *testing.T) {
 }
 
 func TestCompareSurvivesDroppedConnections(t *testing.T) {
-	for dropped, want := range map[int64]string{1: "0 of 4 changed, 1 failed", 2: "0 of 3 changed, 2 failed", 3: ""} {
+	for dropped, want := range map[int64]string{1: "0 of 4 changed, 1 failed", 4: "0 of 1 changed, 4 failed", 5: ""} {
 		var count atomic.Int64
 		modelURL := startModel(t, func(w http.ResponseWriter, _ *http.Request) {
 			if count.Add(1) <= dropped {
@@ -148,7 +164,7 @@ func TestCancelledCompareKeepsItsResults(t *testing.T) {
 		}
 	}}, request)
 
-	const title = "interrupted after 3 requests, 0 of 3 changed"
+	const title = "interrupted after 3 of 20 requests, 0 of 3 changed"
 	replays := c.get("/replays")
 	replays.assertContains(title)
 	c.get(replays.find(`href="(/replay/[^"]*)"`) + "/download.json").assertContains(title)
@@ -180,7 +196,7 @@ func TestResendErrorKeepsTheForm(t *testing.T) {
 	p.assertContains("not valid JSON: line 2", `name="any_text"`, `value="new-llm"`, "typo</textarea>")
 	p.assertLacks(apiKey)
 	form.Set("any_text", "on")
-	c.submit(pathOf(x)+"/resend", form).assertContains("no place for the model name")
+	c.submit(pathOf(x)+"/resend", form).assertContains("no place for the model name", `type="checkbox" checked`)
 	assertEqual(t, "refused requests", len(requests), 0)
 	form.Del("model")
 	c.submit(pathOf(x)+"/resend", form).assertContains("edited request")

@@ -18,6 +18,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -61,7 +62,8 @@ type memoryStore struct {
 	models    []table.Model
 	replays   *replaycache.Cache
 	// queries has the argument of each call to Select.
-	queries []table.Query
+	queries   []table.Query
+	queriesMu sync.Mutex
 }
 
 func newStore(rows ...*table.Exchange) *memoryStore {
@@ -74,6 +76,8 @@ func newStore(rows ...*table.Exchange) *memoryStore {
 }
 
 func (s *memoryStore) Select(ctx context.Context, q table.Query) iter.Seq2[*table.Exchange, error] {
+	s.queriesMu.Lock()
+	defer s.queriesMu.Unlock()
 	s.queries = append(s.queries, q)
 	return s.Executor.Select(ctx, q)
 }

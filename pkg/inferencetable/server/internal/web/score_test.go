@@ -81,3 +81,19 @@ func TestConversationBoundsScores(t *testing.T) {
 	conversation.assertLacks("the end")
 	assertEqual(t, "whole explanations", len(c.get(pathOf(store.rows[0])).findAll("(the end)")), 7)
 }
+
+func TestRowOfAConversationHasTheScoresOfAllTurns(t *testing.T) {
+	store := newStore()
+	var scores rowset.Rows
+	for n, value := range []float64{9, 2, 10, 5} {
+		x := newTurn(n, "c", "question", "answer")
+		store.rows = append(store.rows, x)
+		scores = append(scores, scoring.Row(x, table.Score{Name: "quality", ID: "judge", Value: &value, Time: now}, ""))
+	}
+	withdrawn := table.Score{Name: "helpful", ID: "ui", Label: "withdrawn", Time: now}
+	store.Scores = querytest.RowsSource(append(scores, scoring.Row(store.rows[3], withdrawn, "")))
+	store.rows = append(store.rows, newTurn(4, "c", "last", "unscored"))
+
+	tags := newClient(t, store).get("/").findAll(`class="score[^>]*>(.*?)</a>`)
+	assertEqual(t, "scores", tags, []string{"quality 2", "quality 10"})
+}

@@ -196,6 +196,7 @@ func TestTeamsHaveNoOperatorRoutes(t *testing.T) {
 	for _, target := range []string{"/replays", "/replay/a", "/models/losses", "/api/v1/exchanges", resendPath} {
 		c.do(http.MethodGet, target, nil).assertStatus(http.StatusNotFound)
 	}
+	c.do(http.MethodGet, "/replays", nil).assertContains("web UI has replays", "All requests")
 	c.do(http.MethodPost, resendPath, nil).assertStatus(http.StatusMethodNotAllowed)
 }
 

@@ -94,6 +94,8 @@ func TestRangeAcceptsWhatPagesPrintOrAdvise(t *testing.T) {
 		"24h":                              "since=24h",
 		"7d":                               "since=7d",
 		`"yesterday 14:00"`:                "since=" + yesterday + "14:00:00+09:00",
+		"14:00-14:10":                      "since=" + today + "14:00:00+09:00&until=" + today + "14:10:00+09:00",
+		"2026-12-20T14:00:05-05:00":        "since=" + yesterday + "14:00:05-05:00",
 		"Last 90m":                         "since=90m",
 		"last 7 days":                      "since=7d",
 		"All time":                         "since=all",

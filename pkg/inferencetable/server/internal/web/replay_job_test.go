@@ -1,0 +1,153 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
+)
+
+// compare replays the requests at a form's URL against a model, and returns the page of the replay.
+func (c client) compare(formURL, modelURL string) page {
+	c.t.Helper()
+	return c.get(c.submit(formURL, url.Values{"url": {modelURL}}).find(`url=([^"]*)"`))
+}
+
+func TestRunningReplaysLeaveMemoryForPages(t *testing.T) {
+	for name, test := range map[string]struct{ replays, inputBytes int }{"small": {9, 10}, "large": {2, 4 << 20}} {
+		t.Run(name, func(t *testing.T) {
+			x := newChat(1, strings.Repeat("x ", test.inputBytes/2), "So")
+			store, budget := newStore(x), membudget.New(membudget.DefaultBytes, nil)
+			options := web.Options{Store: store, Replays: store.replays, Budget: budget, AllowLoopback: true, Now: fixedClock}
+			c := client{t: t, handler: web.New(options)}
+			arrived, finish := make(chan bool, test.replays), make(chan bool)
+			modelURL := startModel(t, func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				arrived <- true
+				<-finish
+				_, _ = io.WriteString(w, chatResponse("So"))
+			})
+
+			var replays sync.WaitGroup
+			defer replays.Wait()
+			defer close(finish)
+			for i := range test.replays {
+				ended := make(chan bool)
+				replays.Go(func() {
+					defer close(ended)
+					c.do(http.MethodPost, []string{"/compare", pathOf(x) + "/resend"}[i%2], url.Values{"url": {modelURL}})
+				})
+				select {
+				case <-arrived:
+				case <-ended:
+					t.Fatalf("replay %d got no memory", i+1)
+				}
+			}
+
+			// Two other requests of the operator are in progress.
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			defer cancel()
+			for range 2 {
+				ctx, lease := budget.Open(ctx, membudget.Read, "")
+				defer lease.Close()
+				if err := membudget.Reserve(ctx, 0); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.get("/").assertContains("row-input")
+		})
+	}
+}
+
+func TestReplayKeepsBrokenStreams(t *testing.T) {
+	modelURL := startModel(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `data: {"choices":[{"delta":{"content":"It"}}]}`+"\n\n")
+		_ = http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler)
+	})
+	newClient(t, newStore(newNamedChats(5)...)).compare("/compare", modelURL).
+		assertContains("5 failed: truncated response")
+}
+
+func TestReplayStopsAtAModelThatTakesNoConnection(t *testing.T) {
+	model := httptest.NewServer(nil)
+	model.Close()
+	progress := newClient(t, newStore(newNamedChats(20)...)).submit("/compare", url.Values{"url": {model.URL}})
+	progress.assertContains("that the model is running", "2 of 20")
+	progress.assertLacks("3 of 20")
+}
+
+func TestReplaySaysWhatItSelectsAndSkips(t *testing.T) {
+	rows := newNamedChats(101)
+	for _, x := range rows[3:] {
+		x.RequestRedacted = true
+	}
+	modelURL, _ := startRecorder(t, chatResponse("So"))
+	c := newClient(t, newStore(rows...))
+	const formURL = "/compare?model=old-llm"
+
+	c.get(formURL).assertContains("Sends 2 of the latest 100 recorded requests", "98 will be skipped: request was redacted")
+	report := c.compare(formURL, modelURL)
+	for _, p := range []page{report, c.get(report.url + "/download.html")} {
+		p.assertContains("0 of 2 changed, 98 skipped", "98 of 100 requests were skipped",
+			"only the latest 100 requests with the filter <code>model=old-llm</code>")
+	}
+	c.get("/replays").assertContains("98 skipped")
+}
+
+func TestReplayNamesARequestThatSucceedsNow(t *testing.T) {
+	modelURL, _ := startRecorder(t, chatResponse("So"))
+	for cancelled, want := range map[string]string{"": ": 1 recovered", "client": ": nothing to compare"} {
+		x := newChat(1, "Why?", "")
+		x.Status, x.Failed, x.Cancelled = http.StatusInternalServerError, new(true), cancelled
+		p := resend(t, x, url.Values{"url": {modelURL}})
+		p.assertContains(want)
+		assertEqual(t, "verdict", strings.Contains(p.body, "failed before, and succeeds now"), cancelled == "")
+	}
+}
+
+func TestResendUsesTheModelThatTheUserChanged(t *testing.T) {
+	modelURL, requests := startRecorder(t, chatResponse("So"))
+	x := newNamedChats(1)[0]
+	c := newClient(t, newStore(x))
+	send := func(formURL, inField, inText string) page {
+		text := strings.Replace(x.Request, "old-llm", inText, 1)
+		return c.submit(formURL, url.Values{"url": {modelURL}, "model": {inField}, "request": {text}})
+	}
+
+	// Each form has the values of a replay to the model b.
+	const againPattern = `href="([^"]*)">Send again`
+	afterField := send(pathOf(x)+"/resend", "b", "old-llm").find(againPattern)
+	afterText := send(pathOf(x)+"/resend", "", "b").find(againPattern)
+	<-requests
+	<-requests
+	for _, tc := range []struct{ formURL, inField, inText, want string }{
+		{afterField, "b", "old-llm", "b"},
+		{afterField, "b", "c", "c"},
+		{afterField, "c", "old-llm", "c"},
+		{afterText, "b", "c", "c"},
+		{afterText, "b", "old-llm", "old-llm"},
+		{afterText, "c", "b", "c"},
+	} {
+		send(tc.formURL, tc.inField, tc.inText).assertStatus(http.StatusOK)
+		if body := (<-requests).Body; !strings.Contains(body, `"model":"`+tc.want+`"`) {
+			t.Errorf("%+v: the model received %s", tc, body)
+		}
+	}
+
+	send(afterField, "c", "d").assertContains("clear the name, or make them equal")
+	assertEqual(t, "requests with two new names", len(requests), 0)
+}
