@@ -100,7 +100,7 @@ func TestSlowRequestBoundsTheResultsBehindIt(t *testing.T) {
 	}
 }
 
-func TestLargeResponseNeedsTheMemoryBudget(t *testing.T) {
+func TestLargeBodiesNeedTheMemoryBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		budget := membudget.New(400<<20, nil)
 		otherCtx, other := budget.Open(t.Context(), membudget.Read, "other")
@@ -120,6 +120,19 @@ func TestLargeResponseNeedsTheMemoryBudget(t *testing.T) {
 			if len(errs) != 1 || !errors.Is(errs[0], wantErr) {
 				t.Errorf("%d bytes: got %v, want %v", size, errs, wantErr)
 			}
+		}
+
+		large := newExchange("/", "1", "1")
+		large.Request = strings.Repeat("a", 30<<20)
+		replayer := newInMemoryReplayer(t, Options{}, func(http.ResponseWriter, *http.Request) {
+			t.Error("a request was sent without memory for it")
+		})
+		var errs []error
+		for _, err := range replayer.Run(ctx, sequenceOf(large)) {
+			errs = append(errs, err)
+		}
+		if len(errs) != 1 || !errors.Is(errs[0], table.ErrBusy) {
+			t.Errorf("large request: got %v, want %v", errs, table.ErrBusy)
 		}
 	})
 }

@@ -48,7 +48,7 @@ type replayJob struct {
 	onProgress func(*replay.Refusal)
 }
 
-// runReplay runs a job, saves its results, and returns the replay's name. If ctx ends early, it saves the results so
+// runReplay runs a job, saves its results, and returns the replay's name. If it ends early, it saves the results so
 // far as an interrupted replay. It fails without saving if the model never responds, which usually means a wrong URL.
 func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
 	options := replay.Options{
@@ -82,8 +82,11 @@ func (j *replayJob) results(ctx context.Context, replayer *replay.Replayer) iter
 		failure := table.Invalidf("none of the requests can be replayed")
 		unreachable := 0
 		for result, err := range replayer.Run(ctx, j.exchanges) {
-			if err != nil && failure == nil && ctx.Err() != nil {
-				j.report.Interrupt(errReplayCancelled)
+			if err != nil && failure == nil {
+				if ctx.Err() != nil {
+					err = errReplayCancelled
+				}
+				j.report.Interrupt(err)
 				break
 			}
 			if err != nil {
