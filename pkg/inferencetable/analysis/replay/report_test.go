@@ -43,7 +43,7 @@ func TestReportNamesWhatChanged(t *testing.T) {
 	const want = `requests   100, 1 new failure (0 also failed before)
 failures   1 × 503 not ready
 outputs    97 unchanged, 1 changed (1 %)
-           1 without a recorded output to compare with, or with a redacted one
+           1 failed before, and succeeded now
 by kind    1 number
 changed    predictions (1). Use --ignore to exclude IDs and timestamps
 
