@@ -256,7 +256,9 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	}
 	marker.HoldAnchor(place != "output")
 	view.Output = formatter.format(outputRole, x.Output)
-	view.Output.HasFailedTool = slices.ContainsFunc(contents.Response(x.Decoder(), x.ResponseBody()).Messages, hasFailedTool)
+	// A tool that the model server runs has its result in the response.
+	response := contents.Response(x.Decoder(), x.ResponseBody())
+	view.Output.HasFailedTool = slices.ContainsFunc(response.Messages, hasFailedTool)
 	marker.HoldAnchor(place != "input")
 	view.Input = formatter.format(llm.RoleUser, x.Input)
 	marker.HoldAnchor(place != "reasoning")

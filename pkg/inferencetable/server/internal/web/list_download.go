@@ -57,7 +57,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("format %w", table.ErrNotFound)
 	}
 	chosen := downloadFormats[i]
-	// A live list holds new rows back while the user reads it, and so does its download.
+	// A live list omits new rows while the user reads it, and so does its download.
 	asOf, err := r.keyParameter(asOfParameter)
 	if err != nil {
 		return err

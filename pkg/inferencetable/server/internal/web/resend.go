@@ -150,8 +150,8 @@ func (s *operatorServer) chooseModel(r *request, inField string) (string, error)
 	case inField == initial.model:
 		return "", nil
 	default:
-		return "", table.Invalidf("the model name is %.100q, but the request names %.100q: clear the name, or make them equal",
-			inField, inText)
+		return "", table.Invalidf(
+			"the model name is %.100q, but the request names %.100q: clear the name, or make them equal", inField, inText)
 	}
 }
 
