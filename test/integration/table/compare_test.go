@@ -99,3 +99,20 @@ func TestCompareFromTheList(t *testing.T) {
 		}
 	}
 }
+
+func TestCompareCountsSkippedRequests(t *testing.T) {
+	modelURL, _ := newEchoModel(t)
+	server, b := openQuestions(t, 1, "/")
+	for n := 2; n <= 3; n++ {
+		server.addEvents(
+			newEvent("request", n, time.Now(), `{"prompt":"Hi"}`, "subject", completionsPath, "sidenoteredacted", "data"),
+			newEvent("response", n, time.Now(), `{}`, "statuscode", "200"),
+		)
+	}
+	b.navigate(server.url + "/compare")
+	b.waitForText(".lead", "Sends 1 of 3 recorded requests")
+	b.run(chromedp.SetValue(`//input[@name="url"]`, modelURL))
+	clickAndWaitForLoad(b, `//button[text()="Send"]`)
+	b.waitForText("h1", "2 skipped")
+	b.waitForText("main", "2 of 3 requests were skipped")
+}

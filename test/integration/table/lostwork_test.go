@@ -216,9 +216,9 @@ func TestSignInPageIsNeverPasted(t *testing.T) {
 		}
 
 		proxy.handler.Store(nil)
-		b.run(chromedp.Click(chromedp.CSS(".fields summary")), chromedp.Click(`//button[@id and text()="Save note"]`))
-		b.waitForText("#panel output", "Saved")
 		b.waitUntil(`document.querySelector("#sign-in").hidden && document.querySelector(".live").innerText === "Live"`)
+		b.run(chromedp.Click(`//button[@id and text()="Save note"]`))
+		b.waitForText("#panel output", "Saved")
 	}
 }
 

@@ -131,6 +131,9 @@ func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
 
 // saveThumb stores a rating, and reads it back, because redaction may have changed its note.
 func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
+	if err := r.ParseForm(); err != nil {
+		return nil, table.Invalidf("cannot read the form: %w", err)
+	}
 	query := table.Query{Projection: table.ShortColumns, WithScores: true}
 	x, err := r.selectExchange(query)
 	if err != nil {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -96,4 +97,33 @@ func TestRowOfAConversationHasTheScoresOfAllTurns(t *testing.T) {
 
 	tags := newClient(t, store).get("/").findAll(`class="score[^>]*>(.*?)</a>`)
 	assertEqual(t, "scores", tags, []string{"quality 2", "quality 10"})
+}
+
+// replacingScorer keeps the latest score of a store's last exchange.
+type replacingScorer struct{ store *memoryStore }
+
+func (s replacingScorer) AddScores(_ context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
+	s.store.setScores(request.Scores...)
+	return []table.ScoreState{table.ScoreAttached}, nil
+}
+
+func TestNoteOutlivesItsThumb(t *testing.T) {
+	store := newStore(newChat(1, "Why?", "So"))
+	store.Scorer = replacingScorer{store}
+	c := newClient(t, store)
+	for _, step := range []struct{ form, wantPressed, wantNote, wantStatus string }{
+		{"value=0&note=short", "Not helpful", "short", "Saved"},
+		{"note=other", "Not helpful", "short", "Not saved"},
+		{"value=withdrawn&note=short&stored_note=short", "", "short", "Saved"},
+		{"note=fine&stored_note=short", "", "fine", "Saved"},
+		{"value=1&note=fine&stored_note=fine", "Helpful", "fine", "Saved"},
+	} {
+		form, _ := url.ParseQuery(step.form)
+		p := c.submit(pathOf(store.rows[0])+"/thumb", form)
+		assertEqual(t, step.form, []string{
+			p.find(`title="([\w ]*)"\s*aria-pressed="true"`),
+			p.find(`name="stored_note" value="([^"]*)"`),
+			p.find(`<output[^>]*>([\w ]*)`),
+		}, []string{step.wantPressed, step.wantNote, step.wantStatus})
+	}
 }
