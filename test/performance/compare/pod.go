@@ -55,6 +55,8 @@ type podScenario struct {
 	isGRPC bool
 	// seconds is how long each proxy is measured. An outage ends earlier, at the first loss.
 	seconds int
+	// phases is the number of moments within a step at which frames leave. 0 sends all frames of a step at once.
+	phases int
 	// speedup plays streams that many times as fast. 0 means real time.
 	speedup             int
 	isSampled, isOutage bool
@@ -71,6 +73,12 @@ var podScenarios = []podScenario{
 	{
 		name: "chats", title: "256 chats",
 		script: chatTrace.stream, clients: 256, isStreamed: true, seconds: 15,
+		proxies: allProxies, columns: streamColumns,
+	},
+	{
+		// Most frames wake the proxy by themselves, which costs more than a frame of a burst.
+		name: "chats-spread", title: "16 chats whose frames are not simultaneous",
+		script: chatTrace.stream, clients: 16, isStreamed: true, seconds: 15, phases: 16,
 		proxies: allProxies, columns: streamColumns,
 	},
 	{
@@ -216,7 +224,7 @@ func (s podScenario) run(ctx context.Context, bins binaries) error {
 	}
 	var pods []*pod
 	for _, name := range s.proxies {
-		p := &pod{podScenario: s, proxyName: name, traffic: newTraffic(max(s.speedup, 1))}
+		p := &pod{podScenario: s, proxyName: name, traffic: newTraffic(max(s.speedup, 1), max(s.phases, 1))}
 		if err := p.start(ctx, bins); err != nil {
 			return fmt.Errorf("start %s: %w", name, err)
 		}

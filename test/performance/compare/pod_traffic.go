@@ -53,28 +53,30 @@ type traffic struct {
 	tokens, responses, responseBytes, failedRequests atomic.Int64
 
 	mu sync.Mutex
-	// nextStep is closed and replaced at each step.
-	nextStep             chan struct{}
+	// nextStep has a channel for each phase of a step, which is closed and replaced when that phase comes.
+	nextStep             []chan struct{}
 	exchanges            []*playedExchange
 	atModel, peakAtModel int
 }
 
-func newTraffic(tokensPerStep int) *traffic {
-	return &traffic{
-		tokensPerStep: tokensPerStep,
-		runningSlots:  make(chan struct{}, maxRunningRequests),
-		nextStep:      make(chan struct{}),
+// newTraffic divides the streams among phases, which are evenly spaced within each step.
+func newTraffic(tokensPerStep, phases int) *traffic {
+	t := &traffic{tokensPerStep: tokensPerStep, runningSlots: make(chan struct{}, maxRunningRequests)}
+	for range phases {
+		t.nextStep = append(t.nextStep, make(chan struct{}))
 	}
+	return t
 }
 
 // play runs the model for one second of steps.
 func (t *traffic) play() {
-	ticker := time.NewTicker(time.Second / stepsPerSecond)
+	phases := len(t.nextStep)
+	ticker := time.NewTicker(time.Second / time.Duration(stepsPerSecond*phases))
 	defer ticker.Stop()
-	for range stepsPerSecond {
+	for i := range stepsPerSecond * phases {
 		t.mu.Lock()
-		close(t.nextStep)
-		t.nextStep = make(chan struct{})
+		close(t.nextStep[i%phases])
+		t.nextStep[i%phases] = make(chan struct{})
 		t.mu.Unlock()
 		<-ticker.C
 	}
@@ -82,9 +84,14 @@ func (t *traffic) play() {
 
 // waitSteps returns false if ctx is done first.
 func (t *traffic) waitSteps(ctx context.Context, steps int) bool {
+	return t.waitPhase(ctx, 0, steps)
+}
+
+// waitPhase is waitSteps for the phase of a stream.
+func (t *traffic) waitPhase(ctx context.Context, stream, steps int) bool {
 	for range steps {
 		t.mu.Lock()
-		nextStep := t.nextStep
+		nextStep := t.nextStep[stream%len(t.nextStep)]
 		t.mu.Unlock()
 		select {
 		case <-nextStep:
@@ -224,10 +231,11 @@ func (t *traffic) peakRequestsAtModel() int {
 // serveStream writes the frames of each step at once.
 func (t *traffic) serveStream(ctx context.Context, w http.ResponseWriter, x *playedExchange) {
 	w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
+	stream, _ := strconv.Atoi(x.id) // find has parsed it.
 	frames := fmt.Appendf(nil, frameStart+deltaStart+`"","role":"assistant"`+deltaEnd, x.id)
 	frames = x.appendFrames(frames, 0, x.resumedTokens)
 	for sent := x.resumedTokens; sent < x.outputTokens(); sent += t.tokensPerStep {
-		if !t.waitSteps(ctx, 1) {
+		if !t.waitPhase(ctx, stream, 1) {
 			return
 		}
 		end := min(sent+t.tokensPerStep, x.outputTokens())
