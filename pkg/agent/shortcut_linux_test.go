@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -298,12 +299,21 @@ func TestShortcutRunsByDefault(t *testing.T) {
 func TestShortcutWaitsForSlowClient(t *testing.T) {
 	var step streamStep
 	var want strings.Builder
-	for i := range 400 {
+	for i := range 200 {
 		data := tokenFrame(strings.Repeat(fmt.Sprintf("%03d", i), 500))
 		step.writes, step.dataBytes = append(step.writes, encodeChunk(data)), step.dataBytes+len(data)
 		want.WriteString(data)
 	}
-	got := newStreamPod(t, true, agenttest.WithSettings("streams: frames")).play(t, []streamStep{step}, cleanEnd)
+	p := newStreamPod(t, true, agenttest.WithSettings("streams: frames"))
+	// With a small window, the kernel divides a chunk among segments, and may have room for only the first.
+	dialer := net.Dialer{Control: func(_, _ string, conn syscall.RawConn) error {
+		return conn.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 4<<10) })
+	}}
+	var err error
+	if p.client, err = dialer.Dial("tcp", strings.TrimPrefix(p.URL, "http://")); err != nil {
+		t.Fatal(err)
+	}
+	got := p.play(t, []streamStep{step}, cleanEnd)
 
 	want.WriteString(lastFrames)
 	if got.data != want.String() || got.events[1]["data"] != want.String() {
