@@ -7,8 +7,8 @@ package frozen
 
 import (
 	"cmp"
-	"encoding/json"
 	"flag"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -27,13 +27,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/cli"
-	clicheck "github.com/sidenote-dev/sidenote/pkg/cli/check"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/compare"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -44,10 +39,14 @@ func describeDocumented(t *testing.T) description {
 	d.addMetrics(t)
 	d.addAPI(t)
 	d.addOutput(t)
+	d.addExports(t)
 	d.addChartValues(t)
 	d.addCRDDetails(t)
 	d.addTaggedKeys("setting ", "yaml", reflect.TypeFor[agentconfig.Settings]())
 
+	for _, name := range findAll(t, "config/monitoring/rules.yaml", `- alert: (\w+)`) {
+		d.add("alert %s", name)
+	}
 	d.add("configmap %s", config.AgentConfigName)
 	for _, key := range findAll(t, "pkg/apis/config/agent.go", `\.As\w*\("([a-z-]+)"`) {
 		d.add("%s %s", config.AgentConfigName, key)
@@ -119,10 +118,17 @@ func (d description) addAPI(t *testing.T) {
 		Name string
 		Ref  string `json:"$ref"`
 	}
+	type response struct {
+		Content map[string]struct{ Schema any }
+	}
 	var document struct {
-		Paths      map[string]map[string]struct{ Parameters []parameter }
+		Paths map[string]map[string]struct {
+			Parameters []parameter
+			Responses  map[string]response
+		}
 		Components struct {
 			Parameters map[string]parameter
+			Responses  map[string]response
 			Schemas    map[string]any
 		}
 	}
@@ -131,11 +137,11 @@ func (d description) addAPI(t *testing.T) {
 	server := api.NewServer(nil, nil, zap.NewNop())
 	for path, operations := range document.Paths {
 		// No route takes this method, so the answer lists the others.
-		response := httptest.NewRecorder()
-		server.ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodTrace, api.Prefix+path, nil))
+		recorder := httptest.NewRecorder()
+		server.ServeHTTP(recorder, httptest.NewRequestWithContext(t.Context(), http.MethodTrace, api.Prefix+path, nil))
 		for method, operation := range operations {
 			method = strings.ToUpper(method)
-			if !strings.Contains(response.Header().Get("Allow"), method) {
+			if !strings.Contains(recorder.Header().Get("Allow"), method) {
 				continue
 			}
 			d.add("route %s %s%s", method, api.Prefix, path)
@@ -143,6 +149,16 @@ func (d description) addAPI(t *testing.T) {
 				name := cmp.Or(p.Name, document.Components.Parameters[filepath.Base(p.Ref)].Name)
 				d.add("parameter %s %s%s %s", method, api.Prefix, path, name)
 			}
+			for status, response := range operation.Responses {
+				for _, content := range response.Content {
+					d.addProperties(fmt.Sprintf("response-key %s %s%s %s ", method, api.Prefix, path, status), content.Schema)
+				}
+			}
+		}
+	}
+	for name, response := range document.Components.Responses {
+		for _, content := range response.Content {
+			d.addProperties("response-key "+name+" ", content.Schema)
 		}
 	}
 	for name, schema := range document.Components.Schemas {
@@ -161,29 +177,10 @@ func (d description) addProperties(prefix string, schema any) {
 	if items, isArray := node["items"]; isArray {
 		d.addProperties(prefix+"[]", items)
 	}
-}
-
-// addOutput adds the keys of -o json. The reports of usage have no type, so that command runs on a stored table.
-func (d description) addOutput(t *testing.T) {
-	d.addTaggedKeys("output find ", "json", reflect.TypeFor[table.Exchange]())
-	d.addTaggedKeys("output find .snippets[]", "json", reflect.TypeFor[table.Snippet]())
-	d.addTaggedKeys("output check ", "json", reflect.TypeFor[clicheck.Report]())
-	d.addTaggedKeys("output list ", "json", reflect.TypeFor[clicheck.Inventory]())
-	d.addTaggedKeys("output drift ", "json", reflect.TypeFor[drift.Result]())
-	d.addTaggedKeys("output replay ", "json", reflect.TypeFor[replay.Report]())
-	d.addTaggedKeys("output compare .pairs[]", "json", reflect.TypeFor[compare.Pair]())
-
-	for name, arguments := range map[string]string{"usage": "--by team --step day", "compare": "--by team --compare"} {
-		var output strings.Builder
-		command := cli.NewCommand("", &output, io.Discard)
-		command.SetArgs(slices.Concat(strings.Fields("usage -o json --since 2026-12-01 --until 2027-01-03 "+arguments),
-			[]string{"--from", root + "pkg/cli/testdata/tables/v0.1.0"}))
-		err := command.ExecuteContext(t.Context())
-		var report any
-		if json.Unmarshal([]byte(output.String()), &report) != nil {
-			t.Fatalf("usage %s: got the error %v and no JSON: %s", arguments, err, &output)
-		}
-		d.addValueKeys("output "+name+" ", report)
+	propertyNames, _ := node["propertyNames"].(map[string]any)
+	names, _ := propertyNames["enum"].([]any)
+	for _, name := range names {
+		d.add("%s.%s", prefix, name)
 	}
 }
 
