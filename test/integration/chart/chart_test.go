@@ -42,6 +42,7 @@ var (
 var releaseDirs = map[string][]string{
 	"release":              {"config"},
 	"inferenceservice":     {"config"},
+	"monitoring":           {"config/monitoring"},
 	"table-volume":         {"config/table-volume"},
 	"table-server":         {"config/table"},
 	"table-server-direct":  {"config/table", "config/table-direct"},
