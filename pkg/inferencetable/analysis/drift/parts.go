@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -185,9 +186,10 @@ func (s sides) isBroken(finding Finding) bool {
 
 // addTo gives each column that has not drifted in the whole period the finding of its latest unusual part.
 func (f *partFinder) addTo(report *Report) {
-	driftedDays := map[Column]int{}
+	driftedDays, lastDays := map[Column]int{}, map[Column]*Period{}
 	for _, finding := range slices.Concat(f.onDays...) {
 		driftedDays[finding.Column]++
+		lastDays[finding.Column] = finding.Period
 	}
 	// The last day comes before its latest hours, because it shows more of the requests behind the drift.
 	latestFirst := slices.Clone(f.onDays)
@@ -216,10 +218,15 @@ func (f *partFinder) addTo(report *Report) {
 			}
 		default:
 			*whole, report.Verdict = finding, Drifted
-			if days > 1 {
-				report.Notes = append(report.Notes,
-					fmt.Sprintf("%s has drifted on %s of the period.", finding.Name, strutil.Count(days, "day")))
-			}
+		}
+	}
+
+	for _, finding := range report.Drifted() {
+		// The finding of a single day names its time itself.
+		if days := driftedDays[finding.Column]; days > 1 || (days == 1 && finding.Period == nil) {
+			last := lastDays[finding.Column]
+			report.Notes = append(report.Notes, fmt.Sprintf("%s has drifted on %s of the period, last from %s to %s.",
+				finding.Name, strutil.Count(days, "day"), format.Time(last.Since), format.Time(last.Until)))
 		}
 	}
 }

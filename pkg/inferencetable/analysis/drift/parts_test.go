@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -83,6 +84,20 @@ func TestPeriodIsNotUsualIfADayIsNot(t *testing.T) {
 	}
 	if namedParts == 0 {
 		t.Error("no week has diluted its fault")
+	}
+}
+
+func TestPeriodThatHasDriftedAsAWholeNamesItsDays(t *testing.T) {
+	detector := newHistory(func(hoursAgo float64, n int) string {
+		if hoursAgo <= 24 {
+			return "null"
+		}
+		return ordinaryValue(n)
+	})
+	result := mustCompare(t, detector, drift.Query{Current: lastHours(3 * 24)})
+	const want = "feature_1 has drifted on 1 day of the period, last from 2026-03-10 00:00:00 UTC to 2026-03-11 00:00:00 UTC."
+	if !slices.Contains(result.Notes, want) {
+		t.Errorf("got %q, want %q", result.Notes, want)
 	}
 }
 
