@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
 // Status returns a snapshot of the event statistics and the memory usage. The fields that describe the proxy, such as
