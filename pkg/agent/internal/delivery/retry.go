@@ -92,7 +92,9 @@ func (q *queue) countFailure(e *entry, result sendResult) {
 	switch {
 	case result.reason == egress.ReasonNoAddress, e.size.hasAcceptedCopy():
 	case q.policy.countAllFailures && result.mayBeSize:
-		counts = q.acceptedAt.After(e.enqueuedAt) && !q.isDown()
+		// A failing lane must either throttle its retries or use them up.
+		isUnthrottled := e.attempt.lane.isFailing() && !q.isThrottled(e.attempt.lane)
+		counts = isUnthrottled || (q.acceptedAt.After(e.enqueuedAt) && !q.isDown())
 	case q.policy.countAllFailures:
 		// A first attempt in a failing lane is only for the sake of the subscribers that work.
 		counts = e.retries.hasFailed || !q.isThrottled(e.attempt.lane)

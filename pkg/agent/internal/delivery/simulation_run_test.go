@@ -44,6 +44,8 @@ type tracked struct {
 	// acceptedBytes is the size of the fullest form that the sink has accepted, or -1.
 	acceptedBytes int
 	isDeadLetter  bool
+	// isWholeDeadLetter is false if the dead letter sink has accepted only a smaller copy.
+	isWholeDeadLetter bool
 	// isRepeated is true if it was sent again after a sink had accepted it whole.
 	isRepeated bool
 	// isLeaked is true if it was sent with a body after the ban.
@@ -238,7 +240,7 @@ func (h *history) begin(sent *event.Event) (e *tracked, latency time.Duration) {
 	index, _ := strconv.Atoi(sent.ID())
 	e = h.events[index]
 	e.attempts++
-	e.isRepeated = e.isRepeated || e.isDeadLetter || e.acceptedBytes == e.body.bytes
+	e.isRepeated = e.isRepeated || e.isWholeDeadLetter || e.acceptedBytes == e.body.bytes
 	e.isLeaked = e.isLeaked || (h.now() > h.banAt && len(sent.Data()) > 0 && e.kind != cloudevent.KindReport)
 	h.watchMemory()
 	jitter := float64(rand.NewPCG(h.seed, uint64(index)<<32|uint64(e.attempts)).Uint64()>>11) / (1 << 53)
@@ -274,7 +276,7 @@ func (h *history) serveDeadLetter(_ context.Context, sent *event.Event) protocol
 	}
 	h.requests = append(h.requests, request{now, e, bytes, "dead letter: " + a})
 	h.mu.Unlock()
-	return h.reply(a, latency, e, func() { e.isDeadLetter = true })
+	return h.reply(a, latency, e, func() { e.isDeadLetter, e.isWholeDeadLetter = true, bytes == e.body.bytes })
 }
 
 // reply returns an answer as a client would, after its latency. It calls record if the answer accepts e.
