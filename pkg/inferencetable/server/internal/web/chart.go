@@ -228,8 +228,8 @@ type chartTable struct {
 	Columns []string
 	// Rows omits the steps without requests.
 	Rows []chartTableRow
-	// IsDaily is true for a table that sums up the hours of a chart.
-	IsDaily bool
+	// Days sums up Rows by day. It is empty unless those are the hours of several days.
+	Days []chartTableRow
 }
 
 type chartTableRow struct {

@@ -31,8 +31,6 @@ const (
 type usageChart struct {
 	chart
 	Table chartTable
-	// Days sums up Table by day. It is nil unless that has the hours of several days.
-	Days *chartTable
 	// UnmarkedRevisions counts the new Revisions if they are too many to mark.
 	UnmarkedRevisions int
 	// Omitted is set if some groups are in no series.
@@ -137,8 +135,7 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 	}
 	c.Table = newChartTable(requests, c.chart)
 	if days != nil {
-		c.Days = new(newChartTable(requests, *charts[1]))
-		c.Days.IsDaily = true
+		c.Table.Days = newChartTable(requests, *charts[1]).Rows
 	}
 	return nil
 }

@@ -131,10 +131,10 @@ func TestChartsOfAWeekShowItsBusiestHour(t *testing.T) {
 
 	const cells, page = `</time></a></td><td>(\d+)`, "/usage?since=7d&_measure=requests"
 	assertEqual(t, "hours", c.get("/charts?since=7d").findAll(cells), []string{"9", "1"})
-	assertEqual(t, "hours and days", c.get(page).findAll(cells), []string{"9", "1", "10"})
+	assertEqual(t, "days and hours", c.get(page).findAll(cells), []string{"10", "9", "1"})
 	// Midnight lies between the two hours in Auckland, and within an hour in Kolkata.
 	assertEqual(t, "in Auckland", c.inZone("Pacific/Auckland").get(page).findAll(cells), []string{"9", "1", "9", "1"})
-	c.inZone("Asia/Kolkata").get(page).assertLacks("As a table of days")
+	c.inZone("Asia/Kolkata").get(page).assertLacks(`aria-label="Days"`)
 	c.get(c.get("/usage?since=7d").find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-19,risk,10,")
 }
 
