@@ -29,7 +29,7 @@ func serveEmptyCluster(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "check must only read", http.StatusMethodNotAllowed)
 	case r.URL.Path == "/version":
 		fmt.Fprint(w, `{"gitVersion": "v1.35.6"}`)
-	case r.URL.Path == "/apis", r.URL.Path == "/api/v1/namespaces/team-a":
+	case r.URL.Path == "/apis", r.URL.Path == "/api/v1", r.URL.Path == "/api/v1/namespaces/team-a":
 		fmt.Fprint(w, `{}`)
 	default:
 		http.NotFound(w, r)

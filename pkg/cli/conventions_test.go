@@ -44,7 +44,8 @@ func TestJSONKeysAreTheFieldNamesInSnakeCase(t *testing.T) {
 	keys := 0
 	var visit func(reflect.Type)
 	visit = func(typ reflect.Type) {
-		if typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+		// SourceRules quotes a logger, so it has the keys of a manifest.
+		if typ.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || typ == reflect.TypeFor[check.SourceRules]() {
 			return
 		}
 		switch typ.Kind() {

@@ -63,12 +63,14 @@ func fieldsThatCaptureSets(t *testing.T) []string {
 	return names
 }
 
-// fill sets every number within value to 1, and gives every map one entry.
+// fill sets every number and string within value to 1, and gives every map one entry.
 func fill(value reflect.Value) {
 	switch {
 	case !value.CanSet():
 	case value.CanInt(), value.CanUint(), value.CanFloat():
 		value.Set(reflect.ValueOf(1).Convert(value.Type()))
+	case value.Kind() == reflect.String:
+		value.SetString("1")
 	case value.Kind() == reflect.Struct:
 		for i := range value.NumField() {
 			fill(value.Field(i))
