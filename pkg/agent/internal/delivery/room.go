@@ -39,6 +39,32 @@ func (s *scheduler) givesWay(key laneKey, past retries) bool {
 	return key.class == classCopied || (isBlamed && !q.isDown())
 }
 
+// listsThatMayGiveWay returns the lists that can hold an event that gives way. A full buffer is searched at each tick,
+// under the lock that requests take, so an outage or a slow sink must leave next to nothing to search.
+func (s *scheduler) listsThatMayGiveWay() entryLists {
+	q := &s.sinkQueue
+	lists := entryLists{&q.followUps}
+	for _, l := range q.lanes {
+		if s.givesWay(l.key, retries{}) {
+			lists = append(lists, l.lists()...)
+		} else if !q.isDown() {
+			lists = append(lists, &l.retryEntries)
+		}
+	}
+	return lists
+}
+
+// largeLists is listsThatMayGiveWay for the events that may be shortened for room.
+func (s *scheduler) largeLists() entryLists {
+	lists := entryLists{&s.sinkQueue.followUps}
+	for _, l := range s.sinkQueue.lanes {
+		if l.key.class == classLarge {
+			lists = append(lists, l.lists()...)
+		}
+	}
+	return lists
+}
+
 // makeRoom gives up on the oldest events that give way, if the memory or the spool is crowded, or they are too old.
 func (s *scheduler) makeRoom(now time.Time) {
 	memoryBytes, spoolBytes := s.excessMemory(), s.excessSpool()
@@ -47,8 +73,8 @@ func (s *scheduler) makeRoom(now time.Time) {
 		return
 	}
 
-	lists := s.sinkQueue.lists()
-	if memoryBytes > 0 && lists.containsMatching(s.mayShortenForRoom) {
+	lists := s.listsThatMayGiveWay()
+	if memoryBytes > 0 && s.largeLists().containsMatching(s.mayShortenForRoom) {
 		memoryBytes = 0 // A body is the smaller loss.
 	}
 	givesWay := func(e *entry) bool { return s.givesWay(e.laneKey(), e.retries) }
@@ -111,7 +137,7 @@ func (s *scheduler) startShortening() *entry {
 	if s.limiter.Backlog() <= crowdedBacklog {
 		return nil
 	}
-	for _, e := range s.sinkQueue.lists().removeMatching(1, s.mayShortenForRoom) {
+	for _, e := range s.largeLists().removeMatching(1, s.mayShortenForRoom) {
 		return e
 	}
 	return nil
