@@ -167,3 +167,33 @@ func TestUnreachableSinkHoldsBackFirstAttempts(t *testing.T) {
 		}
 	}
 }
+
+// In an outage each event gets a first attempt, and so an error page.
+func TestSinkErrorsCountTowardTheMemory(t *testing.T) {
+	page := make([]byte, maxErrorDataBytes)
+	for name, test := range map[string]struct {
+		deadLetterSink *agentconfig.Destination
+		isBufferFull   bool
+		wantBytes      int
+	}{
+		"no dead letter sink": {nil, false, 0},
+		"dead letter sink":    {&agentconfig.Destination{}, false, len(page)},
+		"full buffer":         {&agentconfig.Destination{}, true, 0},
+	} {
+		s, now := newDefaultScheduler(), simulationStart
+		s.configure(Config{Builder: s.builder, Delivery: agentconfig.Delivery{DeadLetterSink: test.deadLetterSink}})
+		e := addEvent(s, now, cloudevent.TypeRequest, 0)
+		e.reservation = s.limiter.Reserve(event.MinOverhead)
+		if test.isBufferFull {
+			s.limiter.Reserve(s.limiter.Limit() - s.limiter.Used())
+		}
+		for range 2 {
+			now = now.Add(time.Minute)
+			s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusServiceUnavailable, body: page})
+		}
+		kept, reserved := len(e.sinkError)+len(e.lastResult.body), int(e.reservation.Bytes()-event.MinOverhead)
+		if kept != test.wantBytes || reserved != test.wantBytes {
+			t.Errorf("%s: kept %d bytes and reserved %d, want %d", name, kept, reserved, test.wantBytes)
+		}
+	}
+}
