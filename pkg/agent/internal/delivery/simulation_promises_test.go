@@ -20,9 +20,9 @@ func (w *world) fullestForm(e *tracked) int {
 	switch {
 	case e.isPoisoned, e.kind == w.forbidden:
 		return -1
-	case w.banAt < e.wholeAt && w.isKServe:
+	case w.banAt < w.waitEnd(e) && w.isKServe:
 		return -1
-	case w.banAt < e.wholeAt:
+	case w.banAt < w.waitEnd(e):
 		return 0
 	case w.fits(e.body.bytes):
 		return e.body.bytes
@@ -33,6 +33,20 @@ func (w *world) fullestForm(e *tracked) int {
 	default:
 		return 0
 	}
+}
+
+// waitEnd returns when e arrived whole, or should have arrived. What happens later excuses nothing. Otherwise an event
+// that is lost would meet every later failure, ban and full buffer.
+func (w *world) waitEnd(e *tracked) time.Duration {
+	failures := w.failuresOf(e)
+	end := healthyFrom(failures, e.at) + patience
+	if end > e.at+patience {
+		end = healthyFrom(append(failures, w.subscriber), e.at) + patience + longestBackoff
+	}
+	if !w.fits(e.body.bytes) && (w.tooLarge == hangs || w.deadLetterOutage.answer == hangs) {
+		end += 2 * patience
+	}
+	return min(e.wholeAt, end)
 }
 
 // failuresOf returns the failures that would affect e.
@@ -75,6 +89,7 @@ func (h *history) wasCrowded(from, to time.Duration) bool {
 // check returns the broken promises, each with its first example.
 func (h *history) check() map[string]string {
 	broken := map[string]string{}
+	h.tested, h.enforced = map[string]int{"exits": 1}, map[string]int{}
 	report := func(promise, format string, args ...any) {
 		if broken[promise] == "" {
 			broken[promise] = fmt.Sprintf(format, args...) + fmt.Sprintf(" (exit at %s, lost %v, spooled %d)",
@@ -83,6 +98,9 @@ func (h *history) check() map[string]string {
 	}
 	h.checkCounters(report)
 	h.checkAttempts(report)
+	if h.retry == nil && !h.hasDeadLetterSink && len(h.crowdedAt) == 0 && h.stats.Lost[event.LostRetries] > 0 {
+		report("waits", "events were given up in a buffer that had room")
+	}
 
 	mayHoldShutdown := overlapping(append(slices.Clip(h.outages), h.subscriber, h.partition), h.shutdownAt, forGood) >= 0
 	for _, e := range h.events {
@@ -105,6 +123,9 @@ func (h *history) check() map[string]string {
 	if h.tooLarge == hangs {
 		limit += 2 * patience
 	}
+	if !mayHoldShutdown {
+		h.enforced["exits"]++
+	}
 	if !mayHoldShutdown && h.exitAt-h.shutdownAt > limit {
 		report("exits", "the shutdown took %s", tenths(h.exitAt-h.shutdownAt))
 	}
@@ -117,7 +138,7 @@ type reporter func(promise, format string, args ...any)
 func (h *history) mayHoldShutdown(e *tracked) bool {
 	isTooLarge := !h.fits(e.body.bytes)
 	isNeverTaken := e.isPoisoned || isTooLarge || e.kind == h.forbidden
-	metFailure := overlapping(h.failuresOf(e), e.at, e.wholeAt) >= 0
+	metFailure := overlapping(h.failuresOf(e), e.at, h.waitEnd(e)) >= 0
 	switch {
 	case h.hasDeadLetterSink && !h.takesDeadLetter(e) && (isNeverTaken || metFailure):
 		return true
@@ -132,8 +153,8 @@ func (h *history) mayHoldShutdown(e *tracked) bool {
 
 // failsAmongItsType reports whether the sink has failed e while it may have accepted other events of that type.
 func (h *history) failsAmongItsType(e *tracked) bool {
-	isSelected := h.selectsCalls && h.selects(e) && h.subscriber.overlaps(e.at, e.wholeAt)
-	return isSelected || (e.isPartitioned && h.partition.overlaps(e.at, e.wholeAt))
+	isSelected := h.selectsCalls && h.selects(e) && h.subscriber.overlaps(e.at, h.waitEnd(e))
+	return isSelected || (e.isPartitioned && h.partition.overlaps(e.at, h.waitEnd(e)))
 }
 
 // hasOwnBackoff reports whether e has a limited number of retries, and so waits for the time of each.
@@ -151,7 +172,7 @@ func (h *history) looksTooLarge(e *tracked) bool {
 	if e.body.class() == "small" {
 		return false
 	}
-	if h.isKServe && h.hasDeadLetterSink && overlapping(h.failuresOf(e)[len(h.outages):], e.at, e.wholeAt) >= 0 {
+	if h.isKServe && h.hasDeadLetterSink && overlapping(h.failuresOf(e)[len(h.outages):], e.at, h.waitEnd(e)) >= 0 {
 		return true
 	}
 	return h.failsAmongItsType(e) && (h.isKServe || h.selectsWhole)
@@ -159,10 +180,15 @@ func (h *history) looksTooLarge(e *tracked) bool {
 
 func (h *history) checkEvent(e *tracked, fullest int, report reporter) {
 	failures := h.failuresOf(e)
-	metFailure := overlapping(failures, e.at, e.wholeAt) >= 0
+	metFailure := overlapping(failures, e.at, h.waitEnd(e)) >= 0
 	mayBeGivenUp := h.looksTooLarge(e) || (metFailure && h.hasOwnBackoff(e))
-	hadRoom := !h.wasCrowded(e.at, e.wholeAt)
+	hadRoom := !h.wasCrowded(e.at, h.waitEnd(e))
 	h.checkIndependence(e, fullest, report)
+	isTroubled := metFailure || !h.fits(e.body.bytes)
+	if isTroubled {
+		h.tested["arrives"]++
+		h.tested["whole"]++
+	}
 	if mayBeGivenUp && !h.takesDeadLetter(e) {
 		return
 	}
@@ -181,7 +207,13 @@ func (h *history) checkEvent(e *tracked, fullest int, report reporter) {
 	}
 	isDue := deadline <= h.exitAt || overlapping(failures, max(h.shutdownAt-patience, e.at), h.exitAt) < 0
 	// Events that a subscriber fails may be given up in a full buffer, so that the others get through.
-	mayGiveWay := !hadRoom && overlapping(failures[len(h.outages):], e.at, e.arrivedAt) >= 0
+	mayGiveWay := !hadRoom && overlapping(failures[len(h.outages):], e.at, min(e.arrivedAt, h.waitEnd(e))) >= 0
+	if isTroubled && isDue && !mayGiveWay {
+		h.enforced["arrives"]++
+	}
+	if isTroubled && isDue && hadRoom && !mayBeGivenUp {
+		h.enforced["whole"]++
+	}
 	switch {
 	case e.arrivedAt == forGood && isDue && !mayGiveWay:
 		report("arrives", "%s never arrived, although the sink would take it from %s", e, tenths(healthyAt))
@@ -199,13 +231,20 @@ func (h *history) checkEvent(e *tracked, fullest int, report reporter) {
 }
 
 func (h *history) checkIndependence(e *tracked, fullest int, report reporter) {
+	end := min(e.reachedAt, e.at+patience)
 	hasMetOutage := overlapping(h.outages, e.at, e.at+patience) >= 0 ||
-		(e.isPartitioned && h.partition.overlaps(e.at, e.reachedAt))
+		(e.isPartitioned && h.partition.overlaps(e.at, end))
 	isBusy := h.subscriber.answer == hangs && h.countAround(e.at) > maxHangingEvents
 	savesRetries := h.retry != nil && !h.hasDeadLetterSink
+	if !h.subscriber.overlaps(e.at, e.at+patience) || fullest < e.body.bytes {
+		return
+	}
+	h.tested["independent"]++
+	if hasMetOutage || isBusy || savesRetries || h.wasCrowded(e.at, end) {
+		return
+	}
+	h.enforced["independent"]++
 	switch {
-	case !h.subscriber.overlaps(e.at, e.at+patience), fullest < e.body.bytes:
-	case hasMetOutage, isBusy, savesRetries, h.wasCrowded(e.at, e.reachedAt):
 	case e.reachedAt == forGood:
 		report("independent", "%s never reached the healthy subscriber", e)
 	case e.reachedAt > e.at+patience:
@@ -285,6 +324,8 @@ func (h *history) measure() map[string]int {
 			m["missing"]++
 		case e.acceptedBytes < fullest && !e.isDeadLetter:
 			m["reduced"]++
+		case e.firstBytes < fullest && !e.isDeadLetter:
+			m["copyFirst"]++ // A subscriber that keeps the first of two duplicates has lost a body.
 		}
 	}
 	return m

@@ -43,7 +43,9 @@ type tracked struct {
 	wholeAt time.Duration
 	// acceptedBytes is the size of the fullest form that the sink has accepted, or -1.
 	acceptedBytes int
-	isDeadLetter  bool
+	// firstBytes is the size of the form that first reached the healthy subscriber.
+	firstBytes   int
+	isDeadLetter bool
 	// isWholeDeadLetter is false if the dead letter sink has accepted only a smaller copy.
 	isWholeDeadLetter bool
 	// isRepeated is true if it was sent again after a sink had accepted it whole.
@@ -73,6 +75,9 @@ type history struct {
 	shed      int
 	exitAt    time.Duration
 	stats     Stats
+
+	// tested counts for a promise the cases that put it to the test, and enforced those of them that have no excuse.
+	tested, enforced map[string]int
 }
 
 func (h *history) now() time.Duration { return time.Since(h.start) }
@@ -253,8 +258,8 @@ func (h *history) serve(_ context.Context, sent *event.Event) protocol.Result {
 	e, latency := h.begin(sent)
 	a, hasReached := h.respond(now, e, bytes)
 	h.requests = append(h.requests, request{now, e, bytes, a})
-	if hasReached {
-		e.reachedAt = min(e.reachedAt, now)
+	if hasReached && e.reachedAt == forGood {
+		e.reachedAt, e.firstBytes = now, bytes
 	}
 	h.mu.Unlock()
 

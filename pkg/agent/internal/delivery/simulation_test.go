@@ -25,6 +25,12 @@ var (
 	printsEach = flag.Bool("worlds.each", false, "print one line for each seed, to compare two commits")
 )
 
+const defaultSeedCount = 500
+
+// minEnforcedShare keeps the excuses from emptying a promise. It is the least share of the cases that must have no
+// excuse, as an average over the worlds that test the promise.
+const minEnforcedShare = 0.45
+
 // TestRandomWorlds runs a real Sender in random worlds, on a simulated clock. It sees only what a user sees: the
 // requests at the sinks, the counters, and the time of the exit. Only connect knows the Sender's inside.
 //
@@ -33,6 +39,7 @@ var (
 //	counted      Each event is delivered, dead-lettered, spooled or counted as lost, exactly once.
 //	arrives      Once the sink would take an event in a permitted form for a minute, it has arrived.
 //	whole        While the buffer has room, the sink gets the fullest form that it would take.
+//	waits        By default, no event is given up for its retries while the buffer has room.
 //	independent  A healthy subscriber gets each event within a minute, although another one is down.
 //	gentle       A failing sink gets a bounded number of attempts.
 //	exits        A shutdown with a healthy sink ends within a minute.
@@ -57,7 +64,7 @@ var (
 // A seed fixes the world, the latencies and the jitter, but not the order of timers that fire at the same instant.
 func TestRandomWorlds(t *testing.T) {
 	if *seedCount == 0 {
-		if *seedCount = 500; testing.Short() {
+		if *seedCount = defaultSeedCount; testing.Short() {
 			*seedCount = 50
 		}
 	}
@@ -67,12 +74,17 @@ func TestRandomWorlds(t *testing.T) {
 	}
 	groups, byPromise, totals := map[[2]string]*group{}, map[string]int{}, map[string]int{}
 	var failedSeeds []uint64
+	testedWorlds, enforcedShares := map[string]float64{}, map[string]float64{}
 	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
 		w := drawWorld(seed)
 		h := w.run(t)
 		broken, measures := h.check(), h.measure()
 		for name, value := range measures {
 			totals[name] += value
+		}
+		for promise, count := range h.tested {
+			testedWorlds[promise]++
+			enforcedShares[promise] += float64(h.enforced[promise]) / float64(count)
 		}
 		if *printsEach {
 			fmt.Println("seed", seed, slices.Sorted(maps.Keys(broken)), w.ingredients(), measures)
@@ -101,6 +113,13 @@ func TestRandomWorlds(t *testing.T) {
 
 	t.Logf("totals of %d worlds: %v", *seedCount, totals)
 	t.Logf("worlds with a broken promise: %v, such as the seeds %v", byPromise, failedSeeds[:min(len(failedSeeds), 20)])
+	for _, promise := range slices.Sorted(maps.Keys(testedWorlds)) {
+		share := enforcedShares[promise] / testedWorlds[promise]
+		t.Logf("%s: %.0f %% of the cases in %.0f worlds have no excuse", promise, 100*share, testedWorlds[promise])
+		if *seedCount >= defaultSeedCount && share < minEnforcedShare {
+			t.Errorf("%s is excused too often to promise anything", promise)
+		}
+	}
 	isNeverTolerated := byPromise["counted"]+byPromise["restricted"] > 0
 	// The tolerance is rounded up, because timers that fire at the same instant make a few seeds unrepeatable.
 	if isNeverTolerated || uint64(len(failedSeeds)) > (*tolerance**seedCount+999)/1000 {
