@@ -242,8 +242,10 @@ func (s *scheduler) deservesTrial(now time.Time, e *entry, result sendResult, ke
 		return false
 	case result.isTimeout():
 		// If every event hangs, a copy would only be accepted ahead of its whole form, when the subscriber returns.
-		hangsAlone := e.retries.hasFailed && q.acceptedAt.After(e.createdAt) && !q.isSmallLaneFailing(e)
-		return hangsAlone || q.acceptedAt.After(e.attempt.startedAt)
+		// Later acceptances are no evidence either, because an outage may have ended while the attempt hung.
+		a := &e.attempt
+		hangsAlone := q.acceptedAt.After(a.startedAt) || !q.isSmallLaneFailing(e)
+		return a.upAt.After(a.startedAt) || (e.retries.hasFailed && a.upAt.After(e.createdAt) && hangsAlone)
 	default:
 		return keepsFailing
 	}

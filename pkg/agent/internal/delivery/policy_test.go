@@ -197,3 +197,23 @@ func TestSinkErrorsCountTowardTheMemory(t *testing.T) {
 		}
 	}
 }
+
+// The inference table keeps the first of two duplicates, so a needless copy costs it the body.
+func TestEndOfAHangingOutageSendsNoCopy(t *testing.T) {
+	for acceptedAfter, wantCopy := range map[time.Duration]bool{0: true, 20 * time.Second: false} {
+		s, start := newDefaultScheduler(), simulationStart
+		hanging := addEvent(s, start, cloudevent.TypeRequest, 100_000)
+		s.startAttempt(start)
+		s.expire(start.Add(acceptedAfter))
+
+		now := start.Add(acceptedAfter + time.Millisecond)
+		addEvent(s, now, cloudevent.TypeResponse, 1)
+		s.finishAttempt(now, s.startAttempt(now), failIf(false))
+		s.expire(now.Add(time.Second))
+
+		s.finishAttempt(start.Add(defaultTimeout), hanging, sendResult{reason: egress.ReasonTimeout})
+		if got := hanging.nextCopy != formWhole; got != wantCopy {
+			t.Errorf("with another event accepted after %s: got a copy: %t, want %t", acceptedAfter, got, wantCopy)
+		}
+	}
+}
