@@ -80,18 +80,53 @@ func mayBeCredentialField(name, rest string) bool {
 			return true
 		}
 		// Only a string is a secret, so a property "password" in the schema of a tool needs no closer look.
-		return (strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "[")) && IsCredentialName("headers", name)
+		mayHaveStrings := strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "[") || mayBeIndexed(value)
+		return mayHaveStrings && IsCredentialName("headers", name)
 	}
-	value, isString := strings.CutPrefix(value, `"`)
-	if !isString {
+	if !strings.HasPrefix(value, `"`) {
 		return false
 	}
-	names, _, _ := strings.Cut(value, `"`)
-	names = strings.TrimRight(names, `\`)
+	names, _ := quotedAt(rest, len(rest)-len(value))
 	if name == "feature_names" && slices.ContainsFunc(strings.Split(names, ","), secretname.Matches) {
 		return true
 	}
-	return (mayEndInCredentialName(names) && secretname.Matches(names)) || hasEscapedASCII(names)
+	return (mayEndInCredentialName(names) && IsCredentialName("headers", names)) || hasEscapedASCII(names)
+}
+
+// mayBeIndexed reports whether a value may be an object whose first key is a number, as pandas writes a column.
+func mayBeIndexed(value string) bool {
+	if !strings.HasPrefix(value, "{") {
+		return false
+	}
+	key := value[skipBlanks(value, 1):]
+	return len(key) > 1 && !isASCIILetter(key[1])
+}
+
+// quotedAt returns the raw content of the string whose opening quote is at i, and the offset after its closing quote.
+// The backslashes before the opening quote tell how deeply the string is nested, and so which quote closes it.
+func quotedAt(text string, i int) (content string, end int) {
+	const maxEscapes = 15
+
+	escapes := min(countBackslashes(text[:i]), maxEscapes)
+	for end = i + 1; ; end++ {
+		distance := strings.IndexByte(text[end:], '"')
+		if distance < 0 {
+			return text[i+1:], len(text)
+		}
+		end += distance
+		// An enclosing string ends at a quote with fewer backslashes.
+		if count := countBackslashes(text[:end]); count == 0 || count%(2*escapes+2) <= escapes {
+			return text[i+1 : end-count], end + 1
+		}
+	}
+}
+
+// countBackslashes counts the backslashes at the end of a text.
+func countBackslashes(text string) (count int) {
+	for count < len(text) && text[len(text)-1-count] == '\\' {
+		count++
+	}
+	return count
 }
 
 // mayHaveCredentialColumn reports whether a list of strings, which may name columns, has the name of a credential.
@@ -110,29 +145,23 @@ func mayHaveCredentialColumn(text string) bool {
 		if i < len(text) && text[i] == 'u' && strings.HasPrefix(text[i-1:], escapedQuote) {
 			return true
 		}
-		// Follow the strings for as long as commas join them.
-		for i < len(text) && text[i] == '"' {
-			length := strings.IndexByte(text[i+1:], '"')
-			if length < 0 {
-				return false
-			}
-			name := text[i+1 : i+1+length]
-			for name != "" && name[len(name)-1] == '\\' {
-				name = name[:len(name)-1]
-			}
-			mayBeName := mayEndInCredentialName(text[:i+1+len(name)]) && (secretname.Matches(name) || hasEscapedASCII(name))
+		// Follow the strings for as long as commas join them. The search goes on at i, because they can contain lists.
+		escapes := countBackslashes(text[:i])
+		for quote := i; quote < len(text) && text[quote] == '"' && countBackslashes(text[:quote]) == escapes; {
+			name, end := quotedAt(text, quote)
+			mayBeName := mayEndInCredentialName(text[:quote+1+len(name)]) && (secretname.Matches(name) || hasEscapedASCII(name))
 			if mayBeName && !isRequiredList(text[:list]) {
-				if text[i-1] != '\\' || isInNestedJSON(text, i-1) {
+				if escapes == 0 || isInNestedJSON(text, quote-1) {
 					return true
 				}
-				i = stringEnd(text, i+1)
+				i = stringEnd(text, quote+1)
 				break
 			}
-			next := skipBlanks(text, i+length+2)
+			next := skipBlanks(text, end)
 			if next == len(text) || text[next] != ',' {
 				break
 			}
-			i = skipBlanks(text, next+1)
+			quote = skipBlanks(text, next+1)
 		}
 	}
 	return false

@@ -69,6 +69,21 @@ func TestDefaultMasking(t *testing.T) {
 	)
 }
 
+// No other field of these bodies makes the fast check admit them.
+func TestDefaultMaskingFindsALoneCredential(t *testing.T) {
+	checkSamples(t, newRedactor(t),
+		`{"user":{"0":"ada","1":"bob"},"password":{"0":"«x»","1":"«y»"}}`,
+		`{"content":"{\"password\": {\n \"0\": \"«x»\"}}"}`,
+		`{"columns":["size in \"","dir\\","password"],"data":[["a","b","«x»"]]}`,
+		`{"content":"[[\"a\\\"\",\"password\"],[\"b\",\"«x»\"]]"}`,
+		`["{\"columns\":[\"password\"],\"data\":[[\"«x»\"]]}","b"]`,
+		`{"name":"The \"admin\" password","value":"«x»"}`,
+		`{"extra_headers":[{"name":"Authorization","value":"«x»"}]}`,
+
+		`{"headers":{},"password":{"type":"string","0":"x"}}`,
+	)
+}
+
 func TestRuleSparesNothing(t *testing.T) {
 	for _, rules := range []redaction.Rules{{Fields: []string{"password"}}, {Values: []string{"secret"}}} {
 		checkSamples(t, newRedactor(t, rules), `{"has_password":"«yes»","I forgot my password":"«account»"}`)

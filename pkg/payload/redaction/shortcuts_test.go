@@ -24,7 +24,8 @@ import (
 var (
 	randomKeys = strings.Fields(`salary Salaries pin card number name key value data columns names headers fields
 		feature_names parameters shape datatype inputs instances id text logprobs tokens messages content tools type phone
-		ssn password api_key X-Api-Key auth token authorization cookie allowlist transform rows größe 年齢 a@example.com 0`)
+		ssn password api_key X-Api-Key auth token authorization cookie allowlist transform rows größe 年齢 a@example.com 0
+		extra_headers 5" "a"password dir\ a[ ,`)
 	randomWords = append(strings.Split("mara@example.com|mara@exa|mple.com|+1 415 555 0132|4155550132|219099999|"+
 		"4111 1111 1111 1111|４１１１１１１１１１１１１１１１|10.1.2.3|Bearer aB3dE5gH7|db://u:pw@h|T-123456|salary: 7|"+
 		`SALARIES = "7"|card . _ numbers=1|<pin>1</pin>|Größe：9|api-key: k|%40|&#64;|\u0040|\n|\|;base64,|yes|`+
@@ -89,7 +90,9 @@ func (g bodyGenerator) container(depth int) string {
 		}
 		return g.quote(g.text(depth))
 	}
-	switch g.IntN(8) {
+	switch g.IntN(9) {
+	case 4:
+		return "{" + name() + `:{"0":` + value() + "}}"
 	case 0:
 		return g.list("[", "]", value)
 	case 1:
