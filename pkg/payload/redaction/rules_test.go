@@ -84,6 +84,11 @@ func TestDefaultMaskingFindsALoneCredential(t *testing.T) {
 	)
 }
 
+func TestBinaryFeatureOfATableIsNoCredential(t *testing.T) {
+	checkSamples(t, newRedactor(t), "age,has_password,password\n41,1,«1234»\n52,0.0,«10»\n")
+	checkSamples(t, newRedactor(t, redaction.Rules{Fields: []string{"password"}}), "age,has_password\n41,«1»\n")
+}
+
 func TestRuleSparesNothing(t *testing.T) {
 	for _, rules := range []redaction.Rules{{Fields: []string{"password"}}, {Values: []string{"secret"}}} {
 		checkSamples(t, newRedactor(t, rules), `{"has_password":"«yes»","I forgot my password":"«account»"}`)
