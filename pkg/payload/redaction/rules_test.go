@@ -89,6 +89,11 @@ func TestBinaryFeatureOfATableIsNoCredential(t *testing.T) {
 	checkSamples(t, newRedactor(t, redaction.Rules{Fields: []string{"password"}}), "age,has_password\n41,«1»\n")
 }
 
+func TestFenceThatBeginsWithAWideSpace(t *testing.T) {
+	checkSamples(t, newRedactor(t, redaction.Rules{Values: []string{"email"}}),
+		"```\n\u3000あて先：«ada@example.com→<EMAIL_ADDRESS>»\n```")
+}
+
 func TestRuleSparesNothing(t *testing.T) {
 	for _, rules := range []redaction.Rules{{Fields: []string{"password"}}, {Values: []string{"secret"}}} {
 		checkSamples(t, newRedactor(t, rules), `{"has_password":"«yes»","I forgot my password":"«account»"}`)
