@@ -130,6 +130,7 @@ func TestFormsOfValues(t *testing.T) {
 	for _, prefix := range []string{"AQ.Ab8", "xai-", "gsk_", "nvapi-", "pplx-", "ABSK", "bedrock-api-key-"} {
 		checkSamples(t, redactor, "It fails with «"+prefix+random+secret+".")
 	}
+	checkSamples(t, redactor, "It fails with «xai-Zq7_"+random+secret+".")
 	checkSamples(t, redactor, "It fails with «dapi"+strings.Repeat("0a1b", 8)+"-2"+secret+".")
 }
 

@@ -32,7 +32,8 @@ var apiKeys = []struct {
 	{[]string{"hf_"}, isAlnum, 30},
 	// Google AI Studio, xAI, Groq, NVIDIA and Perplexity. Their models and repositories begin alike, and are shorter.
 	{[]string{"AQ.", "nvapi-"}, isBase64URL, 30},
-	{[]string{"xai-", "gsk_", "pplx-"}, isAlnum, 30},
+	{[]string{"xai-"}, func(b byte) bool { return isAlnum(b) || b == '_' }, 30},
+	{[]string{"gsk_", "pplx-"}, isAlnum, 30},
 	// Databricks: personal access tokens.
 	{[]string{"dapi"}, func(b byte) bool { return isHex(b) || b == '-' }, 32},
 	// Amazon Bedrock: long-term and short-term API keys.
