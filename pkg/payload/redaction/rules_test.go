@@ -115,6 +115,7 @@ func TestFormsOfValues(t *testing.T) {
 		`["{\"ssn\":\"«219099999→<US_SSN>»\"}","{\"a\":1,\"ssn\":\"«219099999→<US_SSN>»\"}"]`,
 		"See:\ncard,visa\nssn,«219099999→<US_SSN>»\nphone,«4155550132"+phone,
 		"| Field | Value |\n|---|---|\n| Salary | none |\n| City | Ulm |\n",
+		"12 34 56 78 90 12 «415-555-0132"+phone+" 7 8 «+49 30 1234567"+phone,
 		"order,phone\n7301550132,«4155550132"+phone+"\n",
 
 		"Authorization: Basic «dXNlcjpwdw=="+secret+"\nAccept: a",
