@@ -16,6 +16,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"knative.dev/pkg/configmap"
 	"sigs.k8s.io/yaml"
+
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // loadConfigMaps reads a ConfigMap from the config directory. It returns two variants: "manifest", as it is
@@ -113,6 +117,27 @@ func TestAdmissionRejectsUnknownLoggerKey(t *testing.T) {
 }
 
 // An upgrade applies the new release's config-agent while the old webhook is still running.
+func TestOnlyAdmissionRejectsRulesThatAreTooLarge(t *testing.T) {
+	for want, rules := range map[string]string{
+		"patterns in redact are too large": "{patterns: ['A=" + strings.Repeat("[a-z]{1000}", 101) + "']}",
+		"lists in redact are too long":     "{fields: [" + strings.Repeat("a", 256<<10) + "]}",
+	} {
+		configMap := &corev1.ConfigMap{Data: map[string]string{RedactKey: rules}}
+		_, err := newLoggerFromConfigMapStrict(configMap)
+		assertErrorContains(t, err, want)
+
+		logger, err := NewLoggerFromConfigMap(configMap)
+		if err != nil {
+			t.Fatalf("got %v for a stored ConfigMap, which would stop the controllers", err)
+		}
+		settings, problems := loggerspec.Resolve(loggerspec.Spec{}, metadata.Object{},
+			loggerspec.Policy{Restrictions: logger.Restrictions()})
+		if settings == nil || settings.Payload != agentconfig.PayloadNone || len(problems) != 1 || problems[0].Blocking {
+			t.Errorf("got %+v with the problems %v, want no bodies and one warning", settings, problems)
+		}
+	}
+}
+
 func TestAdmissionAllowsUnknownAgentKey(t *testing.T) {
 	admit := AdmissionConstructors()[AgentConfigName].(func(*corev1.ConfigMap) (*Agent, error))
 	for name, configMap := range loadConfigMaps(t, AgentConfigName) {

@@ -90,7 +90,8 @@ func NewLoggerFromConfigMap(configMap *corev1.ConfigMap) (*Logger, error) {
 }
 
 // newLoggerFromConfigMapStrict is like NewLoggerFromConfigMap, but rejects unknown keys. Otherwise a typo in
-// "payload" would silently leave bodies in events.
+// "payload" would silently leave bodies in events. It also rejects rules that are too large, which must not stop the
+// controllers if they are already stored.
 func newLoggerFromConfigMapStrict(configMap *corev1.ConfigMap) (*Logger, error) {
 	for _, key := range slices.Sorted(maps.Keys(configMap.Data)) {
 		if key != configmap.ExampleKey && loggerParsers[key] == nil {
@@ -98,7 +99,14 @@ func newLoggerFromConfigMapStrict(configMap *corev1.ConfigMap) (*Logger, error) 
 			return nil, fmt.Errorf("unknown key %q: must be one of %s", key, strings.Join(knownKeys, ", "))
 		}
 	}
-	return NewLoggerFromConfigMap(configMap)
+	logger, err := NewLoggerFromConfigMap(configMap)
+	if err != nil {
+		return nil, err
+	}
+	if err := (agentconfig.RedactSources{logger.Redact}).CheckLimits(); err != nil {
+		return nil, fmt.Errorf("%s: %w", RedactKey, err)
+	}
+	return logger, nil
 }
 
 // DefaultLogger returns the settings of an empty config-logger.

@@ -17,7 +17,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 )
 
@@ -37,11 +36,11 @@ type Match struct {
 	NeedsTokens bool
 }
 
-// ReportPatternLimit adds a problem if source, another binding than the one that applies, takes the Service's patterns
-// past their limit. The binding that applies gets that problem from its settings.
+// ReportPatternLimit adds a problem if source, another binding than the one that applies, takes the Service's rules
+// past a limit. The binding that applies gets that problem from its settings.
 func (m *Match) ReportPatternLimit(source string, cfg *config.Config, problems v1beta1.Problems) {
-	if slices.Concat(m.Restrictions, sidecar.ConfigRestrictions(cfg)).HasExcessPatternsFrom(source) {
-		problems.Add(v1beta1.LoggerValid, string(loggerspec.PatternsTooLarge), agentconfig.ErrPatternLimit)
+	if err := slices.Concat(m.Restrictions, sidecar.ConfigRestrictions(cfg)).CheckLimitsFor(source); err != nil {
+		problems.Add(v1beta1.LoggerValid, string(loggerspec.PatternsTooLarge), err)
 	}
 }
 

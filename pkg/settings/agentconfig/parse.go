@@ -77,10 +77,14 @@ func (s Settings) hasUnknownRule() bool {
 	})
 }
 
-// ParseRedact decodes and validates the value of the field redact, given as YAML. An unknown field is an error.
+// ParseRedact decodes and validates the value of the field redact, given as YAML. An unknown field is an error. Rules
+// that fail [RedactSources.CheckLimits] are returned unvalidated, because [Settings.Restrict] turns them into a ban.
 func ParseRedact(rulesYAML []byte) (Redact, error) {
 	const indent = "\n  "
 	settings, err := ParseSettings([]byte("redact:" + indent + strings.ReplaceAll(string(rulesYAML), "\n", indent)))
+	if (RedactSources{settings.Redact}).CheckLimits() != nil {
+		return settings.Redact, nil
+	}
 	if err == nil && len(settings.UnknownFields) > 0 {
 		err = errors.New(strings.Join(settings.UnknownFields, "; "))
 	}

@@ -6,8 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig
 
 import (
+	"errors"
 	"reflect"
 	"slices"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
@@ -38,6 +41,9 @@ func (r Redact) Validate() error {
 		return fixable.Errorf("redact.keep: has no effect, because it applies only to the values and patterns beside it").
 			WithRemedy("add it to the logger that has those rules")
 	}
+	if (RedactSources{r}).exceedsSizeLimit() {
+		return errSizeLimit
+	}
 	_, err := RedactSources{r}.Compile()
 	return err
 }
@@ -58,17 +64,48 @@ func (rs RedactSources) Compile() (*redaction.Redactor, error) {
 	return redaction.New(labels, sources...)
 }
 
-// ErrPatternLimit explains the effect of rules for which ExceedsPatternLimit is true.
+// maxRedactBytes limits the YAML of a service's rules. Exceptions make the settings repeat the rules, and a sidecar
+// rejects settings above 1 MiB, which would leave it with its earlier rules.
+const maxRedactBytes = 256 << 10
+
+var errSizeLimit = fixable.Errorf("the lists in redact are too long, so sidecars send no bodies: those of a model's "+
+	"logger, its other bindings and the ConfigMap config-logger may have %d KiB in all", maxRedactBytes>>10).
+	WithRemedy("shorten fields, patterns or keep")
+
+// ErrPatternLimit is the error of [RedactSources.CheckLimits] for patterns that would take too much memory.
 var ErrPatternLimit = fixable.Errorf("the patterns in redact are too large, so sidecars send no bodies: with repeats "+
 	"such as {100} expanded, those of a model's logger, its other bindings and the ConfigMap config-logger may have %d "+
 	"characters and operators in all", redaction.MaxPatternSize).
 	WithRemedy("write + instead of a long repeat, or shorten a list")
 
-// ExceedsPatternLimit reports whether the patterns together would take too much memory. It compiles none of them.
-func (rs RedactSources) ExceedsPatternLimit() bool {
-	if !rs.HasExceptions() {
+// CheckLimits returns an error if the rules together are too large for a sidecar. It compiles none of them.
+func (rs RedactSources) CheckLimits() error {
+	if len(rs) > 0 && !rs.HasExceptions() {
 		rs = RedactSources{rs.withoutExceptions()}
 	}
+	switch {
+	case rs.exceedsSizeLimit():
+		return errSizeLimit
+	case rs.exceedsPatternLimit():
+		return ErrPatternLimit
+	}
+	return nil
+}
+
+// CountsTowards reports whether rs has rules of the kind that an error of CheckLimits is about.
+func (rs RedactSources) CountsTowards(limit error) bool {
+	if errors.Is(limit, ErrPatternLimit) {
+		return slices.ContainsFunc(rs, func(r Redact) bool { return len(r.Patterns) > 0 })
+	}
+	return limit != nil && len(rs) > 0
+}
+
+func (rs RedactSources) exceedsSizeLimit() bool {
+	rulesYAML, _ := yaml.Marshal(rs) // Cannot fail: all fields have plain data types.
+	return len(rulesYAML) > maxRedactBytes
+}
+
+func (rs RedactSources) exceedsPatternLimit() bool {
 	// Sources that stay apart are compiled apart, so a pattern that several of them have counts for each.
 	size := 0
 	for _, source := range rs {
@@ -120,8 +157,8 @@ func (s Settings) validateRedact() error {
 		return fixable.Errorf("redactSources: must have the same rules as redact").
 			WithRemedy("remove it, and list exceptions in redact.keep")
 	}
-	if s.RedactSources.ExceedsPatternLimit() {
-		return ErrPatternLimit
+	if err := s.RedactSources.CheckLimits(); err != nil {
+		return err
 	}
 	_, err := s.RedactSources.Compile()
 	return err

@@ -103,12 +103,12 @@ func (s Settings) Restrictions() Restrictions {
 	return restrictions
 }
 
-// Restrict adds restrictions to those that the settings have. If their patterns together exceed the limit, it omits the
-// bodies instead, and returns ErrPatternLimit. The settings are usable in both cases.
+// Restrict adds restrictions to those that the settings have. If their rules together are too large, it omits the
+// bodies instead, and returns the error of [RedactSources.CheckLimits]. The settings are usable in both cases.
 func (s *Settings) Restrict(added Restrictions) (err error) {
 	restrictions := s.Restrictions().Union(added)
-	if restrictions.Redact.ExceedsPatternLimit() {
-		restrictions.Redact, err = matchAll, ErrPatternLimit
+	if err = restrictions.Redact.CheckLimits(); err != nil {
+		restrictions.Redact = matchAll
 	}
 	if added.OmitsBodies || err != nil {
 		s.Payload = PayloadNone

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -148,8 +149,30 @@ func TestSharedPatternCountsForEachSourceWithExceptions(t *testing.T) {
 	patterns := []string{"LONG=" + strings.Repeat("[a-z]{1000}", 60)}
 	for _, keep := range [][]string{nil, {"a"}} {
 		sources := agentconfig.RedactSources{{Patterns: patterns, Keep: keep}, {Patterns: patterns, Fields: []string{"b"}}}
-		if got := sources.ExceedsPatternLimit(); got != (keep != nil) {
-			t.Errorf("keep %q: got ExceedsPatternLimit %t", keep, got)
+		if got := sources.CheckLimits(); (got != nil) != (keep != nil) {
+			t.Errorf("keep %q: got %v", keep, got)
+		}
+	}
+}
+
+// A sidecar rejects settings above 1 MiB, and would go on sending bodies under its earlier rules.
+func TestLongListsGiveWayToABan(t *testing.T) {
+	for count, wantPayload := range map[int]agentconfig.Payload{
+		5_000: agentconfig.PayloadAll, 7_500: agentconfig.PayloadNone, 20_000: agentconfig.PayloadNone,
+	} {
+		var names []string
+		for i := range count {
+			names = append(names, "name_"+strconv.Itoa(100_000+i))
+		}
+		settings := agentconfig.Settings{Payload: agentconfig.PayloadAll, Redact: agentconfig.Redact{Fields: names}}
+		err := settings.Restrict(agentconfig.Restrictions{
+			Redact: agentconfig.RedactSources{{Values: []string{"email"}, Keep: names}},
+		})
+		if settings.Payload != wantPayload || (err == nil) != (wantPayload == agentconfig.PayloadAll) {
+			t.Errorf("%d names: got payload %q and %v, want %q", count, settings.Payload, err, wantPayload)
+		}
+		if size := len(settings.Marshal()); size > 768<<10 {
+			t.Errorf("%d names: got %d bytes of settings", count, size)
 		}
 	}
 }

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package loggerspec
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -78,7 +79,7 @@ const (
 	Ignored Reason = "Ignored"
 	// Invalid means that agents apply no field and keep their previous settings.
 	Invalid Reason = "Invalid"
-	// PatternsTooLarge means that agents send no bodies, because the patterns of all sources exceed their limit.
+	// PatternsTooLarge means that agents send no bodies, because the rules of all sources exceed a limit.
 	PatternsTooLarge Reason = "PatternsTooLarge"
 	// SinkUnusable means that events cannot be delivered to the sink or the dead-letter sink.
 	SinkUnusable Reason = "SinkUnusable"
@@ -136,7 +137,14 @@ type resolver struct {
 func (r *resolver) resolveRestrictions() {
 	r.settings.PayloadOptOutHeader, r.settings.Redact = r.spec.PayloadOptOutHeader, r.spec.Redact.Rules()
 	if err := r.settings.Restrict(r.policy.Restrictions); err != nil {
-		r.rejectError(PatternsTooLarge, err, "redact.patterns")
+		field := "redact"
+		if errors.Is(err, agentconfig.ErrPatternLimit) {
+			field = "redact.patterns"
+		}
+		r.rejectError(PatternsTooLarge, err, field)
+		// The rules of others must not keep a model from being deployed.
+		own := agentconfig.NewRestrictions("", "", r.spec.Redact.Rules())
+		r.problems[len(r.problems)-1].Blocking = own.Redact.CountsTowards(err)
 	} else if err := r.spec.Redact.Rules().Validate(); err != nil {
 		r.rejectError(Invalid, err, "redact")
 	}

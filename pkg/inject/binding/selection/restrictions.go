@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package selection
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -60,11 +59,13 @@ func (rs Restrictions) NotMetBy(held Restrictions) Restrictions {
 	return rs.filter(func(r Restriction) bool { return !union.Covers(r.Value) })
 }
 
-// HasExcessPatternsFrom reports whether the patterns exceed their limit together, and some are from the given source.
+// CheckLimitsFor returns an error if the rules exceed a limit together, and some of them are from the given source.
 // Bindings have no age, so each of those sources takes the sum past the limit.
-func (rs Restrictions) HasExcessPatternsFrom(source string) bool {
-	hasPatterns := func(rules agentconfig.Redact) bool { return len(rules.Patterns) > 0 }
-	return slices.ContainsFunc(rs.From(source).Union().Redact, hasPatterns) && rs.Union().Redact.ExceedsPatternLimit()
+func (rs Restrictions) CheckLimitsFor(source string) error {
+	if err := rs.Union().Redact.CheckLimits(); rs.From(source).Union().Redact.CountsTowards(err) {
+		return err
+	}
+	return nil
 }
 
 // From returns the restrictions with the given source.
