@@ -84,7 +84,8 @@ func TestAlwaysReplacesEarlierSidecars(t *testing.T) {
 	for _, model := range models {
 		model.waitUntilServing()
 		model.predictUntilReceived("all")
-		stop := model.startLoad(2, 200*time.Millisecond)
+		// The load lasts for minutes, and all its events must fit into the subscriber's log, which is rotated at 10 MiB.
+		stop := model.startLoad(1, 500*time.Millisecond)
 		defer stop()
 		stops = append(stops, stop)
 	}
