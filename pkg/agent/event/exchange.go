@@ -264,7 +264,11 @@ func (b *Builder) addRequestAttribute(x *Exchange, name, value string, extraByte
 		return false
 	}
 	size := metadata.Size(name, value) + extraBytes
-	if !isValid || size > x.remainingBytes {
+	freeBytes := x.remainingBytes
+	if reserved := b.settings.ReservedAttributes; len(reserved) > 0 && !slices.Contains(reserved, name) {
+		freeBytes -= metadata.ReservedBytes
+	}
+	if !isValid || size > freeBytes {
 		x.omittedAttributes = append(x.omittedAttributes, name)
 		return false
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
@@ -182,6 +183,47 @@ func TestOmittedAttributes(t *testing.T) {
 			if value, found := got[omitted]; found {
 				t.Errorf("%s: got %s %.50q, want no such attribute", name, omitted, value)
 			}
+		}
+	}
+}
+
+func TestTeamsHeadersLeaveRoomForTheClusters(t *testing.T) {
+	tenant := strings.Repeat("t", 1000)
+	request := httptest.NewRequest(http.MethodPost, "/", nil)
+	request.Header.Set("Tenant", tenant)
+	var spec loggerspec.Spec
+	for _, name := range []string{"a", "b", "c", "d"} {
+		spec.Metadata = append(spec.Metadata, loggerspec.MetadataSource{Attribute: name, Header: name})
+		request.Header.Set(name, strings.Repeat("x", 1000))
+	}
+
+	for name, test := range map[string]struct {
+		source      loggerspec.MetadataSource
+		want        string
+		wantOmitted string
+	}{
+		"header":      {loggerspec.MetadataSource{Attribute: "tenant", Header: "Tenant"}, tenant, "d"},
+		"field":       {loggerspec.MetadataSource{Attribute: "tenant", Field: "tenant"}, tenant, "d"},
+		"fixed value": {loggerspec.MetadataSource{Attribute: "tenant", Value: "acme"}, "acme", ""},
+	} {
+		policy := loggerspec.DefaultPolicy()
+		policy.Amendments.Cluster = []loggerspec.Amendment{{Source: "a", Metadata: []loggerspec.MetadataSource{test.source}}}
+		resolved, problems := loggerspec.Resolve(spec, metadata.Object{}, policy)
+		if len(problems) > 0 {
+			t.Fatalf("%s: %v", name, problems)
+		}
+		settings, err := agentconfig.ParseSettings(resolved.Marshal())
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		builder := event.NewBuilder(agentconfig.Default().SettingsFor(&settings), event.Pod{})
+		body := &event.Body{Data: []byte(`{"tenant":"` + tenant + `"}`), Complete: true}
+		e, _ := builder.Request(builder.NewExchange(request, "x", time.Now()), body)
+
+		got, _ := deliveredHeaders(t, e)
+		if got["tenant"] != test.want || got["omittedattributes"] != test.wantOmitted {
+			t.Errorf("%s: got the tenant %.10q and omittedattributes %q, want %.10q and %q",
+				name, got["tenant"], got["omittedattributes"], test.want, test.wantOmitted)
 		}
 	}
 }

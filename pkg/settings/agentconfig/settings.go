@@ -37,6 +37,9 @@ type Settings struct {
 	// Fields maps the name of an extension attribute to the field of a JSON request that provides its value, as a dotted
 	// path such as metadata.feature. A field is a part of the body, so these attributes are sent only with PayloadAll.
 	Fields map[string]string `yaml:"fields,omitempty" url:"yes"`
+	// ReservedAttributes names those of Headers and Fields for which the others leave metadata.ReservedBytes free. Only
+	// the control plane sets the field.
+	ReservedAttributes []string `yaml:"reservedAttributes,omitempty" url:"no"`
 	// KServeHeaders lists request headers that the kserve profile copies into the "metadata" attribute, in addition to
 	// Headers. It is set only from KServe's command-line arguments, which can list a header without naming an attribute.
 	KServeHeaders []string `yaml:"-"`

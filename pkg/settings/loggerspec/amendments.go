@@ -8,8 +8,6 @@ package loggerspec
 import (
 	"fmt"
 	"slices"
-
-	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
 )
 
 // Amendment lists the attributes that a binding adds to another object's logger.
@@ -27,10 +25,6 @@ type Amendments struct {
 	// IsLoggerClusterScoped is true if the logger is that of a ClusterLoggerBinding.
 	IsLoggerClusterScoped bool
 }
-
-// requestAttributeBytes is the part of metadata.MaxTotalBytes that a team's fixed values leave free if the cluster lists
-// a header or a field. The agent adds those to each event after the fixed values.
-const requestAttributeBytes = metadata.MaxNameLength + metadata.MaxValueBytes
 
 // metadataTiers returns the entries of the logger and its amendments. An earlier tier takes precedence for names and
 // towards the limits. All of the cluster's entries share the first tier, so that a model's annotations, which a team

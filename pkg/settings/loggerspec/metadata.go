@@ -168,11 +168,18 @@ func (r *resolver) resolveMetadata() {
 	m := &metadataResolver{resolver: r, attributes: attributes, owners: make(map[string]metadataEntry)}
 	cluster, team := r.metadataTiers()
 	m.addTier(cluster)
-	if len(r.settings.RequestAttributes()) > 0 {
-		m.reservedBytes = requestAttributeBytes
+	clusterRequestAttributes := r.settings.RequestAttributes()
+	if len(clusterRequestAttributes) > 0 {
+		m.reservedBytes = metadata.ReservedBytes
 	}
 	for _, tier := range team {
 		m.addTier(tier)
+	}
+	// Older sidecars report the field as unknown, so set it only if a team's headers or fields compete for the room.
+	if len(r.settings.RequestAttributes()) > len(clusterRequestAttributes) {
+		for _, attribute := range clusterRequestAttributes {
+			r.settings.ReservedAttributes = append(r.settings.ReservedAttributes, attribute.Name)
+		}
 	}
 	if len(m.patterns) > 0 {
 		r.settings.Listing.MatchesKey = m.matchesKey

@@ -29,6 +29,9 @@ const (
 	MaxValueBytes = 1 << 10
 	// MaxTotalBytes is the maximum combined Size of the metadata attributes.
 	MaxTotalBytes = 4 << 10
+	// ReservedBytes is the part of MaxTotalBytes that a team's attributes leave free if a ClusterLoggerBinding lists a
+	// header or a field, whose value is not known in advance.
+	ReservedBytes = MaxNameLength + MaxValueBytes
 )
 
 // MaxHeaderBytes limits the HTTP headers that carry all attributes of an event, the agent's own included. Servers
