@@ -8,6 +8,8 @@ package db
 import (
 	"context"
 	"fmt"
+	"io/fs"
+	"os"
 	"sync"
 	"time"
 
@@ -28,9 +30,11 @@ const (
 	// 1/roomDivisor of it for other events. That can come first, because a flush needs room too.
 	maxUsedPercent = 70
 	roomDivisor    = 10
-	// ampleBytes of free space are always enough for a large body. A directory often shares a large disk that is mostly
-	// full. It is the size of the default volume.
+	// While ampleBytes, the size of the default volume, are free, the files of other programs do not count as used. The
+	// table may share a laptop's or a node's disk that is mostly full, and that it is far from filling.
 	ampleBytes = 10 << 30
+	// dirSizeMaxAge is how long the size of the table's directory is remembered. It is too short to fill ampleBytes.
+	dirSizeMaxAge = 10 * time.Second
 	// largestFileMaxAge is how long the size of the largest file is remembered.
 	largestFileMaxAge = time.Second
 	// volumeListTimeout bounds the listing of the volume, for which events wait.
@@ -53,6 +57,9 @@ type spaceGuard struct {
 	// largestFile is the worst case until a listing succeeds.
 	largestFile int64
 	listedAt    time.Time
+	// dirBytes is the size of all files in the table's directory.
+	dirBytes      int64
+	dirMeasuredAt time.Time
 }
 
 // reservedBytes returns the free space that the flush of a head, and then the rewrite of a file, need.
@@ -64,10 +71,16 @@ func (g *spaceGuard) reservedBytes(space VolumeSpace, headBytes, fileBytes int64
 // hasRoomForLargeBody reports whether the volume can take a body without coming close to refusing other events.
 func (g *spaceGuard) hasRoomForLargeBody(bodyBytes int64) bool {
 	space := g.options.MeasureVolume(g.options.Dir)
+	isMostlyUsed := func(usedBytes int64) bool {
+		return float64(usedBytes)*(100-maxUsedPercent) > float64(space.Free)*maxUsedPercent // NFS can report exabytes.
+	}
+	used := space.Capacity - space.Free
 	switch {
-	case space.Capacity == 0 || space.Free >= ampleBytes:
+	case space.Capacity == 0:
 		return true
-	case 100*(space.Capacity-space.Free) > maxUsedPercent*space.Capacity:
+	case space.Free >= ampleBytes:
+		return !isMostlyUsed(used) || !isMostlyUsed(g.measureDir(used))
+	case isMostlyUsed(used):
 		return false
 	default:
 		reserved := g.reservedBytes(space, g.takeSample().headBytes+bodyBytes, g.measureLargestFile())
@@ -97,6 +110,33 @@ func (g *spaceGuard) check() error {
 	}
 	return fmt.Errorf("volume is full: it has %s free, and keeps %s for flushes and deletions. %s",
 		format.Bytes(space.Free), format.Bytes(needed), remedy)
+}
+
+// measureDir returns the size of the files in the table's directory, or fallback if they take too long to list.
+func (g *spaceGuard) measureDir(fallback int64) int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.dirMeasuredAt) < dirSizeMaxAge {
+		return g.dirBytes
+	}
+
+	deadline := time.Now().Add(volumeListTimeout)
+	g.dirBytes = 0
+	_ = fs.WalkDir(os.DirFS(g.options.Dir), ".", func(_ string, entry fs.DirEntry, err error) error {
+		if time.Now().After(deadline) {
+			g.dirBytes = fallback
+			return fs.SkipAll
+		}
+		// Files come and go during the walk, and lost+found is not readable.
+		if err == nil && entry.Type().IsRegular() {
+			if info, err := entry.Info(); err == nil {
+				g.dirBytes += info.Size()
+			}
+		}
+		return nil
+	})
+	g.dirMeasuredAt = time.Now()
+	return g.dirBytes
 }
 
 // measureLargestFile returns the size of the largest block on the volume. If a listing fails, the last size stays.

@@ -8,6 +8,8 @@ package db
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -175,5 +177,38 @@ func TestLargeBodiesGiveWayBeforeTheVolumeIsFull(t *testing.T) {
 			t.Errorf("%+v: got room %t", test, got)
 		}
 		check(t, db.CheckSpace())
+	}
+}
+
+func TestLargeBodiesGiveWayOnlyOnADiskThatTheTableFills(t *testing.T) {
+	const gib = 1 << 30
+	for name, test := range map[string]struct {
+		own, others, free int64
+		hasRoom           bool
+	}{
+		"volume at 69 %":             {69, 0, 31, true},
+		"volume at 71 %":             {71, 0, 29, false},
+		"volume at 75 %":             {75, 0, 25, false},
+		"laptop":                     {1, 900, 99, true},
+		"shared disk that it fills":  {300, 600, 100, false},
+		"shared disk with much room": {200, 700, 100, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			space := VolumeSpace{Free: test.free * gib, Capacity: (test.own + test.others + test.free) * gib}
+			db, err := Open(Options{
+				Dir: dir, Bucket: faultyDirectory(dir), Now: atNoon, MeasureVolume: func(string) VolumeSpace { return space },
+			})
+			check(t, err)
+			defer db.Close()
+			sparse := filepath.Join(dir, "old", "rows")
+			check(t, os.Mkdir(filepath.Dir(sparse), 0o700))
+			check(t, os.WriteFile(sparse, nil, 0o600))
+			check(t, os.Truncate(sparse, test.own*gib))
+
+			if got := db.HasRoomForLargeBody(1 << 20); got != test.hasRoom {
+				t.Errorf("got room %t, want %t", got, test.hasRoom)
+			}
+		})
 	}
 }
