@@ -72,6 +72,15 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	return text, true
 }
 
+// HasUnknownCharset reports whether data is not UTF-8, and its content type declares a charset that [Decode] lacks.
+func HasUnknownCharset(contentType string, data []byte) bool {
+	_, parameters, _ := mime.ParseMediaType(contentType)
+	name := parameters["charset"]
+	charset, err := htmlindex.Get(name)
+	isUnknown := name != "" && (err != nil || charset == encoding.Replacement)
+	return isUnknown && !isUTF8(data) && MarkedCharset(jsonview.View(data)) == nil
+}
+
 // isUTF8 is [IsText], but takes an invalid end for a truncated character only if the text has a whole one beyond ASCII.
 func isUTF8(data []byte) bool {
 	isMultibyte := func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError }

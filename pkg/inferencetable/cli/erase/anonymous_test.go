@@ -53,14 +53,17 @@ func (s *sidecar) send(kind, id string, at time.Time, body string, attributes ma
 	event.SetExtension("requestid", id)
 	event.SetExtension("agentinstance", s.agent)
 	event.SetExtension("agentsequence", fmt.Sprintf("%012d", s.sequence))
+	event.SetDataContentType("application/json")
 	for name, value := range attributes {
-		if name == "subject" {
+		switch name {
+		case "subject":
 			event.SetSubject(value)
-		} else {
+		case "datacontenttype":
+			event.SetDataContentType(value)
+		default:
 			event.SetExtension(name, value)
 		}
 	}
-	event.SetDataContentType("application/json")
 	event.DataEncoded = []byte(body)
 	if err := s.server.Handler.Ingest(s.t.Context(), &event); err != nil {
 		s.t.Fatal(err)

@@ -136,3 +136,30 @@ func TestEraseListsTheOlderRowsThatItWouldFindIfTheyWereNew(t *testing.T) {
 		}
 	}
 }
+
+func TestEraseCountsABodyInAnUnknownCharsetAsOpaque(t *testing.T) {
+	for _, test := range []struct {
+		charset, body, name string
+		isOpaque            bool
+	}{
+		{"ibm850", "I am M\x81ller", "Müller", true},
+		{"IBM850", "I am Strau\xe1", "Strauß", true},
+		{"ibm037", "\xc5\x99\x89\x92\x81", "Erika", true},
+		{"ibm850", "I am M\x81ller", "Łukasz", true}, // It is opaque for two reasons, and counts once.
+		{"ibm850", "I am Wilma", "Müller", false},
+		{"ibm850", "I am Jörg", "Müller", false},
+		{"iso-8859-2", "I am Ale\xb9", "Müller", false},
+	} {
+		for _, kind := range []string{"request", "response"} {
+			s := newShop(t, 1)
+			attributes := map[string]string{"datacontenttype": "text/plain; charset=" + test.charset, "unpaired": "true"}
+			s.model.send(kind, "1", time.Now(), test.body, attributes)
+			erase := "erase --yes --max-delete=9 " + test.name
+			if test.isOpaque {
+				clitest.CheckResult(t, s.run(erase), 1, ": 1 body")
+				erase += " --allow-opaque-bodies"
+			}
+			clitest.CheckResult(t, s.run(erase), 0)
+		}
+	}
+}

@@ -108,14 +108,20 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows
 	if err != nil {
 		return 0, err
 	}
-	for isLLM, rows := range map[bool]rowset.Selection{true: llmRows, false: rows.Without(llmRows)} {
-		for _, column := range bodyColumns {
-			isRequest := strings.HasPrefix(column.Name, "request")
+	for _, column := range bodyColumns {
+		undecodable, err := findUnknownCharsets(ctx, set, column, rows)
+		if err != nil {
+			return 0, err
+		}
+		count += len(undecodable)
+
+		isRequest := strings.HasPrefix(column.Name, "request")
+		for isLLM, rows := range map[bool]rowset.Selection{true: llmRows, false: rows.Without(llmRows)} {
 			isOpaque := func(v table.Value) bool {
 				isBinary := !isReadable(v.Text) && !search.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
 				return isBinary || search.HasTokenIDs(v.Text, isLLM)
 			}
-			opaque, err := set.Match(ctx, column, rows, isOpaque)
+			opaque, err := set.Match(ctx, column, rows.Without(undecodable), isOpaque)
 			if err != nil {
 				return 0, err
 			}

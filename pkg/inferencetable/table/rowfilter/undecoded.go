@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/search"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
@@ -58,6 +59,30 @@ func (m *Matcher) FindUndecoded(
 	}
 	slices.Sort(found)
 	return set.Read(ctx, slices.Compact(found), table.ShortColumns)
+}
+
+// findUnknownCharsets returns the rows whose body in a column is in a declared charset that nothing here decodes.
+func findUnknownCharsets(
+	ctx context.Context, set rowset.RowSet, column *table.Column, rows rowset.Selection,
+) (rowset.Selection, error) {
+	side := strings.TrimSuffix(column.Name, "_binary")
+	byType, err := groupByEncoding(ctx, set, table.MustColumn(side+"_type"), rows)
+	if err != nil {
+		return nil, err
+	}
+	delete(byType, formType)
+
+	var found rowset.Selection
+	for contentType, candidates := range byType {
+		isUnknown := func(v table.Value) bool { return bodyparse.HasUnknownCharset(contentType, jsonview.Bytes(v.Text)) }
+		matched, err := set.Match(ctx, column, candidates, isUnknown)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, matched...)
+	}
+	slices.Sort(found)
+	return found, nil
 }
 
 // groupByEncoding returns the rows of each content type that names a form, or a charset other than UTF-8.
