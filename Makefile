@@ -242,9 +242,11 @@ bench: ## Run the benchmarks of one SUITE, such as agent or table. Without SUITE
 	@./hack/bench.sh $(SUITE)
 
 .PHONY: scale
-scale: ## Measure the controller with 10,000 Knative Services on a real API server.
+scale: ## Measure the controller with 10,000 Knative Services on a real API server, and the table's commands on 100,000 rows.
 	@[ -n "$(KUBEBUILDER_ASSETS)" ] || ./hack/cluster.sh build
 	$(call go-test,test/performance/scale) -tags=scale -v -count=1 -timeout=20m
+	$(call go-test,.) -v -count=1 -timeout=30m -run='^TestCommandsAtScale$$' ./pkg/inferencetable/cli/tablecmd \
+	  -scale-rows=100000
 
 ##@ Code generation and releases
 

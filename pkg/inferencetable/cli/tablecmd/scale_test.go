@@ -6,11 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package tablecmd
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -24,10 +26,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
-// scaleRows is far above the number of IDs that one query can take to a server.
-const scaleRows = 100_000
+// The default is above the 10,000 IDs that one query can take to a server. make scale passes 100,000, which takes minutes.
+var scaleRows = flag.Int("scale-rows", 11_000, "number of rows in TestCommandsAtScale")
 
 var allCommands = append(clitest.CLI{score.NewCommand, usage.NewCommand}, cli...)
 
@@ -54,7 +57,7 @@ func (w workload) store(t *testing.T) string {
 	source, start := clitest.NewTable(t), time.Now().Add(-time.Hour)
 	var senders errgroup.Group
 	senders.SetLimit(256)
-	for n := range scaleRows {
+	for n := range *scaleRows {
 		for kind, body := range map[string]string{"request": w.request, "response": w.response} {
 			event := cloudevents.New()
 			event.SetID(fmt.Sprint(kind, n))
@@ -96,14 +99,14 @@ func serveCopy(t *testing.T, dir string) *clitest.Table {
 // With -v, it shows their times.
 func TestCommandsAtScale(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it stores 200,000 rows")
+		t.Skip("it stores two large tables")
 	}
 	dirs := map[workload]string{chats: chats.store(t), predictions: predictions.store(t)}
 
 	t.Chdir(t.TempDir())
 	var review strings.Builder
 	review.WriteString("request_id,correlation_id,grade\n")
-	for n := range scaleRows {
+	for n := range *scaleRows {
 		fmt.Fprintf(&review, "request-%d,exchange-%[1]d,1\n", n)
 	}
 	labels := strings.NewReplacer("correlation_id", "note").Replace(review.String())
@@ -120,6 +123,7 @@ func TestCommandsAtScale(t *testing.T) {
 		fmt.Fprintf(w, chats.response, 0)
 	})
 
+	all, last := format.Count(*scaleRows), strconv.Itoa(*scaleRows-1)
 	const importScores = "score --file review.csv --column grade"
 	for _, test := range []struct {
 		rows workload
@@ -128,24 +132,24 @@ func TestCommandsAtScale(t *testing.T) {
 		status   int
 		want     string
 	}{
-		{chats, []string{"find --limit 0 user_id=42"}, 0, "100,000 of 100,000 requests"},
-		{chats, []string{"find --limit 0 Marisol -o json"}, 0, `"exchange-99999"`},
-		{chats, []string{"find --limit 0 -o csv"}, 0, "exchange-99999"},
+		{chats, []string{"find --limit 0 user_id=42"}, 0, all + " of " + all + " requests"},
+		{chats, []string{"find --limit 0 Marisol -o json"}, 0, `"exchange-` + last + `"`},
+		{chats, []string{"find --limit 0 -o csv"}, 0, "exchange-" + last},
 		{chats, []string{"find --limit 0 -o xlsx"}, 0, "xl/worksheets/"},
-		{chats, []string{"show exchange-50000"}, 0, "parcel 50000"},
+		{chats, []string{"show exchange-" + last}, 0, "parcel " + last},
 		{chats, []string{"usage --by user_id -o csv"}, 0, "42,"},
 		{chats, []string{"usage --compare=v0,v1 component=predictor"}, 0, "v1"},
-		{chats, []string{"export --format chats --output chats.jsonl"}, 0, "100,000"},
-		{chats, []string{"export --format evals --output evals.jsonl"}, 0, "100,000"},
+		{chats, []string{"export --format chats --output chats.jsonl"}, 0, all},
+		{chats, []string{"export --format evals --output evals.jsonl"}, 0, all},
 		// A replay opens a connection for each request, so it sends only more than one query can name.
 		{chats, []string{"replay --concurrency 16 --limit 10000 --to " + model}, 0, "10,000 unchanged"},
-		{predictions, []string{"export --labels labels.csv --output rows.parquet"}, 0, "100,000"},
+		{predictions, []string{"export --labels labels.csv --output rows.parquet"}, 0, all},
 		{predictions, []string{"drift --since 24h --reference reference.csv"}, 1, "income"},
-		{chats, []string{importScores}, 0, "Attached 100,000 of"},
-		{chats, []string{importScores, "erase --yes user_id=42"}, 0, "Erased 100,000 scores"},
-		{chats, []string{"erase --yes user_id=42"}, 0, "Erased 100,000 requests"},
-		{chats, []string{"erase --yes --max-delete 100000 Marisol"}, 0, "Erased 100,000 requests"},
-		{chats, []string{"erase --yes namespace=shop"}, 0, "Erased 100,000 requests"},
+		{chats, []string{importScores}, 0, "Attached " + all + " of"},
+		{chats, []string{importScores, "erase --yes user_id=42"}, 0, "Erased " + all + " scores"},
+		{chats, []string{"erase --yes user_id=42"}, 0, "Erased " + all + " requests"},
+		{chats, []string{"erase --yes Marisol --max-delete " + strconv.Itoa(*scaleRows)}, 0, "Erased " + all + " requests"},
+		{chats, []string{"erase --yes namespace=shop"}, 0, "Erased " + all + " requests"},
 	} {
 		t.Run(strings.Join(test.commands, ", "), func(t *testing.T) {
 			server := serveCopy(t, dirs[test.rows])
