@@ -125,8 +125,8 @@ spec:
                   delivery:
                     description: Delivery configures retries, backoff, the request
                       timeout and the dead letter sink. By default, an event is retried
-                      10 times with exponential backoff starting at 200 ms, and is
-                      then dropped and counted as lost. The format field is not supported.
+                      with exponential backoff starting at 200 ms, for as long as
+                      the buffer has room. The format field is not supported.
                     properties:
                       backoffDelay:
                         description: BackoffDelay is the delay before the first retry,
@@ -187,9 +187,9 @@ spec:
                         type: object
                       retry:
                         description: Retry is the maximum number of retries after
-                          the first attempt, from 0 to 1000. If it is not set, the
-                          limit is 10, and failures do not count while the sink accepts
-                          no events at all.
+                          the first attempt, from 0 to 1000. If it is not set, there
+                          is no limit. With a dead letter sink, it is 10, and failures
+                          in an outage do not count.
                         format: int32
                         type: integer
                       retryAfterMax:
