@@ -24,7 +24,7 @@ const (
 
 // HistoryCutter makes a chat request fit a size limit while it arrives. It removes as few whole messages as it can,
 // beginning with the oldest one after the opening, and never the last one. All other bytes are unchanged, and the
-// result does not depend on when Cut is called. docs/reference/events.md specifies the rule.
+// result does not depend on when Cut is called. docs/reference/bodies.md specifies the rule.
 //
 // The opening is what links a request to its conversation: the messages up to the user's first, the model's answer,
 // and the message that shows where this answer ends. Of [system, user, call, result, call, result], it is the first

@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package media removes pictures, documents and sound from JSON and server-sent events, and keeps the text. It knows no
 // API: media is any long run of base64 within a string. On request, it removes log probabilities too.
-// docs/reference/events.md specifies the rule.
+// docs/reference/bodies.md specifies the rule.
 package media
 
 import (
