@@ -48,7 +48,7 @@ type EventSpec struct {
 	// attribute. The attribute name is the part of the key after the last slash,
 	// lowercased and stripped of characters other than a-z and 0-9; it must match
 	// ^[a-z][a-z0-9]{0,19}$. A pattern such as example.com/* selects all keys with
-	// that prefix. Running sidecars pick up a changed value in about ten seconds.
+	// that prefix. Running sidecars pick up a changed value without a restart.
 	// Limits, shared with metadata: 32 attributes, 1 KiB per value, 4 KiB in total.
 	// Default: none.
 	// +optional
@@ -88,8 +88,8 @@ type EventSpec struct {
 	// MaxPayloadBytes is the maximum size of a body in an event, in bytes. A larger body is sent without its embedded
 	// media, an LLM's log probabilities and a chat's older messages, or not at all, and the attribute "omitted" says
 	// which. Must be between 1 and 16777216, and at most one eighth of the sidecar's memory limit.
-	// Default: max-payload-bytes in the ConfigMap config-agent. Without either, a body of up to 8 MiB is offered whole,
-	// and is shortened to 700 KiB if the sink refuses it.
+	// Default: max-payload-bytes in the ConfigMap config-agent. Without either, a large body is sent whole, and is
+	// shortened if the sink refuses it. See docs/reference/bodies.md for the sizes.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=16777216
