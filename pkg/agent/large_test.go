@@ -61,7 +61,7 @@ func TestLargeBodyIsOfferedWhole(t *testing.T) {
 		option      agenttest.Option
 		largestSize int
 	}{
-		"default":        {bufferOf(128 << 20), agentconfig.MaxOfferedBytes},
+		"default":        {bufferOf(128 << 20), agentconfig.MaxLargeBodyBytes},
 		"small memory":   {bufferOf(8 << 20), 2 << 20},
 		"explicit limit": {fallbackLimit, agentconfig.FallbackPayloadBytes},
 	} {
@@ -141,7 +141,7 @@ func TestRefusedBodyIsLostWithKServeProfile(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, agenttest.WithSettings("profile: kserve", "mode: request"),
 		refuseAbove(kafkaLimitBytes, http.StatusRequestEntityTooLarge, new(atomic.Int32)))
-	for _, size := range []int{2 << 20, 2 << 20, agentconfig.MaxOfferedBytes + 1, kafkaLimitBytes} {
+	for _, size := range []int{2 << 20, 2 << 20, agentconfig.MaxLargeBodyBytes + 1, kafkaLimitBytes} {
 		h.Post(predictPath, tensor(size))
 		h.WaitIdle()
 	}

@@ -193,7 +193,7 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 	}, {
 		name:       "payload limit",
 		isvcPatch:  Logger("maxPayloadBytes: 1000"),
-		wantChange: "{MaxPayloadBytes: 1000, OffersLargeBodies: false}",
+		wantChange: "{MaxPayloadBytes: 1000, AllowsLargeBodies: false}",
 	}, {
 		name:       "streams",
 		isvcPatch:  Logger("streams: frames"),

@@ -18,7 +18,7 @@ import (
 
 // IsLarge reports whether e has a body that exceeds maxPayloadBytes and is sent to the sink all the same.
 func (b *Builder) IsLarge(e *Event) bool {
-	return b.settings.OffersLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
+	return b.settings.AllowsLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
 }
 
 // CanShorten is false for the kserve profile, whose subscribers expect every event to have its whole body.

@@ -24,8 +24,8 @@ const (
 	DefaultPort = 9081
 	// DefaultAdminPort is the default of Config.AdminPort.
 	DefaultAdminPort = 9082
-	// MaxOfferedBytes is the size up to which a body is offered whole if nobody has set Settings.MaxPayloadBytes.
-	MaxOfferedBytes = 8 << 20
+	// MaxLargeBodyBytes is the size up to which a body is sent whole if nobody has set Settings.MaxPayloadBytes.
+	MaxLargeBodyBytes = 8 << 20
 	// FallbackPayloadBytes is the size to which it is shortened if that fails. It fits into Kafka's 1 MiB.
 	FallbackPayloadBytes = 700 << 10
 
@@ -204,7 +204,7 @@ func (c Config) SettingsFor(dynamic *Settings) Settings {
 	settings.Service = cmp.Or(settings.Service, defaultEventSource)
 	settings.Payload = cmp.Or(settings.Payload, PayloadAll)
 	if settings.MaxPayloadBytes == 0 {
-		settings.MaxPayloadBytes, settings.OffersLargeBodies = FallbackPayloadBytes, true
+		settings.MaxPayloadBytes, settings.AllowsLargeBodies = FallbackPayloadBytes, true
 	}
 	if settings.Sink.URL == "" {
 		settings.Off = true

@@ -83,9 +83,9 @@ type Settings struct {
 	RedactSources RedactSources `yaml:"redactSources,omitempty" url:"no"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to FallbackPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
-	// OffersLargeBodies is set along with that default. A large body, which exceeds MaxPayloadBytes but not
-	// MaxOfferedBytes, then stays whole unless the sink refuses it or memory is short.
-	OffersLargeBodies bool `yaml:"-"`
+	// AllowsLargeBodies is set along with that default. A large body, which exceeds MaxPayloadBytes but not
+	// MaxLargeBodyBytes, then stays whole unless the sink refuses it or memory is short.
+	AllowsLargeBodies bool `yaml:"-"`
 	// Sampling logs only a fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty" url:"yes"`
 	// Streams selects how a streaming response is logged. Defaults to StreamMerged.
@@ -211,8 +211,8 @@ func (s Settings) Marshal() []byte {
 
 // LargestBody returns the size of the largest body that an event may have.
 func (s *Settings) LargestBody() int64 {
-	if s.OffersLargeBodies && s.Payload == PayloadAll {
-		return MaxOfferedBytes
+	if s.AllowsLargeBodies && s.Payload == PayloadAll {
+		return MaxLargeBodyBytes
 	}
 	return s.MaxPayloadBytes
 }

@@ -36,8 +36,8 @@ func (b *bodyBuffer) outgrowsLimit(chunk []byte) bool {
 	return isRaisable && max(b.contentLength, b.Size+int64(len(chunk))) > b.maxBytes
 }
 
-// offerWhole raises maxBytes for a large body. Once that fails, the body is shortened or omitted as under any limit.
-func (b *bodyBuffer) offerWhole(chunk []byte) {
+// raiseLimit raises maxBytes for a large body. Once that fails, the body is shortened or omitted as under any limit.
+func (b *bodyBuffer) raiseLimit(chunk []byte) {
 	if !b.outgrowsLimit(chunk) {
 		return
 	}
@@ -62,9 +62,9 @@ func (b *bodyBuffer) offerWhole(chunk []byte) {
 	b.isLimitFinal = false
 }
 
-// offerResponseLocked is offerWhole for the response, unless its capture serves only a failure that is unlikely: the
-// exchange is not sampled, or the event will have the merged form of a stream.
-func (x *exchange) offerResponseLocked(chunk []byte) {
+// raiseResponseLimitLocked is raiseLimit for the response, unless its capture serves only a failure that is unlikely:
+// the exchange is not sampled, or the event will have the merged form of a stream.
+func (x *exchange) raiseResponseLimitLocked(chunk []byte) {
 	body, stream := &x.responseBody, x.responseDecoder.stream
 	if !body.outgrowsLimit(chunk) {
 		return
@@ -74,13 +74,13 @@ func (x *exchange) offerResponseLocked(chunk []byte) {
 	if isUnsampledSuccess || (isMerged && stream.Metadata().IsStream) {
 		body.isLimitFinal = true
 	}
-	body.offerWhole(chunk)
+	body.raiseLimit(chunk)
 }
 
 // limitMergedResponseLocked shortens a large merged response when there is no more room for it.
 func (x *exchange) limitMergedResponseLocked() {
 	stream := x.responseDecoder.stream
-	if x.config.OffersLargeBodies && stream.MemoryBytes() > x.config.MaxPayloadBytes {
+	if x.config.AllowsLargeBodies && stream.MemoryBytes() > x.config.MaxPayloadBytes {
 		limit := x.recorder.largestBody(x.config)
 		if x.recorder.roomForLargeBody() <= 0 {
 			limit = x.config.MaxPayloadBytes
