@@ -117,25 +117,25 @@ func (b *Builder) decompressInto(stream *payload.Stream, body *Body) bool {
 }
 
 // copyToStream writes data to stream, and reserves memory as the stream grows. It returns false if memory runs out.
-// heldBytes is the memory that the caller already uses, which must stay reserved.
-func copyToStream(stream *payload.Stream, data []byte, body *Body, heldBytes int64) bool {
+// usedBytes is the memory that the caller already uses, which must stay reserved.
+func copyToStream(stream *payload.Stream, data []byte, body *Body, usedBytes int64) bool {
 	for chunk := range slices.Chunk(data, streamChunkBytes) {
 		stream.Write(chunk)
-		if !reserveForStream(stream, body, heldBytes) {
+		if !reserveForStream(stream, body, usedBytes) {
 			return false
 		}
 	}
 	return true
 }
 
-// reserveForStream reserves memory for stream plus heldBytes, and reports whether it succeeded. If memory is short, it
+// reserveForStream reserves memory for stream plus usedBytes, and reports whether it succeeded. If memory is short, it
 // discards the stream's merged response and tries again.
-func reserveForStream(stream *payload.Stream, body *Body, heldBytes int64) bool {
-	if body.reserve(heldBytes + stream.MemoryBytes()) {
+func reserveForStream(stream *payload.Stream, body *Body, usedBytes int64) bool {
+	if body.reserve(usedBytes + stream.MemoryBytes()) {
 		return true
 	}
 	stream.DiscardMerged()
-	return body.reserve(heldBytes + stream.MemoryBytes())
+	return body.reserve(usedBytes + stream.MemoryBytes())
 }
 
 // applyStreamFormat decides how the event carries a successful streamed response. It uses the merged JSON response if
@@ -177,16 +177,16 @@ func (c *content) merge(response *Response) (merged []byte, ok bool) {
 		return nil, false
 	}
 
-	heldBytes := c.decompressedBytes(&response.Body)
+	usedBytes := c.decompressedBytes(&response.Body)
 	if response.Stream == nil {
-		heldBytes += c.stream.MemoryBytes()
+		usedBytes += c.stream.MemoryBytes()
 	}
 	// Reserve memory for the merged JSON, which is normally smaller than the decoder's state.
-	if !response.reserve(heldBytes + c.stream.MemoryBytes()) {
+	if !response.reserve(usedBytes + c.stream.MemoryBytes()) {
 		return nil, false
 	}
 	merged, err := c.stream.Merged()
-	return merged, err == nil && response.reserve(heldBytes+int64(cap(merged)))
+	return merged, err == nil && response.reserve(usedBytes+int64(cap(merged)))
 }
 
 // decompressedBytes returns the memory that c.data takes in addition to the captured body.

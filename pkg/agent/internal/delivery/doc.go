@@ -30,7 +30,7 @@ SPDX-License-Identifier: Apache-2.0
 // The policy:
 //
 //  1. No response, 5xx, 404, 408, 409 and 429 are retried. So are 401 and 403 without a dead letter sink (result.go).
-//  2. A sink that is unreachable, refuses the sender or asks for a pause opens the circuit breaker, which holds back all
+//  2. A sink that is unreachable, refuses the sender or asks for a pause opens the circuit breaker, which delays all
 //     events (breaker.go). With delivery.retry and no dead letter sink, any retryable failure does.
 //  3. Otherwise each event gets a prompt first attempt. Events wait in lanes by type and size, which share a concurrency
 //     that overload lowers. A lane that keeps failing throttles only its own retries (lane.go, queue.go).

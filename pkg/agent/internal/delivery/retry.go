@@ -68,7 +68,7 @@ func newRetryPolicy(delivery agentconfig.Delivery) retryPolicy {
 	policy.countAllFailures = true
 	policy.savesRetries = delivery.DeadLetterSink == nil
 	if delivery.DeadLetterSink != nil {
-		// During an outage, most retries are held back. Dead-letter an event after the time that its
+		// During an outage, most retries are throttled. Dead-letter an event after the time that its
 		// retries would have taken.
 		policy.maxAge = max(policy.totalBackoff(), maxAgeFloor)
 	}
