@@ -38,7 +38,7 @@ SPDX-License-Identifier: Apache-2.0
 //     has delivery.retry retries, or else ten if there is a dead letter sink, or else no limit (retry.go).
 //  5. An event that keeps failing while the sink accepts others gives way when room is short, or after a day (room.go).
 //  6. With delivery.retry and a dead letter sink, an event waits in an outage only as long as its retries would have
-//     taken. Spooled and large events are then offered instead of given up (offers.go).
+//     taken. Events that are spooled, or may be too large, are then offered instead of given up (offers.go).
 //  7. An event that proves too large is shortened, then dead-lettered, and then sent without its data (ladder.go).
 //  8. An event that keeps getting 5xx while the sink accepts others is also tried in structured mode (fallback.go).
 //  9. A refused event is settled ten seconds after the sink has accepted a later event. When memory is full, refused

@@ -17,6 +17,9 @@ import (
 // An event that is too large descends a ladder of forms: whole, shortened, dead letter, without data. It skips the steps
 // that it does not have. Only a large event can be shortened, and in the kserve profile only the dead letter is left.
 //
+// "Large" is a body above the default maxPayloadBytes: see event.Builder.IsLarge. "Too large" is a destination's
+// verdict, and can apply to any size.
+//
 // Each step needs proof. A 413 is one, but most sinks refuse a size as they fail in an outage. So an event that keeps
 // failing gets a trial: ever smaller copies follow its failure at once, and if one is accepted, the event follows again.
 //
