@@ -15,7 +15,7 @@ SPDX-License-Identifier: Apache-2.0
 //   - completeness describes missing events.
 //   - erasure finds the rows that are linked to an erasure's matches, and tells each server to delete them.
 //   - membudget divides a server's memory among requests and caches.
-//   - store joins the interfaces into a whole table, and storetest tests their implementations.
+//   - wholetable joins the interfaces into a whole table, and storetest tests their implementations.
 //
 // None of them knows a backend. Of the neighboring folders, storage implements the interfaces, server serves them over
 // HTTP, and analysis reads them. See docs/table/architecture.md.
