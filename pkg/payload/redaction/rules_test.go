@@ -69,6 +69,31 @@ func TestDefaultMasking(t *testing.T) {
 	)
 }
 
+// No other field of these bodies makes the fast check admit them.
+func TestDefaultMaskingFindsALoneCredential(t *testing.T) {
+	checkSamples(t, newRedactor(t),
+		`{"user":{"0":"ada","1":"bob"},"password":{"0":"«x»","1":"«y»"}}`,
+		`{"content":"{\"password\": {\n \"0\": \"«x»\"}}"}`,
+		`{"columns":["size in \"","dir\\","password"],"data":[["a","b","«x»"]]}`,
+		`{"content":"[[\"a\\\"\",\"password\"],[\"b\",\"«x»\"]]"}`,
+		`["{\"columns\":[\"password\"],\"data\":[[\"«x»\"]]}","b"]`,
+		`{"name":"The \"admin\" password","value":"«x»"}`,
+		`{"extra_headers":[{"name":"Authorization","value":"«x»"}]}`,
+
+		`{"headers":{},"password":{"type":"string","0":"x"}}`,
+	)
+}
+
+func TestBinaryFeatureOfATableIsNoCredential(t *testing.T) {
+	checkSamples(t, newRedactor(t), "age,has_password,password\n41,1,«1234»\n52,0.0,«10»\n")
+	checkSamples(t, newRedactor(t, redaction.Rules{Fields: []string{"password"}}), "age,has_password\n41,«1»\n")
+}
+
+func TestFenceThatBeginsWithAWideSpace(t *testing.T) {
+	checkSamples(t, newRedactor(t, redaction.Rules{Values: []string{"email"}}),
+		"```\n\u3000あて先：«ada@example.com→<EMAIL_ADDRESS>»\n```")
+}
+
 func TestRuleSparesNothing(t *testing.T) {
 	for _, rules := range []redaction.Rules{{Fields: []string{"password"}}, {Values: []string{"secret"}}} {
 		checkSamples(t, newRedactor(t, rules), `{"has_password":"«yes»","I forgot my password":"«account»"}`)
@@ -90,6 +115,7 @@ func TestFormsOfValues(t *testing.T) {
 		`["{\"ssn\":\"«219099999→<US_SSN>»\"}","{\"a\":1,\"ssn\":\"«219099999→<US_SSN>»\"}"]`,
 		"See:\ncard,visa\nssn,«219099999→<US_SSN>»\nphone,«4155550132"+phone,
 		"| Field | Value |\n|---|---|\n| Salary | none |\n| City | Ulm |\n",
+		"12 34 56 78 90 12 «415-555-0132"+phone+" 7 8 «+49 30 1234567"+phone,
 		"order,phone\n7301550132,«4155550132"+phone+"\n",
 
 		"Authorization: Basic «dXNlcjpwdw=="+secret+"\nAccept: a",
@@ -105,6 +131,7 @@ func TestFormsOfValues(t *testing.T) {
 	for _, prefix := range []string{"AQ.Ab8", "xai-", "gsk_", "nvapi-", "pplx-", "ABSK", "bedrock-api-key-"} {
 		checkSamples(t, redactor, "It fails with «"+prefix+random+secret+".")
 	}
+	checkSamples(t, redactor, "It fails with «xai-Zq7_"+random+secret+".")
 	checkSamples(t, redactor, "It fails with «dapi"+strings.Repeat("0a1b", 8)+"-2"+secret+".")
 }
 
