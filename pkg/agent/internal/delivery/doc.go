@@ -30,7 +30,7 @@ SPDX-License-Identifier: Apache-2.0
 // The policy:
 //
 //  1. No response, 5xx, 404, 408, 409 and 429 are retried. So are 401 and 403 without a dead letter sink (result.go).
-//  2. A sink that is unreachable, refuses the sender or asks for a pause opens the circuit breaker, which holds back all
+//  2. A sink that is unreachable, refuses the sender or asks for a pause opens the circuit breaker, which delays all
 //     events (breaker.go). With delivery.retry and no dead letter sink, any retryable failure does.
 //  3. Otherwise each event gets a prompt first attempt. Events wait in lanes by type and size, which share a concurrency
 //     that overload lowers. A lane that keeps failing throttles only its own retries (lane.go, queue.go).
@@ -38,7 +38,7 @@ SPDX-License-Identifier: Apache-2.0
 //     has delivery.retry retries, or else ten if there is a dead letter sink, or else no limit (retry.go).
 //  5. An event that keeps failing while the sink accepts others gives way when room is short, or after a day (room.go).
 //  6. With delivery.retry and a dead letter sink, an event waits in an outage only as long as its retries would have
-//     taken. Spooled and large events are then offered instead of given up (offers.go).
+//     taken. Events that are spooled, or may be too large, are then offered instead of given up (offers.go).
 //  7. An event that proves too large is shortened, then dead-lettered, and then sent without its data (ladder.go).
 //  8. An event that keeps getting 5xx while the sink accepts others is also tried in structured mode (fallback.go).
 //  9. A refused event is settled ten seconds after the sink has accepted a later event. When memory is full, refused
