@@ -79,6 +79,9 @@ type Pair struct {
 	service string
 	// silence describes the side that has stopped logging requests. It is nil if neither has, or the verdict is Worse.
 	silence *silence
+	// quietSince is the last request of a candidate that has stopped after its baseline, and so cannot pass. The verdict
+	// stands, because the service may only be idle.
+	quietSince time.Time
 	// mayBeChance is true if the verdict Worse would not survive a correction for the pairs of all services.
 	mayBeChance bool
 	// isPast is true for a finished rollout in which the candidate was not worse. The gate ignores such a pair.
@@ -336,6 +339,8 @@ func (c *Comparison) newPair(
 			pair.Verdict = Silent
 		} else if pair.Period.IsSequential {
 			pair.Verdict = TooFewRequests
+		} else if pair.silence != nil && c.hasFallenQuiet(m.candidate) {
+			pair.quietSince = m.candidate.lastRequest.In(c.Report.Zone())
 		}
 	}
 	if !c.hasUnknownAPI && candidate.totals.Logged > 0 {
@@ -344,7 +349,9 @@ func (c *Comparison) newPair(
 		}
 	}
 	pair.Summary = c.summarize(pair)
-	if (pair.Verdict == Better || pair.Verdict == NoDifference) && c.sessions == 0 {
+	if !pair.quietSince.IsZero() {
+		pair.Summary += fmt.Sprintf(" It cannot pass, because %s.", pair.describeQuiet())
+	} else if (pair.Verdict == Better || pair.Verdict == NoDifference) && c.sessions == 0 {
 		pair.RuledOut = pair.describeTolerances()
 	}
 	return pair, nil

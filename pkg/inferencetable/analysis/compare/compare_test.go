@@ -328,6 +328,15 @@ func TestGateNeedsBothSides(t *testing.T) {
 			`"shop-2" has logged no request since 2026-11-02 12:04:59 UTC, while "shop-1" has logged 600`,
 		},
 		"the baseline has stopped": {[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, pass},
+		"the canary has died after the baseline": {
+			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 840, 0, 840)}, "has stopped after its baseline",
+		},
+		"the promoted canary's events are late": {
+			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 842, 0, 842)}, pass,
+		},
+		"a promoted canary with little traffic pauses": {
+			[]rowset.Rows{steady("shop-1", 200, 0, 600), steady("shop-2", 200, 0, 600), steady("shop-2", 45, 600, 842)}, pass,
+		},
 		"the baseline has stopped too soon": {
 			[]rowset.Rows{steady("shop-1", 30, 0, 30), steady("shop-2", 900, 0, 900)}, "too few requests ran side by side",
 		},

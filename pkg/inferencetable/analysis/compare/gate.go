@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -54,6 +55,11 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
 		return false, c.Pairs[0].missingEvidence()
 	}
+	for _, pair := range c.Pairs {
+		if !pair.quietSince.IsZero() && !pair.isPast {
+			return false, fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", pair.describeQuiet())
+		}
+	}
 	// Unless the user named the sides or Revision numbers show which is newer, the baseline may really be the canary. The
 	// verdict "better" would then mean that the canary is worse.
 	for _, pair := range c.Pairs {
@@ -95,6 +101,11 @@ func (p Pair) missingEvidence() error {
 		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
 			p.Candidate.Value, p.Baseline.Value)
 	}
+}
+
+func (p Pair) describeQuiet() string {
+	return fmt.Sprintf("%q has stopped after its baseline, with its last request at %s",
+		p.Candidate.Value, format.Time(p.quietSince))
 }
 
 // hasLatestRevision reports whether Knative's numbers, as in shop-00002, show that the candidate is the latest Revision

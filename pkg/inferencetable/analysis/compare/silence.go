@@ -23,6 +23,8 @@ const (
 	minMissedRequests = 20
 	// minSilence is the shortest gap in a side's requests that counts as silence. A shorter gap may be a delivery delay.
 	minSilence = 10 * time.Second
+	// minLoneSilence replaces minSilence if no other side shows that events still arrive.
+	minLoneSilence = time.Minute
 	// silenceLookback is how long before the period a side's last request is searched for.
 	silenceLookback = 24 * time.Hour
 )
@@ -127,6 +129,14 @@ func (c *Comparison) findReplacement(ctx context.Context, querier table.Querier,
 		}
 	}
 	return nil, nil
+}
+
+// hasFallenQuiet reports whether a side that served alone has since missed [minMissedRequests] at its own rate. Nothing
+// shows whether its pods or its clients are gone.
+func (c *Comparison) hasFallenQuiet(s *Side) bool {
+	end := slices.MinFunc([]time.Time{c.now, c.queryEnd()}, time.Time.Compare)
+	meanInterval := s.lastRequest.Sub(s.firstRequest) / time.Duration(max(s.whole.Logged-1, 1))
+	return end.Sub(s.lastRequest) >= max(minLoneSilence, minMissedRequests*meanInterval)
 }
 
 // findLastRequest returns the time of the latest readable exchange, or else the zero time.
