@@ -13,7 +13,10 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -92,10 +95,11 @@ func (r *reportBuilder) chooseRoutes(ctx context.Context, querier table.Querier)
 		return err
 	}
 	for _, tally := range tallies {
-		if tally.Repeats == tally.Total {
-			r.leftOut = append(r.leftOut, tally.Route)
-		} else {
+		if tally.IsPartial() {
 			r.hops.partial = append(r.hops.partial, tally)
+		} else {
+			r.leftOut = append(r.leftOut, tally.Route)
+			r.unforwarded = append(r.unforwarded, tally.Unforwarded...)
 		}
 	}
 	if len(r.leftOut) > 0 && len(r.hops.partial) == 0 {
@@ -106,6 +110,44 @@ func (r *reportBuilder) chooseRoutes(ctx context.Context, querier table.Querier)
 
 func (q Query) leavesOut(origin hop.Origin, model string) bool {
 	return slices.ContainsFunc(q.leftOut, func(route hop.Route) bool { return route.Includes(origin, model) })
+}
+
+// addUnforwarded adds the rows of [Query.unforwarded] that a part of the period has. No filter selects them, so they
+// are aggregated here. Their scores are in the total already: see [reportBuilder.omitGroup].
+func (r *reportBuilder) addUnforwarded(ctx context.Context, part table.Filter) error {
+	if len(r.unforwarded) == 0 {
+		return nil
+	}
+	// The rows lack their texts, which the table has matched already.
+	matcher, err := rowfilter.Compile(part.WithoutTexts())
+	if err != nil {
+		return err
+	}
+	rows := slices.DeleteFunc(slices.Clone(r.unforwarded), func(x *table.Exchange) bool { return !matcher.Matches(x) })
+	if len(rows) == 0 {
+		return nil
+	}
+
+	query := r.aggregation(part)
+	aggregator, err := groupby.NewAggregator(query)
+	if err != nil {
+		return err
+	}
+	partial, err := aggregator.Aggregate(ctx, rows, rowset.AllRows(rows))
+	if err != nil {
+		return err
+	}
+	result := partial.Result()
+	if len(result.Others) > 0 {
+		return errTooManyRows
+	}
+	for _, group := range result.Groups {
+		group.Sums = append(group.Sums, make([]table.Sum, len(r.scores))...)
+		if err := r.addGroup(query, group); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // omitGroup records a group that is left out. Its scores stay in the total, because no inner hop repeats them.
@@ -210,6 +252,10 @@ func (r *Report) describeOmissions() []string {
 	}
 	names := strutil.JoinFirst(routes, maxNamedRoutes)
 	warnings := []string{"Left out, because an inner hop has logged each of their requests: " + names + "."}
+	if len(r.unforwarded) > 0 {
+		warnings[0] += fmt.Sprintf(" The report keeps %s of theirs that reached no inner hop.",
+			strutil.Count(len(r.unforwarded), "failed or pending request"))
+	}
 	if r.omissions.hasScores {
 		warnings[0] += " Their scores count only in the total."
 	}

@@ -70,6 +70,77 @@ func TestTotalCountsEachRequestOnce(t *testing.T) {
 	}
 }
 
+// The promise: if the hops pass on request IDs, failed and pending requests cost no total, wherever they end.
+func TestUnansweredRequestsCountOnce(t *testing.T) {
+	routes := []string{
+		"llama edge/gateway/ a/llama/", "qwen edge/gateway/ a/router/ a/qwen/", "iris a/iris/transformer a/iris/predictor",
+		"llama a/llama/", "gpt edge/gateway/", "iris a/iris/predictor",
+	}
+	random := rand.New(rand.NewPCG(3, 4))
+	for range 50 {
+		var rows rowset.Rows
+		var failures int64
+		const requests = 20
+		for i := range requests {
+			hops := addRequest(nil, 10*i, routes[random.IntN(len(routes))])
+			if i < len(routes) {
+				hops = addRequest(nil, 10*i, routes[i])
+			} else if outcome := random.IntN(3); outcome > 0 {
+				hops = hops[:1+random.IntN(len(hops))]
+				for _, x := range hops {
+					x.ResponseID, x.Failed, x.Status = "", new(true), 500
+					if outcome == 2 {
+						x.Failed, x.Status, x.DurationMS = nil, 0, nil
+					}
+				}
+				if outcome == 1 && hops[0].Service == "gateway" && random.IntN(3) == 0 {
+					hops[0].Model = "mistyped"
+				}
+				failures += int64(outcome % 2)
+			}
+			for _, x := range hops {
+				x.RequestID = fmt.Sprint("request-", i)
+			}
+			rows = append(rows, hops...)
+		}
+
+		q := usage.Query{By: []string{"model"}, CountsOnce: true, SeparatesEmptyBodies: true}
+		q.Filter.Since, q.Filter.Until = start, start.Add(time.Hour)
+		timeline := q
+		timeline.Step = table.Day
+		report, err := usage.NewReportWithTimeline(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), q, timeline)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, total := range []usage.Totals{report.Total, report.Timeline.Total} {
+			if !report.HasTotal() || total.Requests != requests || total.Failures != failures {
+				t.Fatalf("got %d requests, %d failures and %q, want %d and %d",
+					total.Requests, total.Failures, report.Warnings(), requests, failures)
+			}
+		}
+		assertRowsMatchTheirFilters(t, report, rows)
+	}
+}
+
+func TestMissingLinkLeavesNoTotal(t *testing.T) {
+	// Without request IDs, the gateway's failure may be the model's.
+	failing := addRequest(addRequest(nil, 0, "llama a/gateway/ a/llama/"), 10, "llama a/gateway/ a/llama/")
+	for i, x := range failing[2:] {
+		x.ResponseID, x.RequestID, x.Failed, x.Status = "", fmt.Sprint("own-", i), new(true), 500
+	}
+	// The direct request makes up for the cached answer in the counts.
+	cached := addRequest(nil, 0, "iris a/iris/transformer a/iris/predictor")
+	cached = addRequest(addRequest(cached, 10, "iris a/iris/transformer"), 20, "iris a/iris/predictor")
+	for i, x := range cached {
+		x.RequestID = fmt.Sprint("request-", max(i, 1))
+	}
+	for name, rows := range map[string]rowset.Rows{"failing": failing, "cached": cached} {
+		if report := mustReport(t, rows, usage.Query{CountsOnce: true}); report.HasTotal() {
+			t.Errorf("%s: got a total of %d requests, want none", name, report.Total.Requests)
+		}
+	}
+}
+
 func assertRowsMatchTheirFilters(t *testing.T, report *usage.Report, rows rowset.Rows) {
 	t.Helper()
 	for _, row := range report.Rows {

@@ -50,7 +50,7 @@ func (r *reportBuilder) repeat(
 	next, err := newReportBuilder(query)
 	if err == nil && r.timeline != nil {
 		timeline := r.timeline.Query
-		timeline.By, timeline.leftOut = by, r.leftOut
+		timeline.By, timeline.leftOut, timeline.unforwarded = by, r.leftOut, r.unforwarded
 		next.timeline, err = newReportBuilder(timeline)
 	}
 	if err != nil {

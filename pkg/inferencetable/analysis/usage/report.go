@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
 // detailFields are added to [Query.By] when the table is aggregated, so that all requests in a group share their price,
@@ -54,6 +55,8 @@ type Query struct {
 
 	// leftOut is what CountsOnce has found. A copy of a report's query leaves out the same routes.
 	leftOut []hop.Route
+	// unforwarded has the rows of those routes that count nevertheless: see [hop.Tally.Unforwarded].
+	unforwarded rowset.Rows
 }
 
 // Report is the usage in a period, together with what it is known to lack.
@@ -287,6 +290,14 @@ func (r *reportBuilder) addPeriods(ctx context.Context, querier table.Querier) e
 			if err := r.addPeriod(ctx, querier, part); err != nil {
 				return err
 			}
+			if err := r.addUnforwarded(ctx, part); err != nil {
+				return err
+			}
+			if r.timeline != nil && part.Until.After(r.timeline.Filter.Since) {
+				if err := r.timeline.addUnforwarded(ctx, part); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	return nil
@@ -435,45 +446,49 @@ func halve(ctx context.Context, querier table.Querier, period table.Filter) (fir
 
 func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Group) error {
 	for _, group := range groups {
-		origin := newOrigin(query, group)
-		values := group.Values[:len(r.By)]
-		if r.leavesOut(origin, groupValue(query, group, "model")) {
-			r.omitGroup(values, newTotals(group, "", "", r.scores, Price{}))
-			continue
+		if r.leavesOut(newOrigin(query, group), groupValue(query, group, "model")) {
+			r.omitGroup(group.Values[:len(r.By)], newTotals(group, "", "", r.scores, Price{}))
+		} else if err := r.addGroup(query, group); err != nil {
+			return err
 		}
-		totals := r.priceGroup(query, group)
-		r.Total.Add(totals)
-		r.origins[origin] += totals.Requests
-		r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
-		r.hasEmptyBodies = r.hasEmptyBodies || (r.SeparatesEmptyBodies && hasEmptyBodies(group))
+	}
+	return nil
+}
 
-		key := newRowKey(values, group.Start, r.Step != "")
-		if r.KeepsLargest {
-			if err := r.sizes.add(key.id(), totals); err != nil {
-				return err
-			}
+func (r *reportBuilder) addGroup(query table.AggregateQuery, group table.Group) error {
+	origin, values := newOrigin(query, group), group.Values[:len(r.By)]
+	totals := r.priceGroup(query, group)
+	r.Total.Add(totals)
+	r.origins[origin] += totals.Requests
+	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
+	r.hasEmptyBodies = r.hasEmptyBodies || (r.SeparatesEmptyBodies && hasEmptyBodies(group))
+
+	key := newRowKey(values, group.Start, r.Step != "")
+	if r.KeepsLargest {
+		if err := r.sizes.add(key.id(), totals); err != nil {
+			return err
 		}
-		if _, exists := r.rowIndexes[key]; !exists {
-			isFull := len(r.Rows) == table.MaxGroups
-			if isFull && !r.KeepsLargest {
-				return errTooManyRows
-			}
-			if isFull || (r.keptRows != nil && !r.keptRows[key.id()]) {
-				continue
-			}
-			row := Row{Values: values}
-			if r.Step != "" {
-				row.Start = group.Start.Time().In(r.zone)
-			}
-			r.rowIndexes[key] = len(r.Rows)
-			r.Rows = append(r.Rows, row)
+	}
+	if _, exists := r.rowIndexes[key]; !exists {
+		isFull := len(r.Rows) == table.MaxGroups
+		if isFull && !r.KeepsLargest {
+			return errTooManyRows
 		}
-		row := &r.Rows[r.rowIndexes[key]]
-		row.Add(totals)
-		row.Last = max(row.Last, group.Last)
-		if len(r.leftOut) > 0 && !slices.Contains(row.origins, origin) {
-			row.origins = append(row.origins, origin)
+		if isFull || (r.keptRows != nil && !r.keptRows[key.id()]) {
+			return nil
 		}
+		row := Row{Values: values}
+		if r.Step != "" {
+			row.Start = group.Start.Time().In(r.zone)
+		}
+		r.rowIndexes[key] = len(r.Rows)
+		r.Rows = append(r.Rows, row)
+	}
+	row := &r.Rows[r.rowIndexes[key]]
+	row.Add(totals)
+	row.Last = max(row.Last, group.Last)
+	if len(r.leftOut) > 0 && !slices.Contains(row.origins, origin) {
+		row.origins = append(row.origins, origin)
 	}
 	return nil
 }

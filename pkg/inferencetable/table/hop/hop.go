@@ -141,9 +141,17 @@ func plausibleFits(x *table.Exchange, fitting map[Ref][]*table.Exchange) []*tabl
 // components. One's time span must enclose the other's, within [maxSkew], unless the earlier request timed out or was
 // abandoned. A row without a duration counts as an instant.
 func Fit(a, b *table.Exchange) bool {
-	isRequestID := func(id string) bool { return id != "" && (id == b.RequestID || id == b.ClientRequestID) }
-	sharesID := isRequestID(a.RequestID) || isRequestID(a.ClientRequestID) || isSameResponse(a, b)
+	sharesID := sharesRequestID(a, b) || isSameResponse(a, b)
 	return sharesID && NewOrigin(a) != NewOrigin(b) && (isNested(a, b) || outlives(a, b) || outlives(b, a))
+}
+
+func sharesRequestID(a, b *table.Exchange) bool {
+	isRequestID := func(id string) bool { return id != "" && (id == b.RequestID || id == b.ClientRequestID) }
+	return isRequestID(a.RequestID) || isRequestID(a.ClientRequestID)
+}
+
+func hasRequestID(x *table.Exchange) bool {
+	return x.RequestID != "" || x.ClientRequestID != ""
 }
 
 // isSameResponse reports whether two rows share a response ID. A short ID also requires known, equal token counts.

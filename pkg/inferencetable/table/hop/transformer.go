@@ -62,39 +62,73 @@ type outcomes struct {
 }
 
 // tallyTransformers compares each transformer with its predictor by their numbers of requests, which needs no link. A
-// transformer with more requests, or more failures, has answered some by itself.
-func tallyTransformers(
-	ctx context.Context, querier table.Querier, filter table.Filter, transformers []Origin,
-) ([]Tally, error) {
-	if len(transformers) == 0 {
+// transformer with more requests, or more failures, has answered some by itself. Direct requests to the predictor can
+// hide that, so links count too, where there are any.
+func (l routeLinker) tallyTransformers(ctx context.Context, filter table.Filter) ([]Tally, error) {
+	if len(l.transformers) == 0 {
 		return nil, nil
 	}
+	querier := l.finder.Querier
+	// Polls and health checks are not passed on.
+	filter = filter.Without("request_bytes", "0")
 	outer, err := countOutcomes(ctx, querier, filter)
 	if err != nil {
 		return nil, err
 	}
 	// The last requests of the period reach the predictor after its end.
+	longer := filter
 	if !filter.Until.IsZero() {
-		filter.Until = filter.Until.Add(maxSkew)
+		longer.Until = filter.Until.Add(maxSkew)
 	}
-	inner, err := countOutcomes(ctx, querier, filter)
+	inner, err := countOutcomes(ctx, querier, longer)
 	if err != nil {
 		return nil, err
 	}
 
 	var tallies []Tally
-	for _, transformer := range transformers {
+	for _, transformer := range l.transformers {
 		own, passed := outer[transformer], inner[transformer.predictor()]
-		excess := max(own.all.excessOver(passed.all), own.failed.excessOver(passed.failed))
-		route := Route{Origin: transformer, IsTransformer: true}
-		tallies = append(tallies, Tally{Route: route, Total: own.all.requests, Repeats: own.all.requests - excess})
+		var linked Tally
+		// After sampling, a missing link says nothing.
+		if own.all.variance+passed.all.variance == 0 {
+			if linked, err = l.linkTransformer(ctx, filter, transformer); err != nil {
+				return nil, err
+			}
+		}
+		tally := Tally{Route: Route{Origin: transformer, IsTransformer: true}, Total: own.all.requests}
+		tally.Unforwarded = linked.Unforwarded
+		for _, x := range tally.Unforwarded {
+			own.all.requests--
+			if x.Failed != nil {
+				own.failed.requests--
+			}
+		}
+		unlinked := linked.Total - linked.Repeats - int64(len(linked.Unforwarded))
+		tally.Repeats = own.all.requests - max(own.all.excessOver(passed.all), own.failed.excessOver(passed.failed), unlinked)
+		tallies = append(tallies, tally)
 	}
 	return tallies, nil
 }
 
+// linkTransformer tallies a transformer's rows that have a request ID. The tally is empty if it passes on no ID.
+func (l routeLinker) linkTransformer(ctx context.Context, filter table.Filter, transformer Origin) (Tally, error) {
+	filter = transformer.restrict(filter)
+	if len(filter.Where["request_id"]) == 0 {
+		filter = filter.With("request_id", table.AnyValue)
+	}
+	count, err := table.Count(ctx, l.finder.Querier, filter)
+	if err != nil || count.Exchanges == 0 {
+		return Tally{}, err
+	}
+	isWanted := func(route Route) bool { return route.Origin == transformer }
+	tallies, err := l.tally(ctx, filter, int64(count.Exchanges), isWanted)
+	if err != nil || len(tallies) == 0 {
+		return Tally{}, err
+	}
+	return tallies[0], nil
+}
+
 func countOutcomes(ctx context.Context, querier table.Querier, filter table.Filter) (map[Origin]outcomes, error) {
-	// Polls and health checks are not passed on.
-	filter = filter.Without("request_bytes", "0")
 	fields := append(slices.Clip(originFields), "failed", "sampled_rate")
 	query := table.AggregateQuery{Filter: filter, GroupBy: fields, IsWeighted: true, Limit: table.MaxGroups}
 	result, err := querier.Aggregate(ctx, query)
