@@ -278,3 +278,13 @@ func underLoad(models []*testModel, change func()) map[*testModel][]string {
 	change()
 	return sent
 }
+
+// findCommand returns the first command with a prefix in a page.
+func findCommand(t *testing.T, page, prefix string) string {
+	t.Helper()
+	_, rest, isFound := strings.Cut(readPage(t, page), prefix)
+	if !isFound {
+		t.Fatalf("%s has no command that starts with %q", page, prefix)
+	}
+	return prefix + rest[:strings.IndexAny(rest, "`\n")]
+}
