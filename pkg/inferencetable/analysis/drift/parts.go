@@ -186,10 +186,9 @@ func (s sides) isBroken(finding Finding) bool {
 
 // addTo gives each column that has not drifted in the whole period the finding of its latest unusual part.
 func (f *partFinder) addTo(report *Report) {
-	driftedDays, lastDays := map[Column]int{}, map[Column]*Period{}
+	driftedDays := map[Column][]*Period{}
 	for _, finding := range slices.Concat(f.onDays...) {
-		driftedDays[finding.Column]++
-		lastDays[finding.Column] = finding.Period
+		driftedDays[finding.Column] = append(driftedDays[finding.Column], finding.Period)
 	}
 	// The last day comes before its latest hours, because it shows more of the requests behind the drift.
 	latestFirst := slices.Clone(f.onDays)
@@ -201,7 +200,7 @@ func (f *partFinder) addTo(report *Report) {
 		if i < 0 || report.Findings[i].Verdict == Drifted {
 			continue
 		}
-		whole, days := &report.Findings[i], driftedDays[finding.Column]
+		whole, days := &report.Findings[i], len(driftedDays[finding.Column])
 		isDay := finding.Period.Until.Sub(finding.Period.Since) > LatestHours
 		// A column such as the day of the week differs from a fixed reference on every day, and not in their sum.
 		isPattern := isDay && !f.usesHistory && days > 1 && days == len(f.onDays) && whole.Verdict == Usual
@@ -223,10 +222,10 @@ func (f *partFinder) addTo(report *Report) {
 
 	for _, finding := range report.Drifted() {
 		// The finding of a single day names its time itself.
-		if days := driftedDays[finding.Column]; days > 1 || (days == 1 && finding.Period == nil) {
-			last := lastDays[finding.Column]
-			report.Notes = append(report.Notes, fmt.Sprintf("%s has drifted on %s of the period, last from %s to %s.",
-				finding.Name, strutil.Count(days, "day"), format.Time(last.Since), format.Time(last.Until)))
+		if days := driftedDays[finding.Column]; len(days) > 1 || (len(days) == 1 && finding.Period == nil) {
+			// With a short history, the day after a fault can look unusual too, so the last day alone could mislead.
+			report.Notes = append(report.Notes, fmt.Sprintf("%s has drifted on %s of the period, between %s and %s.",
+				finding.Name, strutil.Count(len(days), "day"), format.Time(days[0].Since), format.Time(days[len(days)-1].Until)))
 		}
 	}
 }

@@ -95,7 +95,7 @@ func TestPeriodThatHasDriftedAsAWholeNamesItsDays(t *testing.T) {
 		return ordinaryValue(n)
 	})
 	result := mustCompare(t, detector, drift.Query{Current: lastHours(3 * 24)})
-	const want = "feature_1 has drifted on 1 day of the period, last from 2026-03-10 00:00:00 UTC to 2026-03-11 00:00:00 UTC."
+	const want = "feature_1 has drifted on 1 day of the period, between 2026-03-10 00:00:00 UTC and 2026-03-11 00:00:00 UTC."
 	if !slices.Contains(result.Notes, want) {
 		t.Errorf("got %q, want %q", result.Notes, want)
 	}
