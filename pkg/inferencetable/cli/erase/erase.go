@@ -357,7 +357,7 @@ func (r *erasureReport) check(request erasure.Request) error {
 		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
 	}
 	if len(r.kept) > 0 {
-		errs = append(errs, errors.New("the requests above were kept: a second run does not list the linked ones again"))
+		errs = append(errs, errors.New("the requests above were kept: save their commands, because a second run may not list them"))
 	}
 	if len(r.redacted) > 0 {
 		errs = append(errs, errors.New("the redacted requests above may match: review them, and erase by id or by text"))
