@@ -65,7 +65,7 @@ func TestTapeAgreesWithPackageJSON(t *testing.T) {
 		if isValid && value.End() < len(text) {
 			text = text[:value.End()]
 		}
-		if isValid && !bodyparse.IsJSON(text) || !isValid && json.Valid([]byte(text)) {
+		if (isValid && !bodyparse.IsJSON(text)) || (!isValid && json.Valid([]byte(text))) {
 			t.Fatalf("%q is valid: %t", text, isValid)
 		}
 		var want any
