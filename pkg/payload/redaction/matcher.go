@@ -57,13 +57,6 @@ func newRuleMatcher(sources []Rules, rules []Rule, labels Labels) (*ruleMatcher,
 		}
 	}
 
-	for _, source := range sources {
-		for _, name := range source.Fields {
-			if err := validateName(name, labels); err != nil {
-				return nil, err
-			}
-		}
-	}
 	for i, rule := range rules {
 		if rule.Type == TypeField {
 			m.names.add(rule.Name, i)

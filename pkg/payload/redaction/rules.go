@@ -97,14 +97,27 @@ var ErrPatternsTooLarge = errors.New("the patterns are too large")
 func PatternSize(patterns []string) int {
 	size := 0
 	for _, pattern := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
-		if size += values.PatternSize(pattern, MaxPatternSize); size > MaxPatternSize {
+		if size += measurePattern(pattern); size > MaxPatternSize {
 			break
 		}
 	}
 	return size
 }
 
-// validate checks all but the syntax of names and patterns, which parsing them does.
+// Validate returns the error that [New] would return. It is much faster for patterns that it has seen before.
+func Validate(labels Labels, sources ...Rules) error {
+	if err := validate(sources, labels); err != nil {
+		return err
+	}
+	isInvalid := func(pattern string) bool { return !isValidPattern(pattern) }
+	if !slices.ContainsFunc(sources, func(source Rules) bool { return slices.ContainsFunc(source.Patterns, isInvalid) }) {
+		return nil
+	}
+	_, err := New(labels, sources...)
+	return err
+}
+
+// validate checks all but the syntax of patterns, which parsing them does.
 func validate(sources []Rules, labels Labels) error {
 	var patterns []string
 	for _, source := range sources {
@@ -123,6 +136,13 @@ func validate(sources []Rules, labels Labels) error {
 		return fmt.Errorf("%s: %w: with repeats such as {100} expanded, they have more than %d characters and "+
 			"operators in all: write + instead of a long repeat, or shorten a list",
 			labels.Patterns, ErrPatternsTooLarge, MaxPatternSize)
+	}
+	for _, source := range sources {
+		for _, name := range source.Fields {
+			if err := validateName(name, labels); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

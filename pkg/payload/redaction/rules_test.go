@@ -246,3 +246,43 @@ func TestTapesAreCharged(t *testing.T) {
 		}
 	}
 }
+
+func TestValidateAgreesWithNew(t *testing.T) {
+	labels := redaction.Labels{Fields: "fields", Values: "values", Patterns: "patterns", Keep: "keep"}
+	valid := redaction.Rules{Fields: []string{"salary"}, Values: []string{"email"}, Patterns: []string{`ID=E\d+`}}
+	if err := redaction.Validate(labels, valid, valid); err != nil {
+		t.Errorf("Validate(%v) = %v", valid, err)
+	}
+	for _, invalid := range []redaction.Rules{
+		{Fields: []string{""}},
+		{Values: []string{"mail"}},
+		{Keep: []string{""}},
+		{Patterns: []string{`E\d+`}},
+		{Patterns: []string{`ID=E\d+`, `ID=E\d+(`}},
+		{Patterns: []string{`ID=\d*`}},
+		{Patterns: []string{"ID=" + strings.Repeat(`\d{1000}`, 101)}},
+	} {
+		_, want := redaction.New(labels, valid, invalid)
+		for range 2 { // The second result is remembered.
+			if got := redaction.Validate(labels, valid, invalid); got == nil || got.Error() != fmt.Sprint(want) {
+				t.Errorf("Validate(%v) = %v, want %v", invalid, got, want)
+			}
+		}
+	}
+}
+
+func TestValidateParsesAPatternOnce(t *testing.T) {
+	const names = 500
+	pattern := "STAFF=ada"
+	for i := range names {
+		pattern += fmt.Sprintf("|%d lovelace", i)
+	}
+	allocations := testing.AllocsPerRun(5, func() {
+		if err := redaction.Validate(redaction.Labels{}, redaction.Rules{Patterns: []string{pattern}}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if allocations >= names/10 {
+		t.Errorf("validating %d names again takes %v allocations, as if they were parsed", names, allocations)
+	}
+}

@@ -44,8 +44,7 @@ func (r Redact) Validate() error {
 	if (RedactSources{r}).exceedsSizeLimit() {
 		return errSizeLimit
 	}
-	_, err := RedactSources{r}.Compile()
-	return err
+	return RedactSources{r}.validate()
 }
 
 // RedactSources are the rules of several sources, such as a team's binding and the cluster's. They stay apart, so that
@@ -54,14 +53,23 @@ type RedactSources []Redact
 
 // Compile returns the Redactor for the rules, or an error that names the invalid one.
 func (rs RedactSources) Compile() (*redaction.Redactor, error) {
-	var sources []redaction.Rules
+	return redaction.New(redactLabels, rs.rules()...)
+}
+
+// validate returns the error of Compile.
+func (rs RedactSources) validate() error {
+	return redaction.Validate(redactLabels, rs.rules()...)
+}
+
+var redactLabels = redaction.Labels{
+	Fields: "redact.fields", Values: "redact.values", Patterns: "redact.patterns", Keep: "redact.keep",
+}
+
+func (rs RedactSources) rules() (sources []redaction.Rules) {
 	for _, source := range rs {
 		sources = append(sources, redaction.Rules(source))
 	}
-	labels := redaction.Labels{
-		Fields: "redact.fields", Values: "redact.values", Patterns: "redact.patterns", Keep: "redact.keep",
-	}
-	return redaction.New(labels, sources...)
+	return sources
 }
 
 // maxRedactBytes limits the YAML of a service's rules. Exceptions make the settings repeat the rules, and a sidecar
@@ -160,8 +168,7 @@ func (s Settings) validateRedact() error {
 	if err := s.RedactSources.CheckLimits(); err != nil {
 		return err
 	}
-	_, err := s.RedactSources.Compile()
-	return err
+	return s.RedactSources.validate()
 }
 
 // union returns first, followed by the rules that only second has. It does not modify first.
