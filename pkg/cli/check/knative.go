@@ -98,9 +98,10 @@ type route struct {
 	selection.Route
 	// revision is the Revision that the traffic target names, or nil if it was not found.
 	revision *Revision
-	// container names the Revision's container that runs the agent, or is empty. args are the agent's arguments.
+	// container names the Revision's container that runs the agent, or is empty.
 	container string
-	args      []string
+	// config is what the agent's arguments say, or the default without an agent.
+	config agentconfig.Config
 	// hasForeignAgent is true if the Revision's agent belongs to another service. container is then empty.
 	hasForeignAgent bool
 }
@@ -125,11 +126,13 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 	for i := range m.routes {
 		r := &m.routes[i]
 		r.revision = s.revisionsByName[r.RevisionName]
+		var args []string
 		if r.revision != nil {
-			r.container, r.args = findAgent(r.revision)
+			r.container, args = findAgent(r.revision)
 		}
-		if config, _ := agentconfig.Parse(r.args); config.BelongsToAnotherService(s.Namespace + "/" + service.Name) {
-			r.container, r.args, r.hasForeignAgent = "", nil, true
+		r.config, _ = agentconfig.Parse(args) // The agent reports invalid arguments itself.
+		if r.config.BelongsToAnotherService(s.Namespace + "/" + service.Name) {
+			r.container, r.config, r.hasForeignAgent = "", agentconfig.Default(), true
 		}
 		if r.container != "" || hasKServeLogger(r.revision) {
 			m.deploysAgent = true
@@ -175,7 +178,7 @@ func queueProxyStatusPort(pod *corev1.Pod) int {
 func (m *managedModel) setSettings(s *Snapshot, logger *v1beta1.LoggerSpec, sink *duckv1.Addressable) {
 	config := agentconfig.Default()
 	if r := findFunc(m.routes, func(r *route) bool { return r.container != "" }); r != nil {
-		config, _ = agentconfig.Parse(r.args) // The agent reports invalid arguments itself.
+		config = r.config
 	}
 	if config.Settings.Sink.URL == agentconfig.Unresolved {
 		config.Settings.Sink.URL = ""

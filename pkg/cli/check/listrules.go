@@ -147,13 +147,12 @@ func (m *managedModel) checkRoute(e *enforcement, r route) {
 		return
 	}
 
-	config, _ := agentconfig.Parse(r.args)
-	initial := config.SettingsFor(nil)
+	initial := r.config.SettingsFor(nil)
 	switch {
 	case initial.Off:
-	case !config.HasController():
+	case !r.config.HasController():
 		e.compare(name, initial.Restrictions(), "the sidecar of "+name+" has its own settings, and "+readsNoPolicy)
-	case m.lacksKey(r.args):
+	case m.lacksKey(r.config):
 		e.compare(name, initial.Restrictions(), "the sidecar of "+name+" is too old to wait for its settings: "+
 			"a new pod sends bodies until the controller answers, and waiting events leave unchanged")
 	}

@@ -28,7 +28,8 @@ func (m *managedModel) checkKeys(s *Snapshot) (results []Result) {
 		if index < 0 && revision.Labels[serviceLabelKey] != m.service.Name {
 			continue
 		}
-		if _, args := findAgent(revision); !m.lacksKey(args) {
+		_, args := findAgent(revision)
+		if config, _ := agentconfig.Parse(args); !m.lacksKey(config) {
 			continue
 		}
 
@@ -42,9 +43,8 @@ func (m *managedModel) checkKeys(s *Snapshot) (results []Result) {
 	return results
 }
 
-// lacksKey reports whether a sidecar with these arguments polls for the model's settings without a key.
-func (m *managedModel) lacksKey(args []string) bool {
-	config, _ := agentconfig.Parse(args)
+// lacksKey reports whether a sidecar with this configuration polls for the model's settings without a key.
+func (m *managedModel) lacksKey(config agentconfig.Config) bool {
 	return config.PollsWithoutKey(m.service.Namespace + "/" + m.service.Name)
 }
 

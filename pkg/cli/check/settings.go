@@ -50,9 +50,8 @@ func (m *managedModel) checkArgumentBans(s *Snapshot) (results []Result) {
 		return reported.Source == admin.SourceDynamic && reported.Payload == agentconfig.PayloadNone
 	})
 	for _, r := range m.routes {
-		config, _ := agentconfig.Parse(r.args)
-		initial := config.SettingsFor(nil)
-		if initial.Off || initial.Payload == agentconfig.PayloadNone || !m.lacksKey(r.args) {
+		initial := r.config.SettingsFor(nil)
+		if initial.Off || initial.Payload == agentconfig.PayloadNone || !m.lacksKey(r.config) {
 			continue
 		}
 		ban := m.findIgnoredBan(admin.SettingsStatus{
