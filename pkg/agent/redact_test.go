@@ -68,17 +68,17 @@ func checkRuleCounts(t *testing.T, h *agenttest.Harness, want ...string) {
 
 func TestMetricCountsTheEventsOfEachRule(t *testing.T) {
 	server := newFakeSettingsServer(t)
-	server.setSettings("redact: {fields: [salary, salery], values: [email]}")
+	server.setSettings("redact: {fields: [salary, slry], values: [email]}")
 	h := newHarness(t, privateModel, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
 	before := waitForStatus(t, h, "the rules apply", func(s admin.Status) bool { return s.Settings.Redacts })
 	checkRuleCounts(t, h, `{rule="credentials",type="default"} 0`, `{rule="email",type="value"} 0`,
-		`{rule="salary",type="field"} 0`, `{rule="salery",type="field"} 0`)
+		`{rule="salary",type="field"} 0`, `{rule="slry",type="field"} 0`)
 
 	// The response has an address too.
 	h.Post(predictPath, `{"ann_salary": 7, "salary": 8, "to": ["a@example.com", "b@example.com"], "password": "p"}`)
 	h.Sink.WaitForEvents(2)
 	checkRuleCounts(t, h, `{rule="credentials",type="default"} 1`, `{rule="email",type="value"} 2`,
-		`{rule="salary",type="field"} 1`, `{rule="salery",type="field"} 0`)
+		`{rule="salary",type="field"} 1`, `{rule="slry",type="field"} 0`)
 
 	server.setSettings("redact: {fields: [salary], patterns: ['BADGE=B-[0-9]+']}")
 	waitForNewSettings(t, h, before)
