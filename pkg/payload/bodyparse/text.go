@@ -58,7 +58,7 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	charset := declaredCharset(contentType)
 	// ISO-2022-JP has only ASCII bytes, and shifts to Japanese with an ESC.
 	isShifted := charset == japanese.ISO2022JP && bytes.Contains(data, []byte("\x1b$"))
-	if (charset == nil && !hasMark) || (isUTF8(data) && !isShifted) || Declared(contentType) == Binary ||
+	if (charset == nil && !hasMark) || (IsUTF8(data) && !isShifted) || Declared(contentType) == Binary ||
 		findBoundary(jsonview.View(data)) >= 0 || LooksBinary(transcode(charset, data[:min(len(data), headBytes)])) {
 		return data, false
 	}
@@ -72,17 +72,8 @@ func Decode(contentType string, data []byte) (text []byte, isDecoded bool) {
 	return text, true
 }
 
-// HasUnknownCharset reports whether data is not UTF-8, and its content type declares a charset that [Decode] lacks.
-func HasUnknownCharset(contentType string, data []byte) bool {
-	_, parameters, _ := mime.ParseMediaType(contentType)
-	name := parameters["charset"]
-	charset, err := htmlindex.Get(name)
-	isUnknown := name != "" && (err != nil || charset == encoding.Replacement)
-	return isUnknown && !isUTF8(data) && MarkedCharset(jsonview.View(data)) == nil
-}
-
-// isUTF8 is [IsText], but takes an invalid end for a truncated character only if the text has a whole one beyond ASCII.
-func isUTF8(data []byte) bool {
+// IsUTF8 is [IsText], but takes an invalid end for a truncated character only if the text has a whole one beyond ASCII.
+func IsUTF8(data []byte) bool {
 	isMultibyte := func(r rune) bool { return r >= utf8.RuneSelf && r != utf8.RuneError }
 	return IsText(data) && (utf8.Valid(data) || bytes.ContainsFunc(data, isMultibyte))
 }

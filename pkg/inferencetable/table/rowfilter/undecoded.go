@@ -7,8 +7,12 @@ package rowfilter
 
 import (
 	"context"
+	"mime"
 	"slices"
 	"strings"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/htmlindex"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
@@ -74,7 +78,7 @@ func findUnknownCharsets(
 
 	var found rowset.Selection
 	for contentType, candidates := range byType {
-		isUnknown := func(v table.Value) bool { return bodyparse.HasUnknownCharset(contentType, jsonview.Bytes(v.Text)) }
+		isUnknown := func(v table.Value) bool { return hasUnknownCharset(contentType, v.Text) }
 		matched, err := set.Match(ctx, column, candidates, isUnknown)
 		if err != nil {
 			return nil, err
@@ -83,6 +87,16 @@ func findUnknownCharsets(
 	}
 	slices.Sort(found)
 	return found, nil
+}
+
+// hasUnknownCharset reports whether body is not UTF-8, and its content type declares a charset that [bodyparse.Decode]
+// lacks.
+func hasUnknownCharset(contentType, body string) bool {
+	_, parameters, _ := mime.ParseMediaType(contentType)
+	name := parameters["charset"]
+	charset, err := htmlindex.Get(name)
+	isUnknown := name != "" && (err != nil || charset == encoding.Replacement)
+	return isUnknown && !bodyparse.IsUTF8(jsonview.Bytes(body)) && bodyparse.MarkedCharset(body) == nil
 }
 
 // groupByEncoding returns the rows of each content type that names a form, or a charset other than UTF-8.
