@@ -137,9 +137,11 @@ var exceptions = map[string]func(p placement) bool{
 		return p.isDefault() && p.container == "tensors"
 	},
 	"Without a rule, a credential in prose, code or base64": func(p placement) bool {
-		isFile := p.nesting == "body" || p.nesting == "upload"
-		isProse := p.container == "yaml" || p.container == "python" || (!p.isJSON && !isFile)
-		return p.isDefault() && (isProse || slices.Contains([]string{"prose", "fenced", "base64"}, p.nesting))
+		isCode := p.container == "yaml" || p.container == "python"
+		return p.isDefault() && (isCode || slices.Contains([]string{"prose", "fenced", "base64"}, p.nesting))
+	},
+	"Without a rule, a credential in a table or a form within a string": func(p placement) bool {
+		return p.isDefault() && !p.isJSON && p.nesting != "body" && p.nesting != "upload"
 	},
 }
 
