@@ -105,9 +105,10 @@ func mayBeIndexed(value string) bool {
 // quotedAt returns the raw content of the string whose opening quote is at i, and the offset after its closing quote.
 // The backslashes before the opening quote tell how deeply the string is nested, and so which quote closes it.
 func quotedAt(text string, i int) (content string, end int) {
+	// No reader goes deeper. Beyond it, any quote closes the string, so that the searches of one depth never overlap.
 	const maxEscapes = 15
 
-	escapes := min(countBackslashes(text[:i]), maxEscapes)
+	escapes := countBackslashes(text[:i])
 	for end = i + 1; ; end++ {
 		distance := strings.IndexByte(text[end:], '"')
 		if distance < 0 {
@@ -115,7 +116,7 @@ func quotedAt(text string, i int) (content string, end int) {
 		}
 		end += distance
 		// An enclosing string ends at a quote with fewer backslashes.
-		if count := countBackslashes(text[:end]); count == 0 || count%(2*escapes+2) <= escapes {
+		if count := countBackslashes(text[:end]); count == 0 || escapes > maxEscapes || count%(2*escapes+2) <= escapes {
 			return text[i+1 : end-count], end + 1
 		}
 	}

@@ -66,3 +66,13 @@ func TestFastCheckSeesThroughEscapesCaseAndSeparators(t *testing.T) {
 		}
 	}
 }
+
+// Each of these would take minutes if the check went to the end for each quote.
+func TestFastCheckTakesLinearTimeForDeepEscapes(t *testing.T) {
+	for _, escapes := range []int{15, 17, 31} {
+		quote := strings.Repeat(`\`, escapes) + `"`
+		if MayHaveCredential(`{"content":"` + strings.Repeat("["+quote+" ", 400_000) + `"}`) {
+			t.Errorf("a text whose quotes have %d backslashes would be parsed", escapes)
+		}
+	}
+}
