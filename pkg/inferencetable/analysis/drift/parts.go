@@ -124,7 +124,12 @@ func (f *partFinder) addDay(day Period, c columnSides) {
 		return
 	}
 	f.onDays = append(f.onDays, c.findDrift(day, func(s sides) []Finding {
-		return Compare(s.current, s.reference).Drifted()
+		findings := Compare(s.current, s.reference).Drifted()
+		for i, finding := range findings {
+			now, usually := s.shares(finding)
+			findings[i].usualRatio = usually / now
+		}
+		return findings
 	}))
 }
 
@@ -203,7 +208,9 @@ func (f *partFinder) addTo(report *Report) {
 		whole, days := &report.Findings[i], len(driftedDays[finding.Column])
 		isDay := finding.Period.Until.Sub(finding.Period.Since) > LatestHours
 		// A column such as the day of the week differs from a fixed reference on every day, and not in their sum.
-		isPattern := isDay && !f.usesHistory && days > 1 && days == len(f.onDays) && whole.Verdict == Usual
+		// The reference then has a day's values about as often as the period does. Far rarer values are a fault.
+		isNew := finding.usualRatio*float64(days) < 0.5
+		isPattern := isDay && !f.usesHistory && days > 1 && days == len(f.onDays) && whole.Verdict == Usual && !isNew
 		switch {
 		case !isDay && whole.isContentIgnored && finding.Reason == ReasonShifted:
 			// The few session IDs of some hours look like categories.

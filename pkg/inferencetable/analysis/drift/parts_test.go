@@ -112,6 +112,12 @@ func TestLatestHoursAndDaysAgainstEachReference(t *testing.T) {
 	}
 	hourOfDay := func(hoursAgo float64, _ int) string { return fmt.Sprint(int(hoursAgo-0.01) % 24) }
 	dayOfWeek := func(hoursAgo float64, _ int) string { return fmt.Sprint(int(hoursAgo-0.01) / 24 % 7) }
+	brokenDayOfWeek := func(hoursAgo float64, n int) string {
+		if hoursAgo > 10 && hoursAgo <= 18 {
+			return "null"
+		}
+		return dayOfWeek(hoursAgo, n)
+	}
 	for name, test := range map[string]struct {
 		value func(hoursAgo float64, n int) string
 		// hours is the length of the period, and wantHours that of the part that has drifted.
@@ -123,6 +129,7 @@ func TestLatestHoursAndDaysAgainstEachReference(t *testing.T) {
 		"eight hours of six days and 5": {brokenFor(8), 6*24 + 5, 24},
 		"the hour of the day":           {hourOfDay, 7 * 24, 0},
 		"the day of the week":           {dayOfWeek, 7 * 24, 0},
+		"a missing day of the week":     {brokenDayOfWeek, 7 * 24, 24},
 	} {
 		detector, period := newHistory(test.value), lastHours(test.hours)
 		earlierWeek := drift.Period{Since: lastHours(14 * 24).Since, Until: lastHours(7 * 24).Since}

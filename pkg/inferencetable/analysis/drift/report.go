@@ -96,6 +96,8 @@ type Finding struct {
 	isContentIgnored bool
 	// isConstant reports that the current period and the reference together contain at most one distinct value.
 	isConstant bool
+	// usualRatio is the reference's share of the rows that a day's finding describes, divided by the day's share.
+	usualRatio float64
 }
 
 // Bin is one bar of a histogram.
