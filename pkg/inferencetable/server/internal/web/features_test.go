@@ -117,6 +117,14 @@ func TestFeaturesDivideAFirstTryAtItsPause(t *testing.T) {
 		"--reference-since 2026-12-21T11:10:30Z --reference-until 2026-12-21T11:53:30Z")
 }
 
+func TestFeatureWithFewRowsSaysSoOnce(t *testing.T) {
+	store := newStore(slices.Concat(newPredictions(20*time.Minute, 1, false), newPredictions(time.Minute, 1, false))...)
+	p := newClient(t, store).get("/features")
+	lines := p.find(`<ol class="features">(.*?)</ol>`)
+	assertEqual(t, "features", len(p.featureNames()), 4)
+	assertEqual(t, "mentions", strings.Count(lines, "too few rows"), 4)
+}
+
 func TestFeaturePeriods(t *testing.T) {
 	const day = 24 * time.Hour
 	withHistory := newFirstTry()
