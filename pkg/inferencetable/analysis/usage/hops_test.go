@@ -122,6 +122,34 @@ func TestUnansweredRequestsCountOnce(t *testing.T) {
 	}
 }
 
+func TestRequestToAModelThatNeverAnswersCountsOnce(t *testing.T) {
+	for name, test := range map[string]struct {
+		route string
+		// failed has the outcome of each hop.
+		failed   []*bool
+		requests int64
+	}{
+		"a second server of the model": {"llama a/gateway/ a/broken/", []*bool{new(true), new(true)}, 2},
+		"another model":                {"qwen a/gateway/ a/broken/", []*bool{new(true), new(true)}, 2},
+		"a model that hangs":           {"qwen a/gateway/ a/broken/", []*bool{nil, nil}, 2},
+		"a guard that has answered":    {"llama a/gateway/ a/guard/", []*bool{new(true), new(false)}, 3},
+	} {
+		hops := addRequest(nil, 10, test.route)
+		for i, x := range hops {
+			x.ResponseID, x.RequestID, x.Failed, x.Status = "", "unanswered", test.failed[i], 500
+			x.InputTokens, x.OutputTokens = nil, nil
+		}
+		rows := addRequest(nil, 0, "llama a/gateway/ a/llama/")
+		for _, x := range rows {
+			x.RequestID = "answered"
+		}
+		report := mustReport(t, append(rows, hops...), usage.Query{CountsOnce: true})
+		if !report.HasTotal() || report.Total.Requests != test.requests {
+			t.Errorf("%s: got %d requests and %q, want %d", name, report.Total.Requests, report.Warnings(), test.requests)
+		}
+	}
+}
+
 func TestMissingLinkLeavesNoTotal(t *testing.T) {
 	// Without request IDs, the gateway's failure may be the model's.
 	failing := addRequest(addRequest(nil, 0, "llama a/gateway/ a/llama/"), 10, "llama a/gateway/ a/llama/")

@@ -124,13 +124,21 @@ func (l routeLinker) tally(
 		return nil, nil
 	}
 
+	// No success leads to a model that is down. Its own failed or pending row shows that it has the request, unless that
+	// row belongs to an outer hop too, and so may be left out.
+	isOuter := make(map[Origin]bool)
+	for route := range routes {
+		isOuter[route.Origin] = true
+	}
+	isUnanswered := func(x *table.Exchange) bool { return (x.Failed == nil || *x.Failed) && !isOuter[NewOrigin(x)] }
+
 	query = table.Query{Filter: filter.Without("failed", "false"), Projection: table.ShortColumns, WithScores: true}
 	memory, kept := membudget.NewScope(ctx), 0
 	err = l.visit(ctx, query, func(route Route) bool { return routes[route] != nil }, func(route Route, chain Chain) error {
 		links, x := routes[route], chain.Hops[chain.Index]
 		links.Total++
 		switch {
-		case links.reachesInner(chain):
+		case links.reachesInner(chain), !route.IsTransformer && slices.ContainsFunc(chain.Inner(), isUnanswered):
 			links.Repeats++
 		case !links.dropsIDs && hasRequestID(x) && len(chain.Candidates) == 0 && kept < MaxConfirmedRows:
 			links.Unforwarded, kept = append(links.Unforwarded, x), kept+1
