@@ -150,6 +150,14 @@ func TestRequestToAModelThatNeverAnswersCountsOnce(t *testing.T) {
 	}
 }
 
+func TestAdviceOfAFilterSaysWhatItDrops(t *testing.T) {
+	rows := addRequest(addRequest(nil, 0, "llama a/gateway/ a/llama/"), 10, "gpt a/gateway/")
+	got := strings.Join(mustReport(t, rows, usage.Query{}).HopWarnings(), " ")
+	if !strings.Contains(got, "service!=gateway") || !strings.Contains(got, "hosted models") {
+		t.Errorf("got %q, want it to say that the filter drops the gateway's hosted models", got)
+	}
+}
+
 func TestMissingLinkLeavesNoTotal(t *testing.T) {
 	// Without request IDs, the gateway's failure may be the model's.
 	failing := addRequest(addRequest(nil, 0, "llama a/gateway/ a/llama/"), 10, "llama a/gateway/ a/llama/")

@@ -207,8 +207,8 @@ func (m Mix) Warnings(consequence string) []string {
 	var warnings []string
 	if len(m.Conditions) > 0 {
 		warnings = append(warnings, consequence+", because several hops have logged some requests, such as a gateway and "+
-			"its model. To leave out the outer hops with all their requests, add the filter "+
-			table.JoinSearch(m.Conditions, ""))
+			"its model. To leave out the outer hops, and with them the requests that only they have logged, as for hosted "+
+			"models, add the filter "+table.JoinSearch(m.Conditions, ""))
 	}
 	if m.sharesIDs {
 		warnings = append(warnings, "Some rows of different services or components share an ID. Each row is counted.")
