@@ -7,6 +7,7 @@ package loggerspec_test
 
 import (
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,5 +32,20 @@ func TestLargePatternIsRefusedBeforeItIsCompiled(t *testing.T) {
 	// A logger that was stored before the limit existed is still resolved.
 	if settings == nil || settings.Payload != agentconfig.PayloadNone || settings.Validate() != nil {
 		t.Errorf("got the settings %+v, want valid ones without bodies", settings)
+	}
+}
+
+// An invalid logger that is admitted meanwhile would keep its sidecars without bodies after the repair.
+func TestLargePatternsOfOthersHideNoInvalidRule(t *testing.T) {
+	policy := loggerspec.DefaultPolicy()
+	long := "LONG=" + strings.Repeat("[a-z]{1000}", 101)
+	policy.Restrictions.Redact = agentconfig.RedactSources{{Patterns: []string{long}}}
+	for kind, wantBlocking := range map[string]bool{"email": false, "mail": true} {
+		spec := loggerspec.Spec{FieldPath: "logger"}
+		spec.Redact = &loggerspec.Redact{Values: []string{kind}}
+		_, problems := loggerspec.Resolve(spec, metadata.Object{}, policy)
+		if slices.ContainsFunc(problems, func(p loggerspec.Problem) bool { return p.Blocking }) != wantBlocking {
+			t.Errorf("%s: got the problems %v, want a blocking one: %t", kind, problems, wantBlocking)
+		}
 	}
 }

@@ -144,8 +144,12 @@ func (r *resolver) resolveRestrictions() {
 		r.rejectError(PatternsTooLarge, err, field)
 		// The rules of others must not keep a model from being deployed.
 		own := agentconfig.NewRestrictions("", "", r.spec.Redact.Rules())
-		r.problems[len(r.problems)-1].Blocking = own.Redact.CountsTowards(err)
-	} else if err := r.spec.Redact.Rules().Validate(); err != nil {
+		if own.Redact.CountsTowards(err) {
+			return
+		}
+		r.problems[len(r.problems)-1].Blocking = false
+	}
+	if err := r.spec.Redact.Rules().Validate(); err != nil {
 		r.rejectError(Invalid, err, "redact")
 	}
 	for _, header := range r.settings.OptOutHeaders() {
