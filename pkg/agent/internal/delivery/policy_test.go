@@ -217,3 +217,17 @@ func TestEndOfAHangingOutageSendsNoCopy(t *testing.T) {
 		}
 	}
 }
+
+// A buffer that filled while the sink was unreachable gets all its error pages at once, when a gateway returns.
+func TestSinkErrorsLeaveTheHeadroom(t *testing.T) {
+	s, now := newDefaultScheduler(), simulationStart
+	s.configure(Config{Builder: s.builder, Delivery: agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}}})
+	addEvent(s, now, cloudevent.TypeRequest, 0).reservation = s.limiter.Reserve(event.MinOverhead)
+	s.limiter.Reserve(s.limiter.FreeWithHeadroom())
+
+	result := sendResult{status: http.StatusBadGateway, body: make([]byte, maxErrorDataBytes)}
+	s.finishAttempt(now, s.startAttempt(now), result)
+	if free := s.limiter.FreeWithHeadroom(); free < 0 {
+		t.Errorf("an error page took %d bytes of the memory for events without bodies", -free)
+	}
+}
