@@ -28,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
@@ -319,6 +320,47 @@ func TestBodyIsCollectedAfterEvent(t *testing.T) {
 	}
 	if sender.lastData.Value() != nil {
 		t.Error("the response body is still reachable, want it garbage collected")
+	}
+}
+
+// keepingSender keeps its events, as during an outage.
+type keepingSender struct {
+	fakeSender
+	events []*event.Event
+}
+
+func (s *keepingSender) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Reservation) {
+	reservation.Release()
+	s.events = append(s.events, e)
+}
+
+// Later exchanges reuse the buffer of a body that was redacted, so no waiting event may refer to it.
+func TestRedactedEventOutlivesItsCapturedBody(t *testing.T) {
+	const exchanges = 20
+	completion := func(i int, key string) string {
+		return fmt.Sprintf(`{"model":"model-%02d","api_key":%q,"choices":[{"text":%q,"finish_reason":"stop"}]}`,
+			i, key, strings.Repeat(fmt.Sprintf("%02d ", i), 2000))
+	}
+	sender := &keepingSender{}
+	recorder := newRecorder(sender, memory.NewLimiter(64<<20), time.Now)
+	for i := range exchanges {
+		response := post(t, recorder, echo, "/v1/completions", strings.NewReader(completion(i, "made-up")))
+		_, _ = io.Copy(io.Discard, response.Body)
+		_ = response.Body.Close()
+		buildQueuedEvents(recorder)
+	}
+
+	if len(sender.events) != 2*exchanges {
+		t.Fatalf("got %d events, want %d", len(sender.events), 2*exchanges)
+	}
+	for i, e := range sender.events {
+		if want := completion(i/2, "***"); string(e.Data()) != want {
+			t.Errorf("event %d has the data %.90s, want %.90s", i, e.Data(), want)
+		}
+		name := []string{cloudevent.GenAIRequestModel, cloudevent.GenAIResponseModel}[i%2]
+		if got, want := e.Extensions()[name], fmt.Sprintf("model-%02d", i/2); got != want {
+			t.Errorf("event %d has the %s %v, want %s", i, name, got, want)
+		}
 	}
 }
 

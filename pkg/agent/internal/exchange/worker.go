@@ -175,8 +175,21 @@ func (j *eventJob) reserve(eventsReservation *memory.Reservation) bool {
 
 // buildEvent builds the job's event. The results are as for event.Builder.Request.
 func (j *eventJob) buildEvent() (e *event.Event, reason string) {
-	if j.response != nil {
-		return j.builder.Response(j.info, j.response)
+	// Without the pool, a long chat with one redacted value would cause a garbage collection every few requests.
+	var redacted []byte
+	j.body.NewBuffer = func(size int) []byte {
+		redacted = memory.GetBuffer(int64(size))
+		return redacted
 	}
-	return j.builder.Request(j.info, j.body)
+	if j.response != nil {
+		e, reason = j.builder.Response(j.info, j.response)
+	} else {
+		e, reason = j.builder.Request(j.info, j.body)
+	}
+	// The Sender recycles only the buffer of the event.
+	if e != nil && len(e.Data()) > 0 && cap(redacted) > 0 && &e.Data()[0] == &redacted[:1][0] {
+		memory.PutBuffer(j.body.Data)
+		j.body.Data = nil
+	}
+	return e, reason
 }
