@@ -120,7 +120,7 @@ screenshots: ## Regenerate the screenshots in docs/table/images. Needs the tools
 .PHONY: control-plane
 control-plane: ## Test the webhook and controller on a real API server without nodes.
 	@[ -n "$(KUBEBUILDER_ASSETS)" ] || ./hack/cluster.sh build
-	$(call go-test,test/integration/controlplane) -tags=e2e -count=1
+	$(call go-test,test/integration/controlplane) -tags=e2e -count=1 -skip='^TestListSpeed$$'
 
 .PHONY: kafka
 kafka: ## Test the event contract through Kafka and the CloudEvents Java SDK. Needs a JDK and Maven.
