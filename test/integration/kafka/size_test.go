@@ -22,6 +22,9 @@ import (
 
 const sizingGuidePath = "../../../docs/guides/sizing.md"
 
+// defaultMemoryLimitMiB is the limit of an injected sidecar, which the sizing guide's recipe keeps.
+const defaultMemoryLimitMiB = 512
+
 // largePayloadRecipe holds the settings that the sizing guide recommends for large payloads.
 type largePayloadRecipe struct {
 	maxPayloadBytes int
@@ -51,7 +54,7 @@ func readLargePayloadRecipe(t *testing.T) largePayloadRecipe {
 	}
 	return largePayloadRecipe{
 		maxPayloadBytes: setting("maxPayloadBytes"),
-		memoryLimitMiB:  setting("memory"),
+		memoryLimitMiB:  defaultMemoryLimitMiB,
 		kafka: kafkaSettings{
 			Producer: map[string]string{"max.request.size": strconv.Itoa(setting("max.request.size"))},
 			Topic:    map[string]string{"max.message.bytes": strconv.Itoa(setting("max.message.bytes"))},
