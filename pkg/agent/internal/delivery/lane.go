@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
-	"cmp"
 	"slices"
 	"sort"
 	"time"
@@ -100,8 +99,8 @@ type lane struct {
 	nextProbeAt time.Time
 	// nextTrialAt is when a trial of smaller copies that has failed may be repeated.
 	nextTrialAt time.Time
-	// recoveredAt is when the lane last delivered an event that had been failing for a while. Events that failed before
-	// that are due.
+	// recoveredAt is when the cause of the lane's failures last seemed to have ended. Events that failed before that are
+	// due.
 	recoveredAt time.Time
 
 	// prefersFallback is true if the latest attempt in structured mode has delivered its event.
@@ -126,10 +125,14 @@ func (l *lane) lists() entryLists {
 	return entryLists{&l.retryEntries, &l.restoredEntries, &l.newEntries}
 }
 
+// countDue returns how many retries are due at a time.
+func (l *lane) countDue(at time.Time) int {
+	return sort.Search(len(l.retryEntries), func(i int) bool { return l.retryEntries[i].notBefore.After(at) })
+}
+
 // addRetry adds an event behind all that are due at the same time or earlier.
 func (l *lane) addRetry(e *entry) {
-	index := sort.Search(len(l.retryEntries), func(i int) bool { return l.retryEntries[i].notBefore.After(e.notBefore) })
-	l.retryEntries = slices.Insert(l.retryEntries, index, e)
+	l.retryEntries = slices.Insert(l.retryEntries, l.countDue(e.notBefore), e)
 }
 
 // pop removes the next event. There must be one that has had no attempt, or hasRetry must be true.
@@ -151,11 +154,8 @@ func (l *lane) pop(now time.Time, hasRetry bool) (e *entry, isOvertaking bool) {
 	}
 }
 
-// advanceLeastFailed makes the latest event with the fewest failures the next retry. It is the likeliest to pass.
-func (l *lane) advanceLeastFailed() {
-	e := slices.MinFunc(l.retryEntries, func(a, b *entry) int {
-		return cmp.Or(cmp.Compare(a.retries.failureCount, b.retries.failureCount), b.failedAt.Compare(a.failedAt))
-	})
+// advance makes one of the retries the next.
+func (l *lane) advance(e *entry) {
 	e.notBefore = l.retryEntries[0].notBefore
 	copy(l.retryEntries[1:], l.retryEntries[:slices.Index(l.retryEntries, e)])
 	l.retryEntries[0] = e
@@ -217,17 +217,4 @@ func (l *lane) recordAcceptance(now time.Time, e *entry) {
 	l.latency = (latencySmoothing*l.latency + latency) / (latencySmoothing + 1)
 	l.acceptedAt = now
 	l.lastDeliveredAttemptAt = later(l.lastDeliveredAttemptAt, e.attempt.startedAt)
-}
-
-// recordRecovery makes all retries due, because whatever failed them may be repaired.
-func (l *lane) recordRecovery(now time.Time) {
-	if now.Sub(l.recoveredAt) < minRecoveryInterval {
-		return
-	}
-	l.recoveredAt = now
-	for _, e := range l.retryEntries {
-		if e.notBefore.After(now) {
-			e.notBefore = now
-		}
-	}
 }

@@ -52,6 +52,11 @@ func (s *scheduler) applyRestriction(now time.Time, e *entry, restricted event.R
 	}
 	if restricted.Event == nil {
 		s.endAttempt(e)
+		if e.attempt.isProbe {
+			// The events behind it are probably banned too, and would otherwise leave at the pace of the probes.
+			e.attempt.lane.unthrottle()
+			e.attempt.queue.skipBackoffs(now, e.attempt.lane)
+		}
 		s.abandon(now, e, restricted.Omitted) // Each of these reasons is also a Lost* reason.
 		return false
 	}

@@ -135,6 +135,21 @@ func TestRandomWorlds(t *testing.T) {
 	}
 }
 
+// These worlds meet a rule that too few others meet for the tolerance of TestRandomWorlds to notice it.
+func TestRareWorlds(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"an event is rejected for its size, and its copy meets a failing subscriber": 2703825,
+		"bodies are banned while events of the kserve profile wait for a probe":      2706951,
+		"spooled events hang, and another one waits on disk":                         2705483,
+		"the event that fits has failed most often in an outage":                     2706954,
+		"an event has timed out, and older retries are due":                          2702373,
+	} {
+		if broken := drawWorld(seed).run(t).check(); len(broken) > 0 {
+			t.Errorf("%s: %v", name, broken)
+		}
+	}
+}
+
 // shrink returns a simpler world that still breaks the promise.
 func (w world) shrink(t *testing.T, promise string, simplify func(world) []world) world {
 	for i, runs := 0, 0; i < len(simplify(w)) && runs < 60; runs++ {
