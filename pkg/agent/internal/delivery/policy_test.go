@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -229,5 +230,51 @@ func TestSinkErrorsLeaveTheHeadroom(t *testing.T) {
 	s.finishAttempt(now, s.startAttempt(now), result)
 	if free := s.limiter.FreeWithHeadroom(); free < 0 {
 		t.Errorf("an error page took %d bytes of the memory for events without bodies", -free)
+	}
+}
+
+// failInOutage adds events that have each failed count times.
+func failInOutage(s *scheduler, now time.Time, events, count int) (failed []*entry) {
+	for range events {
+		e := addEvent(s, now, cloudevent.TypeRequest, 100)
+		s.startAttempt(now)
+		e.retries.failureCount = count - 1
+		s.finishAttempt(now, e, sendResult{status: http.StatusInternalServerError})
+		failed = append(failed, e)
+	}
+	return failed
+}
+
+// The choice of a probe reads all retries under the lock, so a spool's backlog must not repeat it for each event.
+func TestSpooledEventChoosesNoProbe(t *testing.T) {
+	s, now := newDefaultScheduler(), simulationStart
+	failInOutage(s, now, 1, 11)
+	now = now.Add(time.Second)
+	likelier := failInOutage(s, now, 1, 12)[0]
+	likelier.failedAt = now.Add(-time.Hour)
+	notBefore := likelier.notBefore
+
+	now = now.Add(maxCooldown)
+	restored := &entry{event: likelier.event, segment: new(spool.Segment)}
+	s.sinkQueue.requeue(restored)
+	if e, _ := s.sinkQueue.pop(now, true); e != restored || !likelier.notBefore.Equal(notBefore) {
+		t.Error("want the spooled event, and the retries left alone")
+	}
+	if e, isProbe := s.sinkQueue.pop(now, true); e != likelier || !isProbe {
+		t.Error("want a probe with the event that has waited longest")
+	}
+}
+
+func TestBannedProbeEndsBackoffs(t *testing.T) {
+	const events = 2 * minFailuresToTrip
+	s, now := newDefaultScheduler(), simulationStart
+	failInOutage(s, now, events, 12)
+
+	now = now.Add(maxCooldown)
+	for e := s.startAttempt(now); e != nil; e = s.startAttempt(now) {
+		s.applyRestriction(now, e, event.Restricted{Omitted: event.OmittedPolicy})
+	}
+	if got := s.stats.Lost[event.OmittedPolicy]; got != events {
+		t.Errorf("%d banned events have left at once, want %d", got, events)
 	}
 }
