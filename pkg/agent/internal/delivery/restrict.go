@@ -52,10 +52,11 @@ func (s *scheduler) applyRestriction(now time.Time, e *entry, restricted event.R
 	}
 	if restricted.Event == nil {
 		s.endAttempt(e)
-		if e.attempt.isProbe {
-			// The events behind it are probably banned too, and would otherwise leave at the pace of the probes.
+		// The events behind a probe are probably banned too, and would leave at the pace of the probes. With
+		// delivery.retry they still do, because those that are not banned would use up retries.
+		if q := e.attempt.queue; e.attempt.isProbe && !q.policy.countAllFailures {
 			e.attempt.lane.unthrottle()
-			e.attempt.queue.skipBackoffs(now, e.attempt.lane)
+			q.skipBackoffs(now, e.attempt.lane)
 		}
 		s.abandon(now, e, restricted.Omitted) // Each of these reasons is also a Lost* reason.
 		return false
