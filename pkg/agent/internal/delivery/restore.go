@@ -77,6 +77,10 @@ type restoreChoice struct {
 	isNewest bool
 }
 
+func (c restoreChoice) priority(now time.Time) float64 {
+	return c.shelf.key.progress.retries.priority(now.Sub(c.failedAt))
+}
+
 func (sh *shelf) oldest() restoreChoice {
 	return restoreChoice{storedSegment: sh.segments[0], shelf: sh}
 }
@@ -107,7 +111,7 @@ func (s *scheduler) oldestRefused() (choice restoreChoice, ok bool) {
 }
 
 // chooseSegment returns the segment to load next. The budget with the least memory goes first, and within it the
-// events that have waited longest since their last failure.
+// events with the highest priority for a probe.
 func (s *scheduler) chooseSegment(now time.Time) (best restoreChoice, ok bool) {
 	if s.isClosed || len(s.shelves) == 0 {
 		return best, false
@@ -126,7 +130,7 @@ func (s *scheduler) chooseSegment(now time.Time) (best restoreChoice, ok bool) {
 		if bytes > 0 && (!isNeeded || !hasRoom) {
 			continue
 		}
-		if !ok || bytes < bestBytes || (bytes == bestBytes && choice.failedAt.Before(best.failedAt)) {
+		if !ok || bytes < bestBytes || (bytes == bestBytes && choice.priority(now) > best.priority(now)) {
 			best, bestBytes, ok = choice, bytes, true
 		}
 	}

@@ -143,6 +143,7 @@ func TestRareWorlds(t *testing.T) {
 		"spooled events hang, and another one waits on disk":                         2705483,
 		"the event that fits has failed most often in an outage":                     2706954,
 		"an event has timed out, and older retries are due":                          2702373,
+		"a spooled event has met an outage, and older ones keep failing":             2718078,
 	} {
 		if broken := drawWorld(seed).run(t).check(); len(broken) > 0 {
 			t.Errorf("%s: %v", name, broken)
