@@ -97,7 +97,7 @@ func (b Binding) SelectsNamespace(namespace metav1.Object) bool {
 	if b.DeletionTimestamp != nil {
 		return false
 	}
-	if !b.IsClusterScoped() {
+	if b.namespaceSelector == nil {
 		return b.Namespace == namespace.GetName()
 	}
 	return b.namespaceSelector.Matches(labels.Set(namespace.GetLabels()))
