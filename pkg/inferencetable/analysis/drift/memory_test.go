@@ -9,12 +9,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query/querytest"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
@@ -47,7 +49,7 @@ func TestReservationCoversComparison(t *testing.T) {
 		maxUsedMiB, maxReservedMiB int
 	}{
 		"4 features":   {wideRow("[]", 4, number), 28, 250, 8, 48},
-		"400 features": {wideRow("[]", 400, number), 28, 250, 80, 128},
+		"400 features": {wideRow("[]", 400, number), 28, 250, 112, 160},
 		"long IDs": {
 			wideRow("[]", 50, func(n, column int) string { return fmt.Sprintf(`"%099d"`, 50*n+column) }), 1, 250, 80, 160,
 		},
@@ -58,7 +60,12 @@ func TestReservationCoversComparison(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			days := []rowset.Rows{dayOfTraffic(0, drift.MaxRows/rowsEach, rowsEach, test.row)}
 			for day := range test.days {
-				days = append(days, dayOfTraffic(1+day, test.earlierRows/rowsEach, rowsEach, test.row))
+				earlier := dayOfTraffic(1+day, test.earlierRows/rowsEach, rowsEach, test.row)
+				// Rows at the end of a day also fill the summary of its latest hours, as a busy day does.
+				for _, x := range earlier {
+					x.Time = table.NewTimestamp(testPeriod.Until.AddDate(0, 0, -1-day).Add(-time.Hour))
+				}
+				days = append(days, earlier)
 			}
 			meter := &heapMeter{Querier: query.NewExecutor(querytest.RowsSource(days...))}
 			registry := prometheus.NewRegistry()
