@@ -103,11 +103,13 @@ func (l Local) RunSteps(t *testing.T) {
 	matchAll := []Filter{{}}
 	sharedEnv := l.startAgent(t, Metadata, matchAll)
 
-	// The enclosing subtest waits for the parallel steps, so they finish before the shared agent shuts down.
 	t.Run("steps", func(t *testing.T) {
 		for _, step := range Steps {
 			t.Run(step.Row, func(t *testing.T) {
-				t.Parallel()
+				// Steps take turns on the shared agent, because two oversized bodies can fill the buffer of queue-proxy.
+				if step.BinaryMode || step.Settings != nil {
+					t.Parallel()
+				}
 				env := sharedEnv
 				switch {
 				case step.BinaryMode:
