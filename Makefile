@@ -148,7 +148,7 @@ llminferenceservice: ## Test the sidecar in pods that KServe's LLMInferenceServi
 	$(call go-test,test/integration/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
 .PHONY: portability
-portability: ## Run quickstart and test from an archive of HEAD, without root and with Go 1.27. Vet for macOS.
+portability: ## Run quickstart and test from an archive of HEAD, without root. Vet for macOS.
 	@./hack/portability.sh
 
 .PHONY: fuzz

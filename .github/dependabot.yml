@@ -34,9 +34,6 @@ updates:
   # See go.mod.
   - dependency-name: github.com/tidwall/gjson
     versions: ['>= 1.21.0']
-  # These versions need Go 1.27.
-  - dependency-name: github.com/trinodb/trino-go-client
-    versions: ['>= 1.2.0']
 - package-ecosystem: github-actions
   directory: /
   schedule:

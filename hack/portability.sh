@@ -3,21 +3,19 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Runs the README's two commands as a newcomer does: from a source archive of HEAD, as an ordinary
-# user, with empty caches, and with a newer Go than that of go.mod. Then vets the code and its tests
-# for a Mac.
+# user, and with empty caches. Then vets the code and its tests for a Mac.
 
 set -o errexit -o nounset -o pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-readonly toolchain=go1.27.5
 
 home=$(mktemp -d)
 # Go makes the directories of downloaded modules read-only.
 trap 'chmod -R u+w "$home" && rm -r "$home"' EXIT
 
 git archive --prefix=sidenote/ HEAD | tar -x -f - -C "$home"
-# The toolchain is downloaded to the caller's home directory, which another user cannot read.
-goroot=$(GOTOOLCHAIN=$toolchain go env GOROOT)
+# The toolchain may be in the caller's home directory, which another user cannot read.
+goroot=$(GOTOOLCHAIN=auto go env GOROOT)
 cp -R "$goroot" "$home/toolchain"
 
 as_newcomer=(env -i "HOME=$home" "PATH=$home/toolchain/bin:/usr/bin:/bin" "GOPROXY=$(go env GOPROXY)"

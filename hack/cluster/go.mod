@@ -1,5 +1,5 @@
 module github.com/sidenote-dev/sidenote/hack/cluster
 
-go 1.26.0
+go 1.27.0
 
-toolchain go1.26.12
+toolchain go1.27.5

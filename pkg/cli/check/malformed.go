@@ -8,13 +8,12 @@ package check
 import (
 	"cmp"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	jsonv2 "github.com/go-json-experiment/json"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
@@ -28,11 +27,11 @@ func listEach[T any, P objectPointer[T]](c *collector, into *List[T], r resource
 		*into = List[T]{Items: make([]T, len(objects.Items)), IsAbsent: objects.IsAbsent, Err: objects.Err}
 		for i, data := range objects.Items {
 			object := P(&into.Items[i])
-			err := jsonv2.Unmarshal(data, object, jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false))
+			err := jsonv2.Unmarshal(data, object, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
 			if err == nil {
 				continue
 			}
-			_ = jsonv1.Unmarshal(data, object) // Unlike encoding/json, it continues after an invalid URL or quantity.
+			_ = json.Unmarshal(data, object) // This form continues after an invalid URL or quantity.
 			into.Malformed = append(into.Malformed, malformedError{r.plural, objectKey(object), invalidField(err)})
 		}
 	})

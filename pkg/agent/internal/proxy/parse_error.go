@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// parseErrorCauses are the phrases with which net/http of Go 1.26 rejects an HTTP/1 response. Its errors have no types,
+// parseErrorCauses are the phrases with which net/http rejects an HTTP/1 response. Its errors have no types,
 // and go on to quote the response, so only these phrases are logged.
 var parseErrorCauses = []string{
 	"malformed HTTP response", "malformed HTTP version", "malformed HTTP status code", "malformed MIME header",

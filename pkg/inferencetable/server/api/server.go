@@ -9,6 +9,9 @@ import (
 	"cmp"
 	"context"
 	_ "embed" // openapi.yaml
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -17,9 +20,6 @@ import (
 	"slices"
 	"time"
 
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
@@ -239,7 +239,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 }
 
 // responseFormat is that of encoding/json, but an empty list is [] instead of null.
-var responseFormat = jsonv2.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv2.FormatNilSliceAsNull(false))
+var responseFormat = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.FormatNilSliceAsNull(false))
 
 // asJSON returns a handler that sends the result of a function.
 func asJSON(answer func(context.Context, parameters) (any, error)) handlerFunc {
