@@ -217,18 +217,37 @@ func TestRowsAfterAFullIndexAreScanned(t *testing.T) {
 	}
 }
 
+// writeWithLocator returns a file of the rows whose locator has been changed.
+func writeWithLocator(t *testing.T, rows rowset.Rows, change func(*locator)) []byte {
+	t.Helper()
+	content := writeRows(t, rows)
+	var at locator
+	_, err := binary.Decode(findLocator(content), binary.LittleEndian, &at)
+	check(t, err)
+	change(&at)
+	_, err = binary.Encode(findLocator(content), binary.LittleEndian, at)
+	check(t, err)
+	return content
+}
+
+// A new release of Go can bring a new Unicode, which must not cost the stored files their index.
+func TestIndexOfEachReleaseIsUsed(t *testing.T) {
+	for name, version := range map[string]uint32{
+		"index 3, Unicode 15": 0x40d7ec4f,
+		"index 3, Unicode 17": 0x3a17bf2f,
+		"index 4, Unicode 15": 0xb2b1e5f2,
+		"index 4, Unicode 17": 0xc871b692,
+	} {
+		content := writeWithLocator(t, numberedRows(10), func(l *locator) { l.Version = version })
+		if got, _ := isRuledOut(t, content, textLookup(t, "zebrafish")); !got {
+			t.Errorf("%s: the file is not ruled out", name)
+		}
+	}
+}
+
 func TestFileWithoutAUsableIndexIsScanned(t *testing.T) {
 	rows := numberedRows(10)
-	withLocator := func(change func(*locator)) []byte {
-		content := writeRows(t, rows)
-		var at locator
-		_, err := binary.Decode(findLocator(content), binary.LittleEndian, &at)
-		check(t, err)
-		change(&at)
-		_, err = binary.Encode(findLocator(content), binary.LittleEndian, at)
-		check(t, err)
-		return content
-	}
+	withLocator := func(change func(*locator)) []byte { return writeWithLocator(t, rows, change) }
 
 	for name, content := range map[string][]byte{
 		"no index":        appendRows(t, rows, maxRowGroupBytes),

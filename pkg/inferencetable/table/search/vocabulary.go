@@ -14,12 +14,22 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"golang.org/x/text/unicode/rangetable"
+
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
 
-// VocabularyVersion identifies the rules by which a text becomes words. A [Vocabulary] of another version says nothing
-// about a term. Increase the number with any change to what a term matches, or to the columns that are searched.
-const VocabularyVersion = "3-unicode-" + unicode.Version
+const (
+	// VocabularyVersion identifies the rules by which a text becomes words. A [Vocabulary] whose version is neither this
+	// nor [OldestVocabularyVersion] says nothing about a term.
+	VocabularyVersion = rulesVersion + "-unicode-" + unicode.Version
+	// OldestVocabularyVersion has the same rules, and fewer letters. Terms are checked without the letters that it lacks.
+	OldestVocabularyVersion = rulesVersion + "-unicode-" + oldestUnicode
+
+	// Increase rulesVersion with any change to what a term matches, or to the columns that are searched.
+	rulesVersion  = "3"
+	oldestUnicode = "15.0.0"
+)
 
 const (
 	// maxPlainEscapeBytes is the length of \\uXXXX. In a longer escape, the u or a digit is escaped as well.
@@ -283,6 +293,10 @@ func isHex(word []byte) bool {
 func splitWords(phrase string) [][]byte {
 	var folded []rune
 	for _, r := range splitChars(phrase) {
+		// The oldest vocabularies end a word at a letter that Unicode added later.
+		if slices.ContainsFunc(caseVariants(r), isRecent) {
+			r = ' '
+		}
 		folded = append(folded, foldChar(r))
 	}
 
@@ -295,6 +309,10 @@ func splitWords(phrase string) [][]byte {
 		parts = append(parts, word[:head], word[head:])
 	}
 	return parts
+}
+
+func isRecent(r rune) bool {
+	return !unicode.Is(rangetable.Assigned(oldestUnicode), r)
 }
 
 // MayOccurIn checks the terms against the word lists of a [Vocabulary]. It returns false only if some term is certainly

@@ -10,7 +10,6 @@ import (
 	"hash/crc32"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -68,6 +67,31 @@ func TestVocabulary(t *testing.T) {
 		}
 		if got := mayOccur(terms, collectWords(test.value)); got != test.want {
 			t.Errorf("%q in %q: got %t", test.search, test.value, got)
+		}
+	}
+}
+
+func TestOldestVocabularyRulesOutNoMatch(t *testing.T) {
+	tests := []struct {
+		// words are those of a value in Unicode 15.0.0.
+		search, value, words string
+		want                 bool
+	}{
+		{"ab\u1c8aqr", "ab\u1c8aqr", "AB\nQR\n", true},          // A new letter.
+		{"ram\u0264horn", "RAM\ua7cbHORN", "RAM\nHORN\n", true}, // A new capital of an old letter.
+		{"x\ua7d3x", "x\ua7d3x", "X\ua7d3X\n", true},            // That capital is now the canonical case.
+		{"ab\u1c8aqs", "ab\u1c8aqr", "AB\nQR\n", false},
+		{"möller", "Müller", "MÜLLER\n", false},
+	}
+	for _, test := range tests {
+		terms, err := Parse(test.search, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, v := range []*Vocabulary{{Words: []byte(test.words)}, collectWords(test.value)} {
+			if got := mayOccur(terms, v); got != test.want {
+				t.Errorf("%+q in the words %+q: got %t", test.search, v.Words, got)
+			}
 		}
 	}
 }
@@ -157,7 +181,8 @@ func TestVocabularyStopsAtItsLimit(t *testing.T) {
 	}
 }
 
-// Files keep their words for years. If this fails, increase VocabularyVersion, unless only Go's Unicode has changed.
+// Files keep their words for years. If this fails, increase rulesVersion. If only Go's Unicode has changed, let
+// package block read the index of the previous version too.
 func TestVocabularyVersion(t *testing.T) {
 	var text strings.Builder
 	for r := range rune(1 << 17) {
@@ -166,11 +191,7 @@ func TestVocabularyVersion(t *testing.T) {
 	v := collectWords(text.String(), `a\nb\u00e9c\\u00e9d\\\u00e9 f00`, "a\x00b\x00")
 
 	got := fmt.Sprintf("%s %x %x", VocabularyVersion, crc32.ChecksumIEEE(v.Words), crc32.ChecksumIEEE(v.HexWords))
-	want := []string{
-		"3-unicode-15.0.0 52d1bc29 315de8ce", // Go 1.26
-		"3-unicode-17.0.0 fedc494d 315de8ce", // Go 1.27
-	}
-	if !slices.Contains(want, got) {
-		t.Errorf("got %q, want one of %q", got, want)
+	if want := "3-unicode-17.0.0 fedc494d 315de8ce"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
