@@ -31,6 +31,10 @@ jobs:
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with:
         go-version-file: go.mod
+    - name: Use the runner's Java 25
+      run: |
+        echo "JAVA_HOME=$JAVA_HOME_25_X64" >>"$GITHUB_ENV"
+        echo "$JAVA_HOME_25_X64/bin" >>"$GITHUB_PATH"
     - name: Free 25 GiB of disk for the test cluster and the model servers
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/hostedtoolcache/CodeQL
     - run: sudo --preserve-env env "PATH=$PATH" .ci/nightly ${{ matrix.suites }}

@@ -24,8 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const missingToolRemedy = "install a JDK (17 or later) and Maven, " +
-	"for example with apt-get install default-jdk-headless maven"
+const missingToolRemedy = "install JDK 25 and Maven, for example with apt-get install openjdk-25-jdk-headless maven"
 
 // relayURL is the control URL of the relay that all tests share.
 var relayURL string
@@ -84,7 +83,7 @@ func buildRelay(dir string) (string, error) {
 	}
 
 	classesDir := filepath.Join(dir, "classes")
-	err = runTool("javac", "--release=17", "-proc:none", "--class-path="+string(dependencies), "--source-path=relay",
+	err = runTool("javac", "--release=25", "-proc:none", "--class-path="+string(dependencies), "--source-path=relay",
 		"-d", classesDir, "relay/Relay.java")
 	if err != nil {
 		return "", err

@@ -180,10 +180,10 @@ install_venv pandas pandas==3.1.1 pyarrow==27.0.0
 install_venv fastparquet pandas==3.1.1 fastparquet==2026.11.0
 install_venv daft daft==0.7.26 pyiceberg==0.12.0
 
-# Model servers and the MCP SDK.
-install_venv kserve kserve==0.21.0 scikit-learn==1.9.1
+# Model servers and the MCP SDK. KServe and MLServer need an older Python than ours, so they get the system's.
+venv_python=/usr/bin/python3 install_venv kserve kserve==0.21.0 scikit-learn==1.9.1
 # pip 23.2 finds no instrumentation that fits the newest opentelemetry-sdk.
-install_venv mlserver mlserver==1.7.1 scikit-learn==1.9.1 opentelemetry-sdk==1.46.1
+venv_python=/usr/bin/python3 install_venv mlserver mlserver==1.7.1 scikit-learn==1.9.1 opentelemetry-sdk==1.46.1
 install_venv mlflow mlflow==3.18.0 scikit-learn==1.9.1
 # Triton runs models in the system's Python, regardless of the PATH.
 venv_python=/usr/bin/python3 install_venv triton nvidia-pytriton==0.7.0 tritonclient==2.75.0 scikit-learn==1.9.1
@@ -217,7 +217,8 @@ install_venv openai openai==3.76.1 openai-agents==0.28.0 websockets==17.4 uvicor
 install_venv mem0 mem0ai==2.2.1 openai==3.76.1
 install_venv anthropic anthropic==2.25.0
 install_venv smolagents 'smolagents[openai]==1.26.0'
-install_venv crewai crewai==1.15.44
+# CrewAI has no release for Python 3.14.
+venv_python=/usr/bin/python3 install_venv crewai crewai==1.15.44
 install_venv strands 'strands-agents[openai]==1.70.0'
 install_venv adk google-adk==2.17.1 litellm==1.115.1
 install_node_packages ai@7.1.5 @ai-sdk/openai@4.0.133 @openai/codex@0.177.3 @google/gemini-cli@0.72.0 \

@@ -17,8 +17,8 @@ The CloudEvents SDK, Jackson and Vert.x have the versions that Knative's Kafka B
   <properties>
     <cloudevents.version>4.0.1</cloudevents.version>
     <jackson.version>2.22.0</jackson.version>
-    <kafka.version>4.1.1</kafka.version>
-    <slf4j.version>2.0.17</slf4j.version>
+    <kafka.version>4.4.0</kafka.version>
+    <slf4j.version>2.0.20</slf4j.version>
     <vertx.version>4.5.27</vertx.version>
   </properties>
 
@@ -86,7 +86,7 @@ The CloudEvents SDK, Jackson and Vert.x have the versions that Knative's Kafka B
     <plugins>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>
