@@ -197,8 +197,8 @@ func TestRejectedRestrictionOmitsBodies(t *testing.T) {
 		"{mode: every, payload: None}":               agentconfig.PayloadNone,
 		"{mode: every, payloadOptOutHeader: X-New}":  agentconfig.PayloadNone,
 		"{mode: every, payloadOptOutHeader: X-Same}": agentconfig.PayloadAll,
-		"mode: every": agentconfig.PayloadAll,
-		"":            agentconfig.PayloadAll,
+		"mode: every":                                agentconfig.PayloadAll,
+		"":                                           agentconfig.PayloadAll,
 	} {
 		config, _ := agentconfig.Parse([]string{"--sink=http://sink", "--settings-url=file:///settings.yaml"})
 		store, _ := agentconfig.NewSettingsStore(config, "")
