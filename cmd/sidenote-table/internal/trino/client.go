@@ -21,6 +21,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -72,7 +73,7 @@ func Open(address string) (*Client, error) {
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots}
 	}
 	transport.Proxy = func(request *http.Request) (*url.URL, error) {
-		// Refuse a downgrade to HTTP, because the driver sends the credentials to any URL that Trino returns.
+		// Refuse a downgrade to HTTP, because the driver checks only the URLs of a result's pages.
 		if server.Scheme == "https" && request.URL.Scheme != "https" {
 			return nil, errors.New("it links to its results without TLS: set http-server.process-forwarded=true")
 		}
@@ -185,6 +186,9 @@ func start(ctx context.Context, connection *sql.Conn, statement fragment) (*sql.
 	}
 }
 
+// urlPattern matches a URL in a message. Its user and its path can give access to a result.
+var urlPattern = regexp.MustCompile(`(?P<scheme>\w+://)(?:[^\s/]*@)?(?P<host>[^\s/?#]*)\S*`)
+
 // explain sanitizes a driver error, because Trino's messages and a proxy's error pages can quote the statement.
 func (c *Client) explain(ctx context.Context, err error) error {
 	if err == nil {
@@ -194,7 +198,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 		return ctx.Err()
 	}
 
-	reason := err.Error()
+	reason := urlPattern.ReplaceAllString(err.Error(), "$scheme$host")
 	if failure, isFromTrino := errors.AsType[*driver.ErrTrino](err); isFromTrino {
 		reason = "it failed with " + failure.ErrorName + ": see its query history"
 	} else if errors.Is(err, context.DeadlineExceeded) {

@@ -197,7 +197,7 @@ func TestFailureAfterFirstGroup(t *testing.T) {
 		"REMOTE_TASK_ERROR": respond(200, `{"id": "1", "error": {"errorName": "REMOTE_TASK_ERROR", "message": "s3cret"}}`),
 		"410 Gone":          respond(http.StatusGone, secret),
 		"unexpected EOF":    respond(200, `{"id": "1", "data": [[`),
-		"without TLS":       respond(200, `{"id": "1", "nextUri": "http://127.0.0.1:1/s3cret"}`),
+		"process-forwarded": respond(200, `{"id": "1", "nextUri": "http://127.0.0.1:1/s3cret"}`),
 	}
 	for want, rest := range tests {
 		t.Run(want, func(t *testing.T) {
