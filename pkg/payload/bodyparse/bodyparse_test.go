@@ -88,3 +88,18 @@ func TestFirstRecordOfCSV(t *testing.T) {
 		}
 	}
 }
+
+func TestIsJSON(t *testing.T) {
+	for text, want := range map[string]bool{
+		`{"a":NaN,"a":1} `: true,
+		`{"p":"C:\u00`:     true,
+		"[\"\xff\",tr":     true,
+		`{"p":"C:\u"}`:     false,
+		`["\us`:            false,
+		`[1,]`:             false,
+	} {
+		if got := IsJSON(text); got != want {
+			t.Errorf("%q: got %t", text, got)
+		}
+	}
+}

@@ -6,8 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package bodyparse
 
 import (
-	"encoding/json"
+	"bytes"
+	"encoding/json/jsontext"
 	"errors"
+	"io"
 	"iter"
 	"strings"
 
@@ -65,8 +67,11 @@ func isJSONPrefix(text string) bool {
 	if jsonview.IsValid(text) {
 		return true
 	}
-	// NUL is invalid anywhere in JSON, so the error's offset shows whether the text before it is a valid prefix.
-	finite := jsonview.ReplaceNonFinite(text) + "\x00"
-	invalid, isInvalid := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(finite), new(json.RawMessage)))
-	return isInvalid && invalid.Offset == int64(len(finite))
+	finite := bytes.NewBufferString(jsonview.ReplaceNonFinite(text))
+	decoder := jsontext.NewDecoder(finite, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if _, err := decoder.ReadValue(); err != nil {
+		return errors.Is(err, io.ErrUnexpectedEOF)
+	}
+	_, err := decoder.ReadToken()
+	return errors.Is(err, io.EOF)
 }
