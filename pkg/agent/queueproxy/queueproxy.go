@@ -32,7 +32,7 @@ const (
 	fallbackMaxOpenFiles = 1024
 )
 
-// Extension plugs payload logging into queue-proxy. It does nothing in a pod without the annotation
+// Extension plugs payload logging into queue-proxy. It logs nothing in a pod without the annotation
 // bindings.AgentAnnotationKey. The zero value is ready to use:
 //
 //	extension := new(queueproxy.Extension)
@@ -54,6 +54,8 @@ func (e *Extension) Extend(defaults *sharedmain.Defaults) {
 }
 
 func (e *Extension) extend(defaults *sharedmain.Defaults, annotationsPath string, statusPort int) {
+	defaults.ProxyHandler = keepBodyOpen(defaults.ProxyHandler)
+
 	args, found, annotationErr := readAgentArgs(annotationsPath)
 	if !found && annotationErr == nil {
 		return
