@@ -198,6 +198,9 @@ func TestFailureAfterFirstGroup(t *testing.T) {
 		"410 Gone":          respond(http.StatusGone, secret),
 		"unexpected EOF":    respond(200, `{"id": "1", "data": [[`),
 		"process-forwarded": respond(200, `{"id": "1", "nextUri": "http://127.0.0.1:1/s3cret"}`),
+		"without TLS": respond(200, `{"id": "1", "data": {"encoding": "json", "segments": [{"type": "spooled",
+			"uri": "http://127.0.0.1:1/s3cret", "ackUri": "http://127.0.0.1:1/s3cret",
+			"metadata": {"rowOffset": 0, "rowsCount": 1, "segmentSize": 9}}]}}`),
 	}
 	for want, rest := range tests {
 		t.Run(want, func(t *testing.T) {
