@@ -26,8 +26,7 @@ func retry(ctx context.Context, timeout time.Duration, attempt func(context.Cont
 		if err == nil {
 			return nil
 		}
-		var permanentErr permanentError
-		if errors.As(err, &permanentErr) {
+		if _, isPermanent := errors.AsType[permanentError](err); isPermanent {
 			return err
 		}
 		// If the timeout interrupted this attempt, the previous error is more informative.

@@ -17,8 +17,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -528,7 +527,7 @@ func TestEveryExchangeProducesTwoEvents(t *testing.T) {
 					t.Errorf("got events %v, want the same correlationid and different IDs", events)
 				}
 				// The contract promises no format, but "sidenote show" is faster with this one.
-				if id, err := uuid.Parse(events[0].Attribute("correlationid")); err != nil || id.Version() != 7 {
+				if id, err := uuid.Parse(events[0].Attribute("correlationid")); err != nil || id[6]>>4 != 7 {
 					t.Errorf("got the correlationid %s and %v, want a UUID of version 7", id, err)
 				}
 			})

@@ -16,8 +16,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -77,7 +76,7 @@ func (f *Fixture) Call(exchange Exchange) Events {
 }
 
 func (f *Fixture) callAndAwait(exchange Exchange, eventCount int) Events {
-	requestID := uuid.NewString()
+	requestID := uuid.New().String()
 	f.sendRequest(exchange, requestID)
 	return f.awaitEvents(requestID, eventCount)
 }

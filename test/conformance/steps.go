@@ -11,8 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Step verifies one table row of the event contract.
@@ -138,7 +137,7 @@ func checkContentModes(f *Fixture) {
 	for _, body := range bodies {
 		exchange := echoExchange("/x", body.data)
 		exchange.Header.Set("Content-Type", body.contentType)
-		requestID := uuid.NewString()
+		requestID := uuid.New().String()
 		f.sendRequest(exchange, requestID)
 		// The agent tries structured mode only if the sink accepts other events.
 		f.Call(Exchange{})

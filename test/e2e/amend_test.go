@@ -11,8 +11,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // TestAmendment demands redaction and a cost centre of two teams with their own bindings, and of an InferenceService in
@@ -82,7 +81,7 @@ spec:
 	})
 	people.waitForReady(amendment)
 
-	if err := medical.sendBody(uuid.NewString(), request); err != nil {
+	if err := medical.sendBody(uuid.New().String(), request); err != nil {
 		t.Fatal(err)
 	}
 	for _, model := range logged {
@@ -91,7 +90,7 @@ spec:
 		ns.waitFor("the cost centre of "+model.name, func() error {
 			return expectText(model.predictUntilReceived("all")["request"].Attribute("costcenter"), ns.name)
 		})
-		requestID := uuid.NewString()
+		requestID := uuid.New().String()
 		if err := model.sendBody(requestID, request); err != nil {
 			t.Fatal(err)
 		}

@@ -16,8 +16,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
@@ -46,7 +45,7 @@ func TestDeploymentSample(t *testing.T) {
 	predict := func(requestID string) error {
 		return ns.predictThroughProxy("services", "client:80", requestID, strings.NewReader(predictRequest))
 	}
-	ns.waitFor("a response through the Service", func() error { return predict(uuid.NewString()) })
+	ns.waitFor("a response through the Service", func() error { return predict(uuid.New().String()) })
 
 	const slowRequestID = "slow"
 	finishSlowRequest := ns.startSlowPrediction(oldPod, slowRequestID)
@@ -189,7 +188,7 @@ func startSequentialLoad(t *testing.T, send func(requestID string) error) (stop 
 				return
 			case <-time.After(100 * time.Millisecond):
 			}
-			requestID := uuid.NewString()
+			requestID := uuid.New().String()
 			if err := send(requestID); err != nil {
 				t.Error(err)
 				continue

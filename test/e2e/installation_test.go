@@ -18,8 +18,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -310,7 +310,7 @@ func (ns *testNamespace) waitForNoPods(namespace, selector string) {
 
 // tryPrediction sends one prediction, which may fail while pods are replaced, and returns its request ID.
 func (m *testModel) tryPrediction() string {
-	requestID := uuid.NewString()
+	requestID := uuid.New().String()
 	if err := m.sendPrediction(requestID); err != nil {
 		m.t.Logf("ignoring a failed prediction: %v", err)
 	}

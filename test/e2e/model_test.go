@@ -20,8 +20,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -149,7 +149,7 @@ func (m *testModel) waitUntilServing() {
 	m.t.Helper()
 	m.ns.waitForReady(m.kubectlName())
 	m.ns.waitFor("a response from "+m.name, func() error {
-		return m.sendPrediction(uuid.NewString())
+		return m.sendPrediction(uuid.New().String())
 	})
 }
 
@@ -189,7 +189,7 @@ func (m *testModel) sendBody(requestID, request string) error {
 // predict sends one prediction, which must succeed, and returns its request ID.
 func (m *testModel) predict() string {
 	m.t.Helper()
-	requestID := uuid.NewString()
+	requestID := uuid.New().String()
 	if err := m.sendPrediction(requestID); err != nil {
 		m.t.Error(err)
 	}

@@ -17,8 +17,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
@@ -86,7 +85,7 @@ func TestHealthySubscriberDoesNotWait(t *testing.T) {
 	defer load.Wait()
 	load.Go(func() {
 		for range requests {
-			requestID := uuid.NewString()
+			requestID := uuid.New().String()
 			sentAt.Store(requestID, time.Now())
 			if err := model.sendPrediction(requestID); err != nil {
 				t.Error(err)
@@ -171,7 +170,7 @@ func (m *testModel) predictUntilSubscribed(subscriber string) {
 // echo makes the model respond with body, and returns the request ID.
 func (m *testModel) echo(body string) string {
 	m.t.Helper()
-	url, requestID := m.url()+"/v1/models/m:predict", uuid.NewString()
+	url, requestID := m.url()+"/v1/models/m:predict", uuid.New().String()
 	request, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, url, strings.NewReader(body))
 	if err != nil {
 		m.t.Fatal(err)

@@ -12,8 +12,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
@@ -61,7 +60,7 @@ spec:
 	request := strings.Replace(predictRequest, "{", `{"salary":`+salary+`,"note":"from `+address+`",`, 1)
 	// Each call also keeps the pod from scaling to zero.
 	sendAndExpect := func(source admin.SettingsSource) error {
-		requestID := uuid.NewString()
+		requestID := uuid.New().String()
 		if err := model.sendBody(requestID, request); err != nil {
 			t.Fatal(err)
 		}

@@ -16,8 +16,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/test/conformance"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
@@ -111,7 +110,7 @@ spec:
 // events for a few seconds after it becomes Ready.
 func (c clusterEnvironment) waitForTriggers(count int) {
 	c.model.ns.waitFor("every Trigger to deliver", func() error {
-		if err := c.model.sendPrediction(warmUpPrefix + uuid.NewString()); err != nil {
+		if err := c.model.sendPrediction(warmUpPrefix + uuid.New().String()); err != nil {
 			return err
 		}
 		for i := range count {

@@ -19,8 +19,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -322,7 +322,7 @@ func TestGRPC(t *testing.T) {
 	response := new(wrapperspb.StringValue)
 
 	events := model.sendUntilReceived("all", []string{"request", "response"}, func() string {
-		requestID := uuid.NewString()
+		requestID := uuid.New().String()
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "X-Request-Id", requestID, "X-Model-Trailer", "3")
 		var trailer metadata.MD
 		err := conn.Invoke(ctx, modelInferMethod, request, response, grpc.Trailer(&trailer))
@@ -385,7 +385,7 @@ func TestStreamSurvivesPodTermination(t *testing.T) {
 		container: h2cPort,
 	})
 
-	requestID := uuid.NewString()
+	requestID := uuid.New().String()
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "X-Request-Id", requestID)
 	bidiStream := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
 	stream, err := model.dialGRPC().NewStream(ctx, bidiStream, modelInferMethod)

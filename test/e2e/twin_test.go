@@ -17,8 +17,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -252,7 +252,7 @@ func (m *twinModel) failuresDuring(action func()) []time.Time {
 	var requests sync.WaitGroup
 	model := m.testModel // The action may deploy the model again.
 	predict := func() {
-		if err := model.sendPrediction(uuid.NewString()); err != nil {
+		if err := model.sendPrediction(uuid.New().String()); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			failures = append(failures, time.Now())

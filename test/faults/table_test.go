@@ -18,8 +18,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
@@ -244,7 +243,7 @@ func runCorruptFileScenario(h *tableHarness) {
 		h.t.Fatal(err)
 	}
 	// The file is named like a block that spans the day, or as a user might name it.
-	name := pickOne(h.rng, "models.000000-235959.", "copy-") + uuid.Must(uuid.NewV7()).String() + ".parquet"
+	name := pickOne(h.rng, "models.000000-235959.", "copy-") + uuid.NewV7().String() + ".parquet"
 	if err := os.WriteFile(filepath.Join(partitionDir, name), []byte("not Parquet"), 0o600); err != nil {
 		h.t.Fatal(err)
 	}

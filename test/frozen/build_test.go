@@ -18,8 +18,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
@@ -145,7 +145,7 @@ func (d description) addColumns(t *testing.T, kind table.FileKind) {
 
 // addFileNames adds the patterns with which other engines find a table's files.
 func (d description) addFileNames() {
-	partition, file := path.Split(block.NewName(block.Tenant{}, table.TimeRange{}, uuid.Nil).String())
+	partition, file := path.Split(block.NewName(block.Tenant{}, table.TimeRange{}, uuid.Nil()).String())
 	for _, directory := range []string{objstore.RequestsName, objstore.ScoresName} {
 		d.add("path %s/%s*%s", directory, strings.Replace(partition, "1970-01", "*", 1), path.Ext(file))
 	}

@@ -8,8 +8,7 @@ package capture
 import (
 	"encoding/json"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
@@ -81,5 +80,5 @@ func (c *Capture) newReportLocked() *event.Event {
 	}
 	c.reportedOffEvents = report.Filtered[event.FilteredOff]
 	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and booleans.
-	return c.reportBuilder.Report(data, uuid.NewString(), time.Now())
+	return c.reportBuilder.Report(data, uuid.New().String(), time.Now())
 }

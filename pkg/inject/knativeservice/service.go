@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	netapi "knative.dev/networking/pkg/apis/networking"
 	"knative.dev/pkg/kmeta"
-	"knative.dev/pkg/ptr"
 	knativeserving "knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
@@ -41,7 +40,7 @@ func MakeTemplate(component Component) *sidecar.Template {
 	component.addPredictorHost(&pod)
 	if pod.EnableServiceLinks == nil {
 		// Knative Serving 1.23 only defaults this field on creation, so an update would otherwise clear it.
-		pod.EnableServiceLinks = ptr.Bool(false)
+		pod.EnableServiceLinks = new(false)
 	}
 
 	return &sidecar.Template{

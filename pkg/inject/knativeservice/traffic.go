@@ -67,18 +67,18 @@ func (r Rollout) splitTraffic(
 		return r, allTrafficToLatest()
 	}
 
-	canary := servingv1.TrafficTarget{LatestRevision: ptr.Bool(true), Percent: ptr.Int64(*canaryPercent)}
+	canary := servingv1.TrafficTarget{LatestRevision: new(true), Percent: new(*canaryPercent)}
 	stable := servingv1.TrafficTarget{
 		RevisionName:   r.Latest,
-		LatestRevision: ptr.Bool(false),
-		Percent:        ptr.Int64(100 - *canaryPercent),
+		LatestRevision: new(false),
+		Percent:        new(100 - *canaryPercent),
 		Tag:            previousTag,
 	}
 	return r, []servingv1.TrafficTarget{canary, stable}
 }
 
 func allTrafficToLatest() []servingv1.TrafficTarget {
-	return []servingv1.TrafficTarget{{LatestRevision: ptr.Bool(true), Percent: ptr.Int64(100)}}
+	return []servingv1.TrafficTarget{{LatestRevision: new(true), Percent: new(int64(100))}}
 }
 
 func sendsAllTrafficToLatest(target servingv1.TrafficTarget) bool {

@@ -16,7 +16,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"knative.dev/pkg/ptr"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
@@ -187,13 +186,13 @@ func runtimeEnv(resources corev1.ResourceRequirements) []corev1.EnvVar {
 func restrictedSecurityContext(pod *corev1.PodSecurityContext) *corev1.SecurityContext {
 	var runAsUser *int64
 	if pod != nil && pod.RunAsUser != nil && *pod.RunAsUser == 0 {
-		runAsUser = ptr.Int64(nonRootUID)
+		runAsUser = new(int64(nonRootUID))
 	}
 	return &corev1.SecurityContext{
 		RunAsUser:                runAsUser,
-		AllowPrivilegeEscalation: ptr.Bool(false),
-		ReadOnlyRootFilesystem:   ptr.Bool(true),
-		RunAsNonRoot:             ptr.Bool(true),
+		AllowPrivilegeEscalation: new(false),
+		ReadOnlyRootFilesystem:   new(true),
+		RunAsNonRoot:             new(true),
 		Capabilities:             &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 		SeccompProfile:           &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 	}
@@ -215,7 +214,7 @@ func tokenProjection(path, audience string) corev1.VolumeProjection {
 	return corev1.VolumeProjection{
 		ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
 			Audience:          audience,
-			ExpirationSeconds: ptr.Int64(tokenLifetimeSeconds),
+			ExpirationSeconds: new(int64(tokenLifetimeSeconds)),
 			Path:              path,
 		},
 	}

@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"knative.dev/pkg/ptr"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
@@ -64,10 +63,10 @@ func (g generator) service() *servingv1.Service {
 	template := &service.Spec.Template
 	template.ObjectMeta = g.templateMetadata()
 	if g.oneIn(3) {
-		template.Spec.TimeoutSeconds = ptr.Int64(60)
+		template.Spec.TimeoutSeconds = new(int64(60))
 	}
 	if g.oneIn(3) {
-		template.Spec.ContainerConcurrency = ptr.Int64(4)
+		template.Spec.ContainerConcurrency = new(int64(4))
 	}
 	template.Spec.PodSpec = g.podSpec()
 	return service
@@ -146,7 +145,7 @@ func (g generator) container(name string, isModel, isMultiContainer bool) corev1
 
 	container.Resources = g.resources()
 	if g.oneIn(4) {
-		container.SecurityContext = &corev1.SecurityContext{RunAsNonRoot: ptr.Bool(true), RunAsUser: ptr.Int64(1000)}
+		container.SecurityContext = &corev1.SecurityContext{RunAsNonRoot: new(true), RunAsUser: new(int64(1000))}
 	}
 
 	// The model must declare a port unless it is the only container.
@@ -210,7 +209,7 @@ func (g generator) probe(portName string, isModel bool) *corev1.Probe {
 	case "grpc":
 		probe.GRPC = &corev1.GRPCAction{Port: pick[int32](g, 8080, 8080, 0)}
 		if g.oneIn(2) {
-			probe.GRPC.Service = ptr.String("model")
+			probe.GRPC.Service = new("model")
 		}
 	case "exec":
 		probe.Exec = &corev1.ExecAction{Command: []string{"true"}}
@@ -238,7 +237,7 @@ func (g generator) loggedService(service *servingv1.Service) sidecar.LoggedServi
 	case "unresolved sink":
 		loggedService.Sink = nil
 	case "sink with audience":
-		loggedService.Sink.Audience = ptr.String("broker")
+		loggedService.Sink.Audience = new("broker")
 	}
 	return loggedService
 }

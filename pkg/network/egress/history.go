@@ -29,12 +29,18 @@ const (
 	ReasonOther     Reason = "other"     // Anything else, such as a broken connection or a malformed response.
 )
 
+// timeoutError is less than a net.Error, which the timeout of fasthttp does not implement.
+type timeoutError interface {
+	error
+	Timeout() bool
+}
+
 // Classify returns the Reason for the error of a request that received no response.
 func Classify(err error) Reason {
 	_, isDNS := errors.AsType[*net.DNSError](err)
 	_, isUnverified := errors.AsType[*tls.CertificateVerificationError](err)
 	_, isPlaintext := errors.AsType[tls.RecordHeaderError](err)
-	var timeoutErr interface{ Timeout() bool }
+	timeoutErr, hasTimeout := errors.AsType[timeoutError](err)
 
 	switch {
 	case isDNS:
@@ -45,7 +51,7 @@ func Classify(err error) Reason {
 		return ReasonForbidden
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return ReasonRefused
-	case errors.As(err, &timeoutErr) && timeoutErr.Timeout():
+	case hasTimeout && timeoutErr.Timeout():
 		return ReasonTimeout
 	default:
 		return ReasonOther

@@ -90,9 +90,10 @@ func ParseDeniedValue(pattern string) (*regexp.Regexp, error) {
 	re, err := regexp.Compile(pattern)
 	if err != nil {
 		// Report only the error code: the full error quotes the pattern, which might not be printable.
-		syntaxErr := new(syntax.Error)
-		errors.As(err, &syntaxErr)
-		return nil, fmt.Errorf("invalid RE2 regular expression: %s", syntaxErr.Code)
+		if syntaxErr, ok := errors.AsType[*syntax.Error](err); ok {
+			return nil, fmt.Errorf("invalid RE2 regular expression: %s", syntaxErr.Code)
+		}
+		return nil, errors.New("invalid RE2 regular expression")
 	}
 	if re.MatchString("") {
 		return nil, errors.New("must not match the empty string, which denies every value")

@@ -23,8 +23,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -38,7 +38,6 @@ import (
 	"k8s.io/client-go/util/keyutil"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"knative.dev/pkg/ptr"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
@@ -88,7 +87,7 @@ func Start(t testing.TB) *Server {
 	etcdURL := startEtcd(t, filepath.Join(dir, "etcd"), ports[0], ports[1])
 	securePort := ports[2]
 
-	adminToken := uuid.NewString()
+	adminToken := uuid.New().String()
 	tokenFile := filepath.Join(dir, "tokens")
 	if err := os.WriteFile(tokenFile, []byte(adminToken+",admin,admin,system:masters\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -326,7 +325,7 @@ func MarkServiceReady(ctx context.Context, client servingclientset.Interface, na
 			URL:     url,
 			Address: &duckv1.Addressable{URL: url},
 			Traffic: []servingv1.TrafficTarget{
-				{RevisionName: revision, LatestRevision: ptr.Bool(true), Percent: ptr.Int64(100)},
+				{RevisionName: revision, LatestRevision: new(true), Percent: new(int64(100))},
 			},
 		},
 	}

@@ -18,8 +18,8 @@ import (
 	"net/url"
 	"os"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
@@ -101,7 +101,7 @@ func (l *apiLogger) send(kind string, data []byte) error {
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Ce-Specversion", "1.0")
-	req.Header.Set("Ce-Id", uuid.NewString())
+	req.Header.Set("Ce-Id", uuid.New().String())
 	req.Header.Set("Ce-Source", modelName)
 	req.Header.Set("Ce-Type", sidenoteTypePrefix+kind)
 	for name, value := range service.Annotations {

@@ -14,8 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -57,7 +56,7 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 // writeDay writes one file for each team, as a compaction leaves them. It saves the head and the merges, which no
 // query of a past day reads, and holds all rows in memory instead.
 func writeDay(ctx context.Context, dir string, kind table.FileKind, rows rowset.Rows) error {
-	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.Must(uuid.NewV7()), time.Time{})
+	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.NewV7(), time.Time{})
 	if err != nil {
 		return err
 	}

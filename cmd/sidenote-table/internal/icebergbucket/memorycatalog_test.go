@@ -17,12 +17,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"uuid"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
 	icebergio "github.com/apache/iceberg-go/io"
 	icebergtable "github.com/apache/iceberg-go/table"
-	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
 )
@@ -175,7 +175,7 @@ func (c *memoryCatalog) store(id icebergtable.Identifier, metadata icebergtable.
 	if err != nil {
 		return nil, err
 	}
-	key := join(id) + "/metadata/" + uuid.NewString() + ".metadata.json"
+	key := join(id) + "/metadata/" + uuid.New().String() + ".metadata.json"
 	_, err = c.s3.Backend.PutObject(s3test.BucketName, key, map[string]string{}, bytes.NewReader(content),
 		int64(len(content)), nil)
 	if err != nil {

@@ -14,10 +14,10 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"uuid"
 
 	"github.com/apache/iceberg-go"
 	icebergtable "github.com/apache/iceberg-go/table"
-	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 )
@@ -167,7 +167,7 @@ func (w *snapshotWriter) writeManifest(
 	if err := writer.Close(); err != nil {
 		return nil, err
 	}
-	location, err := w.upload(ctx, uuid.NewString()+"-m0.avro", content.Bytes())
+	location, err := w.upload(ctx, uuid.New().String()+"-m0.avro", content.Bytes())
 	if err != nil {
 		return nil, err
 	}

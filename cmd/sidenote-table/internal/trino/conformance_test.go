@@ -21,10 +21,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/trino"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
@@ -68,7 +68,7 @@ func flush(
 	t testing.TB, bucket objstore.Bucket, namespace string, kind table.FileKind, rows rowset.Rows,
 ) (tables [][]string) {
 	t.Helper()
-	plans, err := block.PlanFlush(t.Context(), rows, storetest.TeamAttribute, uuid.Must(uuid.NewV7()), time.Time{})
+	plans, err := block.PlanFlush(t.Context(), rows, storetest.TeamAttribute, uuid.NewV7(), time.Time{})
 	check(t, err)
 	var change objstore.Change
 	for _, plan := range plans {

@@ -9,8 +9,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // PredictionEventType is the type of the reply event when the model is called with a CloudEvent.
@@ -39,7 +38,7 @@ func handleV1Predict(w http.ResponseWriter, r *http.Request) {
 
 	if r.Header.Get("Ce-Specversion") != "" {
 		w.Header().Set("Ce-Specversion", "1.0")
-		w.Header().Set("Ce-Id", uuid.NewString())
+		w.Header().Set("Ce-Id", uuid.New().String())
 		w.Header().Set("Ce-Type", PredictionEventType)
 		w.Header().Set("Ce-Source", "/v1/models/"+name)
 	}

@@ -19,9 +19,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"uuid"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/access"

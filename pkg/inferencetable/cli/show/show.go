@@ -9,6 +9,7 @@ package show
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,8 +18,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/internal/printer"
@@ -135,8 +136,9 @@ func (l *exchangeLookup) findByUUIDTime(ctx context.Context, query table.Query, 
 		maxYear = 9999 // RFC 3339 has four digits.
 	)
 	parsed, err := uuid.Parse(id)
-	at := time.Unix(parsed.Time().UnixTime())
-	if hasTime := err == nil && parsed.Version() == 7 && at.Year() < maxYear; !hasTime {
+	// RFC 9562, section 5.7: the first 48 bits are Unix milliseconds, and the next four are the version.
+	at := time.UnixMilli(int64(binary.BigEndian.Uint64(parsed[:]) >> 16))
+	if hasTime := err == nil && parsed[6]>>4 == 7 && at.Year() < maxYear; !hasTime {
 		return nil, nil
 	}
 	query.Filter = query.Filter.With(table.CorrelationIDColumn.Name, id)

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/cli/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/db"
@@ -79,7 +79,7 @@ func TestShowLooksAtTheTimeInAnIDFirst(t *testing.T) {
 			if err != nil || len(oldFiles) != 1 {
 				t.Fatalf("got %v and %v, want one file", oldFiles, err)
 			}
-			id := uuid.Must(uuid.NewV7()).String()
+			id := uuid.NewV7().String()
 			for _, r := range test.rows {
 				add(id, r)
 			}

@@ -237,10 +237,10 @@ func (h *Handler) storeEvent(
 
 // refuse counts an event that was not authorized or could not be received, and tells its sender why.
 func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	var tooLarge *http.MaxBytesError
-	var refusal *refusalError
+	tooLarge, isTooLarge := errors.AsType[*http.MaxBytesError](err)
+	refusal, isRefusal := errors.AsType[*refusalError](err)
 	switch {
-	case errors.As(err, &refusal):
+	case isRefusal:
 		h.metrics.recordUnauthorized(h.options.Now(), refusal.reason)
 		h.streak.add(h.options.Now(), "was not authorized: "+refusal.message)
 		if h.refusals.allow(refusal, h.options.Now()) {
@@ -248,7 +248,7 @@ func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 				zap.String("reason", refusal.reason), zap.String("peer", r.RemoteAddr), zap.Error(refusal))
 		}
 		http.Error(w, refusal.message, refusal.status)
-	case errors.As(err, &tooLarge):
+	case isTooLarge:
 		h.metrics.tooLarge.Inc()
 		h.streak.add(h.options.Now(), "was too large: lower the logger's maxPayloadBytes")
 		http.Error(w, fmt.Sprintf("the event exceeds %d bytes", tooLarge.Limit), http.StatusRequestEntityTooLarge)

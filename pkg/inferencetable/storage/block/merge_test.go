@@ -10,9 +10,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"uuid"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"

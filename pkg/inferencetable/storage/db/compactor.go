@@ -14,8 +14,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
@@ -225,7 +225,7 @@ func (c *compactor) readOwn(ctx context.Context, period calendarPeriod) (ownBloc
 	own := ownBlocks{hasSuperseded: len(listed.superseded) > 0}
 	for _, f := range listed.blocks {
 		switch segment := f.name.Segment(); {
-		case segment == uuid.Nil || !block.HaveSameOrigin(segment, c.origin):
+		case segment == uuid.Nil() || !block.HaveSameOrigin(segment, c.origin):
 		case !period.times().Contains(f.name.TimeRange()):
 		case snapshot.Segment(segment) != nil:
 			own.isFlushing = true

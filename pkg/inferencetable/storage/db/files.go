@@ -13,8 +13,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"

@@ -15,8 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -162,7 +161,7 @@ func TestStaleBlockIsOpenedAgain(t *testing.T) {
 	// The body is incompressible, so it is not in the tail of the file, which an open block keeps in memory.
 	spec := numberedExchange(1)
 	for range 3000 {
-		spec.request += uuid.NewString()
+		spec.request += uuid.New().String()
 	}
 	check(t, spec.appendTo(t.Context(), db))
 	check(t, db.Flush(t.Context()))

@@ -16,8 +16,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"

@@ -12,8 +12,7 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/internal/head"

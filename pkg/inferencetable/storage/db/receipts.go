@@ -21,8 +21,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"

@@ -16,8 +16,7 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
@@ -125,7 +124,7 @@ func (f *stateFile) ensureOwner(now time.Time) error {
 	}
 	host, _ := os.Hostname() // The UUID makes the owner unique even without a host name.
 	return f.update(func(s *state) {
-		s.Owner = fmt.Sprintf("%s, since %s, %s", host, now.UTC().Format(time.DateTime), uuid.NewString())
+		s.Owner = fmt.Sprintf("%s, since %s, %s", host, now.UTC().Format(time.DateTime), uuid.New().String())
 	})
 }
 

@@ -10,8 +10,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/internal/head"

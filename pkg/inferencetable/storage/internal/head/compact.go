@@ -13,8 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
@@ -111,10 +110,7 @@ func (h *Head) cut() error {
 }
 
 func (h *Head) createSegment() error {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return fmt.Errorf("create segment: %w", err)
-	}
+	id := uuid.NewV7()
 	if previous := h.openSegment(); previous != nil {
 		id = block.WithOrigin(id, previous.id)
 	}
@@ -122,7 +118,7 @@ func (h *Head) createSegment() error {
 	name := segmentName{number: h.lastNumber, id: id, extension: logExtension}
 
 	var s *segment
-	err = h.writeFile(name.fileName(), func(w io.Writer) error {
+	err := h.writeFile(name.fileName(), func(w io.Writer) error {
 		_, err := w.Write(name.header())
 		return err
 	})

@@ -19,9 +19,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/fsync/fsynctest"

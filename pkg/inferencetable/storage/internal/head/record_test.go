@@ -15,8 +15,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
@@ -66,7 +65,7 @@ func TestStoredRecords(t *testing.T) {
 	}
 
 	for name, want := range tests {
-		encoded, sizes, err := appendRecord(nil, uuid.Nil, 0, &want, nil)
+		encoded, sizes, err := appendRecord(nil, uuid.Nil(), 0, &want, nil)
 		if err != nil || !bytes.Equal(encoded, stored[name]) {
 			t.Errorf("the encoding has changed (error: %v):\n%s: %x", err, name, encoded)
 			continue
@@ -84,7 +83,7 @@ func TestStoredRecords(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	seed := record{kind: recordRow, receipt: &receipt{namespace: "models", sequence: 300, kind: kindFinalReport}}
 	row := &table.Exchange{Time: 1, Status: 200, Failed: new(false), Path: "/v1", Metadata: map[string]string{"a": "b"}}
-	encoded, sizes, err := appendRecord(nil, uuid.Nil, 0, &seed, row)
+	encoded, sizes, err := appendRecord(nil, uuid.Nil(), 0, &seed, row)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -95,17 +94,17 @@ func FuzzRecord(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, content []byte) {
 		if len(content) >= recordHeaderBytes {
-			parseRecordHeader(content, uuid.Nil, 0)
+			parseRecordHeader(content, uuid.Nil(), 0)
 		}
 		want, wantRow, err := decodeShortSection(content)
 		if err != nil {
 			return
 		}
-		encoded, sizes, err := appendRecord(nil, uuid.Nil, 0, want, wantRow)
+		encoded, sizes, err := appendRecord(nil, uuid.Nil(), 0, want, wantRow)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, isValid := parseRecordHeader(encoded, uuid.Nil, 0); !isValid || got != sizes {
+		if got, isValid := parseRecordHeader(encoded, uuid.Nil(), 0); !isValid || got != sizes {
 			t.Fatalf("got sizes %v (valid: %t), want %v", got, isValid, sizes)
 		}
 		if got, err := parseRecord(encoded, sizes); err != nil || !reflect.DeepEqual(got, want) {

@@ -11,8 +11,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
@@ -197,7 +196,7 @@ func (r *RowSet) Read(
 			return nil, r.readError(r.rows[row], err)
 		}
 		x := stored.exchange
-		x.IsPending = r.ID == uuid.Nil
+		x.IsPending = r.ID == uuid.Nil()
 		if err := membudget.Reserve(ctx, int64(len(x.Metadata))*table.MetadataEntryBytes); err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ func PatternSize(pattern string, limit int) int {
 		return size
 	}
 	tree, err := syntax.Parse(expr, syntax.Perl)
-	if syntaxErr := new(syntax.Error); errors.As(err, &syntaxErr) && syntaxErr.Code == syntax.ErrLarge {
+	if syntaxErr, ok := errors.AsType[*syntax.Error](err); ok && syntaxErr.Code == syntax.ErrLarge {
 		return limit + 1
 	}
 	if err != nil {
