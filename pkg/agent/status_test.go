@@ -79,7 +79,7 @@ func TestStatusClassifiesDeliveryErrors(t *testing.T) {
 		want    egress.Reason
 	}{
 		{url: "http://127.0.0.1:1", timeout: "1m", want: egress.ReasonRefused},
-		{url: "http://169.254.169.254", timeout: "1m", want: egress.ReasonForbidden},
+		{url: "http://0.0.0.0:1", timeout: "1m", want: egress.ReasonForbidden},
 		{url: agenttest.NewSink(t, agenttest.WithTLS(certificate)).URL, timeout: "1m", want: egress.ReasonTLS},
 		{url: agenttest.NewSink(t, agenttest.WithResponder(agenttest.Hang)).URL, timeout: "20ms", want: egress.ReasonTimeout},
 	}
