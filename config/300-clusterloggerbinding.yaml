@@ -155,6 +155,13 @@ spec:
                               ref is set, it is resolved relative to that address.
                             type: string
                         type: object
+                      maxInFlight:
+                        description: MaxInFlight is the maximum number of delivery
+                          attempts that each sidecar has in flight, from 1 to 1024.
+                          Set it if a slow sink gets duplicates. By default, the sidecar
+                          sends more events at once as its backlog grows.
+                        format: int32
+                        type: integer
                       retry:
                         description: Retry is the maximum number of retries after
                           the first attempt, from 0 to 1000. If it is not set, there

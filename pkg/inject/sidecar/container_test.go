@@ -118,7 +118,7 @@ func TestLoggerFieldsReachAgent(t *testing.T) {
 			},
 		},
 		Spool: &v1beta1.SpoolSpec{SizeLimit: new(resource.MustParse("1Gi"))},
-		Delivery: &eventingduckv1.DeliverySpec{
+		Delivery: &v1beta1.DeliverySpec{
 			Retry:          new(int32(3)),
 			BackoffPolicy:  new(eventingduckv1.BackoffPolicyLinear),
 			BackoffDelay:   new("PT2S"),

@@ -117,8 +117,8 @@ type Sampling struct {
 // Delivery is the retry and dead letter policy. It mirrors Knative Eventing's DeliverySpec, except that durations use
 // Go syntax, such as "200ms" or "1m30s".
 type Delivery struct {
-	// Retry is the maximum number of retries after the first attempt. If nil, it is 10, and a failure counts only if the
-	// sink has accepted another event since the previous one, so an outage uses up no retries.
+	// Retry is the maximum number of retries after the first attempt. If nil, there is no limit. With a dead letter sink
+	// it is then 10, and an outage uses up no retries.
 	Retry *int `yaml:"retry,omitempty"`
 	// BackoffPolicy defaults to BackoffExponential.
 	BackoffPolicy BackoffPolicy `yaml:"backoffPolicy,omitempty"`
@@ -131,7 +131,12 @@ type Delivery struct {
 	RetryAfterMax *time.Duration `yaml:"retryAfterMax,omitempty"`
 	// DeadLetterSink receives the events that could not be delivered to the sink.
 	DeadLetterSink *Destination `yaml:"deadLetterSink,omitempty"`
+	// MaxInFlight is the maximum number of attempts in flight, up to MaxInFlightLimit. Zero leaves it to the agent.
+	MaxInFlight int `yaml:"maxInFlight,omitempty"`
 }
+
+// MaxInFlightLimit is the largest Delivery.MaxInFlight. An agent never has more attempts in flight.
+const MaxInFlightLimit = 1024
 
 // Mode selects which side of an exchange is logged, like the mode of KServe's logger. A failure event counts as a
 // response.

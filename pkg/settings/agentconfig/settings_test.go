@@ -86,6 +86,8 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"payload: [secret]", "payload: must be a string"},
 		{"off: secret", "off: must be true or false"},
 		{"delivery: {retry: secret}", "delivery.retry: must be an integer"},
+		{"delivery: {maxInFlight: -1}", "delivery.maxInFlight: must be between 1 and 1024"},
+		{"delivery: {maxInFlight: 1025}", "to let the sidecar choose, remove the field"},
 		{"delivery: {backoffDelay: PT1S}", "delivery.backoffDelay: must be a duration, such as 200ms"},
 		{"sampling: {percent: secret}", "sampling.percent: must be a number"},
 		{"sampling: {percent: 'NaN'}", "sampling.percent: must be a number"},

@@ -37,6 +37,10 @@ func (s Settings) Validate() error {
 			errs = append(errs, fmt.Errorf("delivery.deadLetterSink.url: %w", err))
 		}
 	}
+	if s.Delivery.MaxInFlight < 0 || s.Delivery.MaxInFlight > MaxInFlightLimit {
+		errs = append(errs, fixable.Errorf("delivery.maxInFlight: must be between 1 and %d", MaxInFlightLimit).
+			WithRemedy("to let the sidecar choose, remove the field"))
+	}
 	if s.PayloadOptOutHeader != "" {
 		if err := metadata.ValidateHeader(s.PayloadOptOutHeader); err != nil {
 			errs = append(errs, fmt.Errorf("payloadOptOutHeader: %w", err))

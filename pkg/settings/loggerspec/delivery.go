@@ -45,6 +45,15 @@ func (r *resolver) resolveDelivery() {
 		delivery.Retry = new(int(*spec.Retry))
 	}
 
+	if spec.MaxInFlight != nil {
+		delivery.MaxInFlight = int(*spec.MaxInFlight)
+		if delivery.MaxInFlight < 1 || delivery.MaxInFlight > agentconfig.MaxInFlightLimit {
+			remedy := fmt.Sprintf("use a value between 1 and %d, or remove the field to let the sidecar choose",
+				agentconfig.MaxInFlightLimit)
+			r.rejectInvalid("delivery.maxInFlight", "invalid number of attempts in flight", remedy)
+		}
+	}
+
 	if spec.BackoffPolicy != nil {
 		policy := agentconfig.BackoffPolicy(*spec.BackoffPolicy)
 		if policy != agentconfig.BackoffLinear && policy != agentconfig.BackoffExponential {

@@ -195,6 +195,16 @@ func TestResolve(t *testing.T) {
 			logger:     `delivery: {retry: -1}`,
 			wantErrors: []string{"logger.delivery.retry"},
 		},
+		"fewest attempts in flight": {logger: `delivery: {maxInFlight: 1}`, wantSettings: `delivery: {maxInFlight: 1}`},
+		"most attempts in flight":   {logger: `delivery: {maxInFlight: 1024}`, wantSettings: `delivery: {maxInFlight: 1024}`},
+		"no attempt in flight": {
+			logger:     `delivery: {maxInFlight: 0}`,
+			wantErrors: []string{"logger.delivery.maxInFlight"},
+		},
+		"too many attempts in flight": {
+			logger:     `delivery: {maxInFlight: 1025}`,
+			wantErrors: []string{"logger.delivery.maxInFlight"},
+		},
 		"unknown backoff policy": {
 			logger:     `delivery: {backoffPolicy: random}`,
 			wantErrors: []string{"logger.delivery.backoffPolicy"},

@@ -230,7 +230,7 @@ type ObjectReference struct {
 	Namespace  string `json:"namespace"`
 }
 
-// Delivery mirrors Knative Eventing's DeliverySpec. Durations are in ISO 8601 format.
+// Delivery mirrors Knative Eventing's DeliverySpec, and adds MaxInFlight. Durations are in ISO 8601 format.
 type Delivery struct {
 	DeadLetterSink *Destination `json:"deadLetterSink"`
 	Retry          *int32       `json:"retry"`
@@ -239,4 +239,5 @@ type Delivery struct {
 	Timeout        *string      `json:"timeout"`
 	RetryAfterMax  *string      `json:"retryAfterMax"`
 	Format         *string      `json:"format"`
+	MaxInFlight    *int32       `json:"maxInFlight"`
 }

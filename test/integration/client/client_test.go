@@ -58,13 +58,14 @@ func newLogger() *servingv1beta1.LoggerSpec {
 			Ref: &duckv1.KReference{APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Name: "payloads"},
 		},
 		URL: apis.HTTPS("collector.example.com"),
-		Delivery: &eventingduckv1.DeliverySpec{
+		Delivery: &servingv1beta1.DeliverySpec{
 			DeadLetterSink: &duckv1.Destination{URI: apis.HTTPS("dead-letters.example.com")},
 			Retry:          new(int32(3)),
 			BackoffPolicy:  new(eventingduckv1.BackoffPolicyLinear),
 			BackoffDelay:   new("PT0.5S"),
 			Timeout:        new("PT5S"),
 			RetryAfterMax:  new("PT10S"),
+			MaxInFlight:    new(int32(4)),
 		},
 		Spool: &servingv1beta1.SpoolSpec{SizeLimit: new(resource.MustParse("1Gi"))},
 		Resources: &corev1.ResourceRequirements{
@@ -100,7 +101,8 @@ const loggerJSON = `{
 		"backoffPolicy": "linear",
 		"backoffDelay": "PT0.5S",
 		"timeout": "PT5S",
-		"retryAfterMax": "PT10S"
+		"retryAfterMax": "PT10S",
+		"maxInFlight": 4
 	},
 	"spool": {"sizeLimit": "1Gi"},
 	"resources": {"requests": {"cpu": "50m"}, "limits": {"memory": "256Mi"}}

@@ -32,7 +32,7 @@ type LoggerSpec struct {
 	// retried with exponential backoff starting at 200 ms, for as long as the buffer has room. The format field is not
 	// supported.
 	// +optional
-	Delivery *eventingduckv1.DeliverySpec `json:"delivery,omitempty"`
+	Delivery *DeliverySpec `json:"delivery,omitempty"`
 
 	// Spool adds a volume where the sidecar buffers events while the sink is slow or unavailable. By default, events are
 	// buffered only in memory. When that memory is nearly full, new exchanges are shed and counted as lost.
@@ -44,6 +44,16 @@ type LoggerSpec struct {
 	// memory limit.
 	// +optional
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
+}
+
+// DeliverySpec extends the delivery options of Knative Eventing.
+type DeliverySpec struct {
+	eventingduckv1.DeliverySpec `json:",inline"`
+
+	// MaxInFlight is the maximum number of delivery attempts that each sidecar has in flight, from 1 to 1024. Set it if
+	// a slow sink gets duplicates. By default, the sidecar sends more events at once as its backlog grows.
+	// +optional
+	MaxInFlight *int32 `json:"maxInFlight,omitempty"`
 }
 
 // SpoolSpec configures the spool, the sidecar's on-disk event buffer. Its emptyDir volume survives a crash of the

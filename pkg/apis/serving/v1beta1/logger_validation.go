@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/resource"
-	eventingduckv1 "knative.dev/eventing/pkg/apis/duck/v1"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
@@ -89,8 +88,8 @@ func convertDestination(destination *duckv1.Destination) *loggerspec.Destination
 	return result
 }
 
-// convertDelivery converts a Knative DeliverySpec to its counterpart in loggerspec.
-func convertDelivery(delivery *eventingduckv1.DeliverySpec) *loggerspec.Delivery {
+// convertDelivery converts a DeliverySpec to its counterpart in loggerspec.
+func convertDelivery(delivery *DeliverySpec) *loggerspec.Delivery {
 	if delivery == nil {
 		return nil
 	}
@@ -102,6 +101,7 @@ func convertDelivery(delivery *eventingduckv1.DeliverySpec) *loggerspec.Delivery
 		Timeout:        delivery.Timeout,
 		RetryAfterMax:  delivery.RetryAfterMax,
 		Format:         (*string)(delivery.Format),
+		MaxInFlight:    delivery.MaxInFlight,
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	eventingduckv1 "knative.dev/eventing/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
@@ -36,11 +35,15 @@ func TestEveryDeliveryFieldIsAppliedOrRefused(t *testing.T) {
 		"backoffPolicy": {value: `"linear"`, want: agentconfig.Delivery{BackoffPolicy: agentconfig.BackoffLinear}},
 		"backoffDelay":  {value: `"PT7S"`, want: agentconfig.Delivery{BackoffDelay: new(7 * time.Second)}},
 		"retryAfterMax": {value: `"PT7S"`, want: agentconfig.Delivery{RetryAfterMax: new(7 * time.Second)}},
+		"maxInFlight":   {value: `7`, want: agentconfig.Delivery{MaxInFlight: 7}},
 		"format":        {value: `"json"`, wantErr: "delivery.format is not supported"},
 		// Resolve only validates the sink. The reconcilers' tests check that the agent gets its address.
 		"deadLetterSink": {value: `{}`, wantErr: "logger.delivery.deadLetterSink"},
 	}
-	for field := range reflect.TypeFor[eventingduckv1.DeliverySpec]().Fields() {
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[DeliverySpec]()) {
+		if field.Anonymous {
+			continue
+		}
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		t.Run(name, func(t *testing.T) {
 			test := tests[name]
