@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	connectTimeout = 5 * time.Second
+	// ConnectTimeout is how long Dial waits for a connection.
+	ConnectTimeout = 5 * time.Second
 	// nextAddressDelay is the Connection Attempt Delay of Happy Eyeballs (RFC 8305), with net.Dialer's value.
 	nextAddressDelay = 300 * time.Millisecond
 )
@@ -66,7 +67,7 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 		return nil, err
 	}
 	check := func(resolvedAddress string) error { return checkAddress(resolvedAddress, IsLoopback(host)) }
-	return dial(ctx, network, address, connectTimeout, check)
+	return dial(ctx, network, address, ConnectTimeout, check)
 }
 
 // DialTrusted is like Dial, but connects to any address, and gives each address timeout to accept.
