@@ -20,9 +20,9 @@ const (
 	// maxShortenedPerTick keeps the shortening of large bodies from delaying the timers.
 	maxShortenedPerTick = 4
 
-	// overtakesToBlame is how often an event or a lane must have failed after the sink accepted another event, before it
+	// isolatedFailuresToEvict is how often an event or a lane must have failed after the sink accepted another event, before it
 	// gives way. A sink that flaps does not get there.
-	overtakesToBlame = 3
+	isolatedFailuresToEvict = 3
 	// maxFailingAge is how long such an event waits if there is room. It is checked every ageCheckInterval.
 	maxFailingAge    = 24 * time.Hour
 	ageCheckInterval = time.Minute
@@ -31,21 +31,21 @@ const (
 	evictionDelay = 3 * time.Second
 )
 
-// givesWay reports whether events with this past keep failing while the sink accepts others. In an outage, none does:
+// isEvictable reports whether events with this past keep failing while the sink accepts others. In an outage, none does:
 // the events wait however old they are, and new exchanges are shed instead.
-func (s *scheduler) givesWay(key laneKey, past retries) bool {
+func (s *scheduler) isEvictable(key laneKey, past retries) bool {
 	q := &s.sinkQueue
-	isBlamed := past.overtakenCount >= overtakesToBlame || q.lane(key).overtakenCount >= overtakesToBlame
+	isBlamed := past.isolatedFailures >= isolatedFailuresToEvict || q.lane(key).isolatedFailures >= isolatedFailuresToEvict
 	return key.class == classCopied || (isBlamed && !q.isDown())
 }
 
-// listsThatMayGiveWay returns the lists that can hold an event that gives way. A full buffer is searched at each tick,
+// evictableLists returns the lists that can hold an event that gives way. A full buffer is searched at each tick,
 // under the lock that requests take, so an outage or a slow sink must leave next to nothing to search.
-func (s *scheduler) listsThatMayGiveWay() entryLists {
+func (s *scheduler) evictableLists() entryLists {
 	q := &s.sinkQueue
 	lists := entryLists{&q.followUps}
 	for _, l := range q.lanes {
-		if s.givesWay(l.key, retries{}) {
+		if s.isEvictable(l.key, retries{}) {
 			lists = append(lists, l.lists()...)
 		} else if !q.isDown() {
 			lists = append(lists, &l.retryEntries)
@@ -54,7 +54,7 @@ func (s *scheduler) listsThatMayGiveWay() entryLists {
 	return lists
 }
 
-// largeLists is listsThatMayGiveWay for the events that may be shortened for room.
+// largeLists is evictableLists for the events that may be shortened for room.
 func (s *scheduler) largeLists() entryLists {
 	lists := entryLists{&s.sinkQueue.followUps}
 	for _, l := range s.sinkQueue.lanes {
@@ -65,26 +65,26 @@ func (s *scheduler) largeLists() entryLists {
 	return lists
 }
 
-// makeRoom gives up on the oldest events that give way, if the memory or the spool is crowded, or they are too old.
-func (s *scheduler) makeRoom(now time.Time) {
+// evict gives up on the oldest events that give way, if the memory or the spool is crowded, or they are too old.
+func (s *scheduler) evict(now time.Time) {
 	memoryBytes, spoolBytes := s.excessMemory(), s.excessSpool()
 	checksAge := now.Sub(s.ageCheckedAt) >= ageCheckInterval
 	if memoryBytes <= 0 && spoolBytes <= 0 && !checksAge {
 		return
 	}
 
-	lists := s.listsThatMayGiveWay()
+	lists := s.evictableLists()
 	if memoryBytes > 0 && s.largeLists().containsMatching(s.mayShortenForRoom) {
 		memoryBytes = 0 // A body is the smaller loss.
 	}
-	givesWay := func(e *entry) bool { return s.givesWay(e.laneKey(), e.retries) }
-	leaving := lists.removeOldest(memoryBytes, func(e *entry) bool { return e.isOnlyInMemory() && givesWay(e) })
+	isEvictable := func(e *entry) bool { return s.isEvictable(e.laneKey(), e.retries) }
+	leaving := lists.removeOldest(memoryBytes, func(e *entry) bool { return e.isOnlyInMemory() && isEvictable(e) })
 	leaving = append(leaving,
-		lists.removeOldest(spoolBytes, func(e *entry) bool { return !e.isOnlyInMemory() && givesWay(e) })...)
+		lists.removeOldest(spoolBytes, func(e *entry) bool { return !e.isOnlyInMemory() && isEvictable(e) })...)
 	if checksAge {
 		s.ageCheckedAt = now
 		leaving = append(leaving,
-			lists.removeMatching(math.MaxInt, func(e *entry) bool { return e.age(now) >= maxFailingAge && givesWay(e) })...)
+			lists.removeMatching(math.MaxInt, func(e *entry) bool { return e.age(now) >= maxFailingAge && isEvictable(e) })...)
 	}
 
 	for _, e := range leaving {
