@@ -118,7 +118,7 @@ func TestHealthySubscriberDoesNotWait(t *testing.T) {
 }
 
 // TestOutageIsNoSizeLimit verifies that large responses wait for a Trigger that selects only whole ones. The Broker
-// meanwhile accepts their smaller copies, which match no Trigger.
+// would accept them without their bodies, since they would match no Trigger.
 func TestOutageIsNoSizeLimit(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)

@@ -16,6 +16,7 @@ func TestDrainPolicy(t *testing.T) {
 		onlyReport    = pendingEvents{reports: 1, wasAdmitted: true}
 		exchanges     = pendingEvents{exchangeEvents: 2, reports: 1, wasAdmitted: true}
 		noSinkAtFirst = pendingEvents{exchangeEvents: 2, reports: 1}
+		failingOver   = pendingEvents{exchangeEvents: 2, awaitsFailover: true}
 	)
 	tests := []struct {
 		name string
@@ -30,6 +31,7 @@ func TestDrainPolicy(t *testing.T) {
 		{"the sink recovers", map[int]pendingEvents{0: exchanges, 70: onlyReport, 71: nothing}, 71},
 		{"the sink recovers, but takes no report", map[int]pendingEvents{0: exchanges, 70: onlyReport}, 74},
 		{"the sink takes only exchanges", map[int]pendingEvents{0: exchanges, 3: onlyReport}, 30},
+		{"a dead letter sink takes a backlog", map[int]pendingEvents{0: failingOver, 50: noSinkAtFirst}, 54},
 		{"the sink appears", map[int]pendingEvents{0: noSinkAtFirst, 29: exchanges, 100: nothing}, 100},
 	}
 	for _, test := range tests {

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -227,5 +228,7 @@ func (c *Capture) deliveryConfig() delivery.Config {
 		Cluster:         c.cluster,
 		SpoolDir:        c.config.SpoolDir,
 		SpoolBytes:      c.config.SpoolBytes,
+
+		IsSpoolPersistent: c.config.SpoolDir != "" && spool.IsPersistent(c.config.SpoolDir),
 	}
 }

@@ -9,6 +9,7 @@ package kafka
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,8 +35,8 @@ func TestOversizedEvent(t *testing.T) {
 		deadLetterSink := agenttest.NewSink(t)
 		status, events := sendAmongSmallEvents(t, launch, body, agenttest.WithDeadLetterSink(deadLetterSink))
 
-		if event, ok := events[oversizedSequence]; !ok || event.Attribute("omitted") != "size" {
-			t.Error("the subscriber did not receive the copy without data that proves the limit")
+		if event, ok := events[oversizedSequence]; ok {
+			t.Errorf("the subscriber received a copy with omitted=%q, want none", event.Attribute("omitted"))
 		}
 		deadLetters := deadLetterSink.Events()
 		if len(deadLetters) != 1 || status.Events.DeadLettered != 1 {
@@ -84,9 +85,18 @@ func TestDefaultLimit(t *testing.T) {
 	harness := agenttest.NewHarness(t, conformance.NewLocal(t, routeThroughKafka).Launch,
 		agenttest.WithArgs("--sink="+brokerURL), agenttest.WithSettings("mode: request"))
 
+	chats := func() []agenttest.Event {
+		return slices.DeleteFunc(subscriber.Events(), func(event agenttest.Event) bool {
+			return !strings.Contains(string(event.Data()), "Which animal?")
+		})
+	}
 	var retries []uint64
 	for _, size := range []int{oversizedBytes, oversizedBytes, 900_000} {
 		predict(t, harness, `{"question":"Which animal?","picture":`+jsonString(size)+"}")
+		agenttest.Eventually(t, "the chat has arrived, after small events have shown that the Broker is up", func() bool {
+			predict(t, harness, "{}")
+			return len(chats()) > len(retries)
+		})
 		retries = append(retries, harness.WaitIdle().Events.Retried)
 	}
 	if retries[0] == 0 || retries[2] != retries[0] {
@@ -94,10 +104,8 @@ func TestDefaultLimit(t *testing.T) {
 	}
 
 	omitted := make(map[string]int)
-	for _, event := range subscriber.WaitForEvents(len(retries)) {
-		if strings.Contains(string(event.Data()), "Which animal?") {
-			omitted[event.Attribute("omitted")]++
-		}
+	for _, event := range chats() {
+		omitted[event.Attribute("omitted")]++
 	}
 	if omitted["media"] != 2 || omitted[""] != 1 {
 		t.Errorf("got the questions with these omissions: %v, want two without their picture and one whole", omitted)

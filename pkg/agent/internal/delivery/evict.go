@@ -6,24 +6,25 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
-	"math"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 )
 
 const (
-	// Above crowdedBacklog, waiting events make room before any exchange has to be shed. They free the memory down to
-	// relievedBacklog, because each search reads all events.
-	crowdedBacklog  = 0.7
-	relievedBacklog = 0.68
-	// maxShortenedPerTick keeps the shortening of large bodies from delaying the timers.
-	maxShortenedPerTick = 4
+	// Above crowdedBacklog, large bodies are shortened, and evictable events drop their bodies or are evicted.
+	crowdedBacklog = 0.7
+	// spoolEvictionBacklog is higher, because it takes time to load and rewrite the events that drop their bodies.
+	spoolEvictionBacklog = 0.75
+	// backlogMargin is how far below a threshold the backlog is brought, because each search reads all events.
+	backlogMargin = 0.02
+	// maxReducibleBacklog is the backlog up to which shedding waits for bodies to be dropped.
+	maxReducibleBacklog = 0.9
 
-	// isolatedFailuresToEvict is how often an event or a lane must have failed after the sink accepted another event, before it
-	// gives way. A sink that flaps does not get there.
+	// isolatedFailuresToEvict is high enough that a sink which flaps evicts nothing.
 	isolatedFailuresToEvict = 3
-	// maxFailingAge is how long such an event waits if there is room. It is checked every ageCheckInterval.
+	// maxFailingAge is how long an evictable event waits if there is room. It is checked every ageCheckInterval.
 	maxFailingAge    = 24 * time.Hour
 	ageCheckInterval = time.Minute
 
@@ -31,19 +32,16 @@ const (
 	evictionDelay = 3 * time.Second
 )
 
-// isEvictable reports whether events with this past keep failing while the sink accepts others. In an outage, none does:
-// the events wait however old they are, and new exchanges are shed instead.
+// isEvictable reports whether events with this past keep failing while the sink accepts others. In an outage, none does.
 func (s *scheduler) isEvictable(key laneKey, past retries) bool {
 	q := &s.sinkQueue
-	isBlamed := past.isolatedFailures >= isolatedFailuresToEvict || q.lane(key).isolatedFailures >= isolatedFailuresToEvict
-	return key.class == classCopied || (isBlamed && !q.isDown())
+	return max(past.isolatedFailures, q.lane(key).isolatedFailures) >= isolatedFailuresToEvict && !q.isDown()
 }
 
-// evictableLists returns the lists that can hold an event that gives way. A full buffer is searched at each tick,
-// under the lock that requests take, so an outage or a slow sink must leave next to nothing to search.
-func (s *scheduler) evictableLists() entryLists {
+// evictableLists returns the lists that can hold an evictable event. A full buffer is searched at each tick, under the
+// lock that requests take, so an outage or a slow sink must leave next to nothing to search.
+func (s *scheduler) evictableLists() (lists entryLists) {
 	q := &s.sinkQueue
-	lists := entryLists{&q.followUps}
 	for _, l := range q.lanes {
 		if s.isEvictable(l.key, retries{}) {
 			lists = append(lists, l.lists()...)
@@ -54,99 +52,58 @@ func (s *scheduler) evictableLists() entryLists {
 	return lists
 }
 
-// largeLists is evictableLists for the events that may be shortened for room.
-func (s *scheduler) largeLists() entryLists {
-	lists := entryLists{&s.sinkQueue.followUps}
-	for _, l := range s.sinkQueue.lanes {
-		if l.key.class == classLarge {
-			lists = append(lists, l.lists()...)
-		}
-	}
-	return lists
-}
-
-// evict gives up on the oldest events that give way, if the memory or the spool is crowded, or they are too old.
+// evict gives up on the oldest evictable events, if the memory or the spool is crowded, or they are too old.
 func (s *scheduler) evict(now time.Time) {
-	memoryBytes, spoolBytes := s.excessMemory(), s.excessSpool()
-	checksAge := now.Sub(s.ageCheckedAt) >= ageCheckInterval
-	if memoryBytes <= 0 && spoolBytes <= 0 && !checksAge {
-		return
-	}
-
 	lists := s.evictableLists()
-	if memoryBytes > 0 && s.largeLists().containsMatching(s.mayShortenForRoom) {
-		memoryBytes = 0 // A body is the smaller loss.
-	}
 	isEvictable := func(e *entry) bool { return s.isEvictable(e.laneKey(), e.retries) }
-	leaving := lists.removeOldest(memoryBytes, func(e *entry) bool { return e.isOnlyInMemory() && isEvictable(e) })
-	leaving = append(leaving,
-		lists.removeOldest(spoolBytes, func(e *entry) bool { return !e.isOnlyInMemory() && isEvictable(e) })...)
-	if checksAge {
+	evicted := s.removeExcess(lists, crowdedBacklog, spoolEvictionBacklog, isEvictable)
+	if now.Sub(s.ageCheckedAt) >= ageCheckInterval {
 		s.ageCheckedAt = now
-		leaving = append(leaving,
-			lists.removeMatching(math.MaxInt, func(e *entry) bool { return e.age(now) >= maxFailingAge && isEvictable(e) })...)
+		isTooOld := func(e *entry) bool { return e.age(now) >= maxFailingAge && isEvictable(e) }
+		evicted = append(evicted, lists.removeMatching(isTooOld)...)
 	}
-
-	for _, e := range leaving {
-		reason := event.LostRetries
-		if !event.CanShorten(e.event) && e.size.failures > 0 && e.lastResult.provesLimitIfRepeated() {
-			reason = event.LostSize
-		}
-		s.deadLetterOrLose(now, e, reason)
+	for _, e := range evicted {
+		s.giveUp(now, e, event.LostRetries)
 	}
 }
 
-// excessMemory returns how many bytes the waiting events have to free. Dead letters are about to free theirs.
-func (s *scheduler) excessMemory() int64 {
-	if s.limiter.Backlog() <= crowdedBacklog {
-		return 0
+// removeExcess removes the oldest matching events, as many as the memory and the spool need to get below their maximum
+// backlogs. Dead letters are about to free their share.
+func (s *scheduler) removeExcess(lists entryLists, maxMemory, maxSpool float64, matches func(*entry) bool) []*entry {
+	var memoryBytes, spoolBytes int64
+	if s.limiter.Backlog() > maxMemory {
+		memoryBytes = s.limiter.UndeliveredAbove(maxMemory - backlogMargin)
 	}
-	return s.limiter.UndeliveredAbove(relievedBacklog) - s.deadLetterBytes((*entry).isOnlyInMemory)
-}
-
-// excessSpool is excessMemory for the spool.
-func (s *scheduler) excessSpool() int64 {
-	if !s.isSpoolCrowded() {
-		return 0
+	if backlog := s.spoolBacklog(); backlog > maxSpool {
+		spoolBytes = int64((backlog - maxSpool + backlogMargin) * float64(s.stats.SpoolLimit))
 	}
-	excess := s.spoolStats.Bytes - s.spoolStats.RefusedBytes - int64(relievedBacklog*float64(s.stats.SpoolLimit))
-	return excess - s.deadLetterBytes(func(e *entry) bool { return !e.isOnlyInMemory() })
-}
-
-func (s *scheduler) isSpoolCrowded() bool {
-	return float64(s.spoolStats.Bytes-s.spoolStats.RefusedBytes) > crowdedBacklog*float64(s.stats.SpoolLimit)
-}
-
-// deadLetterBytes returns the memory of the matching dead letters that are waiting.
-func (s *scheduler) deadLetterBytes(matches func(*entry) bool) (total int64) {
 	for e := range s.deadLetterQueue.lists().all() {
-		if matches(e) {
-			total += e.reservation.Bytes()
+		if e.isOnlyInMemory() {
+			memoryBytes -= e.reservation.Bytes()
+		} else {
+			spoolBytes -= e.reservation.Bytes()
 		}
 	}
-	return total
+	removed := lists.removeOldest(memoryBytes, func(e *entry) bool { return e.isOnlyInMemory() && matches(e) })
+	isLoaded := func(e *entry) bool { return !e.restoredAt.IsZero() && matches(e) }
+	return append(removed, lists.removeOldest(spoolBytes, isLoaded)...)
 }
 
-func (s *scheduler) mayShortenForRoom(e *entry) bool {
-	return s.canShorten(e) && e.isOnlyInMemory() && !e.size.hasAcceptedCopy()
+func (s *scheduler) spoolBacklog() float64 {
+	return float64(s.spoolStats.Bytes-s.spoolStats.RefusedBytes) / float64(max(s.stats.SpoolLimit, 1))
 }
 
-// startShortening removes an event whose large body the events of other exchanges need as room, or returns nil. The
-// caller must pass it to finishShortening.
-func (s *scheduler) startShortening() *entry {
-	if s.limiter.Backlog() <= crowdedBacklog {
-		return nil
+// backlog implements Sender.Backlog.
+func (s *scheduler) backlog() float64 {
+	backlog := memory.FullBacklog
+	if s.limiter.Backlog() <= memory.FullBacklog || !s.evictRefused() {
+		backlog = s.limiter.Backlog()
 	}
-	for _, e := range s.largeLists().removeMatching(1, s.mayShortenForRoom) {
-		return e
+	backlog = max(backlog, s.spoolBacklog())
+	if backlog > memory.FullBacklog && backlog <= maxReducibleBacklog && s.hasSpareBodies() {
+		return memory.FullBacklog
 	}
-	return nil
-}
-
-func (s *scheduler) finishShortening(e *entry, shortened *event.Event) {
-	e.nextCopy = formWhole
-	s.replaceWithReduced(e, shortened)
-	s.sinkQueue.requeue(e)
+	return backlog
 }
 
 // followMemoryLimit adapts to a memory limit that has changed. If more memory stays reserved than a lower limit allows,
@@ -162,6 +119,6 @@ func (s *scheduler) followMemoryLimit(now time.Time) {
 		return
 	}
 	for _, e := range s.allLists().removeOldest(s.limiter.UndeliveredAbove(1), (*entry).isOnlyInMemory) {
-		s.abandon(now, e, event.LostMemory)
+		s.markLost(e, event.LostMemory)
 	}
 }

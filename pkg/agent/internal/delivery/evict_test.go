@@ -27,7 +27,7 @@ func BenchmarkCrowdedTick(b *testing.B) {
 	reservation.MarkUndelivered()
 	reservation.Resize(s.limiter.FreeWithHeadroom())
 	for b.Loop() {
-		s.startShortening()
+		s.startReduction()
 		s.expire(now)
 	}
 }
@@ -40,7 +40,7 @@ func TestOutageLeavesNothingToSearchForRoom(t *testing.T) {
 		s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusInternalServerError})
 	}
 	isAny := func(*entry) bool { return true }
-	if s.evictableLists().containsMatching(isAny) || s.largeLists().containsMatching(isAny) {
+	if s.evictableLists().containsMatching(isAny) {
 		t.Error("each tick would search events that cannot make room")
 	}
 }

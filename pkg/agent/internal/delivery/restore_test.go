@@ -74,8 +74,8 @@ func TestFailingEventsDoNotBlockTheSpool(t *testing.T) {
 
 				send(450) // The failing events alone would now fill the spool.
 				stats := sender.Stats()
-				if stats.Sent != exchanges || stats.Lost[event.LostRetries] == 0 || stats.Pending < exchanges/4 {
-					t.Errorf("got %+v, want the %d healthy events, and only some of the others lost", stats, exchanges)
+				if stats.Sent != exchanges || len(stats.Lost) > 0 || stats.OmittedLater[event.OmittedMemory] == 0 {
+					t.Errorf("got %+v, want the %d healthy events, and some of the others without bodies", stats, exchanges)
 				}
 
 				isRepaired.Store(true)

@@ -84,6 +84,8 @@ type world struct {
 	retry *int
 	// banAt is when the settings ban bodies, or forGood.
 	banAt time.Duration
+	// killAt is when the sidecar is killed and restarted beside its spool, or forGood.
+	killAt time.Duration
 
 	calls      []call
 	shutdownAt time.Duration
@@ -184,7 +186,7 @@ func oneOf[T any](d dice, values ...T) T { return values[d.IntN(len(values))] }
 
 func drawWorld(seed uint64) world {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
-	w := world{seed: seed, banAt: forGood, latency: d.seconds(0.002, 0.2)}
+	w := world{seed: seed, banAt: forGood, killAt: forGood, latency: d.seconds(0.002, 0.2)}
 	if d.percent(50) {
 		w.hasSpool, w.hasDeadLetterSink = d.percent(45), d.percent(30)
 		w.isKServe, w.hasSmallMemory = d.percent(30), d.percent(25)
@@ -246,6 +248,9 @@ func drawWorld(seed uint64) world {
 	w.limitsDeadLetters = w.hasDeadLetterSink && d.percent(30)
 	if d.percent(8) {
 		w.banAt = time.Duration(d.Float64() * float64(w.shutdownAt))
+	}
+	if w.hasSpool && d.percent(30) {
+		w.killAt = time.Duration(d.Float64() * float64(duration))
 	}
 	return w
 }
