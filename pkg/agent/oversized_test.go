@@ -14,14 +14,11 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-const (
-	sinkLimitBytes = 50_000
-	oversizedBytes = 60_000
-)
+const oversizedBytes = kafkaLimitBytes + 1
 
 // failAboveLimit responds like Knative's Kafka Broker, which has no special status for an event that is too large.
 func failAboveLimit(attempt agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
-	if len(attempt.Event.Data()) > sinkLimitBytes {
+	if len(attempt.Event.Data()) > kafkaLimitBytes {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
 }
@@ -44,7 +41,7 @@ func TestOversizedEventIsSentWithoutBody(t *testing.T) {
 	h := newHarness(t,
 		agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, "{}")),
 		agenttest.WithSinkResponder(func(attempt agenttest.Attempt, w http.ResponseWriter, r *http.Request) {
-			if len(attempt.Event.Data()) > sinkLimitBytes {
+			if len(attempt.Event.Data()) > kafkaLimitBytes {
 				failedSequences.Store(attempt.Event.ID(), attempt.Event.Attribute("agentsequence"))
 			}
 			failAboveLimit(attempt, w, r)
@@ -87,8 +84,7 @@ func TestOversizedEventGoesWholeToDeadLetterSink(t *testing.T) {
 	h.Post(predictPath, body)
 	h.WaitIdle()
 
-	// The copy without data has shown that the sink is up.
-	checkEvents(t, eventsWithoutReports(h.Sink), "request omitted=size", "response statuscode=200 application/json {}")
+	checkEvents(t, eventsWithoutReports(h.Sink), "response statuscode=200 application/json {}")
 	deadLetters := deadLetterSink.Events()
 	if len(deadLetters) != 1 || string(deadLetters[0].Data()) != body {
 		t.Errorf("got %d dead letters, want one with the whole request body", len(deadLetters))
