@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // handleSinkGet is the reactor for the webhook's reads of sinks.
@@ -68,4 +69,56 @@ func TestRevisionHasTheAddressOfItsSink(t *testing.T) {
 			c.assertEqual("template of a dry run", &toService(t, c.dryRun(stored, manifest)).Spec.Template, template)
 		})
 	}
+}
+
+func (c *fakeCluster) setBrokerClass(class string) {
+	broker := NewBroker(testNamespace, "default", "url: "+defaultBrokerURL)
+	broker.Annotations = map[string]string{"eventing.knative.dev/broker.class": class}
+	c.put(broker)
+}
+
+func TestNATSBrokerGetsASizeLimit(t *testing.T) {
+	const nats = "NatsJetStreamBroker"
+	for name, test := range map[string]struct {
+		class, logger      string
+		clusterLimit, want int64
+	}{
+		"NATS":                {class: nats, want: 700 << 10},
+		"without bodies":      {class: nats, logger: "payload: None", want: 700 << 10},
+		"another class":       {class: "Kafka"},
+		"the logger's limit":  {class: nats, logger: "maxPayloadBytes: 2000000", want: 2000000},
+		"the cluster's limit": {class: nats, clusterLimit: 3000000, want: 3000000},
+		"KServe's profile":    {class: nats, logger: "profile: kserve"},
+		"the Broker's URL":    {class: nats, logger: "url: " + defaultBrokerURL},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithBoundServices(t, "iris")
+			c.patchBinding(bindingName, rolloutAlways, "spec: {logger: {"+test.logger+"}}")
+			c.converge()
+			c.config.Agent.MaxPayloadBytes = test.clusterLimit
+
+			c.setBrokerClass(test.class)
+			c.assertConvergeUpdatesNothing()
+			c.submitTemplate("iris", &NewKnativeService("iris").Spec.Template)
+			c.assertRevisionCount(2, "iris")
+			c.assertEqual("polled limit", c.pollSettings("iris").MaxPayloadBytes, test.want)
+
+			c.deployNewImage("iris")
+			initial := sidecar.InitialSettings(&c.services["iris"].Spec.Template)
+			c.assertEqual("limit of the next Revision", initial.MaxPayloadBytes, test.want)
+		})
+	}
+}
+
+func TestSizeLimitFollowsTheBrokerOfAnInferenceService(t *testing.T) {
+	c := newClusterWithReadyISVC(t)
+	for _, class := range []string{"NatsJetStreamBroker", "Kafka"} {
+		c.setBrokerClass(class)
+		c.assertConvergeUpdatesNothing()
+		c.assertEqual("presence of a limit for "+class, c.pollSettings(predictorName).MaxPayloadBytes > 0, class != "Kafka")
+	}
+	c.patchISVC(Logger("delivery: {maxInFlight: 4}"))
+	c.converge()
+	c.assertEqual("maxInFlight", c.pollSettings(predictorName).Delivery.MaxInFlight, 4)
+	c.assertRevisionCount(1, predictorName)
 }

@@ -53,6 +53,9 @@ type LoggedService struct {
 	Sink *duckv1.Addressable
 	// SinkRefused is true if Sink is nil because the sink is forbidden or would form a loop. Logging is then off.
 	SinkRefused bool
+	// SinkLimitBytes is the size of the largest body that Sink is known to take, or 0. It is the default of
+	// maxPayloadBytes, except in the kserve profile, whose subscribers expect whole bodies.
+	SinkLimitBytes int64
 	// DeadLetterSink is the resolved dead-letter sink, or nil.
 	DeadLetterSink *duckv1.Addressable
 	// Limits are the LimitRanges and ResourceQuotas of the namespace.
@@ -114,6 +117,9 @@ func (s LoggedService) Settings(cfg *config.Config) (*agentconfig.Settings, []lo
 	settings.InferenceService = s.InferenceService
 	settings.Namespace = s.Namespace
 	settings.Component = string(s.Component)
+	if settings.MaxPayloadBytes == 0 && settings.Profile != agentconfig.ProfileKServe {
+		settings.MaxPayloadBytes = s.SinkLimitBytes
+	}
 
 	switch {
 	case s.Sink != nil:

@@ -31,11 +31,12 @@ import (
 type Resolver struct {
 	uriResolver  *resolver.URIResolver
 	externalName externalNameFunc
+	brokerClass  brokerClassFunc
 }
 
 // New returns a Resolver that reads from informers. It registers the sinks that it resolves with sinkTracker.
 func New(ctx context.Context, sinkTracker tracker.Interface) Resolver {
-	return Resolver{resolver.NewURIResolverFromTracker(ctx, sinkTracker), newExternalNameFunc(ctx)}
+	return Resolver{resolver.NewURIResolverFromTracker(ctx, sinkTracker), newExternalNameFunc(ctx), newBrokerClassFunc(ctx)}
 }
 
 // ResolveSinks sets the Sink and DeadLetterSink of loggedService to the addresses of the logger's destinations, and
@@ -76,6 +77,7 @@ func (s Resolver) ResolveSinks(
 		sink.isClusterDefault = true
 	}
 	loggedService.Sink, loggedService.SinkRefused = r.resolve(ctx, sink)
+	s.ResolveSinkLimit(loggedService, loggerConfig)
 
 	if deadLetterDestination == nil {
 		loggedService.DeadLetterSink = nil

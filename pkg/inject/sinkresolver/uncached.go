@@ -38,7 +38,7 @@ func NewUncached(ctx context.Context, client dynamic.Interface) Resolver {
 		}
 		return externalName(service), err
 	}
-	return Resolver{resolver.NewURIResolverFromTracker(ctx, unusedTracker), getExternalName}
+	return Resolver{resolver.NewURIResolverFromTracker(ctx, unusedTracker), getExternalName, newBrokerClassFunc(ctx)}
 }
 
 // uncachedFactory is a duck.InformerFactory whose informers never run, and whose listers ask the API server. Knative's
