@@ -160,7 +160,7 @@ func checkModel(s *Snapshot, model *Model) []Result {
 		for _, later := range rules[i+1:] {
 			var lost []Result
 			if later.step == StepDelivery {
-				lost = checkOnlyLosses(model)
+				lost = checkOnlyLosses(s, model)
 			}
 			if lost != nil {
 				results = append(results, lost...)

@@ -286,11 +286,14 @@ func (c *collector) askAgents(models []*Model, limit int) {
 	for i, hasMore := 0, true; hasMore; i++ {
 		hasMore = false
 		for _, model := range models {
-			if i >= len(model.Agents) {
+			// One running pod shows the settings. Terminating pods are next, because their events may soon be lost.
+			first := min(1, len(model.Agents))
+			agents := slices.Concat(model.Agents[:first], model.terminating, model.Agents[first:])
+			if i >= len(agents) {
 				continue
 			}
 			hasMore = true
-			switch agent := model.Agents[i]; {
+			switch agent := agents[i]; {
 			case agent.AdminPort == 0:
 				agent.Err = errNoAdminPort
 			case asked == limit:

@@ -36,16 +36,23 @@ const (
 
 // checkDelivery reports what the model's agents say about their deliveries.
 func checkDelivery(s *Snapshot, m *Model) []Result {
-	if len(m.Agents) == 0 {
-		if s.Pods.Err != nil {
-			return []Result{unread(s.Pods.Err)}
-		}
-		return []Result{infof("no counts, because no pod is running")}
-	}
+	return append(checkSenders(s, m), describeDeadlines(s, m)...)
+}
 
-	answered := slices.DeleteFunc(slices.Clone(m.Agents), func(agent *Agent) bool { return agent.Status == nil })
-	if len(answered) == 0 {
-		return []Result{describeUnasked(m.Agents[0])}
+func checkSenders(s *Snapshot, m *Model) []Result {
+	senders := m.senders()
+	answered := slices.DeleteFunc(slices.Clone(senders), func(agent *Agent) bool { return agent.Status == nil })
+	switch {
+	case len(answered) > 0:
+	case len(senders) > 0:
+		return []Result{describeUnasked(senders[0])}
+	case s.Pods.Err != nil:
+		return []Result{unread(s.Pods.Err)}
+	case len(m.terminating) > 0:
+		return []Result{infof("no counts, because the status of the terminating pod %s could not be read",
+			m.terminating[0].Pod.Name)}
+	default:
+		return []Result{infof("no counts, because no pod is running")}
 	}
 
 	var worst *Result
@@ -64,8 +71,8 @@ func checkDelivery(s *Snapshot, m *Model) []Result {
 	}
 
 	result := lost.rate(describeCounts(m, answered, lost))
-	if len(answered) < len(m.Agents) {
-		result.Message += fmt.Sprintf(" (in %d of %d pods)", len(answered), len(m.Agents))
+	if len(answered) < len(senders) {
+		result.Message += fmt.Sprintf(" (in %d of %d pods)", len(answered), len(senders))
 	}
 	return []Result{result}
 }
@@ -320,7 +327,7 @@ func subscriberCommands(s *Snapshot, m *Model) string {
 // suspectsSubscriber reports whether the model's Broker may be passing on the failure of a subscriber.
 func suspectsSubscriber(s *Snapshot, m *Model) bool {
 	broker := s.findBroker(s.sinkDestination(m))
-	return s.waitsForSubscribers(broker) && slices.ContainsFunc(m.Agents, func(agent *Agent) bool {
+	return s.waitsForSubscribers(broker) && slices.ContainsFunc(m.senders(), func(agent *Agent) bool {
 		if agent.Status == nil {
 			return false
 		}

@@ -139,6 +139,13 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 		}
 		m.addPods(s, r)
 	}
+	// A replaced Revision has no route while its pods terminate, and may be missing from the snapshot.
+	for _, pod := range s.terminatingPods {
+		if pod.Labels[serviceLabelKey] == service.Name {
+			container, _ := findAgent(podAsTemplate(pod))
+			model.addTerminating(newManagedAgent(pod, container))
+		}
+	}
 	return m
 }
 
@@ -148,15 +155,18 @@ func (m *managedModel) addPods(s *Snapshot, r *route) {
 			continue
 		}
 		m.pods = append(m.pods, pod)
-		if r.container == "" || !isRunning(pod) {
-			continue
+		if r.container != "" && isRunning(pod) {
+			m.Agents = append(m.Agents, newManagedAgent(pod, r.container))
 		}
-		agent := &Agent{Pod: pod, Container: r.container, AdminPort: agentconfig.DefaultAdminPort}
-		if r.container == queueProxyContainer {
-			agent.AdminPort = queueProxyStatusPort(pod)
-		}
-		m.Agents = append(m.Agents, agent)
 	}
+}
+
+func newManagedAgent(pod *corev1.Pod, container string) *Agent {
+	agent := &Agent{Pod: pod, Container: container, AdminPort: agentconfig.DefaultAdminPort}
+	if container == queueProxyContainer {
+		agent.AdminPort = queueProxyStatusPort(pod)
+	}
+	return agent
 }
 
 // queueProxyStatusPort returns the port of the agent in a pod's queue-proxy, or 0.

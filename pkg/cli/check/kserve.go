@@ -245,8 +245,14 @@ func (m *kserveModel) resolve(s *Snapshot) {
 	m.config, _, m.argErrs = loggerspec.ParseArgumentsWithNextHop(args)
 	m.logURL = loggerspec.LogURL(args)
 	m.asksForSidenote = loggerspec.AsksForSidenote(m.logURL) || slices.ContainsFunc(m.pods, asksForSidenote)
-	m.addAgents()
-	m.Agents = slices.DeleteFunc(m.Agents, func(agent *Agent) bool { return isKServeImage(agentImage(agent.Pod)) })
+	m.addAgents(s, func(pod *metav1.ObjectMeta) bool {
+		if m.deployment != nil {
+			return isSelected(m.deployment.Spec.Selector, pod)
+		}
+		return pod.Labels[serviceLabelKey] == m.Workload
+	})
+	isKServes := func(agent *Agent) bool { return isKServeImage(agentImage(agent.Pod)) }
+	m.Agents, m.terminating = slices.DeleteFunc(m.Agents, isKServes), slices.DeleteFunc(m.terminating, isKServes)
 
 	m.Settings = m.config.SettingsFor(nil)
 	m.Logger = "the InferenceService"

@@ -113,7 +113,7 @@ func newLLMModel(s *Snapshot, name string, service *LLMService) *llmModel {
 	m := &llmModel{podModel: podModel{Model: model, container: sidecarContainer}, service: service}
 	m.findWorkload(s)
 	m.setSettings(s)
-	m.addAgents()
+	m.addAgents(s, m.isOwn)
 	m.rules = []rule{
 		{step: StepLogger, run: m.checkConfig},
 		{step: StepAgent, run: m.checkAgent},
@@ -122,18 +122,18 @@ func newLLMModel(s *Snapshot, name string, service *LLMService) *llmModel {
 	return m
 }
 
-func (m *llmModel) findWorkload(s *Snapshot) {
-	isOwn := func(object *metav1.ObjectMeta) bool {
-		return owningLLMService(object) == m.Name && receivesRequests(object)
-	}
+func (m *llmModel) isOwn(object *metav1.ObjectMeta) bool {
+	return owningLLMService(object) == m.Name && receivesRequests(object)
+}
 
+func (m *llmModel) findWorkload(s *Snapshot) {
 	for i := range s.Pods.Items {
-		if pod := &s.Pods.Items[i]; isOwn(&pod.ObjectMeta) && !hasEnded(pod) {
+		if pod := &s.Pods.Items[i]; m.isOwn(&pod.ObjectMeta) && !hasEnded(pod) {
 			m.pods = append(m.pods, pod)
 		}
 	}
 
-	m.deployment = findFunc(s.Deployments.Items, func(d *appsv1.Deployment) bool { return isOwn(&d.ObjectMeta) })
+	m.deployment = findFunc(s.Deployments.Items, func(d *appsv1.Deployment) bool { return m.isOwn(&d.ObjectMeta) })
 	if m.deployment != nil {
 		m.spec = &m.deployment.Spec.Template.Spec
 	} else if len(m.pods) > 0 {

@@ -25,7 +25,7 @@ type losses struct {
 
 func countLosses(m *Model) losses {
 	l := losses{byReason: make(map[string]uint64)}
-	for _, agent := range m.Agents {
+	for _, agent := range m.senders() {
 		if agent.Status == nil {
 			continue
 		}
@@ -86,11 +86,13 @@ func (l losses) rate(result Result) Result {
 }
 
 // checkOnlyLosses stands in for the step delivery if an earlier step has ended the model's check. It returns nil if no
-// event was lost.
-func checkOnlyLosses(m *Model) []Result {
-	l := countLosses(m)
-	if l.String() == "" {
-		return nil
+// event was lost or is about to be.
+func checkOnlyLosses(s *Snapshot, m *Model) (results []Result) {
+	if l := countLosses(m); l.String() != "" {
+		results = append(results, l.rate(infof("%s", l)).at(StepDelivery, m))
 	}
-	return []Result{l.rate(infof("%s", l)).at(StepDelivery, m)}
+	for _, deadline := range describeDeadlines(s, m) {
+		results = append(results, deadline.at(StepDelivery, m))
+	}
+	return results
 }

@@ -48,6 +48,8 @@ type Model struct {
 	// Snapshot.Pods could not be read.
 	Agents []*Agent
 
+	// terminating lists the sidecars that still run in deleted pods. They serve no requests, but may hold events.
+	terminating []*Agent
 	// mode is what the logger asks for. It is empty if the model has no readable logger.
 	mode agentconfig.Mode
 	// deploysAgent is true if a Revision or a pod that gets traffic contains an agent, even if no logger asks for one.

@@ -114,7 +114,7 @@ func newPlainModel(
 
 	m.args = expandArguments(s.Namespace, &m.running.ObjectMeta, findContainer(&m.running.Spec, sidecarContainer))
 	m.config, m.argErrs = agentconfig.Parse(m.args.values)
-	m.addAgents()
+	m.addAgents(s, func(pod *metav1.ObjectMeta) bool { return owner != nil && isSelected(owner.selector, pod) })
 
 	model.Settings = m.config.SettingsFor(nil)
 	// Drop the attributes without a value, because the sidecar does not send them.

@@ -68,12 +68,24 @@ func (m *podModel) currentPod() *corev1.Pod {
 	return cmp.Or(newestReady, newest)
 }
 
-func (m *podModel) addAgents() {
+// addAgents records the sidecars of m.pods, and of the terminating pods for which isOwn is true.
+func (m *podModel) addAgents(s *Snapshot, isOwn func(*metav1.ObjectMeta) bool) {
 	for _, pod := range m.pods {
 		if isRunning(pod) && hasContainer(&pod.Spec, m.container) {
 			m.Agents = append(m.Agents, &Agent{Pod: pod, Container: m.container, AdminPort: m.config.AdminPort})
 		}
 	}
+	for _, pod := range s.terminatingPods {
+		if isOwn(&pod.ObjectMeta) {
+			m.addTerminating(&Agent{Pod: pod, Container: m.container, AdminPort: m.config.AdminPort})
+		}
+	}
+}
+
+// isSelected reports whether a label selector matches an object.
+func isSelected(labelSelector *metav1.LabelSelector, object *metav1.ObjectMeta) bool {
+	selector, err := metav1.LabelSelectorAsSelector(labelSelector)
+	return err == nil && selector.Matches(labels.Set(object.Labels))
 }
 
 // checkInjected reports the pods that lack the agent.

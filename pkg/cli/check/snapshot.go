@@ -75,9 +75,10 @@ type Snapshot struct {
 
 	// bindings combines Bindings and ClusterBindings. findModels sets it.
 	bindings selection.Namespace
-	// revisionsByName and podsByRevision index Revisions and Pods. findModels sets them.
+	// These index Revisions and Pods. findModels sets them.
 	revisionsByName map[string]*Revision
 	podsByRevision  map[string][]*corev1.Pod
+	terminatingPods []*corev1.Pod
 }
 
 func (s *Snapshot) indexRevisions() {
@@ -85,10 +86,14 @@ func (s *Snapshot) indexRevisions() {
 	for i := range s.Revisions.Items {
 		s.revisionsByName[s.Revisions.Items[i].Name] = &s.Revisions.Items[i]
 	}
-	s.podsByRevision = make(map[string][]*corev1.Pod)
+	s.podsByRevision, s.terminatingPods = make(map[string][]*corev1.Pod), nil
 	for i := range s.Pods.Items {
-		revision := s.Pods.Items[i].Labels[revisionLabelKey]
-		s.podsByRevision[revision] = append(s.podsByRevision[revision], &s.Pods.Items[i])
+		pod := &s.Pods.Items[i]
+		revision := pod.Labels[revisionLabelKey]
+		s.podsByRevision[revision] = append(s.podsByRevision[revision], pod)
+		if pod.DeletionTimestamp != nil {
+			s.terminatingPods = append(s.terminatingPods, pod)
+		}
 	}
 }
 
