@@ -232,7 +232,7 @@ func (a assignment) scalar(text string, start int) payload.Span {
 			opening = triple
 		}
 		content := start + prefix + len(opening)
-		if !a.isClosingQuote(text, start+prefix, content) {
+		if !a.isClosingQuote(text, start+prefix, opening, len(quote)) {
 			return payload.Span{Start: content, End: content + quotedLength(text[content:], opening, len(quote))}
 		}
 		return payload.Span{Start: start, End: start + prefix}
@@ -243,30 +243,47 @@ func (a assignment) scalar(text string, start int) payload.Span {
 	return payload.Span{Start: start, End: start + bareLength(rest)}
 }
 
-// isClosingQuote reports whether the quote from start to end closes a string that contains the name, as in
-// input("Password: "). Both what precedes it and what follows it must say so, because a line can have a stray quote.
-func (a assignment) isClosingQuote(text string, start, end int) bool {
-	quote := text[start:end]
-	next, _ := utf8.DecodeRuneInString(text[end:])
-	if isAlphanumeric(next) || strings.ContainsRune(`!#$&(*-/<=>?@[^_{|~`, next) {
+// isClosingQuote reports whether the quote at start closes a string that contains the name, as in input("Password: ").
+// All evidence must say so, because a line can have a stray quote, and a value can begin with any character.
+func (a assignment) isClosingQuote(text string, start int, quote string, markBytes int) bool {
+	rest := text[start+len(quote):]
+	first, _ := utf8.DecodeRuneInString(rest)
+	if isAlphanumeric(first) || strings.ContainsRune(`!#$&(*-/<=>?@[^_{|~`, first) {
 		return false
 	}
-	if isTriple := len(quote) >= 3 && quote[len(quote)/3-1] != '\\'; isTriple && (next == ')' || next == ',') {
+	value := rest[:quotedLength(rest, quote, markBytes)]
+	hasNextQuote := len(value) < len(rest) && !strings.Contains(value, "\n")
+	if hasNextQuote && !mayPrecedeString(value) {
+		return false
+	}
+	if isTriple := len(quote) > markBytes; isTriple && !hasNextQuote && (first == ')' || first == ',') {
 		return true
 	}
-	line := text[a.name.Start-len(a.linePrefix(text)) : start]
-	isOpen := false
-	for i := 0; ; i += len(quote) {
-		distance := strings.Index(line[i:], quote)
-		if distance < 0 {
-			return isOpen
-		}
-		i += distance
-		isEscaped := i > 0 && line[i-1] == '\\'
-		if !isEscaped && !isApostrophe(line, i) {
-			isOpen = !isOpen
+	prefix := a.linePrefix(text)
+	line, isOpen, last := text[a.name.Start-len(prefix):start], false, -1
+	for i := range line {
+		if strings.HasPrefix(line[i:], quote) && !strings.HasSuffix(line[:i], `\`) && !isApostrophe(line, i) {
+			isOpen, last = !isOpen, i
 		}
 	}
+	if last < 0 || last >= len(prefix) || !mayPrecedeString(line[:last]) {
+		return false
+	}
+	if !mayFollowString(text[start-len(line)+last+len(quote):]) {
+		return true
+	}
+	// A quote between spaces may open or close a string. Counting tells which, but only from the start of the line.
+	return isOpen && len(prefix) < maxLineBytes && (!hasNextQuote || !mayFollowString(rest[len(value)+len(quote):]))
+}
+
+func mayFollowString(text string) bool {
+	return text == "" || strings.IndexByte(" \t\r\n,;:)]}/>", text[0]) >= 0
+}
+
+// mayPrecedeString reports whether a quote after a text can open a string, which may have a prefix as in f"".
+func mayPrecedeString(text string) bool {
+	text = strings.TrimRight(text, "rbf")
+	return text == "" || strings.IndexByte(" \t([{=,+:", text[len(text)-1]) >= 0
 }
 
 // isApostrophe reports whether line[i] is within a word, as in "it's", and does not follow a prefix, as in f'a'.
