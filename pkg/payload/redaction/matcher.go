@@ -8,7 +8,6 @@ package redaction
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction/internal/values"
@@ -34,7 +33,13 @@ type ruleMatcher struct {
 type entry struct {
 	rule int
 	// keeps has the exceptions of each source that has the entry.
-	keeps [][]string
+	keeps []keepSet
+}
+
+// keepSet has the exceptions of a source.
+type keepSet struct {
+	values  map[string]bool
+	lengths map[int]bool
 }
 
 func newRuleMatcher(sources []Rules, rules []Rule, labels Labels) (*ruleMatcher, error) {
@@ -45,6 +50,10 @@ func newRuleMatcher(sources []Rules, rules []Rule, labels Labels) (*ruleMatcher,
 	m := &ruleMatcher{entries: map[string]*entry{}}
 	lists := map[RuleType][]string{}
 	for _, source := range sources {
+		keep := keepSet{values: map[string]bool{}, lengths: map[int]bool{}}
+		for _, value := range source.Keep {
+			keep.values[value], keep.lengths[len(value)] = true, true
+		}
 		for ruleType, list := range map[RuleType][]string{TypeValue: source.Values, TypePattern: source.Patterns} {
 			for _, text := range list {
 				// A pattern without a name may be spelled like a kind, and must still be parsed.
@@ -52,7 +61,7 @@ func newRuleMatcher(sources []Rules, rules []Rule, labels Labels) (*ruleMatcher,
 					lists[ruleType] = append(lists[ruleType], text)
 					m.entries[text] = &entry{rule: numbers[newRule(ruleType, text)]}
 				}
-				m.entries[text].keeps = append(m.entries[text].keeps, source.Keep)
+				m.entries[text].keeps = append(m.entries[text].keeps, keep)
 			}
 		}
 	}
@@ -80,18 +89,17 @@ func newRuleMatcher(sources []Rules, rules []Rule, labels Labels) (*ruleMatcher,
 
 // isKept reports whether every source of the entry has an exception for a range of a text.
 func (e *entry) isKept(text string, start, end int) bool {
-	covers := func(kept string) bool { return coversRange(kept, text, start, end) }
-	return !slices.ContainsFunc(e.keeps, func(keep []string) bool { return !slices.ContainsFunc(keep, covers) })
+	return !slices.ContainsFunc(e.keeps, func(keep keepSet) bool { return !keep.covers(text, start, end) })
 }
 
-// coversRange reports whether a range of a text is a kept value, or is a part of one that stands there as a whole.
-func coversRange(kept, text string, start, end int) bool {
-	if text[start:end] == kept {
-		return true
-	}
-	for first := max(0, end-len(kept)); first <= start; first++ {
-		if strings.HasPrefix(text[first:], kept) && !isInWord(text, first) && !isInWord(text, first+len(kept)) {
-			return true
+// covers reports whether a range of a text is a kept value, or is a part of one that stands there as a whole.
+func (k keepSet) covers(text string, start, end int) bool {
+	for length := range k.lengths {
+		for first := max(0, end-length); first <= min(start, len(text)-length); first++ {
+			isWhole := length == end-start || (!isInWord(text, first) && !isInWord(text, first+length))
+			if isWhole && k.values[text[first:first+length]] {
+				return true
+			}
 		}
 	}
 	return false
