@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package values
 
 import (
+	"cmp"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/redaction/internal/sieve"
@@ -36,6 +38,7 @@ var (
 	pemAnchors    = []anchor{{3, sieve.Literal("-----BE")}}
 	bearerAnchors = []anchor{{4, sieve.Caseless("bearer ")}}
 	headerAnchors = []anchor{{4, sieve.Caseless(authorizationHeader)}}
+	curlAnchors   = []anchor{{1, sieve.Literal("curl ")}}
 	jwtAnchors    = []anchor{{7, sieve.Literal(".eyJ")}}
 	ibanAnchors   = []anchor{{5, sieve.Shape{isLetter, isLetter, isDigit, isDigit}}}
 	ipv6Anchors   = []anchor{{6, sieve.Shape{isHex, isHex, isHex}.Fill(anyOf(hexDigits + ":"))}}
@@ -45,11 +48,8 @@ var (
 func apiKeyAnchors() (anchors []anchor) {
 	for _, key := range apiKeys {
 		for _, prefix := range key.prefixes {
-			// Short prefixes get their own group, where the punctuation keeps ordinary words out.
-			group := 3
-			if !isAlnum(prefix[2]) {
-				group = 7
-			}
+			// A prefix joins a group in which the place of its punctuation or its digit keeps ordinary words out.
+			group := cmp.Or(map[int]int{1: 1, 2: 7, 3: 5, 5: 4, 6: 4, 7: 4}[strings.IndexAny(prefix, "-_.8")], 3)
 			anchors = append(anchors, anchor{group, sieve.Literal(prefix).Fill(key.class)})
 		}
 	}

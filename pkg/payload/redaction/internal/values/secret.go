@@ -5,7 +5,10 @@ SPDX-License-Identifier: Apache-2.0
 
 package values
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // apiKeys lists the formats of keys and tokens: a prefix, a character class and a minimum length. The minimums are
 // below the real lengths, so that truncated keys are found too.
@@ -33,6 +36,10 @@ var apiKeys = []struct {
 	// Google AI Studio, xAI, Groq, NVIDIA and Perplexity. Their models and repositories begin alike, and are shorter.
 	{[]string{"AQ.", "nvapi-"}, isBase64URL, 30},
 	{[]string{"xai-"}, func(b byte) bool { return isAlnum(b) || b == '_' }, 30},
+	// Together, LangSmith, Vercel, Pinecone, Jina, Tavily and Weights & Biases, and then Replicate, Cerebras and RunPod:
+	// config/betterleaks.toml in github.com/betterleaks/betterleaks.
+	{[]string{"tgp_v1_", "lsv2_pt_", "lsv2_sk_", "vck_", "pcsk_", "jina_", "tvly-", "wandb_v1_"}, isBase64URL, 32},
+	{[]string{"r8_", "csk-", "rpa_"}, isAlnum, 30},
 	{[]string{"gsk_", "pplx-"}, isAlnum, 30},
 	// Databricks: personal access tokens.
 	{[]string{"dapi"}, func(b byte) bool { return isHex(b) || b == '-' }, 32},
@@ -204,6 +211,27 @@ func findURLPassword(text string, i int) (start, end int) {
 		return 0, 0
 	}
 	return i + start, i + end
+}
+
+// curlUser matches a command up to the password of -u USER:PASSWORD, which is in one of the groups.
+var curlUser = regexp.MustCompile(`^curl(?:"[^"]*"|'[^']*'|\\\s*\n|&[^&\s]|[^"'\n|&;])*?` +
+	`\s(?:-[a-zA-Z]*[uU] *|--(?:proxy-)?user[ =]+)` +
+	`(?:\\*"[^":\s]*:([^"]*[^"\\])|'[^':\s]*:([^']+)|[^"':\s]*:(?:\\*"([^"]*[^"\\])|'([^']+)|([^\s"'\\]+)))`)
+
+// findCurlPassword finds the password in the command curl at i, unless it is a variable.
+func findCurlPassword(text string, i int) (start, end int) {
+	if !strings.HasPrefix(text[i:], "curl ") {
+		return 0, 0
+	}
+	arguments, _, _ := strings.Cut(text[i+1:], "curl ")
+	match := curlUser.FindStringSubmatchIndex(text[i : i+1+len(arguments)])
+	for k := 2; k < len(match); k += 2 {
+		start, end = i+match[k], i+match[k+1]
+		if match[k] >= 0 && (text[start] != '$' || !isWord(strings.Trim(text[start:end], "${}"))) {
+			return start, end
+		}
+	}
+	return 0, 0
 }
 
 // findPrivateKey finds a PEM, OpenSSH or OpenPGP private key at i. Without an END line, the match ends with the base64.

@@ -15,7 +15,9 @@ import (
 var fragments = strings.Split("a@example.com|+1 415 555 0132|(415) 555-0132|(+46) (0)8 571 234 56|4155550132|555 0100|"+
 	"4111 1111 1111 1111|4111\u00a01111\u20111111 1111|219-09-9999|219099999|DE89 3704 0044 0532 0130 00|8.8.8.8|"+
 	"81.2.69.160|2001:db8::1|abc:1:2:3::|sk-aB3dE5gH7jK9mN1pQ3sT5|AQ.aB3dE5gH7jK9mN1pQ3sT5aB3dE5gH7jK9|bEARER 1a2b3c4d|"+
-	"Authorization: Basic dXNlcg==|eyJh.eyJz.c2|db://u:pw@h|T-123456|AB123456|GRÖSSE|größe|s\u212aip|年齢|phone|SSN|card|"+
+	"Authorization: Basic dXNlcg==|eyJh.eyJz.c2|db://u:pw@h|curl -u a:b1|"+
+	"r8_aB3dE5gH7jK9mN1pQ3sT5aB3dE5gH7jK9|csk-aB3dE5gH7jK9mN1pQ3sT5aB3dE5gH7jK9|glpat-aB3dE5gH7jK9mN1pQ3sT5|"+
+	"T-123456|AB123456|GRÖSSE|größe|s\u212aip|年齢|phone|SSN|card|"+
 	"ip|\\n|\\|\xff|\n| | | |-|.|(|)|+|/|:|0|1|5|a|x|é", "|")
 
 func randomText(random *rand.Rand) (text string) {
