@@ -26,7 +26,7 @@ import (
 )
 
 func TestOnlyEventsAreRedacted(t *testing.T) {
-	const body = `{"api_key":"k","salary":7}`
+	const body = `{"api_key":"kkkk","salary":7}`
 	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		received, _ := io.ReadAll(r.Body)
 		if string(received) != body {
@@ -75,7 +75,7 @@ func TestMetricCountsTheEventsOfEachRule(t *testing.T) {
 		`{rule="salary",type="field"} 0`, `{rule="slry",type="field"} 0`)
 
 	// The response has an address too.
-	h.Post(predictPath, `{"ann_salary": 7, "salary": 8, "to": ["a@example.com", "b@example.com"], "password": "p"}`)
+	h.Post(predictPath, `{"ann_salary": 7, "salary": 8, "to": ["a@example.com", "b@example.com"], "password": "pppp"}`)
 	h.Sink.WaitForEvents(2)
 	checkRuleCounts(t, h, `{rule="credentials",type="default"} 1`, `{rule="email",type="value"} 2`,
 		`{rule="salary",type="field"} 1`, `{rule="slry",type="field"} 0`)

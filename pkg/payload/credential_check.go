@@ -21,16 +21,40 @@ var credentialHolders = []string{
 }
 
 // namingFields are the fields whose string names other values, as in {"name":"password","value":"x"}.
-var namingFields = []string{"name", "key", "feature_names"}
+var namingFields = []string{"name", "key", "Name", "Key", "NAME", "KEY", "feature_names"}
 
 // escapedQuote is how .NET writes the quotes of JSON in a string.
 const escapedQuote = `\u0022`
 
-// MayHaveCredential reports whether JSON, or JSON in one of its strings, may have a credential. It is the only pass over
-// a body without credentials, so it parses nothing. It finds names by their colons and brackets, at the speed of
-// IndexByte.
+// MayHaveCredential reports whether JSON, or a literal in one of its strings, may have a credential. It is the only pass
+// over a body without credentials, so it parses nothing. It finds names by their punctuation, at the speed of IndexByte.
 func MayHaveCredential(text string) bool {
 	return mayHaveCredentialField(text) || mayHaveCredentialColumn(text)
+}
+
+// mayBePythonCredential reports whether a string that begins at an offset is a literal with a name in single quotes.
+func mayBePythonCredential(text string, quote int) bool {
+	next, bracket := skipBlanks(text, quote+1), byte(0)
+	for ; next < len(text) && opensLiteral(text[next]); next = skipBlanks(text, next+1) {
+		bracket = text[next]
+	}
+	// The strings within JSON have their own turn. Python writes double quotes only around an apostrophe.
+	key, isQuoted := strings.CutPrefix(text[next:], `"`)
+	isJSON := bracket == '{' && isQuoted && !strings.Contains(key[:strings.IndexByte(key, '"')+1], "'")
+	if bracket == 0 || quote < 0 || text[quote] != '"' || isJSON {
+		return false
+	}
+	literal, _ := quotedAt(text, quote)
+	for name := range strings.SplitSeq(literal[:strings.LastIndexByte(literal, '\'')+1], "'") {
+		if name = strings.TrimRight(name, `\`); slices.Contains(credentialHolders, name) || IsCredentialName("headers", name) {
+			return true
+		}
+	}
+	return false
+}
+
+func opensLiteral(c byte) bool {
+	return c|0x20 == '{' || c == '('
 }
 
 func mayHaveCredentialField(text string) bool {
@@ -45,7 +69,9 @@ func mayHaveCredentialField(text string) bool {
 			end--
 		}
 		if end <= 0 || text[end] != '"' {
-			if end > 0 && text[end] == '2' && strings.HasSuffix(text[:end+1], escapedQuote) {
+			isEscapedQuote := end > 0 && (text[end] == '2' || text[end] == '7') && strings.HasSuffix(text[:end], `\u002`)
+			isPythonKey := end > 0 && text[end] == '\''
+			if isEscapedQuote || (isPythonKey && mayBePythonCredential(text, strings.LastIndexByte(text[:end], '"'))) {
 				return true
 			}
 			// The colon is within a string. Skip the others before the next quote, of which a log has many.
@@ -56,12 +82,15 @@ func mayHaveCredentialField(text string) bool {
 			continue
 		}
 
+		mayBeLiteral := colon+3 < len(text) && (opensLiteral(text[colon+2]) || opensLiteral(text[colon+3]))
+		if mayBeLiteral && mayBePythonCredential(text, skipBlanks(text, colon+1)) {
+			return true
+		}
 		isNested := text[end-1] == '\\'
 		for end > 0 && text[end-1] == '\\' {
 			end--
 		}
-		mayBeName := mayEndInCredentialName(text[:end]) || strings.HasSuffix(text[:end], `"name`)
-		if !mayBeName || !mayBeCredentialField(lastString(text[:end]), text[colon+1:]) {
+		if !mayEndInCredentialName(text[:end]) || !mayBeCredentialField(lastString(text[:end]), text[colon+1:]) {
 			continue
 		}
 		if !isNested || isInNestedJSON(text, end) {
@@ -149,6 +178,9 @@ func mayHaveCredentialColumn(text string) bool {
 		// Follow the strings for as long as commas join them. The search goes on at i, because they can contain lists.
 		escapes := countBackslashes(text[:i])
 		for quote := i; quote < len(text) && text[quote] == '"' && countBackslashes(text[:quote]) == escapes; {
+			if mayBePythonCredential(text, quote) {
+				return true
+			}
 			name, end := quotedAt(text, quote)
 			mayBeName := mayEndInCredentialName(text[:quote+1+len(name)]) && (secretname.Matches(name) || hasEscapedASCII(name))
 			if mayBeName && !isRequiredList(text[:list]) {
@@ -211,7 +243,7 @@ func isInNestedJSON(text string, offset int) bool {
 	}
 	first := text[skipBlanks(text, quote+1)]
 	// A "u" can belong to an escape, and a byte above ASCII to a byte order mark.
-	return quote < 0 || strings.IndexByte("{[\"u\xef", first) >= 0
+	return quote < 0 || strings.IndexByte("{[(\"u\xef", first) >= 0
 }
 
 // stringEnd returns the offset of the first quote from i on that is not escaped, or len(text).
@@ -244,7 +276,7 @@ func mayEndInCredentialName(text string) bool {
 
 // credentialEndings is the set of the last three letters of the names, in any case.
 var credentialEndings = func() (set [32][32]uint32) {
-	for _, name := range slices.Concat(credentialHolders, credentialHeaders, []string{"feature_names"}, secretname.Suffixes()) {
+	for _, name := range slices.Concat(credentialHolders, credentialHeaders, namingFields, secretname.Suffixes()) {
 		a, b, c := name[len(name)-3], name[len(name)-2], name[len(name)-1]
 		set[c%32][b%32] |= 1 << (a % 32)
 	}

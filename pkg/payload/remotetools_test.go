@@ -25,19 +25,19 @@ func redactCredentials(body string) string {
 // The shapes come from the SDKs openai 3.76.1, anthropic 2.25.0 and google-genai 3.12.0.
 func TestMCPServerIsFoundAnywhere(t *testing.T) {
 	definitions := map[string]string{
-		"OpenAI":       `"tools":[{"authorization":"KEY","headers":{"A":"KEY","B":"KEY"},"server_label":"s","type":"mcp"}]`,
+		"OpenAI":       `"tools":[{"authorization":"KEYS","headers":{"A":"KEYS","B":"KEYS"},"server_label":"s","type":"mcp"}]`,
 		"no key":       `"tools":[{"type":"mcp","server_url":"litellm_proxy"}]`,
-		"no list":      `"tool":{"type": "mcp", "authorization": "KEY"}`,
-		"no type":      `"tools":[{"server_label":"s","authorization":"KEY"}]`,
-		"escapes":      `"tool":{"type":"m\u0063p","\u0061uthorization":"KEY"}`,
-		"agent":        `"tools":[{"type":"mcp","transport":{"type":"http","authorization":"KEY","headers":{"A":"KEY"}}}]`,
-		"stdio":        `"tools":[{"type":"mcp","transport":{"type":"stdio","command":"c","env":{"A":"KEY"}}}]`,
-		"found twice":  `"tools":[{"type":"mcp","transport":{"type":"mcp","authorization":"KEY"}}]`,
-		"Anthropic":    `"mcp_servers":[{"type":"url","name":"s","url":"u","authorization_token":"KEY"}]`,
-		"Gemini":       `"tools":[{"mcpServers":[{"name":"s","streamableHttpTransport":{"headers":{"A":"KEY"}}}]}]`,
-		"snake case":   `"tools":[{"mcp_servers":[{"streamable_http_transport":{"url":"u","headers":{"A":"KEY"}}}]}]`,
-		"LM Studio":    `"integrations":[{"type":"ephemeral_mcp","server_url":"u","headers":{"Private-Token":"KEY"}}]`,
-		"Interactions": `"tools":[{"type":"mcp_server","url":"u","headers":{"A":"KEY"}}]`,
+		"no list":      `"tool":{"type": "mcp", "authorization": "KEYS"}`,
+		"no type":      `"tools":[{"server_label":"s","authorization":"KEYS"}]`,
+		"escapes":      `"tool":{"type":"m\u0063p","\u0061uthorization":"KEYS"}`,
+		"agent":        `"tools":[{"type":"mcp","transport":{"type":"http","authorization":"KEYS","headers":{"A":"KEYS"}}}]`,
+		"stdio":        `"tools":[{"type":"mcp","transport":{"type":"stdio","command":"c","env":{"A":"KEYS"}}}]`,
+		"found twice":  `"tools":[{"type":"mcp","transport":{"type":"mcp","authorization":"KEYS"}}]`,
+		"Anthropic":    `"mcp_servers":[{"type":"url","name":"s","url":"u","authorization_token":"KEYS"}]`,
+		"Gemini":       `"tools":[{"mcpServers":[{"name":"s","streamableHttpTransport":{"headers":{"A":"KEYS"}}}]}]`,
+		"snake case":   `"tools":[{"mcp_servers":[{"streamable_http_transport":{"url":"u","headers":{"A":"KEYS"}}}]}]`,
+		"LM Studio":    `"integrations":[{"type":"ephemeral_mcp","server_url":"u","headers":{"Private-Token":"KEYS"}}]`,
+		"Interactions": `"tools":[{"type":"mcp_server","url":"u","headers":{"A":"KEYS"}}]`,
 	}
 	places := []struct {
 		path, body string
@@ -57,7 +57,7 @@ func TestMCPServerIsFoundAnywhere(t *testing.T) {
 	for name, definition := range definitions {
 		for _, place := range places {
 			body := strings.Replace(place.body, "DEFINITION", definition, 1)
-			if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEY", "***"); got != want {
+			if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEYS", "***"); got != want {
 				t.Errorf("%s in %s: got %s, want %s", name, place.path, got, want)
 			}
 			blocker := replayable.FindBlocker(payload.ForPath(place.path), textBody(body))
@@ -100,9 +100,9 @@ func TestOtherObjectsAreNoMCPServer(t *testing.T) {
 			`"authorization":{"type":"string"},"mcp_servers":{"type":"array"},"tools":{"type":"array"}}}}]}`,
 		`{"tools":[{"name":"a","input_schema":{"properties":{"mcp_servers":{"$ref":"#/$defs/a"}}}}]}`,
 		`{"input":[{"type":"additional_tools","tools":[{"container":{"network_policy":` +
-			`{"domain_secrets":[{"name":"A","value":"KEY"}]}}}]}]}`,
+			`{"domain_secrets":[{"name":"A","value":"KEYS"}]}}}]}]}`,
 	} {
-		if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEY", "***"); got != want {
+		if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEYS", "***"); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 		if blocker := replayable.FindBlocker(payload.ForPath("/v1/responses"), textBody(body)); blocker != replayable.Safe {
@@ -112,9 +112,9 @@ func TestOtherObjectsAreNoMCPServer(t *testing.T) {
 }
 
 func TestSecretNamesInAnySpelling(t *testing.T) {
-	const kept = `"accessKey":"a","eos_token":"b","prompt_cache_key":"c","api_key":1,"api_key_id":"d",` +
-		`"invalid_token":"f","password_hint":"g","max_tokens":"7","tokenizer":"h",` +
-		`"tools":[{"parameters":{"default":{"apiKey":"e"}}}]`
+	const kept = `"accessKey":"aaaa","eos_token":"bbbb","prompt_cache_key":"cccc","api_key":1,"api_key_id":"dddd",` +
+		`"invalid_token":"ffff","password_hint":"gggg","max_tokens":"7","tokenizer":"h",` +
+		`"tools":[{"parameters":{"default":{"apiKey":"eeee"}}}]`
 	for _, name := range []string{
 		"apiKey", "x-api-key", "OPENAI_API_KEY", "accessToken", "db.connection.string", "SecretAccessKey",
 		"aws_session_token", "vertexCredentials", "password", "ssl_keyfile_password", "refreshToken", "client_secret",

@@ -200,7 +200,7 @@ func chatTurn(earlierTurns, sizeBytes int) []byte {
 	const sentence = "Find the <needle> in this haystack. "
 	question := `{"role":"user","content":"` + strings.Repeat(sentence, sizeBytes/len(sentence)) + `"}`
 	history := strings.Repeat(question+`,{"role":"assistant","content":"No."},`, earlierTurns)
-	return []byte(`{"model":"m","password":"p","messages":[` + history + question + `]}`)
+	return []byte(`{"model":"m","password":"pppp","messages":[` + history + question + `]}`)
 }
 
 func numbers(field string, sizeBytes int) []byte {

@@ -126,6 +126,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		isPathTruncated: len(path) > metadata.MaxValueBytes,
 		isQueryTooLong:  len(request.URL.RawQuery) > metadata.MaxValueBytes,
 	}
+	exchange.redactedRequest.credentials = headerCredentials(request.Header)
 	exchange.origin = b.origin
 	exchange.origin.Headers = listHeaders(request.Header)
 	exchange.decoder = payload.Detect(payload.Request{
@@ -342,7 +343,7 @@ func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 
 func (x *Exchange) stringBytes() int64 {
 	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
-	stringBytes += len(x.kserveMetadata) + len(x.origin.Headers)
+	stringBytes += len(x.kserveMetadata) + len(x.origin.Headers) + len(strings.Join(x.redactedRequest.credentials, ""))
 	return int64(stringBytes)
 }
 

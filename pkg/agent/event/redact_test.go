@@ -63,20 +63,20 @@ func checkEvent(t *testing.T, e *event.Event, want map[string]string) {
 func TestRedactedRequest(t *testing.T) {
 	const mark = "sidenoteredacted"
 	const chat = `{"model":"m","user":"ada@example.com","messages":[{"role":"user","content":"Hi"}]}`
-	const tensorHeader = `{"parameters":{"api_key":"k"},"inputs":[]}`
+	const tensorHeader = `{"parameters":{"api_key":"kkkk"},"inputs":[]}`
 	for name, test := range map[string]struct {
 		settings, target, body string
 		change                 func(*event.Body)
 		want                   map[string]string
 	}{
 		"nothing to redact": {settings: someRules, body: `{ "a":1.10 }`, want: map[string]string{"data": `{ "a":1.10 }`, mark: ""}},
-		"credential":        {body: `{"password": "p"}`, want: map[string]string{"data": `{"password": "***"}`, mark: "data", "bodybytes": "17"}},
+		"credential":        {body: `{"password": "pppp"}`, want: map[string]string{"data": `{"password": "***"}`, mark: "data", "bodybytes": "20"}},
 		"credential for KServe": {
-			settings: "profile: kserve", body: `{"api_key":"k"}`, want: map[string]string{"data": `{"api_key":"***"}`, mark: "data"},
+			settings: "profile: kserve", body: `{"api_key":"kkkk"}`, want: map[string]string{"data": `{"api_key":"***"}`, mark: "data"},
 		},
 		"credential before tensors": {
 			body: tensorHeader + "\x00\x01", change: func(b *event.Body) { b.InferenceHeaderLength = strconv.Itoa(len(tensorHeader)) },
-			want: map[string]string{"inferenceheaderlen": strconv.Itoa(len(tensorHeader) + 2), mark: "data"},
+			want: map[string]string{"inferenceheaderlen": strconv.Itoa(len(tensorHeader) - 1), mark: "data"},
 		},
 		"route of credentials": {
 			target: "/v1/realtime/client_secrets", body: `{"a":1}`, want: map[string]string{"data": "", "omitted": "redaction"},
@@ -104,7 +104,7 @@ func TestRedactedRequest(t *testing.T) {
 			want: map[string]string{"pay": "***", "who": "<EMAIL_ADDRESS>", "plan": "p", mark: "data,pay,who"},
 		},
 		"credential in a field": {
-			settings: "fields: {key: api_key, plan: plan}", body: `{"api_key":"k","plan":"p"}`,
+			settings: "fields: {key: api_key, plan: plan}", body: `{"api_key":"kkkk","plan":"p"}`,
 			change: func(b *event.Body) { b.Omitted = event.OmittedSize },
 			want:   map[string]string{"key": "***", "plan": "p", mark: "key"},
 		},
@@ -157,11 +157,11 @@ func TestResponseFollowsItsRedactedRequest(t *testing.T) {
 		"echo in an error":       {someRules, table, 422, map[string]string{"data": "", "omitted": "redaction"}},
 		"error without a value":  {someRules, "{}", 422, map[string]string{"data": `"bad 4711"`}},
 		"request not seen":       {someRules + "mode: response", "", 422, map[string]string{"omitted": "redaction"}},
-		"only credentials":       {"", `{"password":"p"}`, 422, map[string]string{"data": "", "omitted": "redaction"}},
+		"only credentials":       {"", `{"password":"pppp"}`, 422, map[string]string{"data": "", "omitted": "redaction"}},
 		"no rules, not seen":     {"mode: response", "", 422, map[string]string{"data": `"bad 4711"`}},
 		"a flag is no secret":    {"", `{"has_password":"no"}`, 422, map[string]string{"data": `"bad 4711"`}},
 		"credential by position": {
-			positions, strings.Replace(table, `salary","country"],"data":[[4711`, `password","country"],"data":[["p"`, 1),
+			positions, strings.Replace(table, `salary","country"],"data":[[4711`, `password","country"],"data":[["pppp"`, 1),
 			200, map[string]string{"pay": "***", "country": "de"},
 		},
 		"label by position": {
@@ -169,7 +169,7 @@ func TestResponseFollowsItsRedactedRequest(t *testing.T) {
 			200, map[string]string{"pay": "***", "country": "de"},
 		},
 		"JSON in an attribute": {
-			"fields: {call: a}", `{"a":"{\"password\":\"p\"}"}`, 200, map[string]string{"call": `{"password":"***"}`},
+			"fields: {call: a}", `{"a":"{\"password\":\"pppp\"}"}`, 200, map[string]string{"call": `{"password":"***"}`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -184,12 +184,45 @@ func TestResponseFollowsItsRedactedRequest(t *testing.T) {
 	}
 }
 
+func TestErrorDoesNotQuoteTheCredentialOfAHeader(t *testing.T) {
+	const key, quoted, masked = "made/up+7d41", `{"error":{"message":"bad made/up+7d41"}}`, `{"error":{"message":"bad ***"}}`
+	for name, test := range map[string]struct {
+		settings, header, value, body string
+		status                        int
+		want                          map[string]string
+	}{
+		"bearer":         {"", "Authorization", "Bearer " + key, quoted, 401, map[string]string{"data": masked, "sidenoteredacted": "data"}},
+		"API key":        {"", "X-Goog-Api-Key", key, quoted, 403, map[string]string{"data": masked}},
+		"only responses": {"mode: response", "Api-Key", key, quoted, 401, map[string]string{"data": masked}},
+		"with rules":     {someRules, "X-Api-Key", key, quoted, 401, map[string]string{"data": masked}},
+		"error with 200": {"", "X-Api-Key", key, quoted, 200, map[string]string{"data": masked}},
+		"escaped":        {"", "X-Api-Key", key, `"made\/up\u002B7d41 or made%2Fup%2B7d41"`, 401, map[string]string{"data": `"*** or ***"`}},
+		"type of the error": {
+			"payload: None", "X-Api-Key", key, `{"error":{"type":"` + key + `"}}`, 401, map[string]string{"genaierrortype": "_OTHER"},
+		},
+		"placeholder":  {"", "Authorization", "Bearer token", `"bad token"`, 401, map[string]string{"data": `"bad token"`}},
+		"other header": {"", "X-Tenant", key, quoted, 401, map[string]string{"data": quoted, "sidenoteredacted": ""}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			builder, request := builderFor(t, test.settings), httptest.NewRequest(http.MethodPost, chatPath, nil)
+			request.Header.Set(test.header, test.value)
+			exchange := builder.NewExchange(request, "id", time.Now())
+			exchange.Sampled = true
+			if test.settings != "mode: response" {
+				builder.Request(exchange, new(wholeBody(`{"messages":[]}`)))
+			}
+			e, _ := builder.Response(exchange, &event.Response{Status: test.status, Body: wholeBody(test.body)})
+			checkEvent(t, e, test.want)
+		})
+	}
+}
+
 func TestCancelledAnswerToAMaskedRequestStays(t *testing.T) {
 	const frame = `data: {"object":"chat.completion.chunk","choices":[{"delta":{"content":"Hi"}}]}` + "\n\n"
 	for settings, wantsData := range map[string]bool{"": true, someRules: false} {
 		builder := builderFor(t, settings)
 		exchange := startExchange(builder, chatPath)
-		builder.Request(exchange, new(wholeBody(`{"messages":[],"api_key":"k"}`)))
+		builder.Request(exchange, new(wholeBody(`{"messages":[],"api_key":"kkkk"}`)))
 		body := event.Body{ContentType: "text/event-stream", Data: []byte(frame), Size: int64(len(frame))}
 		e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: body, HasClientLeft: true})
 		if hasData := len(e.Data()) > 0; hasData != wantsData {

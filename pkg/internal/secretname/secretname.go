@@ -9,22 +9,21 @@ SPDX-License-Identifier: Apache-2.0
 package secretname
 
 import (
+	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // suffixes must not include "key", "access_key" or "token", because prompt_cache_key, HTML's accessKey and eos_token are
 // no secrets.
 var suffixes = []string{
-	"api_key", "secret_key", awsSecretKey, "private_key", "api_secret", "client_secret",
+	"api_key", "secret_key", "secret_access_key", "private_key", "api_secret", "client_secret",
 	"password", "passwd", "passphrase", "password_confirmation",
 	"access_token", "refresh_token", "session_token", "api_token", "auth_token", "authorization_token", "bearer_token",
 	"hf_token", "connection_string", "credential_values", "vertex_credentials",
 	"api_key_string", "azure_ad_token", "web_identity_token", "langfuse_secret",
 }
-
-// awsSecretKey is long enough to make a sentence of its usual label, "AWS Secret Access Key".
-const awsSecretKey = "secret_access_key"
 
 // idToken counts only as a whole name, because it is also the end of invalid_token.
 const idToken = "id_token"
@@ -35,7 +34,7 @@ func Suffixes() []string {
 }
 
 // Matches reports whether a name is id_token or ends in one of [Suffixes], regardless of case and separators, as
-// X-Api-Key does. A sentence such as "I forgot my password" is no name.
+// X-Api-Key does. has_password only says something about a secret.
 func Matches(name string) bool {
 	for name != "" && isSeparator(name[len(name)-1]) {
 		name = name[:len(name)-1]
@@ -44,27 +43,60 @@ func Matches(name string) bool {
 		return false
 	}
 	for _, suffix := range byLastLetter[name[len(name)-1]|lowerCaseBit] {
-		if endsIn(name, suffix) {
-			return suffix == awsSecretKey || !isSentence(name)
+		if prefix, isFound := cutSuffix(name, suffix); isFound {
+			return !isPredicate(prefix, name[len(prefix)])
 		}
 	}
-	return len(name) <= len(idToken) && endsIn(name, idToken)
+	_, isFound := cutSuffix(name, idToken)
+	return isFound && len(name) <= len(idToken)
 }
 
-func isSentence(name string) bool {
-	const minWords = 4
-	words := 0
-	for range strings.FieldsSeq(name) {
-		words++
-	}
-	return words >= minWords
+// isPredicate reports whether a prefix is just a word such as "has", which ends before the byte next.
+func isPredicate(prefix string, next byte) bool {
+	word := strings.TrimRight(prefix, "_-. ")
+	isWord := word != "" && (word != prefix || (next < 'a' && word[len(word)-1] >= 'a'))
+	return isWord && isOneOf(word, "has", "is", "uses", "forgot")
 }
 
-// IsFlag reports whether a value is yes, no, true or false, in any case. Under a name such as has_password, it is a
-// feature and no secret.
+func isOneOf(text string, words ...string) bool {
+	isWord := func(word string) bool { return len(word) == len(text) && strings.EqualFold(word, text) }
+	return slices.ContainsFunc(words, isWord)
+}
+
+const minSentenceWords, maxShortChars = 4, 3
+
+// IsSentence reports whether a name reads like "I forgot my password", and not like "Azure SQL admin password".
+func IsSentence(name string) bool {
+	words := strings.Fields(name)
+	return len(words) >= minSentenceWords && (isOneOf(words[0], "i", "how", "what", "please") ||
+		slices.ContainsFunc(words[1:], func(word string) bool { return slices.Contains(functionWords, word) }))
+}
+
+// IsFlag reports whether a value is yes, no, true or false, in any case. Such a value is a feature and no secret.
 func IsFlag(value string) bool {
-	isWord := func(word string) bool { return len(word) == len(value) && strings.EqualFold(word, value) }
-	return slices.ContainsFunc([]string{"yes", "no", "true", "false"}, isWord)
+	return isOneOf(value, "yes", "no", "true", "false")
+}
+
+var (
+	functionWords = strings.Fields("I my me you your our their his her a an the this to is was not with without")
+	// version takes long numbers only after an operator, because a date can be a password.
+	version = regexp.MustCompile(`^(([\^~v]|[<>=~]=)\d+(\.\d+){1,2}|\d\d?(\.(0|[1-9]\d{0,2})){1,2})` +
+		`(-(alpha|beta|rc)\.?\d{0,2})?$`)
+	wordOrNumber = regexp.MustCompile(`^(\p{Lu}?[\p{Ll}_]{1,24}|[\p{Lu}_]{1,24}|-?\d{1,20}([.,]\d+)?|[^\x00-\x7f]+)[.!?%]?$`)
+	// notInSentence matches what keys and connection strings have.
+	notInSentence = regexp.MustCompile(`[A-Za-z]\d|\d[A-Za-z]|=`)
+)
+
+// IsHarmless reports whether a value is no secret although its name matches. If that name [IsSentence], a plain word, a
+// number or a sentence is harmless too.
+func IsHarmless(value string, isBelowSentence bool) bool {
+	switch {
+	case utf8.RuneCountInString(value) <= maxShortChars, IsFlag(value), version.MatchString(value):
+		return true
+	case strings.Contains(value, " "):
+		return isBelowSentence && !notInSentence.MatchString(value)
+	}
+	return isBelowSentence && wordOrNumber.MatchString(value)
 }
 
 const lowerCaseBit = 'a' - 'A'
@@ -78,8 +110,8 @@ var byLastLetter = func() (index [256][]string) {
 	return index
 }()
 
-// endsIn compares from the end and allocates nothing, because it runs for every string of a body.
-func endsIn(name, suffix string) bool {
+// cutSuffix compares from the end and allocates nothing, because it runs for every string of a body.
+func cutSuffix(name, suffix string) (prefix string, isFound bool) {
 	for name != "" && suffix != "" {
 		got, want := name[len(name)-1], suffix[len(suffix)-1]
 		switch {
@@ -90,10 +122,10 @@ func endsIn(name, suffix string) bool {
 		case got|lowerCaseBit == want:
 			name, suffix = name[:len(name)-1], suffix[:len(suffix)-1]
 		default:
-			return false
+			return "", false
 		}
 	}
-	return suffix == ""
+	return name, suffix == ""
 }
 
 func isSeparator(c byte) bool {

@@ -98,7 +98,10 @@ func TestRepeatedOpeningsTakeLinearTime(t *testing.T) {
 		t.Skip("slow, and has no concurrency for the race detector")
 	}
 	redactor := newRedactor(t, redaction.Rules{Fields: []string{"pin"}, Values: redaction.Kinds()})
-	for _, opening := range []string{"pin=[", "pin=", `["a",`, "x\",\"y\n", "pin:\n ", "authorization: a b=c,", "a=1+"} {
+	for _, opening := range []string{
+		"pin=[", "pin=", `["a",`, "x\",\"y\n", "pin:\n ", "authorization: a b=c,", "a=1+",
+		"pin=[\n\n", "curl ", "curl '", "name: pin ", "--pin ", "<pin><![CDATA[", "[['", "a,pin\n\n", "pin|a\n",
+	} {
 		text := "Fix:\na,pin\n1,2\n" + strings.Repeat(opening, 50_000) + strings.Repeat("]", 50_000) + " end"
 		if got := redactRequest(redactor, message(text)); strings.Contains(got, "1,2") {
 			t.Errorf("%q: got %.100s", opening, got)

@@ -22,8 +22,8 @@ import (
 // can weaken it.
 type credentialMatcher struct{}
 
-// credentialLabel has the number of [CredentialsRule].
-var credentialLabel = &rewrite.Label{Rules: []int{0}}
+// Both labels stand for [CredentialsRule]. Their numbers tell a name from a sentence, also after labels are joined.
+var credentialLabel, sentenceLabel = &rewrite.Label{Rules: []int{0}}, &rewrite.Label{Rules: []int{1}}
 
 var credentialNames = sync.OnceValue(func() (names sensitiveNames) {
 	for _, name := range append(secretname.Suffixes(), "id_token") {
@@ -33,14 +33,17 @@ var credentialNames = sync.OnceValue(func() (names sensitiveNames) {
 })
 
 func (credentialMatcher) Label(parent, name string) *rewrite.Label {
-	if payload.IsCredentialName(parent, name) {
-		return credentialLabel
+	switch {
+	case !payload.IsCredentialName(parent, name):
+		return nil
+	case secretname.IsSentence(name):
+		return sentenceLabel
 	}
-	return nil
+	return credentialLabel
 }
 
 func (credentialMatcher) Masks(label *rewrite.Label, value rewrite.Value) []int {
-	if !value.IsString || secretname.IsFlag(value.Text) {
+	if !value.IsString || (!value.IsTruncated && secretname.IsHarmless(value.Text, !slices.Contains(label.Rules, 0))) {
 		return nil
 	}
 	return label.Rules

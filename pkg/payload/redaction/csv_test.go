@@ -50,6 +50,7 @@ func TestHeaderBelowTitle(t *testing.T) {
 
 func TestExtentOfMaskInCSV(t *testing.T) {
 	for _, test := range []struct{ contentType, text, want string }{
+		{"text/csv", "Name,Salary\nAda,1\nLind,Mara,71001,5\n", "Name,Salary\nAda,***\n***,***,***,***\n"},
 		{"text/csv", "Staff;\nAge;Salary\n31;71001\n", "Staff;\nAge;Salary\n31;***\n"},
 		{"text/csv", "Staff\nAge,Salary\n31,71001\n", "Staff\nAge,Salary\n31,***\n"},
 		{"text/csv", "Staff\nAge;Salary\n31;71001\n", "Staff\nAge;Salary\n***\n"},

@@ -75,9 +75,9 @@ func TestMislabeledBodies(t *testing.T) {
 	}{
 		"CSV as events":         {pin, "text/event-stream", "a,pin\n1,2\n", "a,pin\n1,***\n"},
 		"text as events":        {pin, "text/event-stream", "Here:\n{\"pin\":\n \"2\"}", "Here:\n{\"pin\":\n \"***\"}"},
-		"part without a header": {nil, "multipart/form-data", bareFirstPart + "k", bareFirstPart + "***"},
+		"part without a header": {nil, "multipart/form-data", bareFirstPart + "kkkk", bareFirstPart + "***"},
 		"preamble": {
-			nil, "multipart/form-data", "A form.\r\n" + bareFirstPart + "k", "A form.\r\n" + bareFirstPart + "***",
+			nil, "multipart/form-data", "A form.\r\n" + bareFirstPart + "kkkk", "A form.\r\n" + bareFirstPart + "***",
 		},
 		"field in a preamble": {
 			pin, "text/plain", "{\"pin\":\"2\"}\r\n" + bareFirstPart, "{\"pin\":\"***\"}\r\n" + bareFirstPart,
@@ -89,7 +89,7 @@ func TestMislabeledBodies(t *testing.T) {
 		"Latin-1 as KOI8-R": {[]string{"größe"}, "application/json; charset=koi8-r", "{\"gr\xf6\xdfe\":1}", omitted},
 		"Latin-1 as GBK": {
 			nil, "application/json; charset=gbk",
-			"{\"a\":\"\xe9\\\"\",\"api_key\":\"k\"}", "{\"a\":\"\xe9\\\"\",\"api_key\":\"***\"}",
+			"{\"a\":\"\xe9\\\"\",\"api_key\":\"kkkk\"}", "{\"a\":\"\xe9\\\"\",\"api_key\":\"***\"}",
 		},
 		"picture as text":         {pin, "multipart/form-data", picture, picture},
 		"text like a bitmap":      {pin, "text/csv", "BMI,pin\n\xe9,2\n", omitted},

@@ -43,28 +43,28 @@ func TestDefaultMasking(t *testing.T) {
 	const call = `data: {"choices":[{"delta":{"tool_calls":[{"index":0,"function":{"arguments":"%s"}}]}}]}` + "\n\n"
 	const block = `data: {"index":%d,"delta":{"partial_json":"%s"}}` + "\n\n"
 	checkSamples(t, newRedactor(t),
-		`{"arguments":"{\"user\": \"\u00e9\", \"password\": \"«x»\"}"}`,
-		`{"a":["{\"b\":\"{\\\"api_key\\\":\\\"«x»\\\"}\"}"]}`,
-		`{"a":"{\u0022url\u0022:\u0022a:b\u0022,\u0022api_key\u0022:«\u0022x\u0022→\"***\"»}"}`,
-		`{"a":"\n {\"headers\":{\"Authorization\":[\"«x»\"]}}"}`,
-		fmt.Sprintf(call+call+call, `{\"pass`, `word\":\"«x→***\"»`, `«y\"→»}`),
-		fmt.Sprintf(block+block+block, 1, `{\"password\":`, 2, `{\"a\":`, 1, `\"«x»\"}`),
-		`{"tools":[{"google_maps":{"auth_config":{"api_key_config":{"api_key_string":"«x»"}}}}]}`,
-		`{"azure_ad_token":"«x»","aws_web_identity_token":"«x»","langfuse_secret":"«x»","pad_token":"y"}`,
-		`{"environment":{"network":{"allowlist":[{"domain":"a","transform":[{"A":"«x»"}]},{"transform":{"A":"«x»"}}]}}}`,
-		`{"extra_headers":{"Cookie":"«x»","Ocp-Apim-Subscription-Key":"«x»"},"cookie":"oat","transform":{"a":"b"}}`,
-		`{"a":1,,"b":True,"password":"«x»"}`,
-		`{"API Key":"«x»","my new password":"«x»","AWS Secret Access Key":"«x»","my_very_own_password":"«x»"}`,
-		"Access key ID,Secret access key\nAKIA1,«x»\n",
+		`{"arguments":"{\"user\": \"\u00e9\", \"password\": \"«xxxx»\"}"}`,
+		`{"a":["{\"b\":\"{\\\"api_key\\\":\\\"«xxxx»\\\"}\"}"]}`,
+		`{"a":"{\u0022url\u0022:\u0022a:b\u0022,\u0022api_key\u0022:«\u0022xxxx\u0022→\"***\"»}"}`,
+		`{"a":"\n {\"headers\":{\"Authorization\":[\"«xxxx»\"]}}"}`,
+		fmt.Sprintf(call+call+call, `{\"pass`, `word\":\"«xxx→***\"»`, `«y\"→»}`),
+		fmt.Sprintf(block+block+block, 1, `{\"password\":`, 2, `{\"a\":`, 1, `\"«xxxx»\"}`),
+		`{"tools":[{"google_maps":{"auth_config":{"api_key_config":{"api_key_string":"«xxxx»"}}}}]}`,
+		`{"azure_ad_token":"«xxxx»","aws_web_identity_token":"«xxxx»","langfuse_secret":"«xxxx»","pad_token":"yyyy"}`,
+		`{"environment":{"network":{"allowlist":[{"domain":"a","transform":[{"A":"«xxxx»"}]},{"transform":{"A":"«xxxx»"}}]}}}`,
+		`{"extra_headers":{"Cookie":"«xxxx»","Ocp-Apim-Subscription-Key":"«xxxx»"},"cookie":"oats","transform":{"a":"b"}}`,
+		`{"a":1,,"b":True,"password":"«xxxx»"}`,
+		`{"API Key":"«xxxx»","my new password":"«xxxx»","AWS Secret Access Key":"«xxxx»","my_very_own_password":"«xxxx»"}`,
+		"Access key ID,Secret access key\nAKIA1,«xxxx»\n",
 
 		`{"has_password":"yes","uses_api_key":"No","a_password":"TRUE","b_password":"false","c_password":"«yes1»"}`,
 		`{"I forgot my password":"account"}`,
-		"has_password=yes&password=«x»",
-		`{"content":"Use {\"password\": \"x\"} here"}`,
-		`{"content":"{\"password\": \"x\"} is what I sent"}`,
-		`{"tools":[{"input_schema":{"default":"{\"password\":\"x\"}"}}]}`,
+		"has_password=yes&password=«xxxx»",
+		`{"content":"Use {\"password\": \"xxxx\"} here"}`,
+		`{"content":"{\"password\": \"«xxxx»\"} is what I sent"}`,
+		`{"tools":[{"input_schema":{"default":"{\"password\":\"xxxx\"}"}}]}`,
 		`{"history":[["forgot password","Click reset"],["thanks","Bye"]],"instances":[["password"],["hello"]]}`,
-		`{"instances":[["my","password"],["it","is","bad"]],"labels":["reset_password","other"],"data":["a","b"]}`,
+		`{"instances":[["my","password"],["it","is","bad"]],"labels":["reset_password","other"],"data":["aaaa","bbbb"]}`,
 		"user,action\nada,reset_password\nbob,login\n",
 	)
 }
@@ -72,21 +72,16 @@ func TestDefaultMasking(t *testing.T) {
 // No other field of these bodies makes the fast check admit them.
 func TestDefaultMaskingFindsALoneCredential(t *testing.T) {
 	checkSamples(t, newRedactor(t),
-		`{"user":{"0":"ada","1":"bob"},"password":{"0":"«x»","1":"«y»"}}`,
-		`{"content":"{\"password\": {\n \"0\": \"«x»\"}}"}`,
-		`{"columns":["size in \"","dir\\","password"],"data":[["a","b","«x»"]]}`,
-		`{"content":"[[\"a\\\"\",\"password\"],[\"b\",\"«x»\"]]"}`,
-		`["{\"columns\":[\"password\"],\"data\":[[\"«x»\"]]}","b"]`,
-		`{"name":"The \"admin\" password","value":"«x»"}`,
-		`{"extra_headers":[{"name":"Authorization","value":"«x»"}]}`,
+		`{"user":{"0":"ada","1":"bob"},"password":{"0":"«xxxx»","1":"«yyyy»"}}`,
+		`{"content":"{\"password\": {\n \"0\": \"«xxxx»\"}}"}`,
+		`{"columns":["size in \"","dir\\","password"],"data":[["a","b","«xxxx»"]]}`,
+		`{"content":"[[\"a\\\"\",\"password\"],[\"b\",\"«xxxx»\"]]"}`,
+		`["{\"columns\":[\"password\"],\"data\":[[\"«xxxx»\"]]}","b"]`,
+		`{"name":"The \"admin\" password","value":"«xxxx»"}`,
+		`{"extra_headers":[{"name":"Authorization","value":"«xxxx»"}]}`,
 
-		`{"headers":{},"password":{"type":"string","0":"x"}}`,
+		`{"headers":{},"password":{"type":"string","0":"xxxx"}}`,
 	)
-}
-
-func TestBinaryFeatureOfATableIsNoCredential(t *testing.T) {
-	checkSamples(t, newRedactor(t), "age,has_password,password\n41,1,«1234»\n52,0.0,«10»\n")
-	checkSamples(t, newRedactor(t, redaction.Rules{Fields: []string{"password"}}), "age,has_password\n41,«1»\n")
 }
 
 func TestFenceThatBeginsWithAWideSpace(t *testing.T) {
@@ -96,7 +91,8 @@ func TestFenceThatBeginsWithAWideSpace(t *testing.T) {
 
 func TestRuleSparesNothing(t *testing.T) {
 	for _, rules := range []redaction.Rules{{Fields: []string{"password"}}, {Values: []string{"secret"}}} {
-		checkSamples(t, newRedactor(t, rules), `{"has_password":"«yes»","I forgot my password":"«account»"}`)
+		checkSamples(t, newRedactor(t, rules), `{"has_password":"«yes»","I forgot my password":"«account»"}`,
+			"age,failed_password\n41,«1»\n", `{"forgot_password":"«Oublié ?»","generate-password":"«^1.7.1»"}`)
 	}
 }
 
@@ -114,7 +110,7 @@ func TestFormsOfValues(t *testing.T) {
 		`{"card_created":1799168632281000,"card_score":0.4111111111111111}`,
 		`["{\"ssn\":\"«219099999→<US_SSN>»\"}","{\"a\":1,\"ssn\":\"«219099999→<US_SSN>»\"}"]`,
 		"See:\ncard,visa\nssn,«219099999→<US_SSN>»\nphone,«4155550132"+phone,
-		"| Field | Value |\n|---|---|\n| Salary | none |\n| City | Ulm |\n",
+		"| Field | Value |\n|---|---|\n| Salary | «none» |\n| City | Ulm |\n",
 		"12 34 56 78 90 12 «415-555-0132"+phone+" 7 8 «+49 30 1234567"+phone,
 		"order,phone\n7301550132,«4155550132"+phone+"\n",
 
@@ -131,6 +127,9 @@ func TestFormsOfValues(t *testing.T) {
 	for _, prefix := range []string{"AQ.Ab8", "xai-", "gsk_", "nvapi-", "pplx-", "ABSK", "bedrock-api-key-"} {
 		checkSamples(t, redactor, "It fails with «"+prefix+random+secret+".")
 	}
+	for _, prefix := range strings.Fields("tgp_v1_ r8_ csk- lsv2_pt_ lsv2_sk_ vck_ pcsk_ jina_ tvly- rpa_ wandb_v1_") {
+		checkSamples(t, redactor, "It fails with «"+prefix+random+secret+".", prefix+"embeddings_for_the_index_of_all_documents")
+	}
 	checkSamples(t, redactor, "It fails with «xai-Zq7_"+random+secret+".")
 	checkSamples(t, redactor, "It fails with «dapi"+strings.Repeat("0a1b", 8)+"-2"+secret+".")
 }
@@ -144,6 +143,54 @@ func TestTablesInProse(t *testing.T) {
 		"See:\nkind,amount\nsalary,100\nrent,200\n",
 		"Hello, my salary\nis low, sadly\nBye",
 		`{"a":"data:text/csv;base64,«c2FsYXJ5Cjcx→c2FsYXJ5CioqKg==»"}`,
+	)
+}
+
+func TestEndOfATable(t *testing.T) {
+	checkSamples(t, newRedactor(t, redaction.Rules{Fields: []string{"salary"}}),
+		"See:\nname,salary\nAda,«71»\n\n...\nBob,«52»\n\n\n\nUlm,126\n",
+		"See:\nname,salary\nAda,«71»\n\nWho earns most, Ada, Bob or Mara?\nThanks, Ada",
+		"See:\nname,salary\nAda,«71»\n\nname,salary\nBob,«52»\n\nsalary,city,age\n«63»,Ulm,41\n",
+		"| name | salary |\n|---|---|\n| Ada | «71» |\n\n| city | size |\n|---|---|\n| Ulm | 126 |\n",
+		"See:\ntime,topic,amount\n10:00:00Z,salary,100\n11:00:00Z,rent,200\n",
+		"I asked for a salary of 50,000\nand got 1,200,000",
+		"See [['name', 'salary'], ['Ada', '«71»']] and {'columns': ['salary', 'age'], 'data': [[«71→\"***\"», 41]]}",
+	)
+	checkSamples(t, newRedactor(t, redaction.Rules{Values: []string{"ssn"}}),
+		"See:\nname,ssn\nAda,«219099999→<US_SSN>»\nLind,Mara,«219099998→<US_SSN>»\n")
+}
+
+func TestValuesApartFromTheirNames(t *testing.T) {
+	const secret = "→<SECRET>»"
+	checkSamples(t, newRedactor(t, redaction.Rules{Values: []string{"secret"}}),
+		"env:\n- name: DB_PASSWORD\n  value: «a1»\n- name: CITY\n  value: Ulm\n",
+		"env:\n- value: Ulm\n  name: CITY\n- value: \"«a 1»\"\n  name: db.password\n",
+		"env:\n- name: DB_PASSWORD\n  valueFrom:\n    secretKeyRef: «{key: password}»\n- name: CITY\n  value: Ulm\n",
+		" 7\t- name: API_KEY\n 8\t  value: |\n 9\t    «a1»\n10\t- name: CITY\n11\t  value: Ulm",
+		"Got Env(name='password', type='str', value='«+a1»'), Env(name='city', value='Ulm')",
+		`{"Tags":[{"Key":"secret","Value":"«a1»"},{"Key":"city","Value":"Ulm"}],"a":{"label":"secret","value":"«a1»"}}`,
+		`<add key="Db:Password" value="«a1»"/><add value="«a1»" key="secret"/><add key="City" value="Ulm"/>`,
+		`<password encrypted="false">«a1»</password><x:secret><![CDATA[«a<1»]]></x:secret><city>Ulm</city>`,
+		"<property><name>password</name><value>«a1»</value></property><password hint=\"x\"/><city>Ulm</city>",
+
+		"login --password «a1» -P 3306 --api-key '«a 1»' --city Ulm",
+		"login --password-stdin example.com --no-password db1 --password --verbose now --password | tee",
+		"curl -sS -H 'A: b; c' \\\n  -u admin:«a1"+secret+" https://a.test:8080",
+		`curl --user "admin:«a 1`+secret+`" x; curl -su admin:'«a 1`+secret+`' x; curl -uadmin:«$a1`+secret,
+		`curl -u "$USER:$PASSWORD" x && docker run -u 1000:1000 a; curl x | git push -u origin main:main`,
+	)
+}
+
+func TestUnclosedValues(t *testing.T) {
+	checkSamples(t, newRedactor(t, redaction.Rules{Fields: []string{"salary"}, Values: []string{"secret"}}),
+		"Salary: «[71, 80) is\nthe top.»\n\nWrite a report. Salary: «[52»\n\nBye",
+		"The log says salary: \"«71»\r\n\r\nWrite a report.",
+		"salary: «[71,\n\n52]»",
+		"salary: \"«71\n\n52»\" stays",
+		"Cut: {\"salary\": «[71,\n\n52»",
+		`Cut: Row(salary='«71\n\n52»`,
+		"salary = \"\"\"«71\n\n52»",
+		"private_key: \"«Proc-Type: 4\n\nMIIE»",
 	)
 }
 
@@ -191,9 +238,9 @@ func TestRecordsTheRulesThatChangeABody(t *testing.T) {
 	})
 	for body, want := range map[string]string{
 		`{"salary":null,"a":"my salary","b":"support@example.com","pay":"***","columns":["pay"]}`: "",
-		`{"salary_pay":1}`:                     "pay salary",
-		`{"a":"T-1 and pay: 1","api_key":"k"}`: "TICKET credentials pay",
-		`{"a":"secret=1","b":"a@example.com"}`: "email secret",
+		`{"salary_pay":1}`:                        "pay salary",
+		`{"a":"T-1 and pay: 1","api_key":"kkkk"}`: "TICKET credentials pay",
+		`{"a":"secret=1","b":"a@example.com"}`:    "email secret",
 	} {
 		var changed []redaction.Rule
 		redactRequest(redactor.Recording(&changed), body)
@@ -230,7 +277,7 @@ func TestLimitOfPatterns(t *testing.T) {
 }
 
 func TestTapesAreCharged(t *testing.T) {
-	body := payload.Body{Data: []byte(`{"a":[` + strings.Repeat(`"b",`, 1<<17) + `"c"],"password":"x"}`)}
+	body := payload.Body{Data: []byte(`{"a":[` + strings.Repeat(`"b",`, 1<<17) + `"c"],"password":"xxxx"}`)}
 	for _, rules := range []redaction.Rules{{}, {Values: []string{"email"}}} {
 		most := 0
 		source := rewrite.Source{Decoder: payload.ForPath("/"), Body: body, Reserve: func(bytes int) bool {

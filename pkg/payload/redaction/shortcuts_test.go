@@ -29,7 +29,7 @@ var (
 	randomWords = append(strings.Split("mara@example.com|mara@exa|mple.com|+1 415 555 0132|4155550132|219099999|"+
 		"4111 1111 1111 1111|４１１１１１１１１１１１１１１１|10.1.2.3|Bearer aB3dE5gH7|db://u:pw@h|T-123456|salary: 7|"+
 		`SALARIES = "7"|card . _ numbers=1|<pin>1</pin>|Größe：9|api-key: k|%40|&#64;|\u0040|\n|\|;base64,|yes|`+
-		"\xff|the|Word|[INFO]|\ufeff|```\n|a=4111+1111+1111+1111", "|"), randomKeys...)
+		"{'password': 'made-up'}|[('a', {'api_key': 'made-up'})]|\xff|the|Word|[INFO]|\ufeff|```\n|a=4111+1111+1111+1111", "|"), randomKeys...)
 	randomGlue = []string{"", "", " ", " ", "\n", ": ", "=", `"`, "'", ",", "-", ".", "_", "{", "[", "\t", "1", "a", "é"}
 )
 

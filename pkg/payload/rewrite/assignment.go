@@ -31,11 +31,11 @@ const (
 //
 //	My PIN: 1234, thanks    SIM_PIN=1234&a=b    {'pin': '1234'}    **PIN:** 1234    <pin>1234</pin>    pin: int = 1234
 //
-// hasName reports whether the text has a name at all.
-func (p *pass) findAssignments(text string) (matches []Match, hasName bool) {
+// hasName reports whether the text has a name at all. hasEscapes is true if unescapeBreaks has changed it.
+func (p *pass) findAssignments(text string, hasEscapes bool) (matches []Match, hasName bool) {
 	// It also looks for names within a value, so that a wrong guess about one value cannot hide the next. The budget keeps
-	// that linear.
-	budget, covered := 4*len(text), 0
+	// that linear, and so does the limit on unclosed values, each of which is searched to the end of the text.
+	budget, covered, unclosedLeft := 4*len(text), 0, 32
 	for from := 0; !p.sparesNames && p.err == nil; {
 		start, end := p.Matcher.NextName(text, from)
 		if end == 0 {
@@ -43,12 +43,18 @@ func (p *pass) findAssignments(text string) (matches []Match, hasName bool) {
 		}
 		hasName, from = true, start+1
 		a, isAssignment := readName(text, start, end)
+		name := a.name
 		if !isAssignment {
-			continue
+			if a, isAssignment = a.findDistantValue(text); !isAssignment {
+				continue
+			}
 		}
-		from = a.name.End
-		label := p.label(a.name.In(text))
+		from = name.End
+		label := p.label(name.In(text))
 		for _, value := range a.values(text) {
+			if value.End == len(text) && unclosedLeft > 0 {
+				value.End, unclosedLeft = a.endOfUnclosed(text, value, hasEscapes), unclosedLeft-1
+			}
 			for _, rule := range p.masks(label, Value{Text: value.In(text), IsString: true}) {
 				matches = append(matches, Match{Start: value.Start, End: value.End, Replacement: payload.Mask, Rule: rule})
 			}
@@ -102,7 +108,8 @@ func readName(text string, start, end int) (a assignment, isAssignment bool) {
 	rest = text[a.operator : a.name.End+len(rest)]
 	a.operator += len(rest) - len(strings.TrimLeft(rest, aroundName))
 	operator, _ := utf8.DecodeRuneInString(text[a.operator:])
-	return a, strings.ContainsRune(operators, operator)
+	// In <field name="pin"> the value follows, but not in <entry key="pin"><value>.
+	return a, strings.ContainsRune(operators, operator) && !strings.HasPrefix(text[a.operator:], "><value")
 }
 
 // annotation matches the type in `: str = `, `: Optional[str] = `, `: string | null = ` or `: &'static str = `.
@@ -112,6 +119,17 @@ var annotation = regexp.MustCompile(`^: *((?:&(?:'\w+ )?|\*)?[A-Za-z_][\w.:]*(?:
 // values returns the ranges of the assigned value. There can be a second one if it is unclear which is meant.
 func (a assignment) values(text string) []payload.Span {
 	rest := text[a.operator:]
+	if rest[0] == ' ' { // The argument of a flag is one word.
+		value := a.scalar(text, a.operator+1)
+		if value.Start == a.operator+1 {
+			value.End = min(value.End, value.Start+wordLength(rest[1:]))
+		}
+		return []payload.Span{value}
+	}
+	if content, isCDATA := strings.CutPrefix(rest, "><![CDATA["); isCDATA {
+		value, _, _ := strings.Cut(content, "]]>")
+		return []payload.Span{{Start: len(text) - len(content), End: len(text) - len(content) + len(value)}}
+	}
 	if rest[0] == '>' {
 		end := strings.IndexAny(rest[1:], "<>") + 1
 		if !strings.HasPrefix(rest[end:], "</") {
@@ -205,15 +223,36 @@ func (a assignment) yamlBlock(text string, start int) (block payload.Span, isBlo
 
 // cutIndentation returns the indentation of a line, and the rest. It skips the line numbers of a coding agent's tools.
 func cutIndentation(line string) (depth int, content string) {
-	numbered := strings.TrimLeft(line, " ")
-	afterNumber := strings.TrimLeft(numbered, "0123456789")
-	for _, mark := range [...]string{"\t", "→"} {
-		if rest, isNumbered := strings.CutPrefix(afterNumber, mark); isNumbered && len(afterNumber) < len(numbered) {
-			line = rest
-		}
+	content = strings.TrimLeft(cutLineNumber(line), " \t")
+	return len(cutLineNumber(line)) - len(content), content
+}
+
+func cutLineNumber(line string) string {
+	numbered, digits := strings.TrimLeft(line, " "), 0
+	for digits < len(numbered) && numbered[digits]-'0' < 10 {
+		digits++
 	}
-	content = strings.TrimLeft(line, " \t")
-	return len(line) - len(content), content
+	if mark, size := utf8.DecodeRuneInString(numbered[digits:]); digits > 0 && (mark == '\t' || mark == '→') {
+		return numbered[digits+size:]
+	}
+	return line
+}
+
+// endOfUnclosed returns where a value that reaches the end of the text ends. In prose, a quote or a bracket that is never
+// closed ends at an empty line. A quoted name or escaped line breaks are signs of a literal that was cut off.
+func (a assignment) endOfUnclosed(text string, value payload.Span, hasEscapes bool) int {
+	opening, content := text[a.name.End:value.Start], value.In(text)
+	isBracketed := content != "" && content[0]|0x20 == '{' && bracketedLength(content+" ") > len(content)
+	marks := len(opening) - len(strings.TrimRight(opening, quotes))
+	paragraph, _, _ := strings.Cut(content, "\n\n")
+	if !hasEscapes {
+		paragraph, _, _ = strings.Cut(paragraph, "\r\n\r\n")
+	}
+	isKey := strings.Contains(strings.ToLower(a.name.In(text)+paragraph), "private")
+	if (marks != 1 && (marks > 0 || !isBracketed)) || isKey || strings.ContainsAny(text[a.name.End:a.operator], `"'`) {
+		return value.End
+	}
+	return value.Start + len(paragraph)
 }
 
 // scalar returns the quoted, bracketed or bare value at start. It is empty if there is none.

@@ -16,10 +16,12 @@ import (
 
 // readJSON reads a text that is a JSON string, or a sequence of objects and arrays of which the last may be truncated.
 func (p *pass) readJSON(text string, from origin) (edits []edit, isJSON bool) {
-	if p.isMasking && from.isFile && text[0] != '"' {
-		return p.maskJSON(text, from), true
-	}
-	if p.isMasking && !p.Matcher.MayMatch(text) {
+	switch {
+	case p.isMasking && text[0] != '"' && from.isFile:
+		return p.readLenient(text, from), true
+	case p.isMasking && text[0] != '"':
+		return p.maskLiterals(text, from), true
+	case p.isMasking && !p.Matcher.MayMatch(text):
 		return nil, false
 	}
 	tape := p.newTape()
@@ -63,10 +65,10 @@ func isWithinLists(object jsonview.Value, edits []edit) bool {
 	return len(edits) == 0
 }
 
-// maskJSON is readJSON for a body or a file in Mask, which may be malformed.
-func (p *pass) maskJSON(text string, from origin) []edit {
-	isStream := !p.source.IsRequest && strings.Contains(text, "\n{") && maySplitJSON(text)
-	if !isStream && !p.Matcher.MayMatch(text) {
+// readLenient reads all objects and arrays of a text as far as they make sense, for JSON that may be malformed.
+func (p *pass) readLenient(text string, from origin) []edit {
+	isStream := from.isFile && !p.source.IsRequest && strings.Contains(text, "\n{") && maySplitJSON(text)
+	if p.isMasking && !isStream && !p.Matcher.MayMatch(text) {
 		return nil
 	}
 	tape := p.newTape()

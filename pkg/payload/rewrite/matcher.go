@@ -44,8 +44,8 @@ type Label struct {
 // Value is a scalar.
 type Value struct {
 	Text string
-	// IsString is false for the numbers and literals of JSON and of tensors.
-	IsString bool
+	// IsString is false for the numbers and literals of JSON and of tensors. IsTruncated is true if a string lacks its end.
+	IsString, IsTruncated bool
 }
 
 // Match is a sensitive range of a text.
@@ -97,9 +97,9 @@ func (l *Label) withoutHint() *Label {
 // columns are the labels of the positions in a row. A nil *columns stands for a row without any label.
 type columns struct {
 	labels []*Label
-	// ifUnknown has the rules of all labels. It applies to a value whose column cannot be located.
-	ifUnknown     *Label
-	coversNumbers bool
+	// ifUnknown has the rules of all labels. It applies to a value whose column cannot be located. all has a hint too.
+	ifUnknown, all *Label
+	coversNumbers  bool
 }
 
 func newColumns(labels []*Label) *columns {
@@ -108,7 +108,7 @@ func newColumns(labels []*Label) *columns {
 	}
 	c := &columns{labels: labels}
 	for _, label := range labels {
-		c.ifUnknown = c.ifUnknown.join(label.withoutHint())
+		c.ifUnknown, c.all = c.ifUnknown.join(label.withoutHint()), c.all.join(label)
 		c.coversNumbers = c.coversNumbers || label.coversNumbers()
 	}
 	return c
@@ -166,6 +166,14 @@ func (c *columns) withListed(listed *columns) *columns {
 		return listed
 	}
 	return c.union(listed)
+}
+
+// inRow is at for a single row. If its width is wrong, any column may be at index.
+func (c *columns) inRow(index, width int) *Label {
+	if c != nil && width != len(c.labels) {
+		return c.all
+	}
+	return c.at(index, width)
 }
 
 // at returns the label of the element at index, in a flat list of rows with length elements.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/secretname"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/tokens"
 )
@@ -52,8 +53,12 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 			hasRows = hasRows || isValueField(text) || startsWithRow(value)
 		}
 		switch text {
-		case "name", "key":
+		case "name", "key", "Name", "Key", "NAME", "KEY":
 			name = value
+		case "label", "field": // A form's options and a classifier's answers have these too.
+			if !w.isMasking && !name.Exists() {
+				name = value
+			}
 		case "model":
 			o.hasModel = value.IsString()
 		case "shape":
@@ -95,7 +100,8 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 // isValueField reports whether a field contains the values that a label or a list of column names describes.
 func isValueField(name string) bool {
 	switch name {
-	case "data", "value", "values", "rows", "ndarray", "tensor", "instances", "inputs", "features", "dataframe_split":
+	case "value", "Value", "VALUE", "values",
+		"data", "rows", "ndarray", "tensor", "instances", "inputs", "features", "dataframe_split":
 		return true
 	}
 	return false
@@ -192,7 +198,7 @@ func (p *pass) labelFeatureNames(parameters jsonview.Value) *columns {
 func (p *pass) guessHeader(matrix, row jsonview.Value) *columns {
 	cells := p.listStrings(row)
 	hasSpace := slices.ContainsFunc(cells, func(cell string) bool { return strings.Contains(cell, " ") })
-	header := p.labelHeader(cells)
+	header := p.labelHeader(cells, false)
 	if header == nil || !p.isMasking {
 		return header
 	}
@@ -213,12 +219,14 @@ func hasWidth(matrix jsonview.Value, width int) bool {
 	return true
 }
 
-// labelHeader is labelColumns, but ignores cells that look like sentences, which it overwrites.
-func (p *pass) labelHeader(cells []string) *columns {
+// labelHeader is labelColumns, but ignores cells that look like sentences, which it overwrites. Unless the row is
+// certainly a header, any long cell does.
+func (p *pass) labelHeader(cells []string, isCertain bool) *columns {
 	const maxSpaces = 2
 
 	for i, cell := range cells {
-		if strings.Count(strings.TrimSpace(cell), " ") > maxSpaces || strings.ContainsAny(cell, ":=") {
+		isLong := strings.Count(strings.TrimSpace(cell), " ") > maxSpaces
+		if (isLong && (!isCertain || secretname.IsSentence(cell))) || strings.ContainsAny(cell, ":=") {
 			cells[i] = ""
 		}
 	}

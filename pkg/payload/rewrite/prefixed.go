@@ -35,10 +35,10 @@ func (p *pass) maskKeepingLengths(data []byte, isFramed bool) []byte {
 		if len(message) == 0 {
 			continue
 		}
-		text, from := jsonview.View(message), origin{nesting: maxNesting + 1}
+		text, from := jsonview.View(message), origin{nesting: maxNesting + 1, isFile: true}
 		var edits []edit
 		if jsonview.StartsWithContainer(text) {
-			edits = p.maskJSON(text, from)
+			edits = p.readLenient(text, from)
 		} else {
 			from.kind = bodyparse.Binary
 			edits = p.maskEvents(text, from)

@@ -49,7 +49,7 @@ func (p *pass) readDocument(text string, from origin) (edits []edit, isDocument 
 	if from.isBody && from.kind == bodyparse.Multipart {
 		return p.readMultipart(text), true
 	}
-	if mayBeJSON(text) && from.kind != bodyparse.CSV {
+	if (mayBeJSON(text) && from.kind != bodyparse.CSV) || (p.isMasking && !from.isFile && text[0] == '(') {
 		if edits, isDocument = p.readJSON(text, from); isDocument {
 			return edits, true
 		}
@@ -163,7 +163,7 @@ func (p *pass) isPlainlyHarmless(text string) bool {
 	const maxBytes, minBase64Chars = 128, 8
 
 	if p.isMasking {
-		return !mayBeJSON(text)
+		return !mayBeJSON(text) && text[0] != '('
 	}
 	if len(text) > maxBytes {
 		return false

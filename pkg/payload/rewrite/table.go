@@ -16,19 +16,20 @@ import (
 // tableSeparators divide the cells of CSV and of the tables of Markdown and SQL clients.
 const tableSeparators = "|\t;,"
 
-// isCode marks the bytes in headerBytes that no header has.
-const isCode = 1 << len(tableSeparators)
+// isCode marks the bytes in headerBytes that no header has, and endsLeadIn those after which one may begin.
+const isCode, endsLeadIn = 1 << len(tableSeparators), 2 << len(tableSeparators)
 
-// headerBytes has a bit for each of tableSeparators, and isCode.
-var headerBytes = func() (table [256]uint8) {
-	for i := range len(tableSeparators) {
-		table[tableSeparators[i]] = 1 << i
+// headerBytes has a bit for each of tableSeparators, and those above.
+var headerBytes = [256]uint8{
+	'|': 1, '\t': 2, ';': 4, ',': 8, '{': isCode, '}': isCode, '=': isCode | endsLeadIn, ':': endsLeadIn, '>': endsLeadIn,
+}
+
+func classify(line string) (classes uint8) {
+	for _, c := range []byte(strings.TrimLeft(line, "\t")) {
+		classes |= headerBytes[c]
 	}
-	for _, c := range []byte("={}<>") {
-		table[c] = isCode
-	}
-	return table
-}()
+	return classes
+}
 
 // embeddedTable is a table within prose. Nothing marks it but its shape, which lines of prose and code can have too.
 type embeddedTable struct {
@@ -39,6 +40,13 @@ type embeddedTable struct {
 	isLoose bool
 	// hasPlainHeader is true if the header is not indented, and its cells are single words.
 	hasPlainHeader bool
+	// isCertain is true if the header's line alone is evidence of a table, and hasGutter if cutGutter shortens it.
+	isCertain, hasGutter bool
+	header               string
+}
+
+func (t embeddedTable) isOdd(line string) bool {
+	return strings.Count(line, string(t.separator)) != t.width-1
 }
 
 // readTables reads the tables with a labelled column in prose, and returns the cells for which the
@@ -49,20 +57,36 @@ func (e *editor) readTables(nesting int) (cells []payload.Span) {
 	for start := 0; start < len(e.text) && e.err == nil; {
 		line := lineAt(e.text, start)
 		next := start + len(line)
-		if next == len(e.text) {
-			break
+		if table, isTable := rows.findHeader(start, line, previous); isTable {
+			next, cells = rows.readRows(table, next, nesting, cells)
+			line = ""
+		} else if !e.isMasking && strings.Contains(previous, "|") {
+			e.readKeyAndValue(line, next, nesting)
 		}
-		if endsParagraph := e.text[next] == '\n'; !endsParagraph {
-			if table, isTable := rows.readHeader(start, line, previous); isTable {
-				next, cells = rows.readRows(table, next, nesting, cells)
-			}
-		}
-		if !isRuleLine(line) {
+		if line = cutGutter(line); !isRuleLine(line) {
 			previous = line
 		}
 		start = next
 	}
 	return cells
+}
+
+// readKeyAndValue reads a line such as "| salary | 71 |", which ends at end.
+func (e *editor) readKeyAndValue(line string, end, nesting int) {
+	name, rest, _ := strings.Cut(strings.TrimLeft(cutGutter(line), "| "), "|")
+	rest = strings.TrimLeft(rest, " ")
+	if value := strings.TrimRight(rest, "| \r\n"); value != "" && !strings.Contains(value, "|") {
+		cell := payload.Span{Start: end - len(rest), End: end - len(rest) + len(value)}
+		e.readCell(cell, e.labelHeader([]string{name}, true).at(0, 1), nesting)
+	}
+}
+
+// cutGutter removes the number of a line in a listing, and the marks of a quotation.
+func cutGutter(line string) string {
+	if line = cutLineNumber(line); strings.HasPrefix(line, ">") {
+		return strings.TrimLeft(line, "> ")
+	}
+	return line
 }
 
 // lineAt returns the line that begins at start, with its line break.
@@ -98,63 +122,93 @@ func (s *rowScanner) scan(start, end int, separator byte) int {
 		content := strings.TrimLeft(cell.In(text), " ")
 		s.hasPadding = s.hasPadding || (len(content) < cell.End-cell.Start && !strings.HasPrefix(content, `"`))
 		cell.Start = start + cell.End - len(content)
-		cell.End = cell.Start + len(strings.TrimRight(content, " "))
+		cell.End = cell.Start + len(strings.TrimRight(content, " \r\n"))
 		s.cells = append(s.cells, cell)
 	}
 	return start + last + len(lineAt(s.text, start+last))
 }
 
-// readHeader reports whether a line is a header with a labelled column.
-func (s *rowScanner) readHeader(start int, line, previous string) (table embeddedTable, isTable bool) {
-	var separators uint8
-	for _, c := range []byte(line) {
-		separators |= headerBytes[c]
-	}
-	if separators == 0 || separators&isCode != 0 || isNumberedLine(line) {
+// findHeader reports whether a line is a header with a labelled column, perhaps after a tag or a lead-in such as "Data:".
+func (s *rowScanner) findHeader(start int, line, previous string) (table embeddedTable, isTable bool) {
+	end, content := start+len(line), cutGutter(line)
+	endsParagraph := strings.HasPrefix(s.text[end:], "\n") && strings.Count(line, " ") > strings.Count(line, ",")
+	if end == len(s.text) || (endsParagraph && strings.Contains(line, ", ")) {
 		return table, false
 	}
+	classes := classify(content)
+	table, isTable = s.readHeader(end, content, classes, previous)
+	if (!isTable || table.isLoose) && classes%isCode != 0 && classes&endsLeadIn != 0 && content[0] != '|' {
+		from := strings.LastIndex(content, ", ") + 1 // A lead-in can have commas too.
+		leadIn := strings.LastIndexAny(content[:from+max(0, strings.IndexAny(content[from:], tableSeparators))], ":=>")
+		rest := strings.TrimLeft(content[leadIn+1:], ` "'`)
+		// A digit after a colon belongs to a time.
+		if leadIn >= 0 && rest[0]-'0' >= 10 && !strings.Contains(rest, ", ") && !strings.ContainsAny(rest, "\"'`[") {
+			other, isOther := s.readHeader(end, rest, classify(rest), previous)
+			mark := string(other.separator)
+			if isOther && other.isCertain && strings.Count(previous, mark) != strings.Count(line, mark) {
+				table, isTable = other, true
+			}
+		}
+	}
+	table.header, table.hasGutter = line, len(content) < len(line)
+	// The number may be the first cell of a row.
+	return table, isTable && (!table.hasGutter || table.separator != '\t' || !strings.Contains(previous, "\t"))
+}
+
+// readHeader is findHeader for the part of a line that ends at end.
+func (s *rowScanner) readHeader(end int, line string, classes uint8, previous string) (table embeddedTable, isTable bool) {
 	for i, separator := range []byte(tableSeparators) {
-		if separators&(1<<i) == 0 {
+		if classes&(1<<i) == 0 || (line[0] == '|' && separator != '|') {
 			continue
 		}
-		s.scan(start, start+len(line), separator)
+		below := lineAt(s.text, end)
+		isMarkdown := separator == '|' && isMarkdownRule(below)
+		// Most prose and code needs no scan, because it is a header only above a row of its own width.
+		isRagged := separator == ',' && strings.Count(line, ",") != strings.Count(below, ",") && len(below) > len("...\r\n") &&
+			strings.Contains(line, ", ") && !strings.Contains(s.text[end-len(line):end+len(below)], `"`)
+		if !isMarkdown && (classes&isCode != 0 || isRagged) {
+			continue
+		}
+		s.scan(end-len(line), end, separator)
 		names := make([]string, len(s.cells))
 		for i, cell := range s.cells {
 			names[i], _ = bodyparse.UnquoteCSV(cell.In(s.text))
 		}
+		if isMarkdown {
+			table = embeddedTable{separator: separator, width: len(names), columns: s.labelColumns(names), isCertain: true}
+			return table, table.columns != nil
+		}
 		// A title can be filled up with empty cells.
 		isBelowTitle := strings.IndexByte(strings.Trim(previous, tableSeparators+" \r\n"), separator) < 0
 		continuesTable := !isBelowTitle && strings.Count(previous, string(separator)) == len(names)-1
-		if (continuesTable && separator == '|') || !s.mayBeHeader(names, continuesTable) {
+		isMarkup := separator != '|' && s.hasPadding && strings.ContainsAny(line, "<>")
+		if isMarkup || (continuesTable && separator == '|') || !s.mayBeHeader(names, continuesTable) {
 			continue
 		}
+		isThousands := func(name string) bool { return len(name)-len(strings.TrimLeft(name, "0123456789")) == len("000") }
+		isTight := !s.hasPadding && line[0] > ' ' && !slices.ContainsFunc(names, isThousands) // Not "a salary of 50,000".
 		isIndented := line[0] == ' ' || (line[0] == '\t' && separator != '\t')
 		table = embeddedTable{
 			separator:      separator,
 			width:          len(names),
 			isLoose:        separator != '|' && (s.hasPadding || isIndented),
 			hasPlainHeader: !isIndented && !slices.ContainsFunc(names, isNoWord),
+			isCertain:      !continuesTable && (line[0] == '|' || isTight),
 		}
-		if table.columns = s.labelHeader(names); table.columns != nil {
+		if table.columns = s.labelHeader(names, table.isCertain); table.columns != nil {
 			return table, true
 		}
 	}
 	return table, false
 }
 
-// isNumberedLine reports whether a line begins with its number, as in a listing.
-func isNumberedLine(line string) bool {
-	number, _, hasTab := strings.Cut(line, "\t")
-	return hasTab && isNumber(number)
-}
-
-// mayBeHeader tells the names of columns from code and from data.
+// mayBeHeader tells the names of columns from code and from data. Of all numbers, only a year may come first.
 func (s *rowScanner) mayBeHeader(names []string, continuesTable bool) bool {
 	count, hasNumber := 0, false
 	for _, name := range names {
 		isBalanced := strings.Count(name, "(") == strings.Count(name, ")") &&
 			strings.Count(name, "[") == strings.Count(name, "]")
-		if !isBalanced || (count == 0 && isNumber(name)) {
+		if !isBalanced || (count == 0 && isNumber(name) && (len(name) != len("2000") || name[0] != '2')) {
 			return false
 		}
 		if name != "" {
@@ -168,60 +222,95 @@ func (s *rowScanner) mayBeHeader(names []string, continuesTable bool) bool {
 	return count > 1 && (!hasNumber || !continuesTable)
 }
 
-// readRows reads the rows from start on, and returns the offset of the first line that is none. It appends to the
-// result of readTables.
+// readRows reads the rows below a header from start on, and returns the offset at which the table ends. It appends to
+// the result of readTables.
 func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []payload.Span) (int, []payload.Span) {
+	const maxGapLines = 3
+
+	separator, first := string(table.separator), start
+	for gap, hasData := 0, false; start < len(s.text) && gap < maxGapLines && s.err == nil; {
+		line := lineAt(s.text, start)
+		end, content := start+len(line), line
+		if table.hasGutter {
+			content = cutGutter(line)
+		}
+		if isRuleLine(content) || line == table.header {
+			start, table.isCertain = end, table.isCertain || !table.isLoose
+			continue
+		}
+		if separator == "|" && start > first && isMarkdownRule(lineAt(s.text, end)) {
+			break
+		}
+		// Another table may begin here. If it may also be a row of this one, the columns of both apply.
+		hasSeparator, labels := strings.Contains(content, separator), table.columns
+		hasNames := separator != "|" && !s.isMasking && !strings.ContainsAny(content, "0123456789") && s.hasName(content)
+		if gap > 0 || hasNames || table.isOdd(content) {
+			below := lineAt(s.text, end)
+			switch other, isHeader := s.findHeader(start, line, ""); {
+			case isHeader && other.separator == table.separator && other.width == table.width:
+				table.columns = table.columns.union(other.columns)
+			case isHeader && (!hasSeparator || isRuleLine(below) || (table.isOdd(below) && !other.isOdd(below))):
+				return start, cells
+			}
+		}
+		next := s.scanRow(table, end-len(content), end)
+		switch {
+		case hasSeparator && s.isRow(table, content, hasData, gap):
+			for i, cell := range s.cells {
+				s.readCell(cell, labels.inRow(i, len(s.cells)), nesting)
+			}
+			if !hasData && len(s.cells) == table.width && (table.separator == '|' || (!table.isLoose && !s.hasPadding)) {
+				cells = append(cells, s.cellsBelowHeader()...)
+			}
+			gap, hasData, end = 0, true, next
+		case !hasData && !table.isCertain && !table.hasPlainHeader:
+			return first, cells
+		case !hasSeparator || !hasData:
+			gap++
+		}
+		start = end
+	}
+	return start, cells
+}
+
+// scanRow is scan for a row of a table. A quoted cell of CSV can continue beyond the end of its line.
+func (s *rowScanner) scanRow(table embeddedTable, start, end int) (next int) {
 	// These bound the search for the quote that closes a cell of several lines.
 	const maxRowBytes, maxStrayQuotes = 64 << 10, 8
 
-	for isCertain, hasData := false, false; start < len(s.text) && s.err == nil; {
-		line := lineAt(s.text, start)
-		if isRuleLine(line) {
-			start, isCertain = start+len(line), true
-			continue
+	isMarkdown := table.separator == '|' && strings.HasPrefix(strings.TrimLeft(s.text[start:end], " "), "|")
+	if s.strayQuotes < maxStrayQuotes && !isMarkdown && strings.Contains(s.text[start:end], `"`) {
+		next = s.scan(start, min(len(s.text), end+maxRowBytes), table.separator)
+		if next == end || len(s.cells) == table.width {
+			return next
 		}
-		if strings.IndexByte(line, table.separator) < 0 {
-			break
-		}
-		end := start + len(line)
-		limit := end
-		if s.strayQuotes < maxStrayQuotes {
-			limit = min(len(s.text), end+maxRowBytes)
-		}
-		next := s.scan(start, limit, table.separator)
-		if next > end && len(s.cells) != table.width {
-			s.strayQuotes++
-			next = s.scan(start, end, table.separator)
-		}
-		// A table of Markdown has a rule line, or a bar at the start of each line.
-		isLoose := table.isLoose || s.hasPadding
-		if table.separator == '|' {
-			isLoose = !isCertain && s.hasPadding && !strings.HasPrefix(strings.TrimLeft(line, " "), "|")
-		}
-		isRow := isCertain && !isLoose
-		if len(s.cells) == table.width {
-			isRow = !isLoose || s.isLooseRow(table)
-		}
-		if !isRow && (!hasData || len(s.cells) != table.width) {
-			break
-		}
-		if !isRow {
-			start = next
-			continue
-		}
-		for i, cell := range s.cells {
-			s.readCell(cell, table.columns.at(i, len(s.cells)), nesting)
-		}
-		if !isLoose && len(s.cells) == table.width {
-			if !hasData {
-				cells = append(cells, s.cellsBelowHeader()...)
-			}
-			isCertain = true
-		}
-		hasData = true
-		start = next
+		s.strayQuotes++
 	}
-	return start, cells
+	s.scan(start, end, table.separator)
+	return end
+}
+
+// isRow reports whether the latest line, which has the table's separator, is data. gap counts the lines without it above.
+func (s *rowScanner) isRow(table embeddedTable, line string, hasData bool, gap int) bool {
+	isLoose := table.isLoose || s.hasPadding
+	if table.separator == '|' {
+		isLoose = !table.isCertain && s.hasPadding && !strings.HasPrefix(strings.TrimLeft(line, " "), "|")
+	}
+	if len(s.cells) == table.width && (!isLoose || ((gap == 0 || !hasData) && s.isLooseRow(table))) {
+		return true
+	}
+	if !hasData && !table.isCertain {
+		return false
+	}
+	// Of the other lines, only prose and code stay, such as the question about the table.
+	line, separator := strings.TrimSpace(line), string(table.separator)
+	cells := strings.Split(line, separator)
+	isSpaced := separator != "|" && len(cells)-1 == strings.Count(line+" ", separator+" ")
+	isDatum := func(cell string) bool { return strings.ContainsAny(cell, "0123456789") && !isPhrase(cell) }
+	isUnlike := gap > 0 || !table.isLoose || len(cells) != table.width
+	isProse := slices.ContainsFunc(cells, isPhrase) || strings.ContainsAny(line, "(=") || (gap > 0 && !table.isLoose)
+	isSentence := (isProse && isUnlike) || strings.TrimRight(line, ".?!:") != line
+	return !isSpaced || !isSentence || slices.ContainsFunc(cells, isDatum)
 }
 
 // cellsBelowHeader returns the cells of the first row up to one that may label the next, as in a table of keys and values.
@@ -250,17 +339,21 @@ func (s *rowScanner) isLooseRow(table embeddedTable) bool {
 
 // isPhrase reports whether a text has a later word in lower case, as a name or a place has not.
 func isPhrase(text string) bool {
-	_, rest, _ := strings.Cut(text, " ")
+	_, rest, _ := strings.Cut(strings.TrimSpace(text), " ")
 	return slices.ContainsFunc(strings.Fields(rest), func(word string) bool { return 'a' <= word[0] && word[0] <= 'z' })
 }
 
 func isNoWord(text string) bool {
-	return text == "" || strings.ContainsAny(text, " ()=")
+	return text == "" || strings.ContainsAny(text, " ()=<>")
 }
 
 // isRuleLine reports whether a line only divides the rows of a table, as |---|---| does.
 func isRuleLine(line string) bool {
-	return strings.TrimLeft(line, "-+|: \r\n") == "" && strings.Contains(line, "-")
+	return strings.Contains(line, "-") && strings.TrimLeft(line, "-+|:\\ \r\n") == ""
+}
+
+func isMarkdownRule(line string) bool {
+	return strings.Contains(line, "--") && strings.Contains(line, "|") && isRuleLine(cutGutter(line))
 }
 
 // maskTable is the reader of tables for a body or a file in Mask. It looks only at one that names a credential at its

@@ -80,7 +80,7 @@ func TestFailureOfARedactedRequestIsOmitted(t *testing.T) {
 		"succeeded":                  {redacting("ssn"), named, table.KindResponse, false},
 		"not stored":                 {redacting("ssn"), "", table.KindFailure, true},
 		"not stored, without a name": {byValue, "", table.KindFailure, false},
-		"lost a credential":          {PipelineOptions{}, `{"api_key":"k"}`, table.KindFailure, true},
+		"lost a credential":          {PipelineOptions{}, `{"api_key":"kkkk"}`, table.KindFailure, true},
 		"not stored, without rules":  {PipelineOptions{}, "", table.KindFailure, false},
 	} {
 		for _, order := range []string{"request first", "response first"} {

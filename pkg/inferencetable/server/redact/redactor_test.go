@@ -584,20 +584,20 @@ func TestProtobufIsOmittedUnderEachContentType(t *testing.T) {
 
 func TestKeysAreMaskedAtAnyDepth(t *testing.T) {
 	samples := map[string]string{
-		"suffixes":    `{"a":[{"b":{"openai_api_key":"«x»"}},{"secret_key":"«x»"},{"db_connection_string":"«x»"}]}`,
-		"letter case": `{"a":{"HF_Access_TOKEN":"«x»"}}`,
-		"escape":      `{"a":{"api\u005fkey":"«x»"}}`,
-		"header":      `{"sources":[{"Headers":{"AUTHORIZATION":"«x»","Accept":"y"}}]}`,
-		"parameters":  `{"parameters":{"api_key":"«x»"},"tools":[{"search":{"api_key":"«x»"}}]}`,
-		"stream":      "data: {\"a\":{\"api_key\":\"«x»\"}}\n\n",
-		"event list":  "event: messages\ndata: [{\"a\":\"y\"},{\"api_key\":\"«x»\"}]\n\ndata: [DONE]\n\n",
+		"suffixes":    `{"a":[{"b":{"openai_api_key":"«xxxx»"}},{"secret_key":"«xxxx»"},{"db_connection_string":"«xxxx»"}]}`,
+		"letter case": `{"a":{"HF_Access_TOKEN":"«xxxx»"}}`,
+		"escape":      `{"a":{"api\u005fkey":"«xxxx»"}}`,
+		"header":      `{"sources":[{"Headers":{"AUTHORIZATION":"«xxxx»","Accept":"y"}}]}`,
+		"parameters":  `{"parameters":{"api_key":"«xxxx»"},"tools":[{"search":{"api_key":"«xxxx»"}}]}`,
+		"stream":      "data: {\"a\":{\"api_key\":\"«xxxx»\"}}\n\n",
+		"event list":  "event: messages\ndata: [{\"a\":\"y\"},{\"api_key\":\"«xxxx»\"}]\n\ndata: [DONE]\n\n",
 		"cut off":     `{"a":{"api_key":«"ab→"***"»`,
-		"form":        "--b\r\nContent-Disposition: form-data; name=\"My_Api_Key\"\r\n\r\n«x»\r\n--b--\r\n",
+		"form":        "--b\r\nContent-Disposition: form-data; name=\"My_Api_Key\"\r\n\r\n«xxxx»\r\n--b--\r\n",
 
 		"other names":  `{"a":{"api_key_id":"y","access_tokens":"y","Authorization":"granted","b":"api_key"}}`,
 		"other values": `{"a":{"has_api_key":true,"access_token":7,"secret_key":"","api_key":{"type":"string"}}}`,
-		"schemas": `{"tools":[{"function":{"parameters":{"examples":[{"api_key":"y"}]}}},` +
-			`{"input_schema":{"properties":{"a":{"default":{"api_key":"y"}}}}}]}`,
+		"schemas": `{"tools":[{"function":{"parameters":{"examples":[{"api_key":"yyyy"}]}}},` +
+			`{"input_schema":{"properties":{"a":{"default":{"api_key":"yyyy"}}}}}]}`,
 	}
 	setup{path: "/invoke"}.checkRequests(t, samples)
 	setup{path: "/invoke"}.checkResponses(t, samples)

@@ -1,0 +1,80 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package redaction_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
+)
+
+func prefixLines(prefix func(number int) string) func(string) string {
+	return func(table string) string {
+		lines := strings.Split(table, "\n")
+		for i := range lines {
+			lines[i] = prefix(i+1) + lines[i]
+		}
+		return strings.Join(lines, "\n")
+	}
+}
+
+var wrappings = []func(table string) string{
+	func(table string) string { return table },
+	func(table string) string { return "<context>" + table + "\n</context>" },
+	func(table string) string { return "Here is the data: " + table },
+	func(table string) string { return strings.ReplaceAll(table, "\n", "\r\n") },
+	func(table string) string {
+		return fmt.Sprintf("[Document(metadata={'a': 1, 'b': 2}, page_content=%q)]", table)
+	},
+	func(table string) string {
+		return "{'stdout': '" + strings.ReplaceAll(table, "\n", `\n`) + "', 'code': 0}"
+	},
+	prefixLines(func(int) string { return "> " }),
+	prefixLines(func(int) string { return "+" }),
+	prefixLines(func(number int) string { return fmt.Sprintf("%6d\t", number) }),
+	prefixLines(func(number int) string { return fmt.Sprintf("%d→", number) }),
+	prefixLines(func(number int) string { return fmt.Sprintf("staff.csv:%d:", number) }),
+}
+
+// Whatever wraps a table, and whatever odd lines it has, the column leaks in no row, and regular rows keep their city.
+func TestNoLaterRowOfATableLeaks(t *testing.T) {
+	redactor := newRedactor(t, redaction.Rules{Fields: []string{"salary"}})
+	random := rand.New(rand.NewPCG(187, 4))
+	for range 3000 {
+		separator, column := pick(random, ",", ";", "\t", " | "), random.IntN(3)
+		row := func(value string, others ...string) string {
+			line := strings.Join(slices.Insert(others, min(column, len(others)), value), separator)
+			if separator == " | " {
+				return "| " + line + " |"
+			}
+			return line
+		}
+		lines := []string{row(pick(random, "salary", "Annual base salary (EUR)"), "city", pick(random, "note", "age>50", "2026"))}
+		if separator == " | " {
+			lines = append(lines, "|---|---|---|")
+		}
+		for range 1 + random.IntN(5) {
+			switch value := pick(random, "7135791", "MADEUP", "very MADEUP"); random.IntN(8) {
+			case 0:
+				lines = append(lines, row(value, "Umea"))
+			case 1:
+				lines = append(lines, row(value, "Umea", "part time", " remote"))
+			case 2:
+				lines = append(lines, pick(random, "", "...", "(12 rows omitted)"), pick(random, "", "..."))
+			}
+			lines = append(lines, row(pick(random, "7135791", "MADEUP", "very MADEUP"), "Utrecht", pick(random, "", "new hire", "12")))
+		}
+		text := pick(random, wrappings...)(strings.Join(lines, "\n"))
+		got := redactRequest(redactor, message(text))
+		if strings.Contains(got, "7135791") || strings.Contains(got, "MADEUP") || strings.Count(got, "Utrecht") != strings.Count(text, "Utrecht") {
+			t.Fatalf("%q became %s", text, got)
+		}
+	}
+}
