@@ -14,9 +14,11 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	knativehttp "knative.dev/serving/pkg/http"
 	"knative.dev/serving/pkg/queue/sharedmain"
 )
 
@@ -51,4 +53,27 @@ func TestEarlyResponseDoesNotWaitForTheUpload(t *testing.T) {
 	if err != nil || response.StatusCode != http.StatusUnauthorized {
 		t.Fatalf("got %v, %v, want the model's 401", response, err)
 	}
+}
+
+// Knative's metrics wrap the writer in a recorder that takes the first status for the final one.
+func TestStatusSurvivesContinue(t *testing.T) {
+	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		http.Error(w, "no", http.StatusUnprocessableEntity)
+	}))
+	defer model.Close()
+	modelURL, _ := url.Parse(model.URL)
+	proxy := keepBodyOpen(httputil.NewSingleHostReverseProxy(modelURL))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		proxy.ServeHTTP(knativehttp.NewResponseRecorder(w, http.StatusOK), r)
+	}))
+	defer server.Close()
+
+	request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, strings.NewReader("audio"))
+	request.Header.Set("Expect", "100-continue")
+	response, err := server.Client().Do(request)
+	if err != nil || response.StatusCode != http.StatusUnprocessableEntity {
+		t.Fatalf("got %v, %v, want the model's 422", response, err)
+	}
+	response.Body.Close()
 }

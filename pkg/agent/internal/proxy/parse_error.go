@@ -24,7 +24,7 @@ var parseErrorCauses = []string{
 // logParseError warns if err means that the model server's response is not valid HTTP. The client gets only a closed
 // connection, whereas without the proxy it might have accepted the response.
 func (p *proxiedRequest) logParseError(err error) {
-	if p.body != nil && p.body.hasFailed.Load() {
+	if p.body != nil && p.body.HasFailed() {
 		return // net/http rejects the chunks of a request with the same phrases.
 	}
 	for _, cause := range parseErrorCauses {
