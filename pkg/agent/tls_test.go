@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -125,5 +126,23 @@ func TestHTTP2IsOfferedOnlyIfTheModelChoosesIt(t *testing.T) {
 			t.Errorf("got %s, want %s", response.Proto, want)
 		}
 		h.Sink.WaitForEvents(2)
+	}
+}
+
+// Each stream ends its connection to the model server, which here lacks ML-KEM, like OpenSSL 3.0.
+func TestStreamsResumeTheModelsTLSSession(t *testing.T) {
+	model := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).Flush()
+		fmt.Fprint(w, r.TLS.CurveID, r.TLS.DidResume)
+	}))
+	model.TLS = &tls.Config{CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384}}
+	model.StartTLS()
+	t.Cleanup(model.Close)
+	h := newHarness(t, agenttest.WithArgs("--target="+model.URL))
+
+	for _, want := range []string{"X25519 false", "X25519 true", "X25519 true"} {
+		if _, got := h.Post(predictPath, "{}"); got != want {
+			t.Errorf("got curve and resumption %q, want %q", got, want)
+		}
 	}
 }

@@ -112,11 +112,9 @@ func (p *Proxy) dialHTTP2(ctx context.Context, client net.Conn) (net.Conn, error
 		return conn, err
 	}
 
-	secured := tls.Client(conn, &tls.Config{
-		ServerName:         target.Hostname(),
-		NextProtos:         []string{"h2", "http/1.1"},
-		InsecureSkipVerify: !p.config.VerifyTLS, //nolint:gosec // See Config.VerifyTLS.
-	})
+	tlsConfig := p.relayTLSConfig.Clone() // The clone shares the sessions.
+	tlsConfig.ServerName, tlsConfig.NextProtos = target.Hostname(), []string{"h2", "http/1.1"}
+	secured := tls.Client(conn, tlsConfig)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("TLS handshake: %w", err)
