@@ -79,10 +79,11 @@ func main() {
 
 	logger := newLogger(config.LogLevel)
 	sidecar := agent.New(config, configErrs, agent.Environment{
-		Logger:       logger,
-		MaxOpenFiles: maxOpenFiles(),
-		Pod:          event.ReadPod(os.Getenv, clusterdns.Load().Namespace),
-		OnSettings:   newProcsAdjuster(),
+		Logger:         logger,
+		MaxOpenFiles:   maxOpenFiles(),
+		Pod:            event.ReadPod(os.Getenv, clusterdns.Load().Namespace),
+		ReadinessProbe: os.Getenv("SERVING_READINESS_PROBE"),
+		OnSettings:     newProcsAdjuster(),
 	})
 
 	// The first signal starts a graceful shutdown. Only Ctrl-C aborts it, because a container runtime may repeat SIGTERM.

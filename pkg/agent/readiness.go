@@ -18,7 +18,7 @@ import (
 )
 
 // CheckReady returns an error until the agent has opened its port, and afterwards whenever the model server accepts no
-// connection. It is the sidecar's stand-in for a TCP probe of the model server, so it needs no request slot.
+// connection or fails Environment.ReadinessProbe. It stands in for a probe of the model server, and needs no request slot.
 func (a *Agent) CheckReady() error {
 	switch {
 	case a.lacksKeyPair.Load():
@@ -29,12 +29,24 @@ func (a *Agent) CheckReady() error {
 		return nil
 	}
 
-	_, err, _ := a.readinessDials.Do("", func() (any, error) { return nil, a.dialModel(context.Background()) })
+	_, err, _ := a.readinessDials.Do("", func() (any, error) { return nil, a.probeModel(context.Background()) })
 	if err != nil {
-		return fmt.Errorf("connect to the model server: %w", err)
+		return err
 	}
 	if a.isPortClosed() {
 		return errors.New("the model server is back, but the proxy port has not reopened yet")
+	}
+	return nil
+}
+
+func (a *Agent) probeModel(ctx context.Context) error {
+	if err := a.dialModel(ctx); err != nil {
+		return fmt.Errorf("connect to the model server: %w", err)
+	}
+	for _, probe := range a.modelProbes {
+		if err := probe.run(ctx); err != nil {
+			return fmt.Errorf("run the model server's readiness probe: %w", err)
+		}
 	}
 	return nil
 }
