@@ -8,6 +8,7 @@ package payload
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -70,36 +71,24 @@ func NormalizeUser(value string) string {
 	return jsonview.Label(jsonview.FirstField(object, "account_uuid", "device_id"))
 }
 
+// userFields are in the order of precedence. A gateway that translates to OpenAI's API may copy metadata.user_id to user.
+var userFields = [...]string{"user", "safety_identifier", "metadata.user_id"}
+
 // UserFields collects the top-level fields that can name the end user of an LLM.
 type UserFields struct {
-	user, safetyIdentifier, inMetadata Claim
-	// number is the first of these fields that holds a number. Any string takes precedence.
-	number Claim
+	// values are in the order of userFields.
+	values [len(userFields)]gjson.Result
 	// Request is the JSON that has the fields. It may be truncated.
 	Request string
 }
 
 // Read notes a top-level field of the request.
 func (u *UserFields) Read(name string, value gjson.Result) {
-	switch name {
-	case "user":
-		// A gateway that translates to this API may copy metadata.user_id here.
-		u.user = u.readValue("user", value)
-	case "safety_identifier":
-		u.safetyIdentifier = u.readValue("safety_identifier", value)
-	case "metadata":
-		u.inMetadata = u.readValue("metadata.user_id", value.Get("user_id"))
+	if name == "metadata" {
+		u.values[len(u.values)-1] = jsonview.Lookup(value, "user_id")
+	} else if i := slices.Index(userFields[:len(userFields)-1], name); i >= 0 {
+		u.values[i] = value
 	}
-}
-
-// readValue returns the claim of a string, and notes that of a number.
-func (u *UserFields) readValue(field string, value gjson.Result) Claim {
-	// A number at the very end may have lost digits, and would then name another user.
-	if value.Type == gjson.Number && len(value.Raw) <= jsonview.MaxLabelBytes &&
-		!strings.HasSuffix(u.Request, value.Raw) && gjson.Valid(value.Raw) {
-		u.number = cmp.Or(u.number, newClaim(field, numericID(value)))
-	}
-	return newClaim(field, NormalizeUser(jsonview.Label(value)))
 }
 
 // numericID spells a whole number as an integer, so that one user has one ID. pandas writes the IDs of a column with
@@ -112,9 +101,19 @@ func numericID(number gjson.Result) string {
 	return strings.Clone(strings.TrimSuffix(number.Raw, ".0"))
 }
 
-// Claim returns the user that the fields name.
-func (u *UserFields) Claim() Claim {
-	return cmp.Or(u.user, u.safetyIdentifier, u.inMetadata, u.number)
+// Claim returns the user that the fields name. Any string takes precedence over a number.
+func (u *UserFields) Claim() (number Claim) {
+	for i, value := range u.values {
+		if claim := newClaim(userFields[i], NormalizeUser(jsonview.Label(value))); claim != (Claim{}) {
+			return claim
+		}
+		// A number at the very end may have lost digits, and would then name another user.
+		if value.Type == gjson.Number && len(value.Raw) <= jsonview.MaxLabelBytes &&
+			!strings.HasSuffix(u.Request, value.Raw) && gjson.Valid(value.Raw) {
+			number = cmp.Or(number, newClaim(userFields[i], numericID(value)))
+		}
+	}
+	return number
 }
 
 // formLabel returns the short value of a multipart form's field. It ignores files and truncated values.

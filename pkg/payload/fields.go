@@ -21,7 +21,7 @@ import (
 type FieldValues map[string]string
 
 // ReadFields returns the values at the paths, in which a number selects an element of a list. Only JSON can be read.
-// The caller removes any binary tensors after it. Of two fields with one name, either may count.
+// The caller removes any binary tensors after it.
 func ReadFields(body []byte, paths []string) FieldValues {
 	return readFields(body, paths, false)
 }
@@ -51,8 +51,8 @@ func readFields(body []byte, paths []string, isPartial bool) FieldValues {
 }
 
 func readField(text, path string, isPartial bool) (value string, isRead bool) {
-	field := gjson.Get(text, path) // A valid path has none of gjson's special characters.
-	if !field.Exists() || !jsonview.StartsWithContainer(text) {
+	field := jsonview.Lookup(gjson.Parse(text), path) // A valid path has none of gjson's special characters.
+	if !field.Exists() {
 		return "", !isPartial || isKnownAbsent(text, path)
 	}
 
@@ -73,7 +73,7 @@ func readField(text, path string, isPartial bool) (value string, isRead bool) {
 func isKnownAbsent(text, path string) bool {
 	depth := 0
 	for name := range strings.SplitSeq(path, ".") {
-		child := gjson.Get(text, name)
+		child := jsonview.Lookup(gjson.Parse(text), name)
 		if child.Type != gjson.JSON {
 			break
 		}

@@ -135,7 +135,7 @@ func (c *HistoryCutter) FindOpening(text string) (start, end int) {
 func (c *HistoryCutter) decodeElement(text string) []llm.Message {
 	var fragments Collector
 	var decoded Payload
-	fragments.ReadTurn(c.api, gjson.Parse(text), &decoded)
+	fragments.ReadTurn(c.api, jsonview.Parse(jsonview.DropRepeatedKeys(jsonview.Bytes(text))), &decoded)
 	fragments.FlushMessage(llm.RoleAssistant, &decoded)
 	return decoded.Messages
 }

@@ -89,7 +89,7 @@ func (a2a) matchRequest(request Request) bool {
 	method := rpcMethod(request.Body.Data)
 	if method == "tasks/get" || method == "tasks/cancel" {
 		// MCP uses the same method names, but with params.taskId instead of params.id.
-		return jsonview.Parse(request.Body.Data).Get("params.id").Exists()
+		return jsonview.Lookup(jsonview.Parse(request.Body.Data), "params.id").Exists()
 	}
 	return slices.Contains(a2aMethods, method) || strings.Contains(method, "ushNotificationConfig")
 }
@@ -132,6 +132,7 @@ func (a2a) observe(frame gjson.Result, s *summary) {
 const A2ASessionField = "contextId"
 
 func (a2a) readClaims(request gjson.Result) Claims {
+	request = jsonview.Parse(jsonview.DropRepeatedKeys(jsonview.Bytes(request.Raw)))
 	message := jsonview.FirstField(request, "params.message", "message")
 	return Claims{Session: newClaim(A2ASessionField, jsonview.Label(message.Get(A2ASessionField)))}
 }

@@ -46,9 +46,11 @@ func rpcMethod(data []byte) string {
 	default:
 		return ""
 	}
-	request = jsonview.Parse(data)
-	method := request.Get("method").Str
-	if method == "" || request.Get("jsonrpc").Str != "2.0" {
+	if request.IsArray() {
+		request = request.Get("0")
+	}
+	method := jsonview.Lookup(request, "method").Str
+	if method == "" || jsonview.Lookup(request, "jsonrpc").Str != "2.0" {
 		return ""
 	}
 	return method

@@ -61,10 +61,10 @@ func (m mcp) matchResponse(frame gjson.Result) bool {
 
 func (mcp) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
 	request := jsonview.Parse(body.Data)
-	metadata.MCPMethod = jsonview.Label(request.Get("method"))
+	metadata.MCPMethod = jsonview.Label(jsonview.Lookup(request, "method"))
 	// params.name is a tool's name only in tools/call. In prompts/get, for example, it names a prompt.
 	if metadata.MCPMethod == "tools/call" {
-		metadata.ToolName = jsonview.Label(request.Get("params.name"))
+		metadata.ToolName = jsonview.Label(jsonview.Lookup(request, "params.name"))
 	}
 }
 

@@ -77,7 +77,7 @@ func (openInference) matchRequest(request Request) bool {
 	if request.Body.JSONBytes > 0 {
 		return true
 	}
-	return request.Path == "" && jsonview.Parse(request.Body.Data).Get("inputs.0.datatype").Exists()
+	return request.Path == "" && jsonview.Lookup(jsonview.Parse(request.Body.Data), "inputs.0.datatype").Exists()
 }
 
 func (openInference) matchResponse(frame gjson.Result) bool {

@@ -41,26 +41,26 @@ func FirstField(value gjson.Result, names ...string) gjson.Result {
 	return gjson.Result{}
 }
 
-// StringField is like Get for a field with a short string. It looks at both ends of a long object first, because a
-// request has such a field before or after its messages, which take long to skip. If the field is repeated, the result
-// may be the last one, which is the one that servers use.
+// StringField is like Lookup for a field with a short string. It looks at both ends of a long object first, because a
+// request has such a field before or after its messages, which take long to skip.
 func StringField(object gjson.Result, name string) gjson.Result {
 	const headBytes, tailBytes = 4 << 10, 64 << 10 // The tail may have the definitions of tools too.
 	text := object.Raw
 	if len(text) <= headBytes+tailBytes {
-		return object.Get(name)
+		return Lookup(object, name)
 	}
-	if field := gjson.Get(text[:headBytes], name); field.Type == gjson.String {
+	field := gjson.Get(text[:headBytes], name)
+	if field.Type == gjson.String && !mayHaveKey(text[field.Index+len(field.Raw):], name) {
 		return field
 	}
 	tail := text[len(text)-tailBytes:]
 	if start := strings.LastIndex(tail, `"`+name+`"`); start > 0 && tail[start-1] != '\\' {
 		// The field is at the top level only if the rest of the text closes exactly one object.
 		if rest := "{" + tail[start:]; IsValid(rest) {
-			return gjson.Get(rest, name)
+			return Lookup(gjson.Parse(rest), name)
 		}
 	}
-	return object.Get(name)
+	return Lookup(object, name)
 }
 
 // HasAnyField reports whether one of the named fields exists, even if it is empty.

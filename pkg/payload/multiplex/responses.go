@@ -28,7 +28,7 @@ type responsesPairer struct {
 
 func (p *responsesPairer) onRequest(m Message) error {
 	request := gjson.Parse(jsonview.View(m.Data))
-	isCreate := request.IsObject() && request.Get("type").Str == payload.ResponseCreate
+	isCreate := request.IsObject() && jsonview.StringField(request, "type").Str == payload.ResponseCreate
 	if !p.isRecognized {
 		// Require a top-level model or input. The Realtime API also sends response.create, but nests its settings.
 		p.isRecognized = isCreate && (request.Get("model").Exists() || request.Get("input").Exists())
@@ -42,7 +42,7 @@ func (p *responsesPairer) onRequest(m Message) error {
 		return nil
 	}
 
-	streamID := request.Get("stream_id").Str
+	streamID := jsonview.Lookup(request, "stream_id").Str
 	p.hasStreamIDs = p.hasStreamIDs || streamID != ""
 	x, err := p.lanes.start(streamID, &m)
 	if err != nil {

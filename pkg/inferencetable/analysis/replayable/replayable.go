@@ -68,7 +68,7 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 // FindBlocker reports whether the body of a request asks for side effects, or depends on the state of the server. The
 // Decoder must have been detected with the method and the body. The path is for the caller to check.
 func FindBlocker(d payload.Decoder, request payload.Body) Blocker {
-	request = request.InUTF8()
+	request = contents.AsParsed(request)
 	// Block agent calls and requests that name an MCP server, because a replay would run the tools again.
 	if hasMCPServer(request.Data) || d.Family() == payload.FamilyAIAgent {
 		return AgentCall
@@ -157,7 +157,7 @@ func WithModel(path string, body []byte, model string) (string, []byte) {
 			return path, payload.Replace(body, []payload.Span{part.Content}, model)
 		}
 	}
-	field := jsonview.Parse(body).Get("model")
+	field := jsonview.Lookup(jsonview.Parse(body), "model")
 	if !field.Exists() || !jsonview.IsValid(jsonview.View(body)) {
 		return path, body
 	}

@@ -34,7 +34,7 @@ type Answer struct {
 //   - Texts are as they were sent, and each result of a tool is a message.
 //   - Tool arguments and schemas are JSON objects that any parser can read. Otherwise they are marked as inexact.
 func Chat(d payload.Decoder, body payload.Body) payload.Payload {
-	body = body.InUTF8()
+	body = AsParsed(body)
 	request, isValid := parseWhole(body.Data)
 	if !isValid {
 		return payload.Payload{Messages: placeholder(llm.Unreadable)}

@@ -49,12 +49,27 @@ func MessagesAfterOpening(d payload.Decoder, body payload.Body) []llm.Message {
 	if cutter == nil {
 		return nil
 	}
+	body.Data = jsonview.DropRepeatedKeys(body.Data)
 	start, end := cutter.FindOpening(jsonview.View(body.Data))
 	if end == 0 {
 		return nil
 	}
 	body.Data = slices.Concat(body.Data[:start], body.Data[end:])
 	return Request(d, body).Messages
+}
+
+// AsParsed returns a request as its server reads it: in UTF-8, and with only the last value of a repeated JSON key. It is
+// for readers of a whole request. What is stored, sent, masked or redacted is the original.
+func AsParsed(body payload.Body) payload.Body {
+	body = body.InUTF8()
+	header := body.Data
+	if body.JSONBytes > 0 {
+		header = header[:min(int64(len(header)), body.JSONBytes)]
+	}
+	if kept := jsonview.DropRepeatedKeys(header); len(kept) < len(header) {
+		body.Data, body.JSONBytes = append(kept, body.Data[len(header):]...), min(body.JSONBytes, int64(len(kept)))
+	}
+	return body
 }
 
 type requestDecoder struct {
@@ -65,7 +80,7 @@ type requestDecoder struct {
 }
 
 func (d requestDecoder) decode(body payload.Body) payload.Payload {
-	body = body.InUTF8()
+	body = AsParsed(body)
 	p := payload.Payload{Metadata: d.RequestMetadata(body)}
 	d.decodeProtocol(body, &p)
 	// The JSON of an LLM request is long, so decodeOpenAIStyle reads its user in passing.

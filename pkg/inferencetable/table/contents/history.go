@@ -115,7 +115,7 @@ func (h *HistoryCache) findBase(d payload.Decoder, elements string) (base *cache
 }
 
 // decodeElements resumes at the last checkpoint. It returns false if the array is truncated, contains a non-object,
-// yields no message, or reaches a limit on the number of messages, checkpoints or tools.
+// repeats a key, yields no message, or reaches a limit on the number of messages, checkpoints or tools.
 func (r *cachedRequest) decodeElements(text string) bool {
 	var c payload.Collector
 	p := payload.Payload{Messages: r.messages, Tools: r.tools}
@@ -132,7 +132,7 @@ func (r *cachedRequest) decodeElements(text string) bool {
 		}
 		var scanner jsonview.ValueScanner
 		length, hasEnded := scanner.Scan(rest)
-		if !hasEnded || rest[length-1] != '}' {
+		if !hasEnded || rest[length-1] != '}' || repeatsKey(rest[:length]) {
 			return false
 		}
 		offset += length
@@ -161,9 +161,16 @@ func (r *cachedRequest) decodeEnvelope(base *cachedRequest) bool {
 		return true
 	}
 	body := payload.Body{Data: []byte(r.head + r.tail)}
+	if repeatsKey(jsonview.View(body.Data)) {
+		return false
+	}
 	r.envelope = payload.Payload{Metadata: r.decoder.RequestMetadata(body)}
 	requestDecoder{Decoder: r.decoder}.decodeProtocol(body, &r.envelope)
 	return !slices.ContainsFunc(r.envelope.Messages, func(message llm.Message) bool {
 		return message.Role != llm.RoleSystem && message.Role != "tools"
 	})
+}
+
+func repeatsKey(text string) bool {
+	return len(jsonview.DropRepeatedKeys(jsonview.Bytes(text))) < len(text)
 }

@@ -53,14 +53,15 @@ func openObject(object gjson.Result, omitted ...string) []byte {
 
 // RefersToResponses reports whether a request to the Responses API has a previous_response_id or an item reference.
 func RefersToResponses(request payload.Body) bool {
-	previous := jsonview.Parse(request.Data).Get("previous_response_id")
+	previous := jsonview.Lookup(jsonview.Parse(request.Data), "previous_response_id")
 	return !jsonview.IsEmpty(previous) || len(ItemReferences(request)) > 0
 }
 
 // ItemReferences returns the IDs of the stored items to which a request to the Responses API refers.
 func ItemReferences(request payload.Body) []string {
 	var ids []string
-	for _, item := range jsonview.Elements(jsonview.Parse(request.Data).Get("input")) {
+	input := jsonview.Lookup(jsonview.Parse(request.Data), "input")
+	for _, item := range jsonview.Elements(jsonview.Parse(jsonview.DropRepeatedKeys(jsonview.Bytes(input.Raw)))) {
 		if payload.IsItemReference(item) {
 			ids = append(ids, jsonview.Label(item.Get("id")))
 		}
@@ -72,7 +73,7 @@ func ItemReferences(request payload.Body) []string {
 // These are all that a later request inherits: instructions and tools do not carry over. isWhole is false if the body
 // is not valid, or continues a conversation that the server keeps.
 func InputItems(request payload.Body) (items []Item, previousID string, isWhole bool) {
-	value := jsonview.Parse(request.Data)
+	value := jsonview.Parse(jsonview.DropRepeatedKeys(request.Data))
 	if !value.IsObject() || !jsonview.IsValid(value.Raw) {
 		return nil, "", false
 	}
@@ -144,7 +145,7 @@ func WithInput(request payload.Body, items []Item) []byte {
 // only a WebSocket has, and asks for a stream. Any other body is returned as it is.
 func HTTPBody(body []byte) []byte {
 	request := jsonview.Parse(body)
-	if request.Get("type").Str != payload.ResponseCreate || !jsonview.IsValid(jsonview.View(body)) {
+	if jsonview.Lookup(request, "type").Str != payload.ResponseCreate || !jsonview.IsValid(jsonview.View(body)) {
 		return body
 	}
 	return append(openObject(request, "type", "stream_id", "generate", "stream"), `"stream":true}`...)

@@ -80,7 +80,7 @@ type SettingsContent struct {
 
 // ReadSettings returns the settings of an LLM or MCP request. It does not copy or retain the body.
 func ReadSettings(d payload.Decoder, body payload.Body) (s Settings) {
-	request := jsonview.Parse(body.InUTF8().Data)
+	request := jsonview.Parse(contents.AsParsed(body).Data)
 	switch d.Protocol() {
 	case payload.ProtocolMCP:
 		s.readMCP(request)
@@ -108,7 +108,7 @@ var taskSettings = []string{
 // and tool_choice. Keys are OpenAI's names where they exist. A value is compact JSON, in the form of the request's API.
 func TaskSettings(body payload.Body) map[string]json.RawMessage {
 	settings := map[string]json.RawMessage{}
-	walkSettings(jsonview.Parse(body.Data), maxSettingDepth, func(name string, value gjson.Result) {
+	walkSettings(jsonview.Parse(contents.AsParsed(body).Data), maxSettingDepth, func(name string, value gjson.Result) {
 		if slices.Contains(taskSettings, name) && !jsonview.IsEmpty(value) && json.Valid([]byte(value.Raw)) {
 			settings[strings.Clone(name)] = jsonview.AppendCompact(nil, strutil.ValidUTF8(value.Raw))
 		}

@@ -74,7 +74,7 @@ func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
 	return p.parsePlainRequest(document)
 }
 
-// hasSeveralBatches reports whether a request repeats the envelope of a protocol: on several lines, in a list, or in one
+// hasSeveralBatches reports whether a request has several envelopes of a protocol: on several lines, in a list, or in one
 // object. Servers read the first, the last or all of them, so any choice of rows could be only a part.
 func hasSeveralBatches(document gjson.Result) bool {
 	countBatches := func(object gjson.Result) (count int) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/contents"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
@@ -47,7 +48,7 @@ func (r *Reader) Read(source Source) *Batch {
 	r.request.maxCells = cmp.Or(r.MaxCells, MaxCells)
 	r.response.maxCells = r.request.maxCells
 
-	source.Request, source.Response = source.Request.InUTF8(), source.Response.InUTF8()
+	source.Request, source.Response = contents.AsParsed(source.Request), source.Response.InUTF8()
 	if isStreamOrTokens(source.Response) {
 		return r.noRows(ProblemLLM)
 	}
