@@ -56,7 +56,7 @@ func TestShapeDecidesAttributes(t *testing.T) {
 		name:        "predictive",
 		request:     `{"model":"m","input":` + long + `}`,
 		response:    `{"model":"m","error":"none","label":` + long + `}`,
-		wantRequest: " ", wantResponse: "response  ",
+		wantRequest: " m", wantResponse: "response  ",
 	}}
 	model := func(w http.ResponseWriter, r *http.Request) {
 		body := stream.Body()

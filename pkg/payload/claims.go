@@ -41,7 +41,7 @@ func (d Decoder) RequestClaims(body Body) Claims {
 	if body = body.InUTF8(); body.IsForm() {
 		return Claims{User: newClaim("user", formLabel(jsonview.View(body.Data), "user"))}
 	}
-	if d.isImageRequest() {
+	if d.isImageRequest() || (d.NamesModel && d.Family() != FamilyLLM && d.Family() != FamilyAIAgent) {
 		return openAIStyle{}.readClaims(jsonview.Parse(body.Data))
 	}
 	return d.protocol.readClaims(jsonview.Parse(body.Data))

@@ -55,8 +55,8 @@ const (
 	CompletionUnknown Completion = iota
 	// Complete means that the whole output is there, even if the connection broke afterwards. Usage may still follow.
 	Complete
-	// Incomplete means that the server abandoned the answer, or that a stream ended without its final event and without a
-	// finish reason after its last text.
+	// Incomplete means that the server abandoned the answer, that the body lacks its JSON, or that a stream ended without
+	// its final event and without a finish reason after its last text.
 	Incomplete
 )
 
@@ -122,7 +122,7 @@ func (m Metadata) IsLLM() bool {
 }
 
 // Attributes yields the names and values of the event attributes that are set. It omits the model names and the error
-// type unless IsLLM is true. The exception is the request's model if it comes from a multipart form.
+// type unless IsLLM is true. The exception is a request's model that does not come from the path.
 func (m Metadata) Attributes() iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		isLLM := m.IsLLM()
@@ -131,7 +131,7 @@ func (m Metadata) Attributes() iter.Seq2[string, string] {
 			applies     bool
 		}{
 			{cloudevent.GenAIOperation, string(m.Operation), isLLM},
-			{cloudevent.GenAIRequestModel, m.RequestModel, isLLM || m.Protocol == ProtocolGeneric},
+			{cloudevent.GenAIRequestModel, m.RequestModel, isLLM || m.Protocol == ProtocolGeneric || m.Protocol == ProtocolMLflow},
 			{cloudevent.GenAIResponseModel, m.ResponseModel, isLLM},
 			{cloudevent.GenAIFinishReasons, strings.Join(m.FinishReasons, ","), true},
 			{cloudevent.GenAIInputTokens, formatCount(m.Usage.InputTokens), isLLM},

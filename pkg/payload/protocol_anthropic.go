@@ -217,13 +217,33 @@ func (anthropic) collectFrame(c *Collector, frame gjson.Result, p *Payload) {
 	if p.ResponseID == "" {
 		jsonview.SetID(&p.ResponseID, frame.Get("message"), "id") // The event message_start has it.
 	}
-	if !withdrawsBlock(frame) {
-		collectFrame(c, frame)
+	if withdrawsBlock(frame) {
+		index := int(frame.Get("index").Int())
+		// The text stays unless another block replaces it, as in incomplete_content.
+		c.withdraw(index, func(f Fragment) bool { return f.Field != "text" })
+		c.interruptedItem = &index
 		return
 	}
-	index := int(frame.Get("index").Int())
+	if c.interruptedItem != nil && frame.Get("type").Str == "content_block_start" {
+		c.withdraw(*c.interruptedItem, func(Fragment) bool { return true })
+		c.interruptedItem = nil
+	}
+	collectFrame(c, frame)
+	if c.IsStream {
+		return
+	}
+	for i, block := range jsonview.Elements(frame.Get("incomplete_content")) {
+		if block.Get("type").Str == "incomplete_text" {
+			at := Cursor{Position: Position{Item: int(frame.Get("content.#").Int()) + i, Field: "text", hasItem: true}}
+			c.AddText(at, block.Get("text").Str)
+		}
+	}
+}
+
+// withdraw moves the matching fragments of an output item to Withdrawn.
+func (c *Collector) withdraw(item int, matches func(Fragment) bool) {
 	c.discard(func(f Fragment) bool {
-		isWithdrawn := f.hasItem && f.Item == index
+		isWithdrawn := f.hasItem && f.Item == item && matches(f)
 		if isWithdrawn {
 			c.Withdrawn = append(c.Withdrawn, jsonview.Readable(strutil.ValidUTF8(string(f.Text))))
 		}

@@ -167,6 +167,9 @@ var GenericInferencePaths = []string{
 	"/v1/score", "/predictions/*", "/explanations/*",
 }
 
+// modelNamingPaths are the routes of vLLM at which any request names its model and its user as an LLM's does.
+var modelNamingPaths = []string{"/classify", "/v1/score", "/v1/decisions", "/v1/systemone"}
+
 // IsGenericInferencePath reports whether a path is among [GenericInferencePaths].
 func IsGenericInferencePath(requestPath string) bool {
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }

@@ -128,6 +128,13 @@ func (s shape) hasModel() bool {
 	return s["model"].Type == gjson.String
 }
 
+// hasLLMInput reports whether an input field of an LLM API has texts or objects. Numbers there are features.
+func (s shape) hasLLMInput() bool {
+	return slices.ContainsFunc([]string{"messages", "input", "prompt", "contents"}, func(name string) bool {
+		return hasAnyPrefix(strings.TrimLeft(s[name].Raw, " \t\r\n["), `"`, "{")
+	})
+}
+
 func (s shape) hasMessages() bool {
 	// Accept "messages":[] if the request names a model, because jsonview.Abridger empties a large body's long lists.
 	return s.first("messages").Get("role").Exists() || (s.hasModel() && s["messages"].Raw == "[]")

@@ -247,6 +247,8 @@ func (s *Stream) isStream() bool {
 
 func (s *Stream) completion(isStream bool) Completion {
 	switch {
+	case s.splitter.IsBlank() && s.decoder.answersWithJSON():
+		return Incomplete
 	case !s.hasDefinedEnd():
 		if s.summary.hasEnded() {
 			return Complete
@@ -322,9 +324,7 @@ func (s *Stream) consumeFrame(data string, state bodyparse.FrameState) {
 	s.protocol.observe(frame, &s.summary)
 	if s.IsUnknownAPI() {
 		s.summary.observeUnknownAPI(frame)
-		if s.splitter.IsArray {
-			s.summary.endBatchElement()
-		}
+		s.endAnswer(frame)
 	}
 	if s.merger.accepts(data) {
 		s.merger.template.reset()

@@ -46,7 +46,9 @@ type summary struct {
 	hasUsage bool
 	// perChoice adds up the output of a server that reports each choice separately.
 	perChoice choiceOutput
-	// batchUsage adds up the usage of the finished elements of a list of answers, which usage does not include.
+	// answers has the latest usage of a batch's answers by their index, and batchUsage the sum of its other answers.
+	// usage includes neither. See Stream.endAnswer.
+	answers    []Usage
 	batchUsage Usage
 
 	hasFinalEvent bool
@@ -257,23 +259,25 @@ func finishReason(object gjson.Result) string {
 	return cmp.Or(reason.Str, reason.Get("type").Str)
 }
 
-// endBatchElement makes the next counts add to those so far, instead of replacing them.
-func (s *summary) endBatchElement() {
-	s.batchUsage = s.totalUsage()
-	s.counts, s.usage = tokenCounts{}, Usage{}
+func (s *summary) totalUsage() Usage {
+	total := s.usage.plus(s.batchUsage)
+	for _, answer := range s.answers {
+		total = total.plus(answer)
+	}
+	return total
 }
 
-func (s *summary) totalUsage() Usage {
-	add := func(a, b int64) int64 { return min(a+b, maxTokens) }
-	if s.batchUsage == (Usage{}) {
-		return s.usage
+func (u Usage) plus(other Usage) Usage {
+	if other == (Usage{}) {
+		return u
 	}
+	add := func(a, b int64) int64 { return min(a+b, maxTokens) }
 	return Usage{
-		InputTokens:      add(s.batchUsage.InputTokens, s.usage.InputTokens),
-		CachedTokens:     add(s.batchUsage.CachedTokens, s.usage.CachedTokens),
-		CacheWriteTokens: add(s.batchUsage.CacheWriteTokens, s.usage.CacheWriteTokens),
-		OutputTokens:     add(s.batchUsage.OutputTokens, s.usage.OutputTokens),
-		ReasoningTokens:  add(s.batchUsage.ReasoningTokens, s.usage.ReasoningTokens),
+		InputTokens:      add(u.InputTokens, other.InputTokens),
+		CachedTokens:     add(u.CachedTokens, other.CachedTokens),
+		CacheWriteTokens: add(u.CacheWriteTokens, other.CacheWriteTokens),
+		OutputTokens:     add(u.OutputTokens, other.OutputTokens),
+		ReasoningTokens:  add(u.ReasoningTokens, other.ReasoningTokens),
 	}
 }
 
@@ -360,6 +364,7 @@ func (s *summary) observeChoice(index int64, reason string) {
 	reason = strings.Clone(strutil.Clip(reason, maxFinishReasonBytes))
 	s.finishReasons[index] = reason
 	// Some finish reasons are errors even if the stream ends normally: vLLM's "abort", Portkey's "overloaded_error".
+	reason = strings.ToLower(reason)
 	isError := reason == "abort" || reason == "error" || reason == "failed" || strings.HasSuffix(reason, "_error")
 	if s.errorType == "" && isError {
 		s.errorType = reason
@@ -412,6 +417,6 @@ func (s *summary) listFinishReasons(completion Completion) []string {
 }
 
 func (s *summary) memoryBytes() int64 {
-	const stringHeaderBytes = 16
-	return int64(cap(s.finishReasons) * (stringHeaderBytes + maxFinishReasonBytes))
+	const stringHeaderBytes, usageBytes = 16, 40
+	return int64(cap(s.finishReasons)*(stringHeaderBytes+maxFinishReasonBytes) + cap(s.answers)*usageBytes)
 }

@@ -38,11 +38,12 @@ func (x *Exchange) NamesLLM() bool {
 	}
 	// If the request is in no known protocol, assume an LLM only if its URL path was logged or its body is a multipart
 	// form. Without a path, as with KServe's logger, Model may have come from a predictive model's response.
-	family := x.RequestDecoder().Family()
-	if family == payload.FamilyGeneric {
-		return x.Path != "" || x.RequestBody().IsForm()
+	// A model and an input alone are not enough, because a predictive model has them too, and counts no tokens.
+	decoder := x.RequestDecoder()
+	if decoder.Family() == payload.FamilyGeneric {
+		return (x.Path != "" && !decoder.NamesModel) || x.RequestBody().IsForm()
 	}
-	return family == payload.FamilyLLM
+	return decoder.Family() == payload.FamilyLLM
 }
 
 // RequestBody returns the request body, whichever column holds it. Its Data is not a copy, and must not be modified.

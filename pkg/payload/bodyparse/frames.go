@@ -40,7 +40,7 @@ func Frames(text string) iter.Seq[gjson.Result] {
 
 func yieldEventData(text string, yield func(gjson.Result) bool) {
 	end := 0
-	for line := range strings.Lines(text) {
+	for line := range lines(text) {
 		end += len(line)
 		kind, data := parseLine(line)
 		if kind == lineOther || !strings.HasPrefix(data, "{") {
@@ -57,6 +57,24 @@ func yieldEventData(text string, yield func(gjson.Result) bool) {
 		}
 		if !yield(frame) {
 			return
+		}
+	}
+}
+
+// lines is strings.Lines for server-sent events, in which a carriage return alone ends a line too.
+func lines(text string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for line := range strings.Lines(text) {
+			for line != "" {
+				size := strings.IndexByte(line, '\r') + 1
+				if size == 0 || line[size:] == "\n" {
+					size = len(line)
+				}
+				if !yield(line[:size]) {
+					return
+				}
+				line = line[size:]
+			}
 		}
 	}
 }
@@ -111,6 +129,7 @@ func parseLine(line string) (kind lineKind, data string) {
 func startsWithEvent(text string) bool {
 	const maxHeadBytes = 32
 	head, _, _ := strings.Cut(text[:min(len(text), maxHeadBytes)], "\n")
+	head, _, _ = strings.Cut(head, "\r")
 	kind, _ := parseLine(head)
 	return kind != lineOther && strings.Contains(head, ":")
 }
@@ -128,7 +147,7 @@ type EventLine struct {
 func EventLines(text string) iter.Seq[EventLine] {
 	return func(yield func(EventLine) bool) {
 		start := 0
-		for raw := range strings.Lines(text) {
+		for raw := range lines(text) {
 			content := strings.TrimRight(raw, "\r\n")
 			end := start + len(content)
 			kind, _ := parseLine(content)

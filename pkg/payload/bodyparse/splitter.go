@@ -106,14 +106,15 @@ func (s *Splitter) decideFraming(text string) (rest string) {
 }
 
 func (s *Splitter) splitLines(text string) (rest string) {
-	for {
-		line, rest, found := strings.Cut(text, "\n")
-		if !found {
-			return text
+	for line := range lines(text) {
+		last := len(line) - 1
+		if line[last] != '\n' && line[last] != '\r' {
+			return line
 		}
-		s.endFrame(line, Whole)
-		text = rest
+		// If a chunk ends within "\r\n", the next begins with an empty line, which means nothing.
+		s.endFrame(strings.TrimSuffix(line[:last], "\r"), Whole)
 	}
+	return ""
 }
 
 func (s *Splitter) splitValues(text string) (rest string) {
@@ -212,6 +213,11 @@ func isFieldNamePrefix(text string) bool {
 	return slices.ContainsFunc([]string{"data", "event", "error", "id", "retry"}, func(name string) bool {
 		return strings.HasPrefix(name, text)
 	})
+}
+
+// IsBlank reports whether the body has had only white space so far.
+func (s *Splitter) IsBlank() bool {
+	return s.framing == framingUndecided
 }
 
 // MemoryBytes returns the size of the buffers for the current frame.

@@ -743,7 +743,7 @@ func TestResponseDecidesRow(t *testing.T) {
 		},
 		"batch":           {batch, `{"choices":[{"message":{"content":"Ho"}}]}`, "Hi\nBye", "", true},
 		"count of tokens": {history, `{"count":3}`, history, "", false},
-		"prediction":      {`{"model":"m","input":"Hi"}`, `{"label":1}`, `{"model":"m","input":"Hi"}`, "", false},
+		"prediction":      {`{"model":"m","input":"Hi"}`, `{"label":1}`, `{"model":"m","input":"Hi"}`, "m", false},
 	} {
 		for _, order := range []string{"request first", "response first"} {
 			t.Run(name+"/"+order, func(t *testing.T) {

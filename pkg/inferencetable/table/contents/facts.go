@@ -135,6 +135,7 @@ var HiddenInputs = map[string]llm.Inexactness{
 var naturalEnds = []string{
 	"stop", "tool_calls", "function_call", "eos", "eos_token", "completed", // OpenAI, Gemini and Ollama
 	"end_turn", "stop_sequence", "tool_use", // Anthropic
+	"complete", "tool_call", // Cohere
 }
 
 // IsCutOff reports whether a finish reason says that a limit or a filter ended an answer, rather than the model.

@@ -41,7 +41,9 @@ func Request(x *table.Exchange) payload.Payload {
 	x.CalledTools = joinCalledTools(nil, cmp.Or(x.Metadata[cloudevent.GenAITool], request.ToolName))
 	fillIdentity(x, request.Identity)
 	addSearchText(x, body, request.SearchText, x.Input)
-	if decoder.Family() == payload.FamilyPredictive {
+	// The events of KServe's logger and of older sidecars have no attribute for a model outside the LLM APIs.
+	isOnlyInBody := decoder.NamesModel && decoder.Family() != payload.FamilyLLM && !table.HasPlaceholder(request.RequestModel)
+	if decoder.Family() == payload.FamilyPredictive || isOnlyInBody {
 		x.Model = cmp.Or(x.Model, request.RequestModel)
 	}
 	x.SanitizeShortColumns()
