@@ -55,12 +55,8 @@ var flatPushCredentials = []string{"token", "authentication.credentials", "param
 // isFlatPushConfig reports whether a body, its parameters or its result is a push notification configuration, as in
 // version 1.0.
 func isFlatPushConfig(body jsonview.Value) bool {
-	for _, object := range [...]jsonview.Value{body, body.Get("params"), body.Get("result")} {
-		if object.Get("url").Exists() && hasAnyField(object, "taskId", "task_id") {
-			return true
-		}
-	}
-	return false
+	isConfig := func(v jsonview.Value) bool { return v.Get("url").Exists() && hasAnyField(v, "taskId", "task_id") }
+	return isConfig(body) || body.Has("params", isConfig) || body.Has("result", isConfig)
 }
 
 // expandPatterns returns the extra patterns, followed by PARENT.CHILD for every combination.

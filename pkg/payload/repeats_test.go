@@ -20,6 +20,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rows"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
+	"github.com/sidenote-dev/sidenote/pkg/payload/redaction"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
 )
 
 // visitKeys calls visit with the path of each field of a value, at any depth.
@@ -97,10 +99,26 @@ func TestFalseTwinBeforeEachKeyChangesNothing(t *testing.T) {
 	}
 }
 
-func TestCredentialsAreMaskedInEveryValue(t *testing.T) {
-	const body = `{"tools":[{"type":"mcp","authorization":"hidden1","authorization":"hidden2"}],` +
-		`"tools":[{"type":"function","type":"mcp","headers":{"a":"hidden3"},"headers":{"a":"hidden4"}}]}`
-	if got := redactCredentials(body); strings.Contains(got, "hidden") || strings.Count(got, payload.Mask) != 4 {
-		t.Errorf("got %s, want four masks", got)
+func TestEveryValueIsMaskedAndRedacted(t *testing.T) {
+	redactor, err := redaction.New(redaction.Labels{}, redaction.Rules{Fields: []string{"salary"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, body := range []string{
+		`{"salary":"hidden","salary":"hidden","a":{"api_key":"hidden1"},"a":{"api_key":"hidden2","api_key":"hidden3"}}`,
+		`{"tool":{"type":"other","type":"mcp","headers":{"a":"hidden"},"headers":{"a":"hidden"}}}`,
+		`{"tool":{"type":"mcp","type":"other","headers":{"a":"hidden"}}}`,
+		`{"tools":[{"headers":{"a":"hidden"},"headers":{}}]}`,
+		`{"params":{"url":"u","taskId":"1","token":"hidden"},"params":{}}`,
+		`{"params":{},"params":{"url":"u","taskId":"1","token":"hidden"}}`,
+		`{"columns":[{"name":"other","name":"salary"}],"data":[["hidden"]],"data":[["hidden"]]}`,
+		`{"parameters":{"feature_names":"a","feature_names":"salary"},` +
+			`"inputs":[{"name":"x","shape":[1,1],"datatype":"BYTES","data":["hidden"]}]}`,
+	} {
+		source := rewrite.Source{Decoder: payload.ForPath("/predict"), Body: textBody(body), IsRequest: true}
+		got, err := redactor.Body("/predict", source, 1<<20)
+		if masks := bytes.Count(got.Data, []byte(payload.Mask)); err != nil || masks != strings.Count(body, "hidden") {
+			t.Errorf("%s: got %s and error %v", body, got.Data, err)
+		}
 	}
 }

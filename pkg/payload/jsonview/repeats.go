@@ -14,7 +14,7 @@ import (
 )
 
 // If an object repeats a key, servers use the last value, and gjson the first. So a reader of a request uses Lookup for
-// a few fields, or reads the result of DropRepeatedKeys. Masking and redaction do neither, and cover every value.
+// a few fields, or reads the result of DropRepeatedKeys. Masking and redaction walk a Tape, which has every value.
 
 // Lookup is Get for a dotted path without wildcards, but returns the last value of a repeated key.
 func Lookup(value gjson.Result, path string) gjson.Result {

@@ -151,14 +151,24 @@ func (v Value) Len() (length int) {
 	return length
 }
 
-// Get returns the first field of an object with this name.
-func (v Value) Get(name string) Value {
+// Get returns the last field of an object with this name, which is the one that servers use.
+func (v Value) Get(name string) (last Value) {
 	for key, value := range v.Fields() {
 		if key.Str() == name {
-			return value
+			last = value
 		}
 	}
-	return Value{}
+	return last
+}
+
+// Has reports whether any field with this name matches. Masking uses it, so that a repeated key hides no secret.
+func (v Value) Has(name string, matches func(Value) bool) bool {
+	for key, value := range v.Fields() {
+		if key.Str() == name && matches(value) {
+			return true
+		}
+	}
+	return false
 }
 
 // Content returns what is between the quotes of a string, still escaped.
