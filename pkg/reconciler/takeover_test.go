@@ -65,10 +65,9 @@ func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
 
 	c.put(NewClusterBinding("audit"))
 	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
-		"an audit gets a sink":    {NewClusterBinding("audit", withSink), "redact in LoggerBinding payloads will be ignored"},
-		"an audit only restricts": {NewClusterBinding("audit", withBan), "will no longer log models/iris; models/noisy,"},
-		"an audit amends":         {NewClusterBinding("audit", withBan, amends), ""},
-		"a ban that holds":        {NewLoggerBinding("quiet", amends, withBan), ""},
+		"an audit gets a sink": {NewClusterBinding("audit", withSink), "redact in LoggerBinding payloads will be ignored"},
+		"an audit amends":      {NewClusterBinding("audit", withBan, amends), ""},
+		"a ban that holds":     {NewLoggerBinding("quiet", amends, withBan), ""},
 	})
 
 	c.put(NewClusterBinding("audit", withSink))
@@ -76,6 +75,24 @@ func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
 		"a ban that yields":    {NewLoggerBinding("quiet", amends, withBan), "because ClusterLoggerBinding audit takes precedence"},
 		"nothing more is lost": {NewClusterBinding("audit", withSink, withCostCenter), ""},
 	})
+}
+
+func TestWebhookNamesTheServicesThatABindingStartsToLog(t *testing.T) {
+	const optOut = "spec: {logger: {payloadOptOutHeader: X-No-Log}}"
+	c := newFakeCluster(t)
+	c.put(NewLoggerBinding(bindingName, "spec: {subject: {selector: {matchLabels: {app: iris}}}}"))
+	c.put(NewClusterBinding("privacy", withBan, optOut))
+	const starts = "will start to log models/noisy, which no binding logs now"
+	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
+		"a lifted ban that logs":   {NewClusterBinding("privacy", optOut, "spec: {effect: Log}"), starts},
+		"a lifted ban that amends": {NewClusterBinding("privacy", optOut, amends), ""},
+		"a new binding":            {NewLoggerBinding("z"), starts},
+		"a wider selector":         {NewLoggerBinding(bindingName), starts},
+		"the same services":        {NewLoggerBinding("z", "spec: {subject: {selector: {matchLabels: {app: iris}}}}"), ""},
+	})
+
+	c.setOptInLabel(testNamespace, "false")
+	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{"no opt-in": {NewClusterBinding("audit"), ""}})
 }
 
 // withTakeoverReview returns a context in which validation finds the Knative Services iris and noisy.

@@ -28,8 +28,8 @@ import (
 // takeoverTimeout limits the search for services. The API server waits 10 s for the whole admission request.
 const takeoverTimeout = 4 * time.Second
 
-// TakeoverReviewer warns of a binding that replaces a team's, overrules one, or takes Knative Services away from
-// another sink.
+// TakeoverReviewer warns of a binding that starts to log Knative Services, replaces a team's binding, overrules one, or
+// takes Knative Services away from another sink.
 type TakeoverReviewer struct {
 	BindingResolver binding.Resolver
 	// Client lists the Knative Services. Bindings rarely change, so that costs less than a cache.
@@ -69,9 +69,8 @@ type loss struct {
 func describeLosses(proposed selection.Binding, takeover binding.Takeover) (losses []loss) {
 	const amend = "; to only add restrictions or attributes, set effect: Amend"
 	switch {
-	case takeover.StopsLogging:
-		losses = append(losses, loss{"this binding will no longer log ",
-			", because a ClusterLoggerBinding with only restrictions amends; to keep it logging, set effect: Log"})
+	case takeover.StartsLogging:
+		losses = append(losses, loss{"this binding will start to log ", ", which no binding logs now" + amend})
 	case takeover.ChangesSink:
 		losses = append(losses, loss{fmt.Sprintf("the sink of %s will get no more events of ", takeover.Replaced),
 			", because this binding takes precedence and has another sink" + amend})

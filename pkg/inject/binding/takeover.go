@@ -41,15 +41,15 @@ func identifySink(service sidecar.LoggedService, loggerConfig *config.Logger) (_
 	return sinkName{ref.APIVersion, ref.Kind, ref.Namespace, ref.Name, destination.URI.String()}, address
 }
 
-// Takeover is what one Knative Service would lose if a binding were stored.
+// Takeover is what would change for one Knative Service if a binding were stored.
 type Takeover struct {
 	// Replaced is the binding whose logger would no longer apply, if that is a LoggerBinding or its sink would lose the
 	// events. It is otherwise nil.
 	Replaced *selection.Binding
 	// ChangesSink is true if the sink of Replaced would lose the events.
 	ChangesSink bool
-	// StopsLogging is true if the binding itself logs the Service now, and would amend without saying so in its effect.
-	StopsLogging bool
+	// StartsLogging is true if no binding logs the Service now, and this one would.
+	StartsLogging bool
 	// Ignored describes what of the team's bindings would newly yield to the binding Winner, as in "redact in
 	// LoggerBinding payloads".
 	Ignored []string
@@ -67,19 +67,17 @@ func (r NamespaceResolver) With(proposed selection.Binding, loggerConfig *config
 
 // FindTakeover compares the matches of a Knative Service before and after proposed is stored. Either may be nil.
 func FindTakeover(proposed selection.Binding, before, after *Match, cfg *config.Config) Takeover {
-	wasWinner := before != nil && proposed.Is(*before.Decision.Winner)
-	stopsLogging := wasWinner && proposed.Spec.Effect == "" && proposed.Amends()
 	if after == nil {
-		return Takeover{StopsLogging: stopsLogging}
+		return Takeover{}
 	}
 	wasIgnored := listIgnored(before, cfg)
 	isOld := func(part string) bool { return slices.Contains(wasIgnored, part) }
 	takeover := Takeover{
-		StopsLogging: stopsLogging,
-		Ignored:      slices.DeleteFunc(listIgnored(after, cfg), isOld),
-		Winner:       after.Decision.Winner,
+		StartsLogging: before == nil,
+		Ignored:       slices.DeleteFunc(listIgnored(after, cfg), isOld),
+		Winner:        after.Decision.Winner,
 	}
-	if before == nil || wasWinner || !proposed.Is(*after.Decision.Winner) {
+	if before == nil || proposed.Is(*before.Decision.Winner) || !proposed.Is(*after.Decision.Winner) {
 		return takeover
 	}
 

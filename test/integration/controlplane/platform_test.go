@@ -107,3 +107,32 @@ spec:
 	tn.kubectlAsAdmin("", "wait", "clusterloggerbinding/billing-"+tn.namespace,
 		fmt.Sprint("--for=jsonpath={.status.bound}=", len(deployTools)), "--timeout=2m")
 }
+
+// testLiftedBan removes the ban from a ClusterLoggerBinding without effect, which would then log.
+func testLiftedBan(t *testing.T, tn *tenant) {
+	apply := func(fields string, args ...string) error {
+		return tn.cluster.runKubectl(t, clusterAdmin, tn.namespace, fmt.Sprintf(`
+apiVersion: bindings.sidenote.dev/v1beta1
+kind: ClusterLoggerBinding
+metadata: {name: ban-%[1]s}
+spec: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %[1]s}}, %[2]s}
+`, tn.namespace, fields), append([]string{"apply", "-f", "-"}, args...)...)
+	}
+	const (
+		ban    = "logger: {payload: None, payloadOptOutHeader: X-No-Log}"
+		lifted = "logger: {payloadOptOutHeader: X-No-Log}"
+	)
+	err := apply(ban, "--dry-run=server", "--warnings-as-errors")
+	if err == nil || !strings.Contains(err.Error(), "this binding amends") {
+		t.Errorf("a new ban without effect: got %v, want a warning", err)
+	}
+	if err := apply(ban); err != nil {
+		t.Fatal(err)
+	}
+	if err := apply(lifted); err == nil || !strings.Contains(err.Error(), "set effect: Amend or effect: Log") {
+		t.Errorf("lifting the ban: got %v, want a refusal that names both effects", err)
+	}
+	if err := apply("effect: Amend, "+lifted, "--warnings-as-errors"); err != nil {
+		t.Errorf("lifting the ban of an amendment: %v", err)
+	}
+}

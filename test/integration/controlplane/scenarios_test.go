@@ -50,6 +50,7 @@ var namespacedScenarios = []scenario{
 	{name: "cluster binding takes precedence", run: testClusterBindingTakesPrecedence},
 	{name: "company-wide binding", run: testCompanyBinding},
 	{name: "cost centre beside a team's binding", run: testCostCenter},
+	{name: "lifting a ban starts no logging", run: testLiftedBan},
 	{name: "binding of running services becomes ready", run: testBindingOfRunningServicesBecomesReady},
 	{name: "service created before its binding", run: testServiceCreatedBeforeBinding},
 	{name: "services that KServe owns", run: testServicesThatKServeOwns},

@@ -7,6 +7,7 @@ package v1beta1
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -19,7 +20,7 @@ import (
 )
 
 // Amends reports whether a binding with this spec amends instead of logging. The answer is never stored as a default,
-// so that the owner's later change to the logger, such as a sink, still decides it.
+// which a manifest would then lack. Instead, an update that would change it must state the effect.
 func (s *CommonSpec) Amends(isClusterScoped bool) bool {
 	return s.Effect == EffectAmend || (s.Effect == "" && isClusterScoped && s.OnlyRestricts())
 }
@@ -67,4 +68,24 @@ func (s *CommonSpec) ValidateEffect(isClusterScoped bool) (errs *apis.FieldError
 		})
 	}
 	return errs
+}
+
+// checkImplicitEffect refuses an update that would change an unstated effect, and warns of a new binding that amends
+// without saying so. stored is nil unless the request is an update.
+func (s *CommonSpec) checkImplicitEffect(ctx context.Context, stored *CommonSpec, isClusterScoped bool) *apis.FieldError {
+	amends := s.Amends(isClusterScoped)
+	switch {
+	case s.Effect != "":
+		return nil
+	case apis.IsInCreate(ctx) && amends:
+		return apis.ErrGeneric("this binding amends and logs nothing, because its logger has only restrictions; "+
+			"say so with effect: Amend, or set effect: Log", "spec.effect").At(apis.WarningLevel)
+	case stored == nil || stored.Amends(isClusterScoped) == amends:
+		return nil
+	}
+	message := "this change would make the binding log the services that it selects, instead of amending their loggers"
+	if amends {
+		message = "this change would make the binding stop logging, and only amend other loggers"
+	}
+	return &apis.FieldError{Message: message, Paths: []string{"spec.effect"}, Details: "set effect: Amend or effect: Log"}
 }

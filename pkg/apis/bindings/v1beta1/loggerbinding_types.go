@@ -84,7 +84,7 @@ type CommonSpec struct {
 	// attributes to whichever logger applies, also that of a Sidenote InferenceService. Its logger can have only
 	// payload: None, payloadOptOutHeader, redact, metadata and metadataAnnotations. Without effect, a
 	// ClusterLoggerBinding amends if its logger has payload: None or redact and no field but restrictions, and every
-	// other binding logs.
+	// other binding logs. An update that changes the effect must set this field.
 	// +optional
 	Effect Effect `json:"effect,omitempty"`
 	// Logger configures which events are sent, their attributes and their sink. It has the same fields as the logger of

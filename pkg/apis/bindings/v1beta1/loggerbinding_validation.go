@@ -37,7 +37,12 @@ func review(ctx context.Context, binding metav1.Object) *apis.FieldError {
 
 // Validate implements apis.Validatable. It checks only what the CRD schema does not.
 func (b *LoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).validateSpec).Also(review(ctx, b))
+	var stored *CommonSpec
+	if baseline, isUpdate := apis.GetBaseline(ctx).(*LoggerBinding); isUpdate {
+		stored = &baseline.Spec.CommonSpec
+	}
+	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).validateSpec).
+		Also(b.Spec.checkImplicitEffect(ctx, stored, false), review(ctx, b))
 }
 
 func (b *LoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
@@ -54,7 +59,12 @@ func (b *LoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
 
 // Validate implements apis.Validatable. It checks only what the CRD schema does not.
 func (b *ClusterLoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).validateSpec).Also(review(ctx, b))
+	var stored *CommonSpec
+	if baseline, isUpdate := apis.GetBaseline(ctx).(*ClusterLoggerBinding); isUpdate {
+		stored = &baseline.Spec.CommonSpec
+	}
+	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).validateSpec).
+		Also(b.Spec.checkImplicitEffect(ctx, stored, true), review(ctx, b))
 }
 
 func (b *ClusterLoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {

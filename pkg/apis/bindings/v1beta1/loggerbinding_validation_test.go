@@ -7,6 +7,7 @@ package v1beta1_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"knative.dev/pkg/apis"
@@ -120,5 +121,50 @@ func TestValidateRejectsInvalidBindings(t *testing.T) {
 				t.Errorf("update: got %v, want only a warning", errs)
 			}
 		})
+	}
+}
+
+// Every pair of specs is tried as an update. What the binding does may change only if the new spec says so.
+func TestNoUpdateChangesAnUnstatedEffect(t *testing.T) {
+	var specs []string
+	for _, effect := range []string{"", "effect: Log, ", "effect: Amend, "} {
+		for _, logger := range []string{
+			"", "payload: None", "payloadOptOutHeader: X-No-Log", "payload: None, payloadOptOutHeader: X-No-Log",
+			"redact: {values: [email]}", "redact: {values: [email]}, metadataAnnotations: [team]",
+		} {
+			specs = append(specs, effect+"logger: {"+logger+"}")
+		}
+	}
+	type binding struct {
+		apis.Validatable
+		amends bool
+	}
+	for kind, parse := range map[string]func(string) binding{
+		"LoggerBinding": func(spec string) binding {
+			b := loggerBinding(spec)
+			return binding{b, b.Spec.Amends(false)}
+		},
+		"ClusterLoggerBinding": func(spec string) binding {
+			b := clusterLoggerBinding(spec)
+			return binding{b, b.Spec.Amends(true)}
+		},
+	} {
+		for _, newSpec := range specs {
+			next, isStated := parse(newSpec), strings.HasPrefix(newSpec, "effect")
+			result := next.Validate(apis.WithinCreate(t.Context()))
+			hasWarning := strings.Contains(result.Filter(apis.WarningLevel).Error(), "effect: Amend")
+			if result.Filter(apis.ErrorLevel) != nil || hasWarning != (next.amends && !isStated) {
+				t.Errorf("create %s {%s}: got %q", kind, newSpec, result.Error())
+			}
+
+			for _, oldSpec := range specs {
+				stored := parse(oldSpec)
+				result := next.Validate(apis.WithinUpdate(t.Context(), stored.Validatable))
+				isRefused := strings.Contains(result.Filter(apis.ErrorLevel).Error(), "set effect: Amend or effect: Log")
+				if want := stored.amends != next.amends && !isStated; isRefused != want || (!want && result != nil) {
+					t.Errorf("update %s {%s} to {%s}: got %q, want a refusal: %t", kind, oldSpec, newSpec, result.Error(), want)
+				}
+			}
+		}
 	}
 }
