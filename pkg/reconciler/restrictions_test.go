@@ -7,7 +7,6 @@ package reconciler_test
 
 import (
 	"context"
-	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,7 +16,6 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	kubeclient "knative.dev/pkg/client/injection/kube/client"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
@@ -102,34 +100,6 @@ func TestRestrictionSwitchesAnInvalidLoggerOff(t *testing.T) {
 			c.assertLoggingDisabled("iris")
 		})
 	}
-}
-
-func TestStatusNamesRevisionsThatCannotRedact(t *testing.T) {
-	c := newClusterWithBoundServices(t, "iris")
-	service := c.services["iris"].DeepCopy()
-	annotations := service.Spec.Template.Annotations
-	annotations[bindings.RecordAnnotationKey] = strings.Replace(annotations[bindings.RecordAnnotationKey],
-		`,"canRedact":true`, "", 1)
-	c.putService(service)
-	c.convergeUntilReady("iris")
-	c.assertCondition(bindingName, v1beta1.AgentCurrent, "True")
-
-	// The binding has rollout: Now, and the model still does not restart.
-	c.put(NewClusterBinding("privacy", withRedact))
-	c.assertConvergeUpdatesNothing()
-	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/CannotRedact", "Revision iris-00003", "send no bodies")
-	c.assertCondition("privacy", v1beta1.AgentCurrent, "False/CannotRedact", "Revision iris-00003")
-	c.assertCondition(bindingName, apis.ConditionReady, "True")
-
-	c.deployNewImage("iris")
-	c.patchService("iris", "spec: {traffic: [{percent: 100}, {revisionName: iris-00003, tag: old}]}")
-	c.convergeUntilReady("iris")
-	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/CannotRedact", "iris-00003", "remove the tag old")
-	c.assertProblems(c.bindingStatus(bindingName).Subjects[0].Problems, "AgentCurrent/CannotRedact")
-
-	c.patchBinding("privacy", withBan)
-	c.converge()
-	c.assertCondition(bindingName, v1beta1.AgentCurrent, "True")
 }
 
 func TestExternalNameCountsAsItsHost(t *testing.T) {

@@ -142,7 +142,8 @@ type SettingsStatus struct {
 	Metadata          []string `json:"metadata,omitempty"`
 	RequestAttributes []string `json:"requestAttributes,omitempty"`
 	// UnknownFields describes the fields that the agent does not know. In hand-written settings, they turn off bodies.
-	// In the settings of a controller, which may be newer than the agent, they change nothing.
+	// In the settings of a controller, which may be newer than the agent, only one under redact does, and Payload is
+	// then agentconfig.PayloadRestricted.
 	UnknownFields []string `json:"unknownFields,omitempty"`
 
 	// Polling is true if the agent polls for dynamic settings.

@@ -107,7 +107,7 @@ func describeModel(s *Snapshot, m *Model, modelLabels labels.Set) ListedModel {
 	if problem := findFunc(m.problems, isAgentMismatch); problem != nil && listed.Logged != LoggedNo {
 		isKnown = false
 		listed.Reason = cmp.Or(listed.Reason, problem.Message)
-		if listed.Logged == LoggedYes && problem.Reason != v1beta1.ReasonCannotRedact {
+		if listed.Logged == LoggedYes {
 			listed.Logged = LoggedUnknown
 		}
 	}

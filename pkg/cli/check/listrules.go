@@ -12,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -119,11 +118,9 @@ func (m *Model) findUnenforced(s *Snapshot, modelLabels labels.Set, logged Logge
 		e.compare("", m.Settings.Restrictions(), "its sidecar has its own settings, and "+readsNoPolicy)
 	}
 
-	hasNamedRevision := len(e.found) > 0
 	for _, problem := range m.problems {
-		isRepeated := problem.Reason == v1beta1.ReasonCannotRedact && hasNamedRevision
 		// A sidecar without the sink's token still follows its settings.
-		if isAgentMismatch(&problem) && problem.Reason != "TokenMissing" && !isRepeated {
+		if isAgentMismatch(&problem) && problem.Reason != "TokenMissing" {
 			e.compare("", agentconfig.Restrictions{}, problem.Message)
 		}
 	}

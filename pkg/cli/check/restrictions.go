@@ -13,7 +13,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settings/loggerspec"
@@ -65,13 +64,6 @@ func (m *Model) findIgnoredBan(settings admin.SettingsStatus) string {
 		}
 	}
 	return ""
-}
-
-// reportsCannotRedact reports whether the controller's status already names the Revisions whose sidecars are too old.
-func (m *Model) reportsCannotRedact() bool {
-	return slices.ContainsFunc(m.problems, func(p v1beta1.ProblemStatus) bool {
-		return p.Reason == v1beta1.ReasonCannotRedact
-	})
 }
 
 // checkScheme advises a URL with which KServe's own agent sends nothing, if the logger's URL restricts bodies.

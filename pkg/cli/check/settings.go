@@ -83,15 +83,12 @@ func (m *managedModel) checkIgnoredFields() (results []Result) {
 		if r.container == queueProxyContainer {
 			remedy = "Set Knative's queue-sidecar-image to the current release of Sidenote's queue-proxy."
 		}
-		if m.Agents[index].Status.Settings.Payload == agentconfig.PayloadRestricted {
-			if !m.reportsCannotRedact() {
-				results = append(results, warningf("the sidecars of Revision %s are too old for redact or a second "+
-					"payloadOptOutHeader, and send no bodies", r.RevisionName).withRemedy("%s", remedy))
-			}
-			continue
+		settings, effect := m.Agents[index].Status.Settings, "ignores the"
+		if settings.Payload == agentconfig.PayloadRestricted {
+			effect = "sends no bodies, because it does not know all of redact; it reports the"
 		}
-		results = append(results, warningf("the sidecar of %s is older than the controller, and ignores the %s",
-			r.RevisionName, strings.Join(m.Agents[index].Status.Settings.UnknownFields, ", and the ")).withRemedy("%s", remedy))
+		results = append(results, warningf("the sidecar of %s is older than the controller, and %s %s",
+			r.RevisionName, effect, strings.Join(settings.UnknownFields, ", and the ")).withRemedy("%s", remedy))
 	}
 	return results
 }

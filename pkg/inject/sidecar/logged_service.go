@@ -86,7 +86,6 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 	return &Agent{
 		ContainerOptions: ContainerOptions{
 			Image:                 cfg.Agent.Image,
-			CanRedact:             true,
 			SettingsRoot:          root.PublicKey,
 			Audience:              tokenAudience(s.Sink),
 			DeadLetterAudience:    tokenAudience(s.DeadLetterSink),

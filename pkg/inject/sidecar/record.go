@@ -36,8 +36,6 @@ type ContainerOptions struct {
 	InQueueProxy bool `json:"inQueueProxy,omitempty"`
 	// Image is the image of the agent container.
 	Image string `json:"image,omitempty"`
-	// CanRedact is false in the record of an agent container from before logger.redact.
-	CanRedact bool `json:"canRedact,omitempty"`
 	// SettingsRoot is the public key with which the agent verifies its dynamic settings.
 	SettingsRoot string `json:"settingsRoot,omitempty"`
 	// Audience is the OIDC audience of the service account token for the sink. Empty means no token.

@@ -132,7 +132,7 @@ func (s *subject) evaluateAmendment(
 ) (status bindingsv1beta1.SubjectStatus, isLogged bool) {
 	s.desiredAgent = s.match.LoggedService.DesiredAgent(ctx, config.FromContext(ctx))
 	var frozen *v1beta1.Problem
-	visit := func(name, remedy string, agent *sidecar.ContainerOptions) {
+	visit := func(name string, agent *sidecar.ContainerOptions) {
 		if !s.desiredAgent.CanRun(agent) {
 			return
 		}
@@ -140,13 +140,10 @@ func (s *subject) evaluateAmendment(
 		if frozen == nil {
 			frozen = sidecar.FindRootMismatch(name, agent, s.desiredAgent)
 		}
-		if b.Logger().Redact != nil || b.Logger().PayloadOptOutHeader != "" {
-			sidecar.ReportCannotRedact(name, remedy, agent, s.desiredAgent, s.problems)
-		}
 	}
-	visit(sidecar.DescribeTemplate(s.service), sidecar.NewRevisionRemedy(s.service), templateAgent(s.service))
+	visit(sidecar.DescribeTemplate(s.service), templateAgent(s.service))
 	for _, revision := range s.olderRevisions {
-		visit("Revision "+revision.RevisionName, revision.ReplacementRemedy(), revision.Agent)
+		visit("Revision "+revision.RevisionName, revision.Agent)
 	}
 
 	result := evaluation{state: bindingsv1beta1.SubjectBound}

@@ -32,8 +32,8 @@ const (
 var printableKey = regexp.MustCompile(`^[\w.-]{0,40}:?`)
 
 // ParseSettings decodes and validates settings in YAML. An unknown field is not an error, but is listed in
-// Settings.UnknownFields. An error names the field and its expected format, and includes no value that could be a
-// secret. Even after an error, the returned settings hold the fields that could be decoded.
+// Settings.UnknownFields, and under redact it turns off bodies. An error names the field and its expected format, and
+// includes no value that could be a secret. Even after an error, the result has the fields that could be decoded.
 func ParseSettings(settingsYAML []byte) (Settings, error) {
 	return Settings{}.Override(settingsYAML)
 }
@@ -50,12 +50,17 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 	settings.Metadata = maps.Clone(s.Metadata)
 	settings.Headers = maps.Clone(s.Headers)
 	settings.Fields = maps.Clone(s.Fields)
-	if err := settings.decode(&document, reflect.ValueOf(&settings).Elem(), nil); err != nil {
-		return settings, err
-	}
-	// A controller that is newer still may have put an unknown kind of rule into redact.
-	if settings.Payload == PayloadRestricted && settings.NeedsRedactingAgent() && !settings.hasUnknownRule() {
+	fields := fieldDecoder{unknownFields: slices.Clone(s.UnknownFields)}
+	err := fields.decode(&document, reflect.ValueOf(&settings).Elem(), nil)
+	settings.UnknownFields = fields.unknownFields
+	switch {
+	case fields.hasUnknownRule && settings.allowsBodies():
+		settings.Payload = PayloadRestricted
+	case err == nil && settings.Payload == PayloadRestricted && settings.hasRestrictedBodies():
 		settings.Payload = PayloadAll
+	}
+	if err != nil {
+		return settings, err
 	}
 
 	// Reject input after the first YAML document, or "{service: chat}, payload: None" would silently lose a field.
@@ -69,12 +74,6 @@ func (s Settings) Override(settingsYAML []byte) (Settings, error) {
 			return settings, errors.New("must be one map with all fields, such as {service: chat, payload: None}")
 		}
 	}
-}
-
-func (s Settings) hasUnknownRule() bool {
-	return slices.ContainsFunc(s.UnknownFields, func(message string) bool {
-		return strings.HasPrefix(message, `unknown field "redact.`)
-	})
 }
 
 // ParseRedact decodes and validates the value of the field redact, given as YAML. An unknown field is an error. Rules
@@ -94,8 +93,15 @@ func ParseRedact(rulesYAML []byte) (Redact, error) {
 	return settings.Redact, nil
 }
 
-// decode stores node in target, which is the field of s at path.
-func (s *Settings) decode(node *yaml.Node, target reflect.Value, path []string) error {
+// fieldDecoder decodes settings, and records the fields that it does not know.
+type fieldDecoder struct {
+	unknownFields []string
+	// hasUnknownRule is true if any of them is under redact, however many there are.
+	hasUnknownRule bool
+}
+
+// decode stores node in target, which is the field of Settings at path.
+func (d *fieldDecoder) decode(node *yaml.Node, target reflect.Value, path []string) error {
 	if node.ShortTag() == "!!null" {
 		return nil
 	}
@@ -130,9 +136,12 @@ func (s *Settings) decode(node *yaml.Node, target reflect.Value, path []string) 
 	for _, key := range slices.Sorted(maps.Keys(children)) {
 		fieldPath := slices.Concat(path, []string{printableKey.FindString(key)})
 		if index, isKnown := fieldIndexes(target.Type())[key]; isKnown {
-			errs = append(errs, s.decode(new(children[key]), target.Field(index), fieldPath))
-		} else if len(s.UnknownFields) < maxUnknownFields {
-			s.UnknownFields = append(s.UnknownFields,
+			errs = append(errs, d.decode(new(children[key]), target.Field(index), fieldPath))
+			continue
+		}
+		d.hasUnknownRule = d.hasUnknownRule || (len(path) > 0 && path[0] == "redact")
+		if len(d.unknownFields) < maxUnknownFields {
+			d.unknownFields = append(d.unknownFields,
 				fmt.Sprintf("unknown field %q (%s)", strings.Join(fieldPath, "."), suggestField(key, target.Type())))
 		}
 	}

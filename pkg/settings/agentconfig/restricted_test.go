@@ -6,8 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig_test
 
 import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
@@ -31,10 +37,47 @@ func TestOlderAgentsGetAnUnknownPayload(t *testing.T) {
 			t.Errorf("got %q, which decodes to %q (%v), want %q and %q", encoded, decoded.Payload, err, test.encoded, test.decoded)
 		}
 	}
+}
 
-	newer, _ := agentconfig.ParseSettings([]byte("{payload: Restricted, redact: {fields: [a], columns: [b]}}"))
-	if newer.Payload == agentconfig.PayloadAll {
-		t.Error("got bodies despite an unknown kind of rule")
+// The list of unknown fields is capped, and is sorted by name, so others can crowd out the rule.
+func TestUnknownRuleOmitsBodies(t *testing.T) {
+	config := agentconfig.Config{SettingsURL: "http://controller/models/iris"}
+	for _, otherCount := range []int{0, 7, 8, 80} {
+		var others strings.Builder
+		for i := range otherCount {
+			fmt.Fprintf(&others, "a%d: 1\n", i)
+		}
+		for fields, want := range map[string]agentconfig.Payload{
+			"payload: Restricted\nredact: {fields: [a], columns: [b]}":      "Restricted",
+			"payload: All\nredact: {columns: [b]}":                          "Restricted",
+			"redact: {fields: [a], columns: [b]}":                           "Restricted",
+			"payload: None\nredact: {columns: [b]}":                         "None",
+			"payload: Restricted\nredact: {fields: [a]}":                    "All",
+			"payload: Restricted\nredact: {fields: [a]}\nredact.columns: 1": "All",
+			"payload: All\ndelivery: {redact: 1}":                           "All",
+		} {
+			store, _ := agentconfig.NewSettingsStore(config, "models/iris")
+			isApplied, _ := store.Update([]byte(others.String() + fields))
+			if got := store.Current().Payload; !isApplied || got != want {
+				t.Errorf("%q after %d unknown fields: got the payload %q, want %q", fields, otherCount, got, want)
+			}
+		}
+	}
+}
+
+// A served sidecar omits bodies if redact has a field that it lacks, and no binding's status would say so. These are
+// the fields of 15bcf525.
+func TestOldestServedSidecarKnowsEveryEncodedRule(t *testing.T) {
+	var settings agentconfig.Settings
+	for _, value := range reflect.ValueOf(&settings.Redact).Elem().Fields() {
+		value.Set(reflect.ValueOf([]string{"a"}))
+	}
+	var encoded struct{ Redact map[string]any }
+	if err := yaml.Unmarshal(settings.Marshal(), &encoded); err != nil {
+		t.Fatal(err)
+	}
+	if got := slices.Sorted(maps.Keys(encoded.Redact)); !slices.Equal(got, []string{"fields", "patterns", "values"}) {
+		t.Errorf("got the fields %q in redact: let AgentCurrent name the sidecars that omit bodies for a new one", got)
 	}
 }
 

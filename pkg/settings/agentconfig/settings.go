@@ -81,8 +81,8 @@ type Settings struct {
 	// Redact lists what is replaced in bodies, and in the attributes that come from them. It has the rules of all sources.
 	Redact Redact `yaml:"redact,omitempty" url:"yes"`
 	// RedactSources repeats those rules by their source, if any source has exceptions. Encoded settings have no
-	// Redact.Keep, because older sidecars omit all bodies if redact has an unknown field, whereas they ignore this one.
-	// Use Restrictions to read both.
+	// Redact.Keep, because a sidecar of 15bcf525 would omit all bodies for that unknown field, whereas it ignores this
+	// one. Use Restrictions to read both.
 	RedactSources RedactSources `yaml:"redactSources,omitempty" url:"no"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to FallbackPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty" url:"yes"`
@@ -159,8 +159,8 @@ const (
 	// PayloadUnconfirmed replaces the PayloadAll of an agent's arguments until its controller has answered. Only
 	// SettingsStore sets it.
 	PayloadUnconfirmed Payload = "Unconfirmed"
-	// PayloadRestricted stands for PayloadAll in encoded settings that have NeedsRedactingAgent. An older agent ignores
-	// the fields that it does not know, but takes this value for PayloadNone, so nothing forbidden leaves its pod.
+	// PayloadRestricted stands for PayloadAll in encoded settings that have rules or several opt-out headers. An agent
+	// that does not know all of these keeps the value and sends no bodies, so nothing forbidden leaves its pod.
 	PayloadRestricted Payload = "Restricted"
 )
 
@@ -201,16 +201,19 @@ func (s Settings) OptOutHeaders() []string {
 	return slices.Concat([]string{s.PayloadOptOutHeader}, s.MoreOptOutHeaders)
 }
 
-// NeedsRedactingAgent reports whether bodies are sent under a restriction that agents without redaction do not know.
-func (s Settings) NeedsRedactingAgent() bool {
-	hasBodies := s.Payload == "" || s.Payload == PayloadAll || s.Payload == PayloadRestricted
-	return hasBodies && (!s.Redact.IsZero() || len(s.MoreOptOutHeaders) > 0)
+func (s Settings) allowsBodies() bool {
+	return s.Payload == "" || s.Payload == PayloadAll || s.Payload == PayloadRestricted
+}
+
+// hasRestrictedBodies reports whether bodies are sent under rules, or with several opt-out headers.
+func (s Settings) hasRestrictedBodies() bool {
+	return s.allowsBodies() && (!s.Redact.IsZero() || len(s.MoreOptOutHeaders) > 0)
 }
 
 // Marshal encodes the settings as YAML.
 func (s Settings) Marshal() []byte {
 	s.setRedact(s.Restrictions().Redact)
-	if s.NeedsRedactingAgent() {
+	if s.hasRestrictedBodies() {
 		s.Payload = PayloadRestricted
 	}
 	settingsYAML, _ := yaml.Marshal(s) // Cannot fail: all fields have plain data types.

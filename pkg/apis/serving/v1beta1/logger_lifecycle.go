@@ -48,10 +48,6 @@ const ReasonNoSink = "NoSink"
 // ReasonBehind is the condition reason for a sidecar that works, but differs from a newly injected one.
 const ReasonBehind = "Behind"
 
-// ReasonCannotRedact is the condition reason for a sidecar that omits all bodies, because it is too old for a
-// restriction.
-const ReasonCannotRedact = "CannotRedact"
-
 // SinkLoopError explains that a sink points to the logged service itself. sink starts the message, as in "the sink".
 func SinkLoopError(sink string) error {
 	return fixable.Errorf("%s is this service itself, which would cause an infinite loop", sink).

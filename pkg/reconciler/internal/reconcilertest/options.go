@@ -62,7 +62,7 @@ securityContext:
 // default port. It does not call sidecar.Inject, whose result it is compared with.
 func WithAgent(args ...string) ServiceOption {
 	return func(service *servingv1.Service) {
-		addRecord(service, &sidecar.ContainerOptions{Image: AgentImage, CanRedact: true})
+		addRecord(service, &sidecar.ContainerOptions{Image: AgentImage})
 
 		agent := fixture.FromYAML[corev1.Container](agentContainer)
 		agent.Args = append([]string{"--injected=true", "--listen="}, args...)
