@@ -20,6 +20,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/webhook"
 )
 
+const onlyIris = "spec: {subject: {selector: {matchLabels: {app: iris}}}}"
+
 func TestWebhookWarnsOfTakeover(t *testing.T) {
 	const (
 		sameSink  = "spec: {logger: {url: http://sink.example}}"
@@ -46,7 +48,7 @@ func TestWebhookWarnsOfTakeover(t *testing.T) {
 
 func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
 	c := newFakeCluster(t)
-	c.put(NewLoggerBinding(bindingName, withRedact, "spec: {subject: {selector: {matchLabels: {app: iris}}}}"))
+	c.put(NewLoggerBinding(bindingName, withRedact, onlyIris))
 	c.put(NewLoggerBinding("tags", amends, withSite))
 	const replaced = "the logger of LoggerBinding payloads will no longer apply to models/iris, " +
 		"because this binding takes precedence; to only add restrictions or attributes, set effect: Amend"
@@ -55,9 +57,9 @@ func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
 		"a cost centre that amends": {NewClusterBinding("billing", withCostCenter, amends), ""},
 		"only a restriction":        {NewClusterBinding("privacy", withBan), ""},
 		"a team's higher rank":      {NewLoggerBinding("a"), replaced},
-		"a team's lower rank":       {NewLoggerBinding("z"), ""},
+		"a team's lower rank":       {NewLoggerBinding("z", onlyIris), ""},
 		"a team's amendment":        {NewLoggerBinding("a", amends, withBan), ""},
-		"its own change":            {NewLoggerBinding(bindingName, withSink), ""},
+		"its own change":            {NewLoggerBinding(bindingName, withSink, onlyIris), ""},
 		"becomes an amendment":      {NewLoggerBinding(bindingName, amends), ""},
 		"an audit's restrictions":   {NewClusterBinding("audit", withSink), "redact in LoggerBinding payloads will be ignored for models/iris,"},
 		"an audit's attributes":     {NewClusterBinding("audit", withSink), "the attributes in LoggerBinding tags will be ignored"},
@@ -80,7 +82,7 @@ func TestWebhookWarnsOfWhatATeamLoses(t *testing.T) {
 func TestWebhookNamesTheServicesThatABindingStartsToLog(t *testing.T) {
 	const optOut = "spec: {logger: {payloadOptOutHeader: X-No-Log}}"
 	c := newFakeCluster(t)
-	c.put(NewLoggerBinding(bindingName, "spec: {subject: {selector: {matchLabels: {app: iris}}}}"))
+	c.put(NewLoggerBinding(bindingName, onlyIris))
 	c.put(NewClusterBinding("privacy", withBan, optOut))
 	const starts = "will start to log models/noisy, which no binding logs now"
 	assertWarnings(t, c.withTakeoverReview(), map[string]warningTest{
@@ -88,7 +90,7 @@ func TestWebhookNamesTheServicesThatABindingStartsToLog(t *testing.T) {
 		"a lifted ban that amends": {NewClusterBinding("privacy", optOut, amends), ""},
 		"a new binding":            {NewLoggerBinding("z"), starts},
 		"a wider selector":         {NewLoggerBinding(bindingName), starts},
-		"the same services":        {NewLoggerBinding("z", "spec: {subject: {selector: {matchLabels: {app: iris}}}}"), ""},
+		"the same services":        {NewLoggerBinding("z", onlyIris), ""},
 	})
 
 	c.setOptInLabel(testNamespace, "false")

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"testing"
@@ -96,8 +97,12 @@ func testUpgradeOfRevisions(t *testing.T, program string, inQueueProxy bool) {
 	}
 	c.converge()
 	c.assertEqual("Revisions", c.revisionCounts, stored.RevisionCounts)
-	c.assertCondition(bindingName, apis.ConditionReady, "True")
-	c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
+	lacksKey, wantReady := sidecar.LacksKey(&c.services["iris"].Spec.Template), "True"
+	if lacksKey {
+		wantReady = "False"
+	}
+	c.assertCondition(bindingName, apis.ConditionReady, wantReady)
+	c.assertCondition(isvcName, v1beta1.LoggerReady, wantReady)
 
 	// After an upgrade of queue-proxy, today's agent gets the old arguments.
 	for name, pod := range stored.Pods {
@@ -109,7 +114,7 @@ func testUpgradeOfRevisions(t *testing.T, program string, inQueueProxy bool) {
 		}, pod.Initial)
 	}
 
-	// The old sidecars keep their settings, and follow a change.
+	// The old sidecars keep their settings, and follow a change. Those without a key stop logging.
 	c.assertOldSidecars(program, stored.Pods)
 	c.patchService("pinned", Annotations("team: changed"))
 	c.converge()
@@ -125,15 +130,18 @@ func testUpgradeOfRevisions(t *testing.T, program string, inQueueProxy bool) {
 	c.assertOldSidecars(program, stored.Pods)
 	c.assertEqual("Revisions", c.revisionCounts, stored.RevisionCounts)
 
-	// Only rollout: Always replaces a sidecar's container. The traffic of iris names an older Revision.
+	// Only rollout: Always replaces a sidecar's container, or gives it a key. The traffic of iris names an older Revision.
 	c.patchBinding(bindingName, rolloutAlways)
-	if inQueueProxy {
+	if inQueueProxy && !lacksKey {
 		c.assertConvergeUpdatesNothing()
 		return
 	}
 	model := c.services["pinned"].Spec.Template.Spec.Containers[0].Image
 	c.assertConvergeUpdates("pinned")
-	c.assertImages("pinned", model, c.config.Agent.Image)
+	c.assertEqual("lack of a key", sidecar.LacksKey(&c.services["pinned"].Spec.Template), false)
+	if !inQueueProxy {
+		c.assertImages("pinned", model, c.config.Agent.Image)
+	}
 }
 
 // runEarlier runs a test of an earlier commit, which gets and returns JSON.
@@ -167,12 +175,26 @@ func (c *fakeCluster) assertOldSidecars(program string, pods map[string]*storedP
 	c.t.Helper()
 	for name, pod := range pods {
 		var status int
-		status, pod.Answer = c.settingsServer.Answer(c.ctx, agentconfig.Poll{Service: pod.Poll.Service, Nonce: pod.Poll.Nonce})
+		poll := agentconfig.Poll{Service: pod.Poll.Service, Nonce: pod.Poll.Nonce}
+		status, pod.Answer = c.settingsServer.Respond(c.ctx, poll, c.pollKey(pod))
 		c.assertEqual("status of the poll of "+name, status, http.StatusOK)
 	}
 	var restarted map[string]*storedPod
 	c.runEarlier(program, pods, &restarted, "-test.run=^TestEarlierPods$")
 	for name, pod := range pods {
-		c.assertEqual("settings of "+name, restarted[name].Polled, pod.Polled)
+		if c.pollKey(pod) == "" {
+			c.assertEqual("off in "+name, restarted[name].Polled.Off, true)
+		} else {
+			c.assertEqual("settings of "+name, restarted[name].Polled, pod.Polled)
+		}
 	}
+}
+
+// pollKey returns the key in a pod's arguments, or "".
+func (c *fakeCluster) pollKey(pod *storedPod) string {
+	config, _ := agentconfig.Parse(pod.Args)
+	settingsURL, err := url.Parse(config.SettingsURL)
+	c.must(err)
+	key, _ := settingsURL.User.Password()
+	return key
 }

@@ -181,6 +181,9 @@ func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 	if err := signed.Verify(p.root, poll); err != nil {
 		return fetchResult{err: fmt.Errorf("%w: %w", errRejected, err)}
 	}
+	if signed.ETag == agentconfig.KeylessETag && request.URL.User != nil {
+		return fetchResult{err: fmt.Errorf("%w: the controller got no key: let proxies pass Authorization", errRejected)}
+	}
 	p.etag = signed.ETag
 	return fetchResult{settingsYAML: settingsYAML, modified: true}
 }

@@ -104,6 +104,8 @@ type route struct {
 	config agentconfig.Config
 	// hasForeignAgent is true if the Revision's agent belongs to another service. container is then empty.
 	hasForeignAgent bool
+	// lacksKey is true if the agent is too old to have a key, so that its logging is off. container is then empty.
+	lacksKey bool
 }
 
 // newManagedModel completes a model with the Revisions and pods of its Knative Service, which may be nil.
@@ -133,6 +135,9 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 		r.config, _ = agentconfig.Parse(args) // The agent reports invalid arguments itself.
 		if r.config.BelongsToAnotherService(s.Namespace + "/" + service.Name) {
 			r.container, r.config, r.hasForeignAgent = "", agentconfig.Default(), true
+		}
+		if r.config.SettingsRoot != "" && agentconfig.LacksKey(r.config.SettingsURL) {
+			r.container, r.lacksKey = "", true
 		}
 		if r.container != "" || hasKServeLogger(r.revision) {
 			m.deploysAgent = true

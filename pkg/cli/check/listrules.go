@@ -140,18 +140,15 @@ func (m *managedModel) checkRoute(e *enforcement, r route) {
 	if hasKServeLogger(r.revision) {
 		m.kserveLogger.checkURL(e, name, r.revision.Annotations[kserveURLKey])
 	}
-	if r.container == "" {
-		return
-	}
 
 	initial := r.config.SettingsFor(nil)
 	switch {
 	case initial.Off:
-	case !r.config.HasController():
-		e.compare(name, initial.Restrictions(), "the sidecar of "+name+" has its own settings, and "+readsNoPolicy)
-	case m.lacksKey(r.config):
+	case r.lacksKey:
 		e.compare(name, initial.Restrictions(), "the sidecar of "+name+" is too old to wait for its settings: "+
-			"a new pod sends bodies until the controller answers, and waiting events leave unchanged")
+			"a new pod logs until the controller answers")
+	case r.container != "" && !r.config.HasController():
+		e.compare(name, initial.Restrictions(), "the sidecar of "+name+" has its own settings, and "+readsNoPolicy)
 	}
 }
 

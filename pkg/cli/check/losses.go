@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
 // lossWindow is how long after the latest loss events still count as being lost.
@@ -38,18 +37,7 @@ func countLosses(m *Model) losses {
 }
 
 func isLosing(status *admin.Status) bool {
-	switch lost := status.Events.Lost; {
-	case status.Shedding:
-		return true
-	case !status.LastLoss.IsZero():
-		return status.Time.Sub(status.LastLoss) < lossWindow
-	default:
-		// An upgrade replaces no sidecar. If one does not date its losses, they last as long as their cause.
-		failedAt := status.Sink.LastError.Time
-		hasJustFailed := !failedAt.IsZero() && status.Time.Sub(failedAt) < lossWindow
-		return (hasJustFailed && lost[event.LostRejected]+lost[event.LostRetries]+lost[event.LostSize] > 0) ||
-			(isBufferFull(status) && lost[event.LostMemory] > 0)
-	}
+	return status.Shedding || (!status.LastLoss.IsZero() && status.Time.Sub(status.LastLoss) < lossWindow)
 }
 
 // String returns a phrase such as "516 lost (shed)", or "" if no event was lost.

@@ -130,6 +130,9 @@ func (m *managedModel) checkTraffic(s *Snapshot) (results []Result) {
 			result = failuref("%s goes to a Revision whose sidecar belongs to another service, and logs nothing: %s",
 				r.Source(), r.RevisionName)
 			result.Remedy = sentence(r.Remedy())
+		case r.lacksKey:
+			result = failuref("%s goes to a Revision whose sidecar is too old to have a key, and logs nothing: %s",
+				r.Source(), r.RevisionName).withRemedy("%s", m.newRevisionRemedy(r, "gets the current sidecar"))
 		case r.IsPinned || r.Percent == 0:
 			result.Remedy = sentence(r.Remedy())
 			if templateContainer == "" && m.agentDelay != "" {

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package check
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -22,8 +21,7 @@ import (
 
 // checkSettings reports the settings that the agent follows, and why they may differ from the logger.
 func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
-	results := slices.Concat([]Result{m.checkFollowed(s)}, m.checkIgnoredFields(), m.checkArgumentBans(s),
-		m.checkKeys(s))
+	results := append([]Result{m.checkFollowed(s)}, m.checkIgnoredFields()...)
 	for _, problem := range m.problems {
 		result := problemResult(Warning, &problem)
 		switch {
@@ -38,32 +36,6 @@ func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	}
 	if slices.ContainsFunc(m.truncated, func(t apis.ConditionType) bool { return t != v1beta1.SinkResolved }) {
 		results = append(results, m.explainTruncated())
-	}
-	return results
-}
-
-// checkArgumentBans warns of each Revision whose arguments allow bodies that are now forbidden, if its sidecar is
-// from before keys. Such a sidecar logs by its arguments until a controller answers.
-func (m *managedModel) checkArgumentBans(s *Snapshot) (results []Result) {
-	// A running sidecar also shows the ban of a binding that the user cannot read.
-	isBanReported := slices.ContainsFunc(m.reportedSettings(), func(reported admin.SettingsStatus) bool {
-		return reported.Source == admin.SourceDynamic && reported.Payload == agentconfig.PayloadNone
-	})
-	for _, r := range m.routes {
-		initial := r.config.SettingsFor(nil)
-		if initial.Off || initial.Payload == agentconfig.PayloadNone || !m.lacksKey(r.config) {
-			continue
-		}
-		ban := m.findIgnoredBan(admin.SettingsStatus{
-			Mode: initial.Mode, AllowsOptOut: initial.PayloadOptOutHeader != "", Redacts: !initial.Redact.IsZero(),
-		})
-		if ban == "" && !isBanReported {
-			continue
-		}
-
-		result := warningf("while no controller answers, a new pod of %s sends bodies despite %s",
-			r.RevisionName, cmp.Or(ban, "payload: None"))
-		results = append(results, result.withRemedy("%s", m.newRevisionRemedy(r, "has the setting")))
 	}
 	return results
 }

@@ -80,7 +80,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 	settingsHost := network.GetServiceHostname(s.SettingsService, system.Namespace())
 	root := settingsroot.FromContext(ctx)
 	if key := root.PollKey(s.Namespace); key != "" {
-		// As a password, the key is also sent by older agents, and Go's HTTP client keeps it out of their errors.
+		// Go's HTTP client sends a password, and keeps it out of its errors.
 		settingsHost = "sidecar:" + key + "@" + settingsHost
 	}
 	return &Agent{

@@ -36,6 +36,8 @@ type ContainerOptions struct {
 	InQueueProxy bool `json:"inQueueProxy,omitempty"`
 	// Image is the image of the agent container.
 	Image string `json:"image,omitempty"`
+	// LacksKey is true if the agent polls without a key. GetInjectionRecord reads it from the agent's arguments.
+	LacksKey bool `json:"-"`
 	// SettingsRoot is the public key with which the agent verifies its dynamic settings.
 	SettingsRoot string `json:"settingsRoot,omitempty"`
 	// Audience is the OIDC audience of the service account token for the sink. Empty means no token.
@@ -73,6 +75,7 @@ func GetInjectionRecord(template *Template) *InjectionRecord {
 	if !agentPresent {
 		return nil
 	}
+	record.Agent.LacksKey = LacksKey(template)
 	return record
 }
 

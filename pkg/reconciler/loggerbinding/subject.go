@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package loggerbinding
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -154,13 +155,21 @@ func (s *subject) evaluateTemplate(ctx context.Context, rollout bindingsv1beta1.
 
 	// Take the user's template from the injection record, because the informer cache drops the spec of a template that
 	// has the sidecar.
-	if mismatch := sidecar.FindMismatch("the template", record.Agent, s.desiredAgent); mismatch != nil {
+	mismatch := sidecar.FindMismatch(sidecar.DescribeTemplate(s.service), record.Agent, s.desiredAgent)
+	hasSameOptions := record.Agent.SameUserOptions(&s.desiredAgent.ContainerOptions)
+	upgrades := rollout == bindingsv1beta1.RolloutAlways
+	switch {
+	case mismatch != nil && mismatch.Reason == v1beta1.ReasonKeyMissing && hasSameOptions && !upgrades:
+		// An upgrade of Sidenote causes this, and must not restart the models of a binding with rollout: Now.
+		return notBound(mismatch.Reason, fixable.Error{
+			Message: mismatch.Err.Message,
+			Remedy:  cmp.Or(selection.KServeRemedy(s.service), "create a new Revision, or set rollout: Always in the binding"),
+		})
+	case mismatch != nil:
 		return s.evaluateMismatch(ctx, &record.Template, mismatch)
-	}
-	if !record.Agent.SameUserOptions(&s.desiredAgent.ContainerOptions) {
+	case !hasSameOptions:
 		return s.evaluateInjection(ctx, &record.Template, isNew)
-	}
-	if rollout == bindingsv1beta1.RolloutAlways {
+	case upgrades:
 		return s.evaluateUpgrade(ctx, record)
 	}
 	return s.evaluateServing()

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	bindingsv1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
 
@@ -17,12 +18,13 @@ import (
 func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 	service := s.service
 	agent := templateAgent(service)
-	hasUnloggedOlder := slices.ContainsFunc(s.olderRevisions, func(r revisioncache.Revision) bool {
-		return !s.desiredAgent.CanRun(r.Agent)
-	})
+	logs := func(agent *sidecar.ContainerOptions) bool {
+		return s.desiredAgent.CanRun(agent) && !s.desiredAgent.IsUnserved(agent)
+	}
+	hasUnloggedOlder := slices.ContainsFunc(s.olderRevisions, func(r revisioncache.Revision) bool { return !logs(r.Agent) })
 	servesOnlyOlder := len(s.olderRevisions) > 0 && len(s.olderRevisions) == len(revisioncache.Routes(service))
-	isLogged := !hasUnloggedOlder && (servesOnlyOlder || s.desiredAgent.CanRun(agent))
-	isDeployingAgent := s.desiredAgent.CanRun(agent) && !service.IsReady() && !service.IsFailed()
+	isLogged := !hasUnloggedOlder && (servesOnlyOlder || logs(agent))
+	isDeployingAgent := logs(agent) && !service.IsReady() && !service.IsFailed()
 	hasServed := service.Status.LatestReadyRevisionName != ""
 
 	switch {
@@ -30,8 +32,10 @@ func (s *subject) unloggedReason(state bindingsv1beta1.SubjectState) string {
 		return "sink_refused"
 	case isLogged, isDeployingAgent, !hasServed, s.match.IsOwnSink(service):
 		return ""
-	case s.desiredAgent.CanRun(agent):
+	case logs(agent):
 		return "older_revision"
+	case s.desiredAgent.IsUnserved(agent):
+		return "waiting"
 	case agent != nil:
 		return "queue_proxy"
 	case state == bindingsv1beta1.SubjectNotBound:

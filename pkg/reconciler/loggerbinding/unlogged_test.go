@@ -7,6 +7,7 @@ package loggerbinding
 
 import (
 	"context"
+	"crypto/ed25519"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -28,6 +29,7 @@ import (
 	sidenoteclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client"
 	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1beta1/clusterloggerbinding"
 	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1beta1/loggerbinding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
@@ -72,10 +74,13 @@ func TestUnloggedServicesGauge(t *testing.T) {
 		want    string
 		// wantOverruled is the series of the other gauge.
 		wantOverruled string
+		// hasKeys is true if new sidecars get a key, which those of the objects lack.
+		hasKeys bool
 	}{
 		"bound":                      {objects: objects{boundIris}},
 		"restored without a sidecar": {objects: objects{iris(), other}, want: "waiting=2"},
 		"quota is too small":         {objects: objects{iris(), memoryQuota("1Mi")}, want: "obstacle=1"},
+		"sidecar without a key":      {objects: objects{boundIris}, hasKeys: true, want: "waiting=1"},
 		"queue-proxy was replaced": {
 			objects: objects{iris(withAgent, inQueueProxy, WithReadyRevision(2))},
 			want:    "queue_proxy=1",
@@ -123,6 +128,10 @@ func TestUnloggedServicesGauge(t *testing.T) {
 			informer := cache.NewSharedInformer(nil, new(bindingsv1beta1.LoggerBinding), 0)
 			store := informer.GetStore()
 			row := &TableRow{Objects: append(objects{namespace, broker, b}, test.objects...)}
+			if test.hasKeys {
+				root := settingsroot.Root{PrivateKey: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}
+				row.Ctx = settingsroot.ToContext(NewContext(AgentImage), root)
+			}
 			impl, _, _ := MakeFactory(func(ctx context.Context, listers Listers) controller.Reconciler {
 				r := newTestReconciler(ctx, listers)
 				impl := loggerbindingreconciler.NewReconciler(ctx, logging.FromContext(ctx), sidenoteclient.Get(ctx),

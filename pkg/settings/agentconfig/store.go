@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -76,11 +75,9 @@ func (c Config) BelongsToAnotherService(service string) bool {
 	return name == "" || !strings.HasSuffix(settingsURL, "/"+service)
 }
 
-// PollsWithoutKey reports whether an agent with these arguments asks a controller for the settings of service, and has no
-// key to show.
-func (c Config) PollsWithoutKey(service string) bool {
-	settingsURL, err := url.Parse(c.SettingsURL)
-	return err == nil && settingsURL.User == nil && c.HasController() && !c.BelongsToAnotherService(service)
+// LacksKey reports whether settingsURL names a controller, and has no key. The controller then says that logging is off.
+func LacksKey(settingsURL string) bool {
+	return strings.HasPrefix(settingsURL, "http://") && !strings.Contains(settingsURL, "@")
 }
 
 // URL returns the URL to poll for dynamic settings, or "" if polling is disabled.

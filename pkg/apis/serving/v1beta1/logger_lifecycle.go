@@ -48,6 +48,9 @@ const ReasonNoSink = "NoSink"
 // ReasonBehind is the condition reason for a sidecar that works, but differs from a newly injected one.
 const ReasonBehind = "Behind"
 
+// ReasonKeyMissing is the condition reason for a sidecar that is too old to have a key, and therefore logs nothing.
+const ReasonKeyMissing = "KeyMissing"
+
 // SinkLoopError explains that a sink points to the logged service itself. sink starts the message, as in "the sink".
 func SinkLoopError(sink string) error {
 	return fixable.Errorf("%s is this service itself, which would cause an infinite loop", sink).

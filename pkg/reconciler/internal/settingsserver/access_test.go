@@ -8,6 +8,8 @@ package settingsserver
 import (
 	"context"
 	"crypto/ed25519"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"testing"
@@ -38,9 +40,8 @@ func TestPollShowsThePasswordOfItsURL(t *testing.T) {
 		ConfigStore:   fixedRoot(root),
 		ServiceLister: servingv1listers.NewServiceLister(services),
 		Builder:       &Builder{TrustBundles: new(TrustBundles)},
-		Revisions:     func(context.Context, *servingv1.Service) ([]servingv1.Revision, error) { return nil, nil },
 		SettingsFunc: func(context.Context, *Builder, *servingv1.Service, v1beta1.Problems) (*agentconfig.Settings, error) {
-			return new(agentconfig.Settings), nil
+			return &agentconfig.Settings{Service: "iris"}, nil
 		},
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -49,18 +50,27 @@ func TestPollShowsThePasswordOfItsURL(t *testing.T) {
 	}
 	go func() { _ = server.serve(t.Context(), listener) }()
 
-	for userInfo, want := range map[string]int{
-		"sidecar:" + root.PollKey("models") + "@": http.StatusOK,
-		"sidecar:" + root.PollKey("other") + "@":  http.StatusUnauthorized,
-		"":                                        http.StatusUnauthorized,
+	const off = `200 "\"off\": true\n"`
+	for address, want := range map[string]string{
+		"sidecar:" + root.PollKey("models") + "@%s/models/iris":   `200 "older: {}\nservice: iris\n"`,
+		"sidecar:" + root.PollKey("models") + "@%s/models/absent": `404 ""`,
+		"sidecar:" + root.PollKey("other") + "@%s/models/iris":    `401 ""`,
+		"sidecar:" + root.PollKey("other") + "@%s/models/absent":  `401 ""`,
+		"%s/models/iris":   off,
+		"%s/models/absent": off,
+		"%s/absent/absent": off,
 	} {
-		response, err := http.Get("http://" + userInfo + listener.Addr().String() + "/models/iris")
+		response, err := http.Get("http://" + fmt.Sprintf(address, listener.Addr()))
 		if err != nil {
 			t.Fatal(err)
 		}
+		body, err := io.ReadAll(response.Body)
 		response.Body.Close()
-		if response.StatusCode != want {
-			t.Errorf("user %q: got status %d, want %d", userInfo, response.StatusCode, want)
+		if got := fmt.Sprintf("%d %q", response.StatusCode, body); err != nil || got != want {
+			t.Errorf("%s: got %s (%v), want %s", address, got, err, want)
+		}
+		if etag := response.Header.Get("ETag"); (etag == agentconfig.KeylessETag) != (want == off) {
+			t.Errorf("%s: got the ETag %s", address, etag)
 		}
 	}
 }

@@ -7,6 +7,8 @@ package settingsserver
 
 import (
 	"context"
+	"crypto/ed25519"
+	"encoding/base64"
 	"io"
 	"net"
 	"strings"
@@ -17,6 +19,7 @@ import (
 	"knative.dev/pkg/logging"
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
@@ -35,6 +38,11 @@ func (l slowLister) Services(namespace string) servingv1listers.ServiceNamespace
 
 func TestOneClientCannotBlockOthers(t *testing.T) {
 	const clientAddress = "127.0.0.2"
+	root := settingsroot.Root{PrivateKey: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}
+	pollIn := func(namespace string) string {
+		credentials := base64.StdEncoding.EncodeToString([]byte("sidecar:" + root.PollKey(namespace)))
+		return "GET /" + namespace + "/iris HTTP/1.1\r\nHost: settings\r\nAuthorization: Basic " + credentials + "\r\n\r\n"
+	}
 	tests := []struct {
 		name         string
 		sent         string
@@ -43,7 +51,7 @@ func TestOneClientCannotBlockOthers(t *testing.T) {
 		{"idle", "", "127.0.0.3"},
 		{"idle at the agent's address", "", clientAddress},
 		{"slow at the agent's address", "GET /models/iris HTTP/1.1\r\nHo", clientAddress},
-		{"flood", "GET /slow/iris HTTP/1.1\r\nHost: settings\r\n\r\n", "127.0.0.3"},
+		{"flood", pollIn("slow"), "127.0.0.3"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -55,7 +63,7 @@ func TestOneClientCannotBlockOthers(t *testing.T) {
 				ServiceLister: servingv1listers.NewServiceLister(cache.NewIndexer(cache.MetaNamespaceKeyFunc, nil)),
 				release:       make(chan struct{}),
 			}
-			server := &Server{ServiceLister: lister}
+			server := &Server{ConfigStore: fixedRoot(root), ServiceLister: lister}
 
 			ctx, cancel := context.WithCancel(logging.WithLogger(t.Context(), zap.NewNop().Sugar()))
 			result := make(chan error, 1)
@@ -70,8 +78,7 @@ func TestOneClientCannotBlockOthers(t *testing.T) {
 
 			address := listener.Addr().String()
 			agenttest.HoldConnections(t, clientAddress, address, maxConnections+100, test.sent)
-			poll := "GET /models/iris HTTP/1.1\r\nHost: settings\r\n\r\n"
-			response, err := io.ReadAll(agenttest.HoldConnections(t, test.agentAddress, address, 1, poll)[0])
+			response, err := io.ReadAll(agenttest.HoldConnections(t, test.agentAddress, address, 1, pollIn("models"))[0])
 
 			// Only the lookup responds with 404.
 			if !strings.HasPrefix(string(response), "HTTP/1.1 404") {
