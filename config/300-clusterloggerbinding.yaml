@@ -80,7 +80,8 @@ spec:
                   payload: None, payloadOptOutHeader, redact, metadata and metadataAnnotations.
                   Without effect, a ClusterLoggerBinding amends if its logger has
                   payload: None or redact and no field but restrictions, and every
-                  other binding logs.'
+                  other binding logs. An update that changes the effect must set this
+                  field.'
                 enum:
                 - Log
                 - Amend
