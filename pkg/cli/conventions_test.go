@@ -76,3 +76,17 @@ func TestJSONKeysAreTheFieldNamesInSnakeCase(t *testing.T) {
 		t.Errorf("got %d keys, want at least 80", keys)
 	}
 }
+
+func TestHelpShowsSwitchesWithoutValues(t *testing.T) {
+	for _, command := range NewCommand("devel", io.Discard, io.Discard).Commands() {
+		var help strings.Builder
+		root := NewCommand("devel", &help, io.Discard)
+		root.SetArgs([]string{command.Name(), "--help"})
+		if err := root.Execute(); err != nil {
+			t.Fatal(err)
+		}
+		if got := help.String(); !strings.Contains(got, "-h, --help  ") || strings.Contains(got, "true|false]") {
+			t.Errorf("%s: got the help\n%s\nwant switches without [=true|false]", command.Name(), got)
+		}
+	}
+}
