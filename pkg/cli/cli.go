@@ -37,16 +37,7 @@ traffic, which needs no cluster and no model, run:
 		tablecmd.InGroup(tablecmd.GroupMaintain, check.NewCommand()),
 		tablecmd.InGroup(tablecmd.GroupMaintain, check.NewListCommand()),
 	)
-	hideSwitchValues(root)
 	return root
-}
-
-// hideSwitchValues blanks the "[=true|false]" that pflag prints after each boolean flag. The columns stay aligned.
-func hideSwitchValues(root *cobra.Command) {
-	const values = "[=true|false]"
-	cobra.AddTemplateFunc("hideSwitchValues", strings.NewReplacer(values, strings.Repeat(" ", len(values))).Replace)
-	const trim = "| trimTrailingWhitespaces"
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), trim, "| hideSwitchValues "+trim))
 }
 
 // SetArgs gives the root command a whole command line. If the program is installed as kubectl-sidenote or kn-sidenote,

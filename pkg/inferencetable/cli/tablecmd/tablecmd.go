@@ -104,6 +104,7 @@ func InGroup(groupID string, command *cobra.Command) *cobra.Command {
 func wrapHelp(root *cobra.Command, width int) {
 	wrappedFlags := fmt.Sprintf(".FlagUsagesWrapped %d", width)
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", wrappedFlags))
+	hideSwitchValues(root)
 
 	printHelp := root.HelpFunc()
 	root.SetHelpFunc(func(command *cobra.Command, args []string) {
@@ -112,4 +113,12 @@ func wrapHelp(root *cobra.Command, width int) {
 		command.Long = string(printer.Text(new(comment.Parser).Parse(command.Long)))
 		printHelp(command, args)
 	})
+}
+
+// hideSwitchValues blanks the "[=true|false]" that pflag prints after each boolean flag. The columns stay aligned.
+func hideSwitchValues(root *cobra.Command) {
+	const values = "[=true|false]"
+	cobra.AddTemplateFunc("hideSwitchValues", strings.NewReplacer(values, strings.Repeat(" ", len(values))).Replace)
+	const trim = "| trimTrailingWhitespaces"
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), trim, "| hideSwitchValues "+trim))
 }
