@@ -91,11 +91,16 @@ faults: ## Inject faults into the sidecar's clients, model, sink and disk, and i
 	$(call go-test,test/faults) -tags=faults -count=1 -parallel=6 -timeout=20m
 
 # The tests compile the earlier commits with the flags above, so their dependencies come from the build cache.
+# Only a test that fails shows its output, so the loop names each commit's toolchain, and warns of a missing one.
 .PHONY: upgrade
 upgrade: export GOGC := 400
-upgrade: ## Store data with the commits of test/upgrade/commits.txt, and open it with this checkout. Needs Git.
-	$(call go-test,.) -tags=upgrade -count=1 -timeout=20m -run='^TestUpgrade' ./test/upgrade ./pkg/reconciler
-	$(call go-test,cmd/sidenote-table) -tags=upgrade -count=1 -timeout=30m -run='^TestUpgrade' ./internal/icebergbucket
+upgrade: upgrade-flags := -tags=upgrade -count=1 -timeout=1h -run='^TestUpgrade' $(if $(filter 1,$(FULL)),,-short)
+upgrade: ## Open what the newest commit of test/upgrade/commits.txt stores, and the fixtures. FULL=1 builds all. Needs Git.
+	@for commit in $$(grep -o '^[0-9a-f]\{40\}' test/upgrade/commits.txt $(if $(filter 1,$(FULL)),,| tail -n 1)); do \
+	  echo "$$commit: GOTOOLCHAIN=$$(./hack/toolchain.sh $$commit)"; \
+	done
+	$(call go-test,.) $(upgrade-flags) ./test/upgrade ./pkg/reconciler
+	$(call go-test,cmd/sidenote-table) $(upgrade-flags) ./internal/icebergbucket
 
 .PHONY: chart
 chart: ## Check that the Helm charts render the objects of config.

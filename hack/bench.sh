@@ -14,6 +14,7 @@ usage() {
 Usage: make bench SUITE=NAME [BASELINE=REF]
 
 With BASELINE, the suites agent, pod, table and bucket also build that Git commit, and the two builds take turns.
+agent and pod build it with the toolchain of its go.mod.
 
 The sidecar:
   agent    Throughput, long connections, overload, CPU, latency and memory.
@@ -59,10 +60,11 @@ agent | pod)
     tree=$(mktemp -d)
     trap 'rm -rf "$tree"' EXIT
     git archive "$BASELINE" | tar -x -C "$tree"
-    go -C "$tree" build -o agent ./cmd/agent
+    toolchain=$(./hack/toolchain.sh "$BASELINE")
+    GOTOOLCHAIN=$toolchain go -C "$tree" build -o agent ./cmd/agent
     flags+=(-baseline-agent="$tree/agent")
     if [[ $1 == pod ]]; then
-      go -C "$tree" build -o sidenote ./cmd/sidenote
+      GOTOOLCHAIN=$toolchain go -C "$tree" build -o sidenote ./cmd/sidenote
       flags+=(-baseline-cli="$tree/sidenote")
     fi
   fi

@@ -16,13 +16,13 @@ jobs:
       fail-fast: false
       matrix:
         # test/integration/ci checks that no stage is missing.
-        stage: [static, test, race-agent, upgrade, test-full, race, cloud, chart, faults, table,
-          control-plane, cluster, features, kserve-page]
+        stage: [static, test, race-agent, upgrade, test-full, upgrade-full, race, cloud, chart, faults,
+          table, control-plane, cluster, features, kserve-page]
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
         persist-credentials: false
-        fetch-depth: 0 # The stage upgrade builds earlier commits.
+        fetch-depth: 0 # The upgrade stages build earlier commits.
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with:
         go-version-file: go.mod

@@ -19,6 +19,7 @@ jobs:
         - vulncheck portability kafka trino stores scale
         - race-cloud stress fuzz simulation soak
         - neighbours llminferenceservice
+        - upgrade-full
         - quickstart-cluster e2e bench-check
         - e2e-kserve e2e-standard e2e-llm
         - e2e-tls e2e-conformance

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package upgrade
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -46,6 +47,25 @@ func (a Answers) add(path string, value any) {
 			a[path] = text
 		}
 	}
+}
+
+// UnmarshalJSON reads the answers in a fixture, whose keys may since have been renamed or become volatile.
+func (a *Answers) UnmarshalJSON(content []byte) error {
+	var recorded map[string]string
+	if err := json.Unmarshal(content, &recorded); err != nil {
+		return err
+	}
+	*a = Answers{}
+	for path, value := range recorded {
+		keys := strings.Split(path, " / ")
+		for i, key := range keys {
+			keys[i] = cmp.Or(renamedKeys[key], key)
+		}
+		if !slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(volatileKeys, key) }) {
+			(*a)[strings.Join(keys, " / ")] = value
+		}
+	}
+	return nil
 }
 
 // AssertKept checks that this checkout says all that an earlier commit has said about the same data. It may add to that.

@@ -8,6 +8,8 @@ SPDX-License-Identifier: Apache-2.0
 // No test has an expected answer. Two rules decide instead: see [Answers.AssertKept] and [Answers.AssertEqual]. The
 // tests have the build tag upgrade. Those of buckets and catalogs are in package icebergbucket, and those of Revisions in
 // package reconciler, beside the fakes that they need.
+//
+// With -short, only the newest commit is built, and the others take part through their fixtures.
 package upgrade
 
 import (
@@ -34,16 +36,28 @@ type Build struct {
 // Current is this checkout.
 var Current = Build{}
 
-// ForEachCommit runs a subtest for each commit of the list.
-func ForEachCommit(t *testing.T, test func(t *testing.T, old Build)) {
+// listedCommits returns the earlier commits, oldest first.
+func listedCommits() (commits []Build) {
 	for line := range strings.Lines(commitList) {
 		commit, _, _ := strings.Cut(line, "#")
-		if commit = strings.TrimSpace(commit); commit == "" {
-			continue
+		if commit = strings.TrimSpace(commit); commit != "" {
+			commits = append(commits, Build{commit: commit})
 		}
-		old := Build{commit: commit}
+	}
+	return commits
+}
+
+// ForEachCommit runs a subtest for each commit of the list. With -short, it skips all but the newest.
+func ForEachCommit(t *testing.T, test func(t *testing.T, old Build)) {
+	forEachBuilt(t, listedCommits(), test)
+}
+
+func forEachBuilt(t *testing.T, commits []Build, test func(t *testing.T, old Build)) {
+	for _, old := range commits {
 		t.Run(old.String(), func(t *testing.T) {
-			must(t, checkCommit(root(t), commit))
+			if listed := listedCommits(); testing.Short() && old != listed[len(listed)-1] {
+				t.Skip("builds a commit that is not the newest")
+			}
 			test(t, old)
 		})
 	}
@@ -63,6 +77,38 @@ func (b Build) String() string {
 	return fmt.Sprintf("%.8s", b.commit)
 }
 
+// localToolchain is the GOTOOLCHAIN of a commit whose own toolchain cannot be had.
+const localToolchain = "auto"
+
+// toolchains holds the GOTOOLCHAIN of each Build that has been asked for it.
+var toolchains sync.Map
+
+// toolchain returns the GOTOOLCHAIN for an earlier commit.
+func (b Build) toolchain(t *testing.T) string {
+	t.Helper()
+	if name, isKnown := toolchains.Load(b); isKnown {
+		return name.(string)
+	}
+	must(t, checkCommit(root(t), b.commit))
+	stdout, warnings := Run(t, filepath.Join(root(t), "hack", "toolchain.sh"), b.commit)
+	if warnings != "" {
+		t.Log(warnings)
+	}
+	name := strings.TrimSpace(stdout)
+	toolchains.Store(b, name)
+	return name
+}
+
+// runGo runs the go command of the build's toolchain.
+func (b Build) runGo(t *testing.T, args ...string) {
+	t.Helper()
+	args = append([]string{"go"}, args...)
+	if b != Current {
+		args = append([]string{"GOTOOLCHAIN=" + b.toolchain(t)}, args...)
+	}
+	Run(t, "env", args...)
+}
+
 // built holds the paths of the programs that are up to date. buildMutex guards it, and lets one compiler run at a time.
 var (
 	built      = map[string]bool{}
@@ -73,13 +119,17 @@ var (
 // are kept between runs. The build takes its flags from the environment, and thus shares the Makefile's build cache.
 func (b Build) program(t *testing.T, name string) string {
 	t.Helper()
-	path := filepath.Join(root(t), "bin", "upgrade", b.String(), name)
+	dir := filepath.Join(root(t), "bin", "upgrade", b.String())
+	if b != Current {
+		dir += "-" + b.toolchain(t)
+	}
+	path := filepath.Join(dir, name)
 	buildMutex.Lock()
 	defer buildMutex.Unlock()
 	_, err := os.Stat(path)
 	isKept := err == nil && b != Current
 	if !isKept && !built[path] {
-		Run(t, "go", "-C", filepath.Join(b.source(t), "cmd", name), "build", "-o", path, ".")
+		b.runGo(t, "-C", filepath.Join(b.source(t), "cmd", name), "build", "-o", path, ".")
 		built[path] = true
 	}
 	return path
@@ -94,7 +144,7 @@ func (b Build) CompileTest(t *testing.T, pkg, file string) string {
 	dir := filepath.Join(b.source(t), pkg)
 	must(t, os.WriteFile(filepath.Join(dir, file), content, 0o600))
 	path := filepath.Join(t.TempDir(), "test")
-	Run(t, "go", "-C", dir, "test", "-c", "-vet=off", "-o", path, ".")
+	b.runGo(t, "-C", dir, "test", "-c", "-vet=off", "-o", path, ".")
 	return path
 }
 
@@ -103,6 +153,7 @@ func (b Build) source(t *testing.T) string {
 	if b == Current {
 		return root(t)
 	}
+	must(t, checkCommit(root(t), b.commit))
 	dir, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
 	Run(t, "git", "-C", root(t), "archive", "-o", archive, b.commit)
 	Run(t, "tar", "-C", dir, "-xf", archive)

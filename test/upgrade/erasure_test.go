@@ -38,8 +38,8 @@ func TestUpgradeErasesOlderRows(t *testing.T) {
 		{"application/json", `{"model": "m", "user": 1.2345678E7, "messages": []}`, "user_id=12345678"},
 	}
 
-	test := func(t *testing.T, writer Build) {
-		dir := t.TempDir()
+	// The record has the filter of each row, because a fixture lacks the rows that were added later.
+	table := storedData[[]string]{name: "bodies", write: func(t *testing.T, writer Build, dir string) (filters []string) {
 		old := startPlainServer(t, writer, dir, nil) // Redaction could omit such bodies.
 		for i, row := range rows {
 			id := fmt.Sprint("order-", i)
@@ -47,32 +47,42 @@ func TestUpgradeErasesOlderRows(t *testing.T) {
 				"subject", "/v1/chat/completions")
 			header.Set("Content-Type", row.contentType)
 			old.post(header, []byte(row.body))
+			filters = append(filters, row.filter)
 		}
 		old.stop()
+		return filters
+	}}
 
+	test := func(t *testing.T, dir string, filters []string) {
+		if len(filters) == 0 {
+			t.Fatal("there are no rows to erase")
+		}
 		upgraded := startServer(t, Current, dir, nil)
-		for i, row := range rows {
+		for i, filter := range filters {
 			accept := "--allow-opaque-bodies"
-			if strings.HasPrefix(row.filter, "user_id=") {
+			if strings.HasPrefix(filter, "user_id=") {
 				accept = "--allow-anonymous=all"
 			}
 			erase := exec.CommandContext(t.Context(), Current.program(t, "sidenote"),
-				"erase", "--yes", "--max-delete=1", accept, row.filter, "--from", upgraded.ui)
+				"erase", "--yes", "--max-delete=1", accept, filter, "--from", upgraded.ui)
 			output, _ := erase.CombinedOutput() // The status is checked below.
 			commands := printedErasure.FindAllStringSubmatch(string(output), -1)
 			if status := erase.ProcessState.ExitCode(); status != len(commands) || status > 1 {
-				t.Errorf("erase %s: got status %d and this output:\n%s", row.filter, status, output)
+				t.Errorf("erase %s: got status %d and this output:\n%s", filter, status, output)
 			}
 			for _, command := range commands {
 				Run(t, Current.program(t, "sidenote"), strings.Fields(strings.ReplaceAll(command[1], "'", "")+" --yes")...)
 			}
 			left, _, _ := strings.Cut(upgraded.find("namespace=team-a"), "\n")
-			if want := len(rows) - i - 1; len(strings.Fields(left)) != want {
-				t.Fatalf("erase %s: got the rows %q, want %d:\n%s", row.filter, left, want, output)
+			if want := len(filters) - i - 1; len(strings.Fields(left)) != want {
+				t.Fatalf("erase %s: got the rows %q, want %d:\n%s", filter, left, want, output)
 			}
 		}
 		upgraded.stop()
 	}
-	t.Run(Current.String(), func(t *testing.T) { test(t, Current) })
-	ForEachCommit(t, test)
+	t.Run(Current.String(), func(t *testing.T) {
+		dir := t.TempDir()
+		test(t, dir, table.write(t, Current, dir))
+	})
+	table.forEach(t, listedCommits(), test)
 }

@@ -9,8 +9,11 @@ package upgrade
 
 import (
 	"crypto/ed25519"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +24,12 @@ import (
 
 // beforeKeep is the last commit whose sidecar redacts, and does not know redact.keep.
 var beforeKeep = Build{commit: "15bcf52580b819cd21ff5f5188b587b999999b7e"}
+
+// commitsSince returns a commit of the list, and the later ones.
+func commitsSince(first Build) []Build {
+	commits := listedCommits()
+	return commits[slices.Index(commits, first):]
+}
 
 // serveSettings plays the controller of the service shop/chat, and returns the flags with which a sidecar polls it.
 func serveSettings(t *testing.T, settings *agentconfig.Settings) []string {
@@ -61,7 +70,6 @@ func (s *sink) countBodies(text string) (count int) {
 func TestUpgradeLeavesOldSidecarsRedactingDespiteKeep(t *testing.T) {
 	t.Setenv("SERVING_NAMESPACE", "shop")
 	t.Setenv("K_SERVICE", "chat")
-	must(t, checkCommit(root(t), beforeKeep.commit))
 	var spec loggerspec.Spec
 	spec.Redact = &loggerspec.Redact{Values: []string{"email"}, Keep: []string{"help@example.com"}}
 	settings, problems := loggerspec.Resolve(spec, metadata.Object{}, loggerspec.DefaultPolicy())
@@ -69,46 +77,78 @@ func TestUpgradeLeavesOldSidecarsRedactingDespiteKeep(t *testing.T) {
 		t.Fatal(problems)
 	}
 
-	for build, want := range map[Build]string{
-		beforeKeep: "Ask <EMAIL_ADDRESS> about <EMAIL_ADDRESS>",
-		Current:    "Ask help@example.com about <EMAIL_ADDRESS>",
-	} {
-		t.Run(build.String(), func(t *testing.T) {
-			receiver := &sink{events: map[string]event{}}
-			flags := append(startEndpoints(t, receiver), serveSettings(t, settings)...)
-			agent, address := startAgent(t, build, t.TempDir(), append(flags, "--settings", string(settings.Marshal())))
-			agent.await("it was listening", func() bool { return isListening(address) })
-			for range spooledExchanges {
-				body := []byte(`{"prompt": "Ask help@example.com about ada@example.com"}`)
-				send(http.MethodPost, "http://"+address+"/v1/completions", http.Header{"Content-Type": {"application/json"}}, body)
-			}
-			agent.await("it had sent the events", receiver.isComplete)
+	test := func(t *testing.T, build Build, want string) {
+		receiver := &sink{events: map[string]event{}}
+		flags := append(startEndpoints(t, receiver), serveSettings(t, settings)...)
+		agent, address := startAgent(t, build, t.TempDir(), append(flags, "--settings", string(settings.Marshal())))
+		agent.await("it was listening", func() bool { return isListening(address) })
+		for range spooledExchanges {
+			body := []byte(`{"prompt": "Ask help@example.com about ada@example.com"}`)
+			send(http.MethodPost, "http://"+address+"/v1/completions", http.Header{"Content-Type": {"application/json"}}, body)
+		}
+		agent.await("it had sent the events", receiver.isComplete)
 
-			if got := receiver.countBodies(want); got != spooledExchanges {
-				agent.fail("has not sent each request with " + want)
-			}
-		})
+		if got := receiver.countBodies(want); got != spooledExchanges {
+			agent.fail("has not sent each request with " + want)
+		}
 	}
+	t.Run(Current.String(), func(t *testing.T) { test(t, Current, "Ask help@example.com about <EMAIL_ADDRESS>") })
+	forEachBuilt(t, commitsSince(beforeKeep), func(t *testing.T, old Build) {
+		if old == beforeKeep {
+			test(t, old, "Ask <EMAIL_ADDRESS> about <EMAIL_ADDRESS>")
+		} else {
+			test(t, old, "Ask help@example.com about <EMAIL_ADDRESS>")
+		}
+	})
 }
 
 func TestUpgradeDoesNotRedactASpoolTwice(t *testing.T) {
 	t.Parallel()
-	must(t, checkCommit(root(t), beforeKeep.commit))
-	// The pattern matches its own placeholder, so a second pass would nest it.
-	const rules = "patterns: ['Hello=Hello']"
-	for name, current := range map[string]string{"same rules": rules, "new exception": rules + ", keep: [other]"} {
-		t.Run(name, func(t *testing.T) {
-			receiver := new(sink)
-			flags := startEndpoints(t, receiver)
-			spool := fillSpool(t, beforeKeep, append(flags, "--settings={redact: {"+rules+"}}"))
+	redacted := storedData[string]{name: "redacted-spool", write: func(t *testing.T, writer Build, dir string) string {
+		// The pattern matches its own placeholder, so a second pass would nest it.
+		const rules = "patterns: ['Hello=Hello']"
+		fillSpool(t, writer, dir, "--settings={redact: {"+rules+"}}")
+		return rules
+	}}
+	redacted.forEach(t, commitsSince(beforeKeep), func(t *testing.T, spool, rules string) {
+		for name, current := range map[string]string{"same rules": rules, "new exception": rules + ", keep: [other]"} {
+			t.Run(name, func(t *testing.T) {
+				dir := t.TempDir()
+				must(t, os.CopyFS(dir, os.DirFS(spool)))
+				receiver := &sink{events: map[string]event{}}
+				agent, _ := startAgent(t, Current, dir, append(startEndpoints(t, receiver), "--settings={redact: {"+current+"}}"))
+				agent.await("it had delivered the spool", receiver.isComplete)
 
-			receiver.swap(map[string]event{})
-			agent, _ := startAgent(t, Current, spool, append(flags, "--settings={redact: {"+current+"}}"))
-			agent.await("it had delivered the spool", receiver.isComplete)
+				if got := receiver.countBodies(`"<Hello>."`); got != spooledExchanges {
+					t.Errorf("got %d responses that were redacted once, want %d", got, spooledExchanges)
+				}
+			})
+		}
+	})
+}
 
-			if got := receiver.countBodies(`"<Hello>."`); got != spooledExchanges {
-				t.Errorf("got %d responses that were redacted once, want %d", got, spooledExchanges)
-			}
+// TestUpgradeKeepsTheRedactionOfATable starts this checkout without flags, so only policy.json can tell it the rules.
+func TestUpgradeKeepsTheRedactionOfATable(t *testing.T) {
+	t.Parallel()
+	store := func(s *server, number int) (request string) {
+		s.send(exchange{
+			number: number, start: endedMonth, request: chat(message("user", "Ask help@example.com about ada@example.com")),
 		})
+		return readRows(s.t, s.build, s.ui)[fmt.Sprint("row order-", number, " / input")]
 	}
+	policy := storedData[string]{name: "policy", write: func(t *testing.T, writer Build, dir string) string {
+		var flags []string
+		if writer != beforeKeep {
+			flags = []string{"--redact-keep=help@example.com"}
+		}
+		old := startServer(t, writer, dir, nil, flags...)
+		defer old.stop()
+		return store(old, 101)
+	}}
+	policy.forEach(t, commitsSince(beforeKeep), func(t *testing.T, dir, want string) {
+		got := store(startPlainServer(t, Current, dir, nil), 102)
+		if got != want || !strings.Contains(got, "<EMAIL_ADDRESS>") {
+			t.Errorf("got the input %q, want %q with an address redacted", got, want)
+		}
+	})
 }

@@ -126,7 +126,7 @@ func (s *server) query(answers Answers, phase string) {
 	for _, filter := range []string{
 		"parcel", "kettle", "input:parcel", "id=chatcmpl-0000000000212", "user_id=user-1", "failed=true", "score.helpful<1",
 		"redacted=true", "redacted=false", "redacted!=true", "request_redacted=false", "query_partial=false",
-		"sampled_rate=1", "sampled_rate<5", "agent_instance=sidecar-1", "model=*",
+		"sampled_rate=1", "sampled_rate<5", "agent_instance=sidecar-1", "model=*", garayWord,
 	} {
 		answers[phase+": find "+filter] = s.find(filter)
 	}

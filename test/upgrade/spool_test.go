@@ -12,8 +12,8 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -90,9 +90,9 @@ func isListening(address string) bool {
 	return err == nil
 }
 
-func fillSpool(t *testing.T, build Build, flags []string) (dir string) {
-	dir = t.TempDir()
-	agent, address := startAgent(t, build, dir, flags)
+// fillSpool sends requests while the sink is down.
+func fillSpool(t *testing.T, build Build, dir string, flags ...string) {
+	agent, address := startAgent(t, build, dir, append(startEndpoints(t, new(sink)), flags...))
 	agent.await("it was listening", func() bool { return isListening(address) })
 	for i := range spooledExchanges {
 		body := chat(question(i))
@@ -114,44 +114,41 @@ func fillSpool(t *testing.T, build Build, flags []string) (dir string) {
 	case <-time.After(patience):
 		agent.fail("does not stop")
 	}
-	return dir
+}
+
+// deliverSpool lets the sidecar of a build deliver a copy of a spool, and the table of that build store the events.
+func deliverSpool(t *testing.T, build Build, spool string) Answers {
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, os.DirFS(spool)))
+	receiver := &sink{events: map[string]event{}}
+	agent, _ := startAgent(t, build, dir, startEndpoints(t, receiver))
+	agent.await("it had delivered the spool", receiver.isComplete)
+	agent.kill()
+
+	events := receiver.swap(nil)
+	table := startServer(t, build, t.TempDir(), nil)
+	for _, e := range events {
+		table.post(e.header, e.body)
+	}
+	answers := readRows(t, build, table.ui)
+	for id, e := range events {
+		answers["event "+id+" / data"] = strconv.QuoteToASCII(string(e.body)) // JSON could not record binary data.
+		for name := range e.header {
+			if strings.HasPrefix(name, "Ce-") || name == "Content-Type" {
+				answers["event "+id+" / "+name] = e.header.Get(name)
+			}
+		}
+	}
+	return answers
 }
 
 func TestUpgradeOfSpool(t *testing.T) {
 	t.Parallel()
-	ForEachCommit(t, func(t *testing.T, old Build) {
-		receiver := new(sink)
-		sinkServer, model := httptest.NewServer(receiver), httptest.NewServer(http.HandlerFunc(serveMessage))
-		t.Cleanup(sinkServer.Close)
-		t.Cleanup(model.Close)
-		flags := []string{"--sink", sinkServer.URL, "--target", model.URL}
-		spool := fillSpool(t, old, flags)
-
-		// The sidecar of a build delivers a copy of the spool, and the table of that build stores the events.
-		deliver := func(build Build) Answers {
-			dir := t.TempDir()
-			must(t, os.CopyFS(dir, os.DirFS(spool)))
-			receiver.swap(map[string]event{})
-			agent, _ := startAgent(t, build, dir, flags)
-			agent.await("it had delivered the spool", receiver.isComplete)
-			agent.kill()
-
-			events := receiver.swap(nil)
-			table := startServer(t, build, t.TempDir(), nil)
-			for _, e := range events {
-				table.post(e.header, e.body)
-			}
-			answers := readRows(t, build, table.ui)
-			for id, e := range events {
-				answers["event "+id+" / data"] = string(e.body)
-				for name := range e.header {
-					if strings.HasPrefix(name, "Ce-") || name == "Content-Type" {
-						answers["event "+id+" / "+name] = e.header.Get(name)
-					}
-				}
-			}
-			return answers
-		}
-		deliver(Current).AssertKept(t, deliver(old))
+	spool := storedData[Answers]{name: "spool", write: func(t *testing.T, writer Build, dir string) Answers {
+		fillSpool(t, writer, dir)
+		return deliverSpool(t, writer, dir)
+	}}
+	spool.forEach(t, listedCommits(), func(t *testing.T, dir string, earlier Answers) {
+		deliverSpool(t, Current, dir).AssertKept(t, earlier)
 	})
 }

@@ -25,6 +25,13 @@ func (s Table) Test(t *testing.T) {
 	ForEachCommit(t, func(t *testing.T, old Build) { s.run(t, old).AssertEqual(t, own) })
 }
 
+// tableRecord is what a writer says about its table.
+type tableRecord struct {
+	Server Answers
+	// Directory has the rows that the CLI reads without a server. It is nil for a bucket.
+	Directory Answers
+}
+
 // run checks that the writer's answers are kept, and returns further answers of this checkout.
 func (s Table) run(t *testing.T, writer Build) Answers {
 	dir := t.TempDir()
@@ -32,15 +39,46 @@ func (s Table) run(t *testing.T, writer Build) Answers {
 	if s.NewRemote != nil {
 		remote = s.NewRemote(t)
 	}
-	before := s.fill(t, writer, dir, remote)
+	record := s.fill(t, writer, dir, remote, func(last *server) {
+		last.sendSettled(recently)
+		last.sendUnsettled()
+	})
+	return takeOver(t, dir, remote, record, (*server).resume)
+}
+
+// fill stores the traffic. sendLast sends its end.
+func (s Table) fill(t *testing.T, writer Build, dir string, remote []string, sendLast func(*server)) tableRecord {
+	for sidecar := 1; sidecar <= 2; sidecar++ {
+		flushing := startServer(t, writer, dir, remote)
+		flushing.send(sidecarTraffic(sidecar, endedMonth)...)
+		flushing.stop()
+	}
+	last := startServer(t, writer, dir, remote)
+	last.send(sidecarTraffic(3, endedMonth.AddDate(0, 0, 1))...)
+	sendLast(last)
+	record := tableRecord{Server: last.describe()}
+	if s.IsKilled {
+		last.kill()
+	} else {
+		last.stop()
+	}
 	if remote == nil {
-		readRows(t, Current, dir).AssertKept(t, readRows(t, writer, dir))
+		record.Directory = readRows(t, writer, dir)
+	}
+	return record
+}
+
+// takeOver checks that this checkout keeps the recorded answers. It then calls resume, compacts and erases, and returns
+// its answers on the way.
+func takeOver(t *testing.T, dir string, remote []string, record tableRecord, resume func(*server)) Answers {
+	if remote == nil {
+		readRows(t, Current, dir).AssertKept(t, record.Directory)
 	}
 
 	answers := Answers{}
 	upgraded := startServer(t, Current, dir, remote)
-	upgraded.describe().AssertKept(t, before)
-	upgraded.resume()
+	upgraded.describe().AssertKept(t, record.Server)
+	resume(upgraded)
 	upgraded.query(answers, "resumed")
 	rows := readRows(t, Current, upgraded.ui)
 	upgraded.stop()
@@ -56,25 +94,6 @@ func (s Table) run(t *testing.T, writer Build) Answers {
 	}
 	restarted.query(answers, "erased")
 	restarted.stop()
-	return answers
-}
-
-// fill stores the traffic, and returns what the writer says about it.
-func (s Table) fill(t *testing.T, writer Build, dir string, remote []string) Answers {
-	for sidecar := 1; sidecar <= 2; sidecar++ {
-		flushing := startServer(t, writer, dir, remote)
-		flushing.send(sidecarTraffic(sidecar, endedMonth)...)
-		flushing.stop()
-	}
-	last := startServer(t, writer, dir, remote)
-	last.send(sidecarTraffic(3, endedMonth.AddDate(0, 0, 1))...)
-	last.sendRecent()
-	answers := last.describe()
-	if s.IsKilled {
-		last.kill()
-	} else {
-		last.stop()
-	}
 	return answers
 }
 

@@ -13,11 +13,14 @@ import (
 	"time"
 )
 
-// The times are the same for all tables of a test program.
-var (
-	recently   = time.Now().UTC().Truncate(time.Second).Add(-20 * time.Minute)
-	endedMonth = time.Date(recently.Year(), recently.Month()-2, 10, 12, 0, 0, 0, time.UTC)
-)
+// endedMonth is the time of the rows that get flushed. The fixtures have it too.
+var endedMonth = time.Date(2026, time.October, 10, 12, 0, 0, 0, time.UTC)
+
+// recently is the same for all tables of a test program.
+var recently = time.Now().UTC().Truncate(time.Second).Add(-20 * time.Minute)
+
+// garayWord has letters of Unicode 16, which an index of Unicode 15 does not take for letters.
+const garayWord = "\U00010D70\U00010D71\U00010D72\U00010D73\U00010D74"
 
 // exchange is a chat completion, unless its fields say otherwise. Sidecar 3 logs the numbers 301 to 399.
 type exchange struct {
@@ -107,16 +110,17 @@ func (s *server) send(exchanges ...exchange) {
 }
 
 // score sends a score. value holds JSON members.
-func (s *server) score(number int, name, value string) {
+func (s *server) score(number int, at time.Time, name, value string) {
 	s.t.Helper()
 	body := fmt.Appendf(nil, `{"exchange": "order-%d", "name": %q, "id": "reviewer", "time": %q, %s}`,
-		number, name, recently.Format(time.RFC3339), value)
-	s.post(eventHeader("score", fmt.Sprint("score-", number, "-", name), recently), body)
+		number, name, at.Format(time.RFC3339), value)
+	s.post(eventHeader("score", fmt.Sprint("score-", number, "-", name), at), body)
 }
 
 var erasedRequest = chat(message("user", "Erase me, said Wilhelmina."))
 
-// sidecarTraffic returns the exchanges of one sidecar. It lacks the numbers 11, and 13 to 15.
+// sidecarTraffic returns the exchanges of one sidecar. It lacks the numbers 11, and 13 to 15. The fixtures hold this
+// traffic and that of sendSettled, so new cases belong in sendUnsettled.
 func sidecarTraffic(sidecar int, start time.Time) []exchange {
 	base := 100 * sidecar
 	exchanges := []exchange{
@@ -136,6 +140,7 @@ func sidecarTraffic(sidecar int, start time.Time) []exchange {
 			number: 17, request: `{"model": " ", "messages": []}`, response: "{}",
 			attributes: []string{"encodedattributes", "genairequestmodel=%20&feature=%20"},
 		},
+		{number: 18, request: chat(message("user", "What does "+garayWord+" mean?"))},
 	}
 	// The first three are the turns of one conversation.
 	var history []string
@@ -152,26 +157,34 @@ func sidecarTraffic(sidecar int, start time.Time) []exchange {
 	return exchanges
 }
 
-// sendRecent leaves rows, halves of exchanges, and scores in the head. It also erases a row of a file.
-func (s *server) sendRecent() {
+// sendSettled leaves rows and scores in the head, and erases a row of a file. Nothing of that changes with age.
+func (s *server) sendSettled(at time.Time) {
 	s.t.Helper()
-	s.score(101, "helpful", `"value": 0.25, "explanation": "It gives no date."`)
-	s.score(205, "tone", `"label": "rude"`)
+	s.score(101, at, "helpful", `"value": 0.25, "explanation": "It gives no date."`)
+	s.score(205, at, "tone", `"label": "rude"`)
 	s.awaitWaitingScores(0)
 	s.cli("erase", "--yes", "id=order-110")
 
-	s.send(sidecarTraffic(4, recently)...)
+	s.send(sidecarTraffic(4, at)...)
+	s.score(402, at, "helpful", `"value": 1`)
+	s.score(409, at, "helpful", `"value": 0.5`) // It outlasts the erasures of takeOver.
+	s.awaitScore("402")
+	s.awaitScore("409")
+	s.awaitWaitingScores(0)
+}
+
+// sendUnsettled leaves halves of exchanges, and a score without its exchange. They expire, so no fixture has them.
+func (s *server) sendUnsettled() {
+	s.t.Helper()
 	s.send(
 		exchange{number: 413, start: recently, kinds: []string{"request"}},
 		exchange{number: 414, start: recently, kinds: []string{"response"}, attributes: []string{"sampledrate", "4"}},
 	)
-	s.score(402, "helpful", `"value": 1`)
-	s.score(415, "helpful", `"value": 0`)
-	s.awaitScore("402")
+	s.score(415, recently, "helpful", `"value": 0`)
 	s.awaitWaitingScores(1)
 }
 
-// resume sends what sendRecent has left open, and repeats a recent row, a flushed row and the erased row.
+// resume sends what sendUnsettled has left open, and repeats a recent row, a flushed row and the erased row.
 func (s *server) resume() {
 	s.t.Helper()
 	s.send(

@@ -259,6 +259,21 @@ func TestShortRun(t *testing.T) {
 		"alerts client cluster cluster-up quickstart race-agent test tools upgrade verify")
 }
 
+func TestOnlyLongRunsBuildEveryEarlierCommit(t *testing.T) {
+	for command, want := range map[string]string{
+		".ci/run upgrade": "upgrade", ".ci/run upgrade-full": "upgrade FULL=1", ".ci/nightly upgrade-full": "upgrade FULL=1",
+	} {
+		m := newMachine(t)
+		script, stage, _ := strings.Cut(command, " ")
+		expectEqual(t, "status of "+command, m.run(script, stage).status, 0)
+		expectEqual(t, "make targets of "+command, m.calls("make"), []string{want})
+	}
+
+	for env, want := range map[string]int{"FULL=": 2, "FULL=1": 0} {
+		expectEqual(t, "test runs with -short for "+env, strings.Count(dryRun(t, "upgrade", env), " -short "), want)
+	}
+}
+
 func TestContributingNamesEveryStage(t *testing.T) {
 	usage := newMachine(t).run(".ci/run", "unknown").output
 	_, stages, found := strings.Cut(strings.TrimSuffix(usage, " all\n"), "choose from ")
@@ -420,15 +435,21 @@ func TestClusterNamesARemedyBeforeItBuilds(t *testing.T) {
 	}
 }
 
-func TestTimeZoneBypassesTheTestCache(t *testing.T) {
+// dryRun returns the commands of a make target. env holds the variables of the environment.
+func dryRun(t *testing.T, target, env string) string {
+	t.Helper()
 	readFile(t, "Makefile")
+	cmd := exec.Command("make", "--dry-run", "--directory", repoRoot, target)
+	cmd.Env = strings.Fields(env)
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(output)
+}
+
+func TestTimeZoneBypassesTheTestCache(t *testing.T) {
 	for env, want := range map[string]bool{"FULL=1": false, "TZ=Etc/GMT+12": true, "TZ=Etc/GMT+12 FULL=1": true} {
-		cmd := exec.Command("make", "--dry-run", "--directory", repoRoot, "test")
-		cmd.Env = strings.Fields(env)
-		output, err := cmd.Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		expectEqual(t, "-count=1 with "+env, strings.Contains(string(output), "-count=1"), want)
+		expectEqual(t, "-count=1 with "+env, strings.Contains(dryRun(t, "test", env), "-count=1"), want)
 	}
 }
