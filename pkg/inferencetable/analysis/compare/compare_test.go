@@ -172,7 +172,17 @@ func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (
 	if err != nil {
 		return table.Aggregation{}, err
 	}
-	matches := slices.DeleteFunc(slices.Clone(q.rows), func(x *table.Exchange) bool { return !matcher.Matches(x) })
+	// A Revision repeats one row thousands of times, so each run is matched once.
+	var matches rowset.Rows
+	isMatch := false
+	for i, x := range q.rows {
+		if i == 0 || x != q.rows[i-1] {
+			isMatch = matcher.Matches(x)
+		}
+		if isMatch {
+			matches = append(matches, x)
+		}
+	}
 	partial, err := aggregator.Aggregate(ctx, matches, rowset.AllRows(matches))
 	if err != nil {
 		return table.Aggregation{}, err
