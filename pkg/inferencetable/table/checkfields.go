@@ -24,7 +24,7 @@ import (
 func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	wholeTable := Filter{Scope: filter.Scope, Engine: filter.Engine}
 	var names []string
-	for _, condition := range filter.Conditions() {
+	for _, condition := range filter.AllConditions() {
 		if condition.ParsedField().IsMetadata() {
 			names = append(names, condition.Field)
 		} else if IsScore(condition.Field) {
@@ -51,7 +51,7 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 
 // suggestTextCondition returns the text search that the user probably meant, such as input:refund for input=refund.
 func suggestTextCondition(filter Filter, field string) string {
-	conditions := filter.Conditions()
+	conditions := filter.AllConditions()
 	isMeant := func(c Comparison) bool { return c.ParsedField().MetadataKey == field }
 	meant := conditions[slices.IndexFunc(conditions, isMeant)]
 	suggested := Comparison{Field: field, Operator: Contains, Value: meant.Value}

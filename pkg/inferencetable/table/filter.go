@@ -24,6 +24,8 @@ type Filter struct {
 	Where map[string][]string
 	// Comparisons are the conditions with an operator other than [Equal]. A field can have several.
 	Comparisons []Comparison
+	// Exclusions each leave out some exchanges. An erasure does not accept them.
+	Exclusions []Exclusion
 	// Text is a phrase of up to 1000 characters that occurs in any string or body of the exchange. Case, JSON
 	// escapes, and line breaks, punctuation or digits between its words are ignored. A body can be in UTF-8, UTF-16 or
 	// Latin-1.
@@ -63,7 +65,8 @@ const (
 
 // isFieldParameter reports whether a URL parameter of a filter is the name of a [Field].
 func isFieldParameter(name string) bool {
-	return name != TextParameter && name != SearchParameter && name != SinceParameter && name != UntilParameter
+	return name != TextParameter && name != SearchParameter && name != SinceParameter && name != UntilParameter &&
+		name != WithoutParameter
 }
 
 // ParseFilter is the one parser of filters, and the inverse of [Filter.Values]. docs/table/search.md#filters has the
@@ -74,7 +77,7 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 	var filter Filter
 	values = ExpandSearch(values)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		isRepeatable := isFieldParameter(name) && name != TimeColumn.Name
+		isRepeatable := (isFieldParameter(name) && name != TimeColumn.Name) || name == WithoutParameter
 		if !isRepeatable && len(values[name]) > 1 {
 			return Filter{}, Invalidf("invalid parameter %q: must appear once", name)
 		}
@@ -96,6 +99,10 @@ func (f *Filter) addParameter(name, value string, now time.Time) (err error) {
 		err = f.addComparison(ParameterComparison(name, value), now)
 	case trimmed == "":
 		err = Invalidf("invalid parameter %.100q: must not be blank", name)
+	case name == WithoutParameter:
+		var exclusion Exclusion
+		exclusion, err = ParseExclusion(value)
+		f.Exclusions = append(f.Exclusions, exclusion)
 	case name == TextParameter:
 		f.Text = trimmed
 	case name == SearchParameter:
@@ -139,6 +146,11 @@ func (f Filter) Validate() error {
 			return err
 		}
 	}
+	for _, exclusion := range f.Exclusions {
+		if err := exclusion.validate(); err != nil {
+			return err
+		}
+	}
 	if len(f.TextConditions()) > search.MaxTerms {
 		return Invalidf("too many conditions on input and output: use at most %d", search.MaxTerms)
 	}
@@ -153,6 +165,9 @@ func (f Filter) Values() url.Values {
 	values := make(url.Values)
 	for _, comparison := range f.Conditions() {
 		values.Add(comparison.Parameter())
+	}
+	for _, exclusion := range f.Exclusions {
+		values.Add(WithoutParameter, exclusion.String())
 	}
 	if f.Text != "" {
 		values.Set(TextParameter, f.Text)
@@ -186,6 +201,11 @@ func (f Filter) Clauses() [][]Comparison {
 // Conditions returns the conditions of all [Filter.Clauses].
 func (f Filter) Conditions() []Comparison {
 	return slices.Concat(f.Clauses()...)
+}
+
+// AllConditions returns [Filter.Conditions], and then those of the exclusions.
+func (f Filter) AllConditions() []Comparison {
+	return append(f.Conditions(), slices.Concat(f.Exclusions...)...)
 }
 
 // With returns a copy of the filter in which a field must have this value, instead of its values in Where. The empty

@@ -99,6 +99,9 @@ func (f Filter) ExplainEmpty() string {
 		}
 		parts = append(parts, strings.Join(alternatives, " or "))
 	}
+	for _, exclusion := range f.Exclusions {
+		parts = append(parts, "not "+exclusion.String())
+	}
 	for _, term := range append(search.Split(f.Search), f.Text) {
 		switch len(strings.Fields(term)) {
 		case 0:

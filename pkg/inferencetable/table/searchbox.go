@@ -18,7 +18,7 @@ import (
 )
 
 // fieldSyntax matches a field in a search. An attribute with an unusual name, such as 2fa, needs its prefix.
-const fieldSyntax = `score\.(?:[\w.-]+|\*)|metadata\.[^\s!=<>:"]+|[a-z][a-z0-9_.]*`
+const fieldSyntax = `score\.(?:[\w.-]+|\*)|metadata\.[^\s!=<>:"]+|[a-z][a-z0-9_.]*|` + WithoutParameter
 
 var fieldPattern = regexp.MustCompile(`^(?:` + fieldSyntax + `)$`)
 

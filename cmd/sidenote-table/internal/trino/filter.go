@@ -35,6 +35,18 @@ func filterCondition(filter table.Filter) (fragment, error) {
 			isAmong(named("correlation_id"), ids), isAmong(named("request_id"), ids),
 			isAmong(named("client_request_id"), ids), isAmong(named("response_id"), ids)))
 	}
+	return appendFields(conditions, filter)
+}
+
+// appendFields returns the conjunction of some conditions with a valid filter's clauses and exclusions.
+func appendFields(conditions []fragment, filter table.Filter) (_ fragment, err error) {
+	for _, exclusion := range filter.Exclusions {
+		excluded, err := appendFields(nil, exclusion.Filter())
+		if err != nil {
+			return fragment{}, err
+		}
+		conditions = append(conditions, build("NOT coalesce(?, false)", excluded))
+	}
 	for _, clause := range filter.Clauses() {
 		alternatives := make([]fragment, len(clause))
 		for i, comparison := range clause {

@@ -46,7 +46,7 @@ func parseParameters(method, rawQuery string, allowedOptions []string) (paramete
 	for name, list := range values {
 		isList := slices.Contains(idParameters, name)
 		switch {
-		case !strings.HasPrefix(name, "_") && name != maxDeleteParameter:
+		case name == table.WithoutParameter, !strings.HasPrefix(name, "_") && name != maxDeleteParameter:
 			continue
 		case name != allowUnknownParameter && !slices.Contains(allowedOptions, name):
 			return parameters{}, table.Invalidf("unknown parameter %q: see %s/openapi.yaml", name, Prefix)
@@ -110,6 +110,8 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 			return nil, table.Invalidf("invalid condition %.100q: it has more than one operator, or none", condition)
 		}
 		values.Add(name, value)
+	}
+	if len(conditions)+len(filter.Exclusions) > 0 {
 		// Skip the server's field check: the caller checks against all servers, and this one may not know the field.
 		values.Set(allowUnknownParameter, "true")
 	}

@@ -331,7 +331,7 @@ func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 // more than a period, a namespace and a team.
 func (n Name) AllMatch(matcher *rowfilter.Matcher) bool {
 	filter := matcher.Filter()
-	hasOtherConditions := len(filter.Comparisons) > 0 || filter.HasWords() || filter.HasIDs()
+	hasOtherConditions := len(filter.Comparisons)+len(filter.Exclusions) > 0 || filter.HasWords() || filter.HasIDs()
 	if hasOtherConditions || !n.IsPartitioned() || !matcher.TimeRange().Contains(n.times) {
 		return false
 	}

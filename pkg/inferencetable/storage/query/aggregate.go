@@ -226,6 +226,9 @@ func (a *accumulator[T]) add(ctx context.Context, result T) error {
 func filterKey(matcher *rowfilter.Matcher) string {
 	filter := matcher.Filter()
 	key := fmt.Sprintf("%q %q %q %q %d", filter.Where, filter.Comparisons, filter.Text, filter.Search, matcher.TimeRange())
+	for _, exclusion := range filter.Exclusions {
+		key += fmt.Sprintf(" without %q", []table.Comparison(exclusion))
+	}
 	if filter.HasIDs() {
 		key += " IDs" // No result is cached under this key, because a lookup is not repeated.
 	}

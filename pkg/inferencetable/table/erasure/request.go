@@ -108,6 +108,9 @@ func (r Request) Validate() error {
 		return table.Invalidf("refusing to erase by words in any order: give one phrase as %s instead of %s",
 			table.TextParameter, table.SearchParameter)
 	}
+	if len(r.Filter.Exclusions) > 0 {
+		return table.Invalidf("refusing to erase with %s: say what to erase with =, < or >", table.WithoutParameter)
+	}
 	if conditions := r.Filter.TextConditions(); len(conditions) > 0 {
 		return table.Invalidf("refusing to erase by %.100q, because later turns resend a text in their history: "+
 			"erase by the text alone, or by id. To erase by this very text, put it in double quotes", conditions[0])

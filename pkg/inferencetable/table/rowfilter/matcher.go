@@ -34,6 +34,8 @@ type condition struct {
 	predicate func(table.Value) bool
 	// newPredicate is set instead of predicate if each scan needs a predicate of its own.
 	newPredicate func(*table.Column) func(table.Value) bool
+	// excluded is set instead of all other fields if the condition holds for the rows that it does not select.
+	excluded *Matcher
 	// unless, if set, selects rows that are treated as if no value satisfied the predicate.
 	unless *condition
 	// isNegated inverts the condition.
@@ -62,6 +64,13 @@ func Compile(filter table.Filter) (*Matcher, error) {
 		if !clause[0].Operator.SearchesText() {
 			m.conditions = append(m.conditions, clauseCondition(clause))
 		}
+	}
+	for _, exclusion := range filter.Exclusions {
+		excluded, err := Compile(exclusion.Filter())
+		if err != nil {
+			return nil, err
+		}
+		m.conditions = append(m.conditions, condition{excluded: excluded})
 	}
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
@@ -151,6 +160,10 @@ func (m *Matcher) Matches(x *table.Exchange) bool {
 
 // apply returns the rows that meet the condition. Once a row matches in one column, its other columns are not read.
 func (c condition) apply(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
+	if c.excluded != nil {
+		matched, err := c.excluded.Select(ctx, set, rows)
+		return rows.Without(matched), err
+	}
 	if indexed, hasIndex := set.(rowset.IndexedRowSet); hasIndex && c.lookup != nil && len(rows) > 0 {
 		var err error
 		if rows, err = indexed.Candidates(ctx, rows, *c.lookup); err != nil {

@@ -113,6 +113,13 @@ func (m model) matching(filter table.Filter) model {
 	for _, c := range filter.Comparisons {
 		m = m.keep(func(r *row) bool { return r.satisfies(c.Field, c.Operator, c.Value) })
 	}
+	for _, exclusion := range filter.Exclusions {
+		m = m.keep(func(r *row) bool {
+			return slices.ContainsFunc(exclusion, func(c table.Comparison) bool {
+				return !r.satisfies(c.Field, c.Operator, c.Value)
+			})
+		})
+	}
 	patterns := wordPatterns(filter)
 	return m.keep(func(r *row) bool {
 		isInPeriod := !r.Time.Time().Before(filter.Since) && (filter.Until.IsZero() || r.Time.Time().Before(filter.Until))

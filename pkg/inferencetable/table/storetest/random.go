@@ -34,6 +34,7 @@ var (
 		{Where: map[string][]string{"score.": {"1"}}},
 		{Comparisons: []table.Comparison{{Field: "model", Operator: table.Contains, Value: "m"}}},
 		{Text: strings.Repeat("a", 1001)},
+		{Exclusions: []table.Exclusion{{{Field: "status", Operator: table.Equal, Value: "ok"}}}},
 	}
 )
 
@@ -44,7 +45,8 @@ func (s *suite) randomFilter() table.Filter {
 	filter := table.Filter{Where: make(map[string][]string)}
 	for range pick(s.random, 0, 1, 1, 1, 1, 2, 2, 2, 3) {
 		addCondition := pick(s.random,
-			s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords, s.addScoreCondition)
+			s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords, s.addScoreCondition,
+			s.addExclusion)
 		addCondition(&filter, anchor)
 	}
 	// Leave filter.Scope unset if the filter compares an attribute or a score. A scope could hide every exchange that
@@ -153,6 +155,17 @@ func (s *suite) addNegation(filter *table.Filter, anchor *row) {
 	filter.Comparisons = append(filter.Comparisons, c)
 }
 
+// addExclusion names each field once, because the model does not combine the values of a field.
+func (s *suite) addExclusion(filter *table.Filter, _ *row) {
+	anchor := pick(s.random, s.all...)
+	var exclusion table.Exclusion
+	for _, field := range []string{pick(s.random, orderedFields...), pick(s.random, attributeFields...)} {
+		operator := pick(s.random, table.Equal, table.Equal, table.NotEqual)
+		exclusion = append(exclusion, table.Comparison{Field: field, Operator: operator, Value: s.operand(field, anchor)})
+	}
+	*filter = filter.Excluding(exclusion[:1+s.random.IntN(2)])
+}
+
 func (s *suite) addPeriod(filter *table.Filter, anchor *row) {
 	start := anchor.Time.Time()
 	switch s.random.IntN(3) {
@@ -250,7 +263,7 @@ func (s *suite) randomErasure() table.Filter {
 		filter := s.randomFilter()
 		isNegation := func(c table.Comparison) bool { return c.Operator == table.NotEqual }
 		isAccepted := filter.Search == "" && filter.Scope == nil && !slices.ContainsFunc(filter.Comparisons, isNegation)
-		isAccepted = isAccepted && len(filter.ScoreConditions()) == 0
+		isAccepted = isAccepted && len(filter.ScoreConditions())+len(filter.Exclusions) == 0
 		if count := len(s.model.matching(filter)); isAccepted && count > 0 && count <= len(s.model)/3 {
 			return filter
 		}

@@ -71,7 +71,7 @@ func filterParameters(query url.Values) url.Values {
 	query = maps.Clone(query)
 	maps.DeleteFunc(query, func(name string, _ []string) bool {
 		isOverridden := hasTypedRange && isRangeParameter(name)
-		return isOverridden || strings.HasPrefix(name, "_")
+		return isOverridden || (strings.HasPrefix(name, "_") && name != table.WithoutParameter)
 	})
 
 	parameters := make(url.Values)
