@@ -43,6 +43,8 @@ type Settings struct {
 	// KServeHeaders lists request headers that the kserve profile copies into the "metadata" attribute, in addition to
 	// Headers. It is set only from KServe's command-line arguments, which can list a header without naming an attribute.
 	KServeHeaders []string `yaml:"-"`
+	// LogsAllResponses makes the kserve profile send responses of any status. It is set only from KServe's arguments.
+	LogsAllResponses bool `yaml:"-"`
 	// DeniedValues are regular expressions. An attribute from Metadata, Headers or Fields is dropped if its value
 	// matches one of them. Defaults to metadata.DefaultDeniedValues.
 	DeniedValues []string `yaml:"deniedValues,omitempty" url:"no"`

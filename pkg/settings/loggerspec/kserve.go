@@ -42,10 +42,12 @@ var unsupportedKServeFlags = map[string]struct{ message, remedy string }{
 // knownKServeFlags are the flags that need no warning.
 var knownKServeFlags = []string{
 	// kserveParser reads these flags.
-	"component", "component-port", "inference-service", "log-mode", "log-url", "logger-ca-cert-file",
+	"component", "component-port", "inference-service", "log-all-responses", "log-mode", "log-url", "logger-ca-cert-file",
 	"logger-tls-skip-verify", "metadata-annotations", "metadata-headers", "namespace", "port",
 	// KServe always passes these flags. docs/reference/events.md lists their attributes as differences.
 	"endpoint", "source-uri",
+	// The sidecar limits its queue by memory instead.
+	"log-work-queue-size",
 	// These flags only tune the features in unsupportedKServeFlags.
 	"config-dir", "model-dir", "max-batchsize", "max-latency",
 	"log-batch-interval", "log-batch-size", "log-marshaller-port", "log-marshaller-url", "log-store-format",
@@ -68,7 +70,7 @@ var configMapNameReplacer = strings.NewReplacer(
 // ParseArguments parses the agent's command line, which may be in either of two formats:
 //
 //   - the agent's own flags, as accepted by agentconfig.Parse;
-//   - the flags that KServe 0.17 to 0.20 passes to the agent image named in its ConfigMap (see KServe's
+//   - the flags that KServe 0.17 to 0.22 passes to the agent image named in its ConfigMap (see KServe's
 //     pkg/webhook/admission/pod/agent_injector.go). They are recognized by --component-port, which only KServe sets.
 //
 // It returns a configuration even if there are problems, so that the agent can still proxy requests. Each error
@@ -232,6 +234,12 @@ func (p *kserveParser) parseSettings() agentconfig.Settings {
 	})
 	settings.Annotations = annotations
 	settings.KServeHeaders = headers
+	if value, isSet := p.flags["log-all-responses"]; isSet {
+		var err error
+		if settings.LogsAllResponses, err = strconv.ParseBool(cmp.Or(value, "true")); err != nil {
+			p.report("log-all-responses", "invalid value: must be true or false; using false", "")
+		}
+	}
 
 	settingsYAML := fragmentSettings(fragment)
 	if len(settingsYAML) == 0 {

@@ -150,13 +150,17 @@ func TestParseKServeArguments(t *testing.T) {
 			wantProblem: "log-mode",
 		},
 		"unknown flag": {
-			args:        append(kserveArgs(), "--log-all-responses=true"),
+			args:        append(kserveArgs(), "--log-in-color=true"),
 			wantConfig:  "mode=all sink=http://broker-ingress",
-			wantProblem: "unknown flag --log-all-responses is ignored",
+			wantProblem: "unknown flag --log-in-color is ignored",
 		},
 		"optional flags that need no warning": {
 			args:       kserveArgs("--port", "9000", "--logger-ca-cert-file", "ca.crt", "--log-batch-size", "1"),
 			wantConfig: "listen=:9000",
+		},
+		"flags after KServe 0.21": {
+			args:       append(kserveArgs(), "--log-all-responses=false", "--log-work-queue-size", "100"),
+			wantConfig: "mode=all",
 		},
 		"unsupported batcher": {
 			args:        append([]string{"--enable-batcher", "--max-batchsize", "32"}, kserveArgs()...),
