@@ -144,7 +144,7 @@ func readFrame(tape *jsonview.Tape, text string, span payload.Span) (frame jsonv
 		return jsonview.Value{}, false
 	}
 	// With the line break, a frame that is not closed is malformed, or goes on beyond its line.
-	end := span.End + strings.IndexByte(text[span.End:], '\n') + 1
+	end := span.End + strings.IndexAny(text[span.End:], "\r\n") + 1
 	frame, isValid := tape.Read(text[:end], skipSpace(text[:span.End], span.Start))
 	isWhole := frame.End() <= span.End && skipSpace(text[:span.End], frame.End()) == span.End
 	return frame, isValid && isWhole && !frame.IsOpen()
