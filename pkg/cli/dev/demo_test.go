@@ -51,7 +51,7 @@ func TestDemo(t *testing.T) {
 		"usage --since 24h --by team":   `(\w+ .* \d\.\d\d .*\n){3}support .* [23]\.\d\d `,
 		"usage --since 7d --by team":    `(?m)^TOTAL `,
 		"usage --since 4h --by service": `copywriter +[23]\d +1\d `,
-		"usage --by team":               `several hops.* service!=gateway`,
+		"usage --by team":               `(?s)several hops.* --without \S*service=gateway`,
 		"find kettle of the week":       `(?s)copywriter.*gateway.*2 of 2 `,
 		"find --where user_id=42":       `kettle from order 1042`,
 		"usage --by demo --step day":    `(?m)(^\d{4}-.*\n){7}`,

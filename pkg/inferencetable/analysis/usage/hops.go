@@ -9,200 +9,107 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-const (
-	// maxUndeferredRows is the size up to which [Query.DefersHopCheck] has no effect, because the whole check is quick.
-	maxUndeferredRows = 20_000
-	// maxNamedRoutes bounds the routes in a warning, because clients choose the names of models.
-	maxNamedRoutes = 50
-)
+// maxNamedHops bounds the services in one sentence.
+const maxNamedHops = 5
 
 // hopFindings is the result of a report's check for requests that several hops have logged.
 type hopFindings struct {
 	mix hop.Mix
-	// fields is the result of [Report.HopFields].
-	fields []string
-	// isDeferred is the result of [Report.AwaitsHopCheck].
-	isDeferred bool
-	// partial lists the routes that [Query.CountsOnce] cannot leave out, because only some of their rows repeat.
-	partial []hop.Tally
+	// fields is the result of [Report.HopFields], and choices that of [Report.HopChoices].
+	fields  []string
+	choices []HopChoice
+	// leftOut counts the requests that the filter's exclusions have left out.
+	leftOut table.Group
+	// caveats is the result of [Report.TotalCaveats].
+	caveats []string
 }
 
-// omissions describes the groups that [Query.CountsOnce] has left out.
-type omissions struct {
-	// rows has the rows to which they would have belonged, regardless of the step.
-	rows map[rowID]bool
-	// fields names those of [Query.By] for which one had a value.
-	fields    map[string]bool
-	hasScores bool
+// HopChoice is a way to count the requests that several hops have logged at one of them.
+type HopChoice struct {
+	// Name is "outer" or "inner".
+	Name string
+	// Traffic names the hop, and its requests and tokens.
+	Traffic string
+	// Exclusions leave out the other hops, if they are added to the report's filter.
+	Exclusions []table.Exclusion
 }
 
-func newOrigin(query table.AggregateQuery, group table.Group) hop.Origin {
-	value := func(field string) string { return groupValue(query, group, field) }
-	return hop.Origin{Namespace: value("namespace"), Service: value("service"), Component: value("component")}
-}
-
-// checkHops runs after the first pass over the table, and decides how the next one treats the hops.
+// checkHops runs after the first pass over the table, and decides whether the next one keeps the hops apart.
 func (r *reportBuilder) checkHops(ctx context.Context, querier table.Querier) (err error) {
-	filter := r.Filter.OnlyInferences()
-	knowsNamespaces := slices.Contains(r.aggregation(filter).GroupBy, "namespace")
-	if !knowsNamespaces {
-		if r.origins, err = hop.CountOrigins(ctx, querier, filter); err != nil {
+	filter, routes, h := r.Filter.OnlyInferences(), r.routes, &r.hops
+	if !slices.Contains(r.aggregation(filter).GroupBy, "namespace") {
+		if routes, err = hop.CountRoutes(ctx, querier, filter); err != nil {
 			return err
 		}
 	}
-
-	h := &r.hops
-	switch {
-	case r.Filter.Engine == table.EngineTrino:
-		// The search runs on the table server, which cannot read a period that needs Trino.
-		if lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-24 * time.Hour); lastDay.After(filter.Since) {
-			filter.Since = lastDay
-		}
-		h.mix, err = hop.FindMix(ctx, querier, filter, r.origins, r.lastRequests)
-		h.mix.IsUnconfirmed = !h.mix.IsDecided(r.origins)
-	case r.DefersHopCheck && !r.CountsOnce && r.Total.Logged > maxUndeferredRows:
-		h.mix, err = hop.FindMix(ctx, querier, filter, r.origins, r.lastRequests)
-		h.isDeferred = !h.mix.IsDecided(r.origins)
-	default:
-		h.mix, err = hop.FindExactMix(ctx, querier, filter, r.origins)
-	}
-	if err == nil && r.CountsOnce && r.MixesHops() {
-		if !knowsNamespaces {
-			return table.Invalidf("too many fields to group by: to count each request once, name one fewer")
-		}
-		err = r.chooseRoutes(ctx, querier)
-	}
-	h.fields = h.mix.Fields(r.origins)
-	return err
-}
-
-// chooseRoutes sets the routes to leave out. If no other route repeats an inner hop, the report has a total again.
-func (r *reportBuilder) chooseRoutes(ctx context.Context, querier table.Querier) error {
-	tallies, isSampled, err := hop.TallyRepeats(ctx, querier, r.Filter.OnlyInferences(), r.origins)
-	if err != nil {
+	if h.mix, err = r.findMix(ctx, querier, filter, routes); err != nil {
 		return err
 	}
-	for _, tally := range tallies {
-		if tally.IsPartial() {
-			r.hops.partial = append(r.hops.partial, tally)
-		} else {
-			r.leftOut = append(r.leftOut, tally.Route)
-			r.unforwarded = append(r.unforwarded, tally.Unforwarded...)
+	requests := routes
+	if r.hasEmptyBodies && len(h.mix.Conditions)+len(filter.Exclusions) > 0 {
+		if requests, err = r.countRequests(ctx, querier, filter); err != nil {
+			return err
 		}
 	}
-	if len(r.leftOut) > 0 && len(r.hops.partial) == 0 {
-		r.hops.mix.Conditions, r.hops.mix.IsUnconfirmed = nil, isSampled
+	if len(h.mix.Conditions) > 0 {
+		outer, inner := h.mix.Choices(routes)
+		h.choices = []HopChoice{
+			{Name: "outer", Traffic: describeTraffic(requests.Where(outer.Counts)), Exclusions: outer.Exclusions},
+			{Name: "inner", Traffic: describeTraffic(requests.Where(inner.Counts)), Exclusions: inner.Exclusions},
+		}
+	}
+	if len(filter.Exclusions) > 0 {
+		return r.checkExclusions(ctx, querier, requests)
+	}
+
+	h.fields = h.mix.Fields(routes.Origins())
+	// Only tokens make a rare repeat expensive.
+	withTokens := routes.Where(func(route hop.Route) bool { return routes[route].Sums[0].Total > 0 })
+	if h.mix.IsSampled && r.HasTotal() && len(withTokens.Origins()) > 1 {
+		h.caveats = []string{fmt.Sprintf("The total may be wrong, because only samples were checked for requests that "+
+			"several hops have logged. To check all, select one service, or a shorter period with at most %s requests.",
+			format.Count(hop.MaxLinkedRows))}
 	}
 	return nil
 }
 
-func (q Query) leavesOut(origin hop.Origin, model string) bool {
-	return slices.ContainsFunc(q.leftOut, func(route hop.Route) bool { return route.Includes(origin, model) })
+// countRequests counts what the report would have in [Totals.Requests] for a filter.
+func (r *Report) countRequests(ctx context.Context, querier table.Querier, filter table.Filter) (hop.Routes, error) {
+	if r.SeparatesEmptyBodies {
+		filter = WithoutEmptyBodies(filter)
+	}
+	return hop.CountRoutes(ctx, querier, filter)
 }
 
-// addUnforwarded adds the rows of [Query.unforwarded] that a part of the period has. No filter selects them, so they
-// are aggregated here. Their scores are in the total already: see [reportBuilder.omitGroup].
-func (r *reportBuilder) addUnforwarded(ctx context.Context, part table.Filter) error {
-	if len(r.unforwarded) == 0 {
-		return nil
+func (r *Report) findMix(
+	ctx context.Context, querier table.Querier, filter table.Filter, routes hop.Routes,
+) (hop.Mix, error) {
+	// The search runs on the table server, which cannot read a period that needs Trino.
+	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-oneDay)
+	if filter.Engine == table.EngineTrino && lastDay.After(filter.Since) {
+		filter.Since = lastDay
 	}
-	// The rows lack their texts, which the table has matched already.
-	matcher, err := rowfilter.Compile(part.WithoutTexts())
-	if err != nil {
-		return err
-	}
-	rows := slices.DeleteFunc(slices.Clone(r.unforwarded), func(x *table.Exchange) bool { return !matcher.Matches(x) })
-	if len(rows) == 0 {
-		return nil
-	}
-
-	query := r.aggregation(part)
-	aggregator, err := groupby.NewAggregator(query)
-	if err != nil {
-		return err
-	}
-	partial, err := aggregator.Aggregate(ctx, rows, rowset.AllRows(rows))
-	if err != nil {
-		return err
-	}
-	result := partial.Result()
-	if len(result.Others) > 0 {
-		return errTooManyRows
-	}
-	for _, group := range result.Groups {
-		group.Sums = append(group.Sums, make([]table.Sum, len(r.scores))...)
-		if err := r.addGroup(query, group); err != nil {
-			return err
-		}
-	}
-	return nil
+	return hop.FindMix(ctx, querier, filter, routes)
 }
 
-// omitGroup records a group that is left out. Its scores stay in the total, because no inner hop repeats them.
-func (r *reportBuilder) omitGroup(values []string, totals Totals) {
-	o := &r.omissions
-	if o.rows == nil {
-		o.rows, o.fields = map[rowID]bool{}, map[string]bool{}
-	}
-	o.rows[newRowKey(values, 0, false).id()] = true
-	for i, name := range r.By {
-		o.fields[name] = o.fields[name] || values[i] != ""
-	}
-	o.hasScores = o.hasScores || len(totals.Scores) > 0
-	r.Total.Add(Totals{Scores: totals.Scores})
-}
-
-// withoutLeftOut adds the conditions that tell a row's requests from the routes that were left out, if there are any.
-func (r *Report) withoutLeftOut(filter table.Filter, row Row) (_ table.Filter, exists bool) {
-	if !r.omissions.rows[newRowKey(row.Values, 0, false).id()] {
-		return filter, true
-	}
-	var previous hop.Origin
-	for _, route := range r.leftOut {
-		outer := route.Origin
-		sharesService := func(kept hop.Origin) bool { return kept.Service == outer.Service }
-		sharesComponent := func(kept hop.Origin) bool { return kept.Component == outer.Component }
-		switch {
-		case outer == previous:
-		case outer.Service != "" && !slices.ContainsFunc(row.origins, sharesService):
-			filter = filter.Without("service", outer.Service)
-		case outer.Component != "" && !slices.ContainsFunc(row.origins, sharesComponent):
-			filter = filter.Without("component", outer.Component)
-		default:
-			return filter, false
-		}
-		previous = outer
-	}
-	return filter, true
-}
-
-// MixesHops reports whether some requests were logged several times, as by a gateway and its model. Each row then
-// belongs to one hop, and rows must not be added up.
+// MixesHops reports whether some requests were logged several times, as by a gateway and its model, and no exclusion
+// says which hop counts. Each row then belongs to one hop, and rows must not be added up.
 func (r *Report) MixesHops() bool {
-	return len(r.hops.mix.Conditions) > 0
-}
-
-// AwaitsHopCheck reports whether [Query.DefersHopCheck] has left it open if the rows can be added up. The same query
-// without that option decides it.
-func (r *Report) AwaitsHopCheck() bool {
-	return r.hops.isDeferred
+	return len(r.hops.choices) > 0 && len(r.Filter.Exclusions) == 0
 }
 
 // HasTotal reports whether [Report.Total] may be shown.
 func (r *Report) HasTotal() bool {
-	return !r.MixesHops() && !r.AwaitsHopCheck()
+	return !r.MixesHops()
 }
 
 // HopFields returns the fields of [Query.By] that tell the hops apart. It returns nil unless [Report.MixesHops].
@@ -210,73 +117,51 @@ func (r *Report) HopFields() []string {
 	return r.hops.fields
 }
 
-// TotalCaveat returns the sentence that must stand beside the total if only samples were checked for repeats, or "".
-func (r *Report) TotalCaveat() string {
-	if !r.hops.mix.IsUnconfirmed {
-		return ""
-	}
-	return fmt.Sprintf("The total may be wrong, because only samples were checked for requests that several hops have "+
-		"logged. To check all, select one service, or a shorter period with at most %s requests.",
-		format.Count(hop.MaxConfirmedRows))
+// HopChoices returns how to count at the outer and at the inner hop, or nil if no request seems to repeat.
+func (r *Report) HopChoices() []HopChoice {
+	return r.hops.choices
 }
 
-// HopWarnings returns those of [Report.Warnings] that say whether the rows can be added up, and what they leave out.
-func (r *Report) HopWarnings() []string {
-	var warnings []string
-	if caveat := r.TotalCaveat(); caveat != "" {
-		warnings = append(warnings, caveat)
-	}
-	switch {
-	case len(r.hops.partial) > 0:
-		var routes []string
-		for _, tally := range r.hops.partial {
-			routes = append(routes, describeRoute(tally.Route)+" ("+format.Part(tally.Repeats, tally.Total)+")")
-		}
-		warnings = append(warnings, "Each request cannot be counted once, because an inner hop has logged only some "+
-			"requests of "+strutil.JoinFirst(routes, maxNamedRoutes)+". If the others have failed or are pending, "+
-			"add the filter failed=false for a total of the successes.")
-	case r.MixesHops() && !r.CountsOnce:
-		warnings = append(warnings, `The rows count some requests twice. For a total, add --count-once, or choose `+
-			`"Count each request once" in the web UI.`)
-	}
-	return slices.Concat(warnings, r.describeOmissions(), r.hops.mix.Warnings("Each hop is shown apart, without a total"))
+// TotalCaveats returns the warnings that must stand beside the total.
+func (r *Report) TotalCaveats() []string {
+	return r.hops.caveats
 }
 
-func (r *Report) describeOmissions() []string {
-	if len(r.leftOut) == 0 {
-		return nil
+// hopWarnings returns those of [Report.Warnings] that say whether the rows can be added up.
+func (r *Report) hopWarnings() []string {
+	warnings := slices.Clone(r.hops.caveats)
+	if r.MixesHops() {
+		warnings = append(warnings, "Each hop is shown apart, without a total, because several hops have logged some "+
+			"requests. "+r.describeHops()+" For a total, choose the hop that is billed.")
 	}
-	var routes []string
-	for _, route := range r.leftOut {
-		routes = append(routes, describeRoute(route))
-	}
-	names := strutil.JoinFirst(routes, maxNamedRoutes)
-	warnings := []string{"Left out, because an inner hop has logged each of their requests: " + names + "."}
-	if len(r.unforwarded) > 0 {
-		warnings[0] += fmt.Sprintf(" The report keeps %s of theirs that reached no inner hop.",
-			strutil.Count(len(r.unforwarded), "failed or pending request"))
-	}
-	if r.omissions.hasScores {
-		warnings[0] += " Their scores count only in the total."
-	}
-	for i, name := range r.By {
-		isUnattributed := func(row Row) bool { return row.Values[i] == "" && row.Requests > 0 }
-		if r.omissions.fields[name] && !slices.Contains(detailFields, name) && slices.ContainsFunc(r.Rows, isUnattributed) {
-			warnings = append(warnings, fmt.Sprintf("The rows that are left out have %s. If their inner hops lack it, "+
-				"those requests count under %s.", name, NullLabel))
-		}
-	}
-	return warnings
+	return append(warnings, r.hops.mix.IDWarnings()...)
 }
 
-// describeRoute returns a name such as "prod/gateway for the model llama", or "prod/iris/transformer".
-func describeRoute(route hop.Route) string {
-	name := cmp.Or(route.Origin.Name(), NullLabel)
-	if route.Origin.Namespace != "" {
-		name = route.Origin.Namespace + "/" + name
+func (r *Report) describeHops() string {
+	return fmt.Sprintf("The outer hop is %s, and the inner hop is %s.", r.hops.choices[0].Traffic, r.hops.choices[1].Traffic)
+}
+
+// describeTraffic returns a phrase such as "prod/gateway (50 requests, 4,000 tokens)".
+func describeTraffic(routes hop.Routes) string {
+	total := routes.Total()
+	figures := describeRequests(total)
+	if tokens := total.Sums[0]; tokens.Total > 0 {
+		figures += ", " + estimateMark(total) + strutil.Count(tokens.Total, "token")
 	}
-	if route.IsTransformer {
-		return name
+	var names []string
+	for _, origin := range routes.Origins() {
+		names = append(names, strutil.Preview(path.Join(origin.Namespace, origin.Name())))
 	}
-	return name + " for the model " + ValueLabel(strutil.Preview(route.Model))
+	return cmp.Or(strutil.JoinFirst(names, maxNamedHops), NullLabel) + " (" + figures + ")"
+}
+
+func describeRequests(traffic table.Group) string {
+	return estimateMark(traffic) + strutil.Count(traffic.Weight, "request")
+}
+
+func estimateMark(traffic table.Group) string {
+	if traffic.Weight != int64(traffic.Exchanges) {
+		return "~"
+	}
+	return ""
 }

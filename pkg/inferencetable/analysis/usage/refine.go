@@ -23,11 +23,11 @@ const (
 )
 
 // refine returns r, or reads the table again if the first pass has shown that the rows must be formed in another way:
-// by hop, without some routes, with the empty bodies apart, or only for the largest groups. Most reports need none of
-// that, and so read each file once.
+// by hop, with the empty bodies apart, or only for the largest groups. Most reports need none of that, and so read each
+// file once.
 func (r *reportBuilder) refine(ctx context.Context, querier table.Querier) (*reportBuilder, error) {
 	var err error
-	if by := r.withHopFields(); len(by) > len(r.By) || r.hasEmptyBodies || len(r.leftOut) > 0 {
+	if by := r.withHopFields(); len(by) > len(r.By) || r.hasEmptyBodies {
 		if r, err = r.repeat(ctx, querier, by, nil); err != nil {
 			return nil, err
 		}
@@ -50,7 +50,7 @@ func (r *reportBuilder) repeat(
 	next, err := newReportBuilder(query)
 	if err == nil && r.timeline != nil {
 		timeline := r.timeline.Query
-		timeline.By, timeline.leftOut, timeline.unforwarded = by, r.leftOut, r.unforwarded
+		timeline.By = by
 		next.timeline, err = newReportBuilder(timeline)
 	}
 	if err != nil {

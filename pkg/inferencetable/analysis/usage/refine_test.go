@@ -17,7 +17,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
@@ -167,14 +166,6 @@ func TestRepeatsOutsideTheSamplesAreFound(t *testing.T) {
 			x := newRow(second, like.Service, like.Component, "")
 			x.Namespace = like.Namespace
 			rows = append(rows, x)
-		}
-		executor := query.NewExecutor(querytest.RowsSource(rows))
-		counts, err := hop.CountOrigins(t.Context(), executor, table.Filter{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if mix, err := hop.FindMix(t.Context(), executor, table.Filter{}, counts, nil); err != nil || mix.IsDecided(counts) {
-			t.Fatalf("%s: the samples contain the pair, or failed with %v", name, err)
 		}
 		if got := mustReport(t, rows, usage.Query{}).MixesHops(); got == (name == "ensemble") {
 			t.Errorf("%s: MixesHops returned %t", name, got)

@@ -18,7 +18,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
 
 // detailFields are added to [Query.By] when the table is aggregated, so that all requests in a group share their price,
@@ -40,23 +39,13 @@ type Query struct {
 	TimeZone string
 	// Prices is the price list for computing costs. If it is nil, costs are unknown.
 	Prices *Prices
-	// IgnoresHops skips the check for requests that several services logged: see [Report.MixesHops].
+	// IgnoresHops skips the checks that only a total needs: see [Report.MixesHops] and [Report.TotalCaveats].
 	IgnoresHops bool
-	// DefersHopCheck limits that check to samples if the report is large, so that a page can show its rows at once: see
-	// [Report.AwaitsHopCheck].
-	DefersHopCheck bool
-	// CountsOnce leaves out each route, such as a gateway's rows for one model, whose rows all repeat an inner hop.
-	CountsOnce bool
 	// SeparatesEmptyBodies counts the requests with an empty body in [Totals.EmptyBodies], unless the filter names a
 	// route or a size.
 	SeparatesEmptyBodies bool
 	// KeepsLargest makes a report with too many rows keep the largest ones, instead of failing.
 	KeepsLargest bool
-
-	// leftOut is what CountsOnce has found. A copy of a report's query leaves out the same routes.
-	leftOut []hop.Route
-	// unforwarded has the rows of those routes that count nevertheless: see [hop.Tally.Unforwarded].
-	unforwarded rowset.Rows
 }
 
 // Report is the usage in a period, together with what it is known to lack.
@@ -92,7 +81,6 @@ type Report struct {
 	// unpricedModels names the models of the requests that Total.WithoutPrice counts.
 	unpricedModels map[string]bool
 	hops           hopFindings
-	omissions      omissions
 
 	zone *time.Location
 	// steps lists the start of each step, followed by the end of the last step.
@@ -116,10 +104,8 @@ type reportBuilder struct {
 	timeline *reportBuilder
 	// rowIndexes locates the elements of Rows until they are sorted.
 	rowIndexes map[rowKey]int
-	// origins counts the requests of each origin. The keys lack the namespace if the query has no room to group by it.
-	origins map[hop.Origin]int64
-	// lastRequests maps each origin to the time of its last request.
-	lastRequests map[hop.Origin]table.Timestamp
+	// routes has the traffic of each route. The keys lack the namespace if the query has no room to group by it.
+	routes hop.Routes
 	// hasEmptyBodies is true once a request has been seen that [Query.SeparatesEmptyBodies] applies to.
 	hasEmptyBodies bool
 	// sizes has the size of every row, also beyond the limit. It is filled only for [Query.KeepsLargest].
@@ -139,9 +125,6 @@ type Row struct {
 	// Last is the time of the row's latest request, in whole seconds. It is set only with time steps or a timeline.
 	Last table.Timestamp
 	Totals
-
-	// origins lists who has logged the row's requests. It is set only if the report leaves out routes.
-	origins []hop.Origin
 }
 
 // NewReport computes a report of the inferences that match. It also asks for lost events and removed rows, if the
@@ -222,11 +205,10 @@ func newReportBuilder(query Query) (*reportBuilder, error) {
 	}
 	query.SeparatesEmptyBodies = query.SeparatesEmptyBodies && !NamesRoute(query.Filter) && !namesSize(query.Filter)
 	r := &reportBuilder{
-		Report:       &Report{Query: query, omittedScores: map[string]bool{}, unpricedModels: map[string]bool{}},
-		origins:      map[hop.Origin]int64{},
-		lastRequests: map[hop.Origin]table.Timestamp{},
-		rowIndexes:   map[rowKey]int{},
-		sizes:        rowSizes{},
+		Report:     &Report{Query: query, omittedScores: map[string]bool{}, unpricedModels: map[string]bool{}},
+		routes:     hop.Routes{},
+		rowIndexes: map[rowKey]int{},
+		sizes:      rowSizes{},
 	}
 	var err error
 	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
@@ -289,14 +271,6 @@ func (r *reportBuilder) addPeriods(ctx context.Context, querier table.Querier) e
 		for _, part := range parts {
 			if err := r.addPeriod(ctx, querier, part); err != nil {
 				return err
-			}
-			if err := r.addUnforwarded(ctx, part); err != nil {
-				return err
-			}
-			if r.timeline != nil && part.Until.After(r.timeline.Filter.Since) {
-				if err := r.timeline.addUnforwarded(ctx, part); err != nil {
-					return err
-				}
 			}
 		}
 	}
@@ -446,9 +420,7 @@ func halve(ctx context.Context, querier table.Querier, period table.Filter) (fir
 
 func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Group) error {
 	for _, group := range groups {
-		if r.leavesOut(newOrigin(query, group), groupValue(query, group, "model")) {
-			r.omitGroup(group.Values[:len(r.By)], newTotals(group, "", "", r.scores, Price{}))
-		} else if err := r.addGroup(query, group); err != nil {
+		if err := r.addGroup(query, group); err != nil {
 			return err
 		}
 	}
@@ -456,11 +428,11 @@ func (r *reportBuilder) addGroups(query table.AggregateQuery, groups []table.Gro
 }
 
 func (r *reportBuilder) addGroup(query table.AggregateQuery, group table.Group) error {
-	origin, values := newOrigin(query, group), group.Values[:len(r.By)]
-	totals := r.priceGroup(query, group)
+	value := func(field string) string { return groupValue(query, group, field) }
+	values, totals := group.Values[:len(r.By)], r.priceGroup(query, group)
 	r.Total.Add(totals)
-	r.origins[origin] += totals.Requests
-	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
+	origin := hop.Origin{Namespace: value("namespace"), Service: value("service"), Component: value("component")}
+	r.routes.Add(hop.Route{Origin: origin, Model: value("model")}, group, totals.InputTokens, totals.OutputTokens)
 	r.hasEmptyBodies = r.hasEmptyBodies || (r.SeparatesEmptyBodies && hasEmptyBodies(group))
 
 	key := newRowKey(values, group.Start, r.Step != "")
@@ -487,9 +459,6 @@ func (r *reportBuilder) addGroup(query table.AggregateQuery, group table.Group) 
 	row := &r.Rows[r.rowIndexes[key]]
 	row.Add(totals)
 	row.Last = max(row.Last, group.Last)
-	if len(r.leftOut) > 0 && !slices.Contains(row.origins, origin) {
-		row.origins = append(row.origins, origin)
-	}
 	return nil
 }
 
@@ -533,13 +502,12 @@ func GroupField(by string) string {
 }
 
 // RequestsFilter returns the filter that selects the requests that a row counts in [Totals.Requests], or its empty
-// bodies if it has no others. exists is false if no filter tells them from the rows that the report has left out.
-func (r *Report) RequestsFilter(row Row) (filter table.Filter, exists bool) {
-	filter = r.RowFilter(row)
+// bodies if it has no others.
+func (r *Report) RequestsFilter(row Row) table.Filter {
 	if row.EmptyBodies > 0 && row.Requests > 0 {
-		filter = WithoutEmptyBodies(filter)
+		return WithoutEmptyBodies(r.RowFilter(row))
 	}
-	return r.withoutLeftOut(filter, row)
+	return r.RowFilter(row)
 }
 
 // RowFilter returns the filter that selects the requests with the values and the step of a row.

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
@@ -246,11 +247,16 @@ func TestDoubleCounting(t *testing.T) {
 		if test.service != "" {
 			q.Filter.Where = map[string][]string{"service": {test.service}}
 		}
-		report, err := usage.NewReport(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), q)
+		executor := query.NewExecutor(querytest.RowsSource(rows))
+		routes, err := hop.CountRoutes(t.Context(), executor, q.Filter)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, advice, _ := strings.Cut(strings.Join(report.Warnings(), "\n"), "add the filter ")
+		mix, err := hop.FindMix(t.Context(), executor, q.Filter, routes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, advice, _ := strings.Cut(strings.Join(mix.Warnings(""), "\n"), "add the filter ")
 		advice, _, _ = strings.Cut(advice, "\n")
 		sorted := func(filter string) []string { return slices.Sorted(strings.FieldsSeq(filter)) }
 		if !slices.Equal(sorted(advice), sorted(test.want)) {
@@ -263,9 +269,7 @@ func TestDoubleCounting(t *testing.T) {
 		if q.Filter, err = table.ParseFilter(url.Values{"search": {advice}}, start); err != nil {
 			t.Fatal(err)
 		}
-		if report, err = usage.NewReport(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), q); err != nil {
-			t.Fatal(err)
-		}
+		report := mustReport(t, rows, q)
 		if want := 1000 + test.requests; report.Total.Requests != want || report.MixesHops() {
 			t.Errorf("%s with %s: got %d requests and %q, want %d", test.rows, advice, report.Total.Requests,
 				report.Warnings(), want)

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -104,23 +102,11 @@ func (r *driftRun) edgeTime(
 
 // commandWith returns the user's command line, with other periods or another reference.
 func (r *driftRun) commandWith(args ...string) string {
-	words := slices.Clone(r.args)
-	r.options.filter.FlagSet.Visit(func(flag *pflag.Flag) {
-		value := flag.Value.String()
-		isPeriod := flag.Name == "since" || flag.Name == "until"
-		switch {
-		case strings.HasPrefix(flag.Name, "reference"), isPeriod && slices.Contains(args, "--since"):
-		case flag.Name == "where":
-			for _, condition := range r.options.filter.Where {
-				words = append(words, "--where", condition)
-			}
-		case flag.Name == "from" && r.options.from.Location.IsServer() && strings.ContainsAny(value, "?#@"):
-			words = append(words, "--from", "URL_WITH_TOKEN")
-		default:
-			words = append(words, "--"+flag.Name, value)
-		}
+	flags := r.options.from.Given(func(name string) bool {
+		isReplaced := (name == "since" || name == "until") && slices.Contains(args, "--since")
+		return !isReplaced && !strings.HasPrefix(name, "reference")
 	})
-	words = append(words, args...)
+	words := slices.Concat(r.args, flags, args)
 	for i, word := range words {
 		words[i] = strutil.ShellWord(word)
 	}

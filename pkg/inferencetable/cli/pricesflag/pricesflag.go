@@ -20,12 +20,24 @@ const ServerHelp = "YAML `file` with the prices of models, for the costs in the 
 
 // AddTo defines the flag, which reads its file into prices.
 func AddTo(command *cobra.Command, prices **usage.Prices, help string) {
-	command.Flags().Func("prices", help, func(path string) error {
-		content, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		*prices, err = usage.ParsePrices(content)
+	command.Flags().Var(&priceFile{prices: prices}, "prices", help)
+}
+
+// priceFile is a pflag.Value that remembers its path, for the commands that are suggested to the user.
+type priceFile struct {
+	path   string
+	prices **usage.Prices
+}
+
+func (f *priceFile) String() string { return f.path }
+func (*priceFile) Type() string     { return "string" }
+
+func (f *priceFile) Set(path string) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
 		return err
-	})
+	}
+	f.path = path
+	*f.prices, err = usage.ParsePrices(content)
+	return err
 }

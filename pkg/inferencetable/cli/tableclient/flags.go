@@ -101,6 +101,31 @@ a table in a cluster, use -n, --context or --kubeconfig.`
 	}
 }
 
+// Given returns the wanted flags of the command line as words, for a command that is suggested to the user. They lack
+// the token of a URL.
+func (f *Flags) Given(isWanted func(name string) bool) (words []string) {
+	f.FlagSet.Visit(func(flag *pflag.Flag) {
+		values := []string{flag.Value.String()}
+		switch list, isList := flag.Value.(pflag.SliceValue); {
+		case !isWanted(flag.Name):
+			return
+		case flag.Value.Type() == "stringSlice":
+			values = []string{strings.Join(list.GetSlice(), ",")}
+		case isList:
+			values = list.GetSlice()
+		case flag.Name == "from" && f.Location.IsServer() && strings.ContainsAny(values[0], "?#@"):
+			values[0] = "URL_WITH_TOKEN"
+		case flag.NoOptDefVal != "":
+			words = append(words, "--"+flag.Name+"="+values[0])
+			return
+		}
+		for _, value := range values {
+			words = append(words, "--"+flag.Name, value)
+		}
+	})
+	return words
+}
+
 // FindInCluster returns the cluster's table, or nil if the command should use f.Location. It prints any choice it made.
 func (f *Flags) FindInCluster(ctx context.Context, stderr io.Writer) (*ClusterTable, error) {
 	isSelected, err := f.IsSelected()

@@ -46,11 +46,11 @@ func WarnOfUnsearched(ctx context.Context, stderr io.Writer, querier table.Queri
 
 // WarnOfMixedHops warns if a filter matches the same request in several services, such as a gateway and its model.
 func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querier, filter table.Filter) error {
-	counts, err := hop.CountOrigins(ctx, querier, filter)
+	routes, err := hop.CountRoutes(ctx, querier, filter)
 	if err != nil {
 		return err
 	}
-	mix, err := hop.FindMix(ctx, querier, filter, counts, nil)
+	mix, err := hop.FindMix(ctx, querier, filter, routes)
 	for _, warning := range mix.Warnings("Requests appear twice or more") {
 		fmt.Fprintln(stderr, "Warning:", warning)
 	}

@@ -10,6 +10,8 @@ import (
 	"html"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -154,14 +156,43 @@ func TestCommandAndDownloadAgreeOnHops(t *testing.T) {
 		hop+"gateway durationms=90", hop+"llama", chat+"genairesponsemodel=gpt inferenceservicename=gateway")
 
 	until := time.Now().UTC().Format(time.RFC3339)
-	for flag, want := range map[string]string{"false": "without a total", "true": "gateway for the model llama"} {
-		got := cli.Run(t, "usage --time-zone UTC -o csv --until "+until+" --count-once="+flag+" --from "+ui.URL).Stdout
-		download := getBody(t, ui.URL+"/usage/download.csv?_by=model&since=all&until="+until+"&_count_once="+flag)
+	for exclusion, want := range map[string]string{"": "without a total", "service=gateway,model=llama": "leaves out 1 "} {
+		flags := " --from " + ui.URL
+		if exclusion != "" {
+			flags += " --without " + exclusion
+		}
+		got := cli.Run(t, "usage --time-zone UTC -o csv --until "+until+flags).Stdout
+		download := getBody(t, ui.URL+"/usage/download.csv?_by=model&since=all&until="+until+"&_without="+exclusion)
 		if "\uFEFF"+got != download || !strings.Contains(got, want) {
 			t.Errorf("got\n%s\nand the download\n%s\nwant %q in both", got, download, want)
 		}
 	}
-	if got := cli.Run(t, "usage --count-once --from "+ui.URL).Stdout; findGroups(t, got, `TOTAL +(\d+)`)[0] != "2" {
-		t.Errorf("got %s, want a total of 2 requests", got)
+}
+
+func TestSuggestedCommandsGiveATotal(t *testing.T) {
+	tt := clitest.NewTable(t)
+	const hop = chat + "namespace=prod team=a genairesponseid=chatcmpl-8c1f04b7e2d94a6b inferenceservicename="
+	addResponses(tt, time.Now().Add(-time.Hour), hop+"gateway durationms=90", hop+"llama")
+	prices := filepath.Join(t.TempDir(), "prices.yaml")
+	if err := os.WriteFile(prices, []byte("models: [{model: llama, request: 7}]"), 0o600); err != nil {
+		t.Fatal(err)
 	}
+
+	got := cli.Run(t, "usage team=a --by team,model --since 2h --prices "+prices+" --from "+tt.URL)
+	clitest.CheckResult(t, got, 0, "outer hop is prod/gateway (1 request, 92,000 tokens)", "inner hop is prod/llama (1 req",
+		"team=a --by team,model ", "--without namespace=prod,service=llama\n",
+		"--without namespace=prod,service=gateway,model=llama\n")
+	commands := regexp.MustCompile(`hop:\n  sidenote (.*)`).FindAllStringSubmatch(got.Stderr, -1)
+	if len(commands) != 2 || strings.Contains(got.Stdout, "TOTAL") {
+		t.Fatalf("got %s, want two commands and no total", got)
+	}
+	for _, command := range commands {
+		once := cli.Run(t, command[1])
+		if !regexp.MustCompile(`TOTAL +1 .* 7\.00 .*\nThe report leaves out 1 request\.\n\n`).MatchString(once.Stdout) {
+			t.Errorf("%s: got %s, want a total of one request", command[1], once)
+		}
+	}
+
+	clitest.CheckResult(t, cli.Run(t, "usage --without servce=gateway --from "+tt.URL), 2, `"servce": use service`)
+	clitest.CheckResult(t, cli.Run(t, "usage --without gateway --from "+tt.URL), 2, "invalid --without")
 }

@@ -59,7 +59,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 		}
 		printLine(labels, formatTotals(row.Totals, columns, costWidth))
 	}
-	if len(report.Rows) > 1 && report.HasTotal() {
+	if (len(report.Rows) > 1 && report.HasTotal()) || len(report.Filter.Exclusions) > 0 {
 		labels := make([]string, len(names))
 		labels[0] = "TOTAL"
 		printLine(labels, formatTotals(report.Total, columns, costWidth))
@@ -68,7 +68,10 @@ func writeText(out io.Writer, report *usage.Report) error {
 		return err
 	}
 
-	if caveat := report.TotalCaveat(); caveat != "" {
+	if note := report.LeftOutNote(); note != "" {
+		fmt.Fprintln(out, note)
+	}
+	for _, caveat := range report.TotalCaveats() {
 		fmt.Fprintln(out, caveat)
 	}
 

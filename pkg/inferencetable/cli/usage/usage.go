@@ -12,6 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,12 +25,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/internal/progress"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 type usageOptions struct {
 	filter  filterflag.Flags
 	from    tableclient.Flags
 	query   usage.Query
+	without []string
 	output  outputflag.Format
 	compare compareFlags
 }
@@ -47,14 +51,17 @@ A dash is an unknown value, and ~ marks an estimate from sampling weights.
 Warnings on stderr say which requests are missing.
 
 If several hops have logged a request, such as a gateway and its model, each hop
-gets its own rows, and there is no total. --count-once gives one. A report has at
-most 50,000 rows.`,
+gets its own rows, and there is no total. For a total, name the hop that is not
+billed with --without. A report has at most 50,000 rows.`,
 		Example: `  # Tokens and cost per team, model and day:
   sidenote usage --by team,model --step day --since 30d
 
   # Count the requests in which a user asked for a refund, or a tool was called:
   sidenote usage input:refund
   sidenote usage tool=issue_refund
+
+  # Bill the model behind a gateway, and the gateway only for its other models:
+  sidenote usage --by team --without service=gateway,model=llama
 
   # One month as a spreadsheet:
   sidenote usage --by team --since 2026-11-01 --until 2026-12-01 --time-zone UTC -o csv
@@ -74,15 +81,14 @@ most 50,000 rows.`,
 		"also group by `period`: day, month, or a duration such as 1h")
 	flags.StringVar(&options.query.TimeZone, "time-zone", "",
 		"time `zone` of days, months, --since and --until, such as UTC or Europe/Berlin. By default the local one")
-	flags.BoolVar(&options.query.CountsOnce, "count-once", false,
-		"count each request once: leave out a transformer, and a gateway's rows for a model, if an inner hop has logged "+
-			"all their requests")
+	flags.StringArrayVar(&options.without, "without", nil,
+		"leave out the requests that meet all these `conditions`, such as service=gateway,model=llama for a hop that is "+
+			"not billed. Can be repeated")
 	pricesflag.AddTo(command, &options.query.Prices,
 		"YAML `file` with the prices of models. By default, the prices of the table server are used")
 	options.output.AllowsCSV = true
 	options.output.AddTo(command, "the report is printed as one object")
 	options.compare.addTo(command)
-	command.MarkFlagsMutuallyExclusive("compare", "count-once")
 	return command
 }
 
@@ -93,6 +99,13 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	}
 	if o.query.Filter, err = o.filter.ParseSearch(args); err != nil {
 		return err
+	}
+	for _, text := range o.without {
+		exclusion, err := table.ParseExclusion(text)
+		if err != nil {
+			return fmt.Errorf("invalid --without: %w", err)
+		}
+		o.query.Filter = o.query.Filter.Excluding(exclusion)
 	}
 	o.query.Filter.Engine, o.query.SeparatesEmptyBodies = table.EngineAuto, true
 
@@ -136,6 +149,9 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 
 	if len(report.Rows) == 0 {
 		fmt.Fprintf(stderr, "No request matches in %s.%s\n", source.Name, o.query.Filter.ExplainEmpty())
+		if note := report.LeftOutNote(); note != "" {
+			fmt.Fprintln(stderr, note)
+		}
 	} else if report.Prices == nil {
 		fmt.Fprintln(stderr, "To see costs, set --prices here or on the table server.")
 	}
@@ -143,6 +159,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 		fmt.Fprintln(stderr, "The report covers all stored days. To choose a period, set --since and --until.")
 	}
 	printWarnings(stderr, report)
+	o.printHopChoices(stderr, report, args)
 	return tableclient.UnreadableFilesError(report.Unreadable)
 }
 
@@ -169,6 +186,20 @@ func printWarnings(stderr io.Writer, report *usage.Report) {
 	}
 	for _, warning := range report.Warnings() {
 		fmt.Fprintln(stderr, "Warning:", warning)
+	}
+}
+
+// printHopChoices prints the user's command once for each hop at which the requests can be counted.
+func (o *usageOptions) printHopChoices(stderr io.Writer, report *usage.Report, args []string) {
+	for _, choice := range report.HopChoices() {
+		words := slices.Concat(args, o.from.Given(func(string) bool { return true }))
+		for _, exclusion := range choice.Exclusions {
+			words = append(words, "--without", exclusion.String())
+		}
+		for i, word := range words {
+			words[i] = strutil.ShellWord(word)
+		}
+		fmt.Fprintf(stderr, "To count at the %s hop:\n  sidenote usage %s\n", choice.Name, strings.Join(words, " "))
 	}
 }
 

@@ -99,7 +99,7 @@ func TestGuide(t *testing.T) {
 
 	addResponses(tt, at.Add(time.Second), chat+"team=risk requestid=q inferenceservicename=gateway",
 		chat+"team=risk requestid=q durationms=30")
-	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "add the filter service!=gateway", "set --prices")
+	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "--without service=gateway,model=llama\n", "set --prices")
 	if got := cli.Run(t, commands[2]+" --from "+tt.URL); got.Err != nil || strings.Contains(got.Stderr, "hops") {
 		t.Errorf("got %s", got)
 	}

@@ -150,10 +150,6 @@ func sharesRequestID(a, b *table.Exchange) bool {
 	return isRequestID(a.RequestID) || isRequestID(a.ClientRequestID)
 }
 
-func hasRequestID(x *table.Exchange) bool {
-	return x.RequestID != "" || x.ClientRequestID != ""
-}
-
 // isSameResponse reports whether two rows share a response ID. A short ID also requires known, equal token counts.
 func isSameResponse(a, b *table.Exchange) bool {
 	hasEqualCounts := a.HasTokenCounts() && hasSameTokens(a, b)

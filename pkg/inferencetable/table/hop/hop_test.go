@@ -299,12 +299,24 @@ func TestMixAdvisesOnlyOnEvidence(t *testing.T) {
 		"derived ID of one model":  {derivedID, short + derivedID, advice},
 	} {
 		rows := parseRows("a a 0 90 request_id=request-1 " + test.outer + "\nb b 1 50 request_id=request-1 " + test.inner)
-		counts := map[hop.Origin]int64{{Service: "a"}: 1, {Service: "b"}: 1}
-		mix, err := hop.FindMix(t.Context(), rowsQuerier{rows: rows}, table.Filter{}, counts, nil)
-		if got := mix.Warnings("Requests repeat"); err != nil || len(got) != 1 || !strings.Contains(got[0], test.want) {
-			t.Errorf("%s: got %q and %v, want %q", name, got, err, test.want)
+		got := mustFindMix(t, rowsQuerier{rows: rows}).Warnings("Requests repeat")
+		if len(got) != 1 || !strings.Contains(got[0], test.want) {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
+}
+
+func mustFindMix(t *testing.T, querier table.Querier) hop.Mix {
+	t.Helper()
+	routes, err := hop.CountRoutes(t.Context(), querier, table.Filter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mix, err := hop.FindMix(t.Context(), querier, table.Filter{}, routes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return mix
 }
 
 type countingQuerier struct {
@@ -319,7 +331,6 @@ func (q countingQuerier) Select(ctx context.Context, query table.Query) iter.Seq
 
 func TestRowsAreReadOnlyIfOriginsShareAnID(t *testing.T) {
 	const first = "a a 0 90 request_id=1 client_request_id=2 response_id=LONG input_tokens=9 output_tokens=9\n"
-	counts := map[hop.Origin]int64{{Service: "a"}: 1, {Service: "b"}: 1}
 	for second, isHop := range map[string]bool{
 		"b 1 50 request_id=3":                 false,
 		"a 1 50 request_id=1":                 false,
@@ -332,13 +343,8 @@ func TestRowsAreReadOnlyIfOriginsShareAnID(t *testing.T) {
 	} {
 		var queries int
 		querier := countingQuerier{rowsQuerier{rows: parseRows(first + "b " + second + " input_tokens=9 output_tokens=9")}, &queries}
-		exact, exactErr := hop.FindExactMix(t.Context(), querier, table.Filter{}, counts)
-		confirmed, err := hop.Mix{}.Confirm(t.Context(), querier, table.Filter{}, counts)
-		if exactErr != nil || err != nil {
-			t.Fatal(exactErr, err)
-		}
-		if (len(exact.Conditions) > 0) != isHop || (len(confirmed.Conditions) > 0) != isHop || (queries > 0) != isHop {
-			t.Errorf("%s: got %v and %v after %d queries, want a hop: %t", second, exact, confirmed, queries, isHop)
+		if mix := mustFindMix(t, querier); (len(mix.Conditions) > 0) != isHop || (queries > 0) != isHop {
+			t.Errorf("%s: got %v after %d queries, want a hop: %t", second, mix, queries, isHop)
 		}
 	}
 }

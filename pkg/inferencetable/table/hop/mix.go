@@ -18,12 +18,17 @@ import (
 )
 
 const (
-	// [FindMix] samples this many service components, and this many rows of each, so a busy one cannot hide the others.
-	sampledOrigins       = 50
-	sampledRowsPerOrigin = 25
+	// [FindMix] samples this many routes, and this many rows of each, so a busy one cannot hide the others.
+	sampledRoutes       = 50
+	sampledRowsPerRoute = 25
 	// sampledRowsPerEnd is the number of the oldest rows, and of the newest, that it samples as well. They show hops that
 	// are a small part of both services' traffic, or that have ended.
 	sampledRowsPerEnd = 1000
+
+	// MaxLinkedRows is the size up to which [FindMix] reads a whole selection if the samples have no repeat.
+	MaxLinkedRows = 10_000
+	// maxCheckedRows is the size up to which it first asks the table whether any ID is shared.
+	maxCheckedRows = 200_000
 
 	day = 24 * time.Hour
 )
@@ -33,93 +38,112 @@ type Mix struct {
 	// Conditions exclude each transformer whose predictor is selected too, and the upstream rows that [Repeats] finds, so
 	// that no request is counted twice.
 	Conditions []table.Comparison
+	// IsSampled is true if repeats may have been missed, because only samples were checked.
+	IsSampled bool
+	// pairs counts the repeats that were found between two routes.
+	pairs map[pair]int
 	// spansNamespaces is true if only the namespace tells two hops apart.
 	spansNamespaces bool
 	// sharesIDs is true if linked rows remain after Conditions.
 	sharesIDs bool
-	// IsUnconfirmed is true if a total may count requests twice, because only samples were checked.
-	IsUnconfirmed bool
 }
 
-// originFields are the columns of an [Origin], in the order of its fields.
-var originFields = []string{"namespace", "service", "component"}
-
-func newGroupOrigin(group table.Group) Origin {
-	return Origin{Namespace: group.Values[0], Service: group.Values[1], Component: group.Values[2]}
+type pair struct {
+	outer, inner Route
 }
 
-// CountOrigins counts the matching rows of each origin.
-func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filter) (map[Origin]int64, error) {
-	query := table.AggregateQuery{Filter: filter, GroupBy: originFields, Limit: table.MaxGroups}
-	result, err := querier.Aggregate(ctx, query)
-	if err != nil {
-		return nil, fmt.Errorf("list the services: %w", err)
-	}
-	counts := make(map[Origin]int64)
-	for _, group := range result.Groups {
-		counts[newGroupOrigin(group)] = int64(group.Exchanges)
-	}
-	return counts, nil
-}
-
-// FindMix samples the matching rows for requests that several services logged, and returns the conditions that exclude
-// the duplicates. counts comes from [CountOrigins]. If lastRequests gives the time of a service's last request, only
-// the 24 hours before it are sampled. Unreadable files are skipped.
-func FindMix(
-	ctx context.Context, querier table.Querier, filter table.Filter,
-	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
-) (Mix, error) {
-	if len(counts) <= 1 {
+// FindMix looks for requests that several services logged. routes comes from [CountRoutes]. If it has the time of a
+// large selection's last requests, only the 24 hours before them are sampled. Unreadable files are skipped.
+func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, routes Routes) (Mix, error) {
+	origins, total := routes.Origins(), routes.Total()
+	if len(origins) <= 1 {
 		return Mix{}, nil
 	}
-	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
-		return cmp.Or(cmp.Compare(counts[b], counts[a]), compareOrigins(a, b))
-	})
-	// Group the sampled rows by the day of their service's last request, and call Finder.Find once per day. Rows from
-	// distant days in one call would make it scan all the days in between.
-	samples := make(map[int64][]*table.Exchange)
-	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
-		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
-		query.Filter = origin.restrict(filter)
-		last := lastRequests[origin].Time()
-		if lastRequests[origin] != 0 && last.After(filter.Since) {
-			query.Filter.Since = slices.MaxFunc([]time.Time{filter.Since, last.Add(-day)}, time.Time.Compare)
-			query.Filter.Until = slices.MinFunc([]time.Time{filter.Until, last.Add(time.Second)}, time.Time.Compare)
-		}
-		lastDay := last.Truncate(day).Unix()
-		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
-			if err != nil {
-				return Mix{}, fmt.Errorf("read a sample of the selection: %w", err)
-			}
-			samples[lastDay] = append(samples[lastDay], x)
-		}
+	isLocal := filter.Engine != table.EngineTrino
+	canCheckIDs := isLocal && total.Exchanges <= maxCheckedRows && len(listTransformers(origins)) == 0
+	if canCheckIDs && rulesOutHops(ctx, querier, filter) {
+		return Mix{}, nil
 	}
-
-	var batches [][]*table.Exchange
-	for _, lastDay := range slices.Sorted(maps.Keys(samples)) {
-		batches = append(batches, samples[lastDay])
-	}
-	last := slices.Max(append(slices.Collect(maps.Values(lastRequests)), 0))
-	ends, err := readEnds(ctx, querier, filter, last)
-	if err != nil {
-		return Mix{}, err
-	}
-	batches = append(batches, ends...)
 
 	var chains []Chain
-	for _, rows := range batches {
-		found, err := Finder{Querier: querier, Among: filter}.Find(ctx, rows)
-		if err != nil {
-			return Mix{}, err
+	link := func(queries ...table.Query) error {
+		var rows []*table.Exchange
+		for _, query := range queries {
+			query.SkipPending, query.Projection = true, table.ShortColumns
+			for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+				if err != nil {
+					return fmt.Errorf("read a sample of the selection: %w", err)
+				}
+				rows = append(rows, x)
+			}
 		}
+		found, err := Finder{Querier: querier, Among: filter}.Find(ctx, rows)
 		chains = append(chains, found...)
+		return err
 	}
-	return newMix(chains, counts), nil
+	if total.Exchanges > sampledRowsPerEnd {
+		for _, queries := range listSamples(filter, routes, total) {
+			if err := link(queries...); err != nil {
+				return Mix{}, err
+			}
+		}
+		if mix := newMix(chains, origins); len(mix.pairs) > 0 || total.Exchanges > MaxLinkedRows {
+			mix.IsSampled = true
+			return mix, nil
+		}
+	}
+	err := link(table.Query{Filter: filter, Limit: MaxLinkedRows})
+	mix := newMix(chains, origins)
+	mix.IsSampled = !isLocal
+	return mix, err
 }
 
-func newMix(chains []Chain, counts map[Origin]int64) Mix {
+// listSamples returns the queries for the samples, in batches whose hops are looked up together. Rows from distant days
+// in one batch would make the lookup scan all the days in between.
+func listSamples(filter table.Filter, routes Routes, total table.Group) [][]table.Query {
+	// Read only the day before a last request, so that a page with few matches does not read every file at each visit.
+	lastDay := func(filter table.Filter, last table.Timestamp) table.Filter {
+		if since := last.Time().Add(-day); last != 0 && since.After(filter.Since) {
+			filter.Since = since
+		}
+		return filter
+	}
+	newest := table.Query{Filter: lastDay(filter, total.Last), Limit: sampledRowsPerEnd}
+	oldest := table.Query{Filter: filter, Limit: sampledRowsPerEnd, OldestFirst: true}
+	if newest.Filter.Since.After(filter.Since) {
+		oldest.Filter.Until = filter.Since.Add(day)
+	}
+
+	// Each origin's busiest route comes first. Its other routes count only with tokens, which a mistyped model lacks.
+	var first, others []Route
+	isSampled := make(map[Origin]bool)
+	for _, route := range routes.busiestFirst() {
+		if !isSampled[route.Origin] {
+			first, isSampled[route.Origin] = append(first, route), true
+		} else if routes[route].Sums[0].Total > 0 {
+			others = append(others, route)
+		}
+	}
+	byDay := make(map[int64][]table.Query)
+	for _, route := range append(first, others...)[:min(len(first)+len(others), sampledRoutes)] {
+		last := routes[route].Last
+		sample := lastDay(route.restrict(filter).With("model", route.Model), last)
+		if end := last.Time().Add(time.Second); last != 0 && end.After(sample.Since) && end.Before(sample.Until) {
+			sample.Until = end
+		}
+		key := last.Time().Truncate(day).Unix()
+		byDay[key] = append(byDay[key], table.Query{Filter: sample, Limit: sampledRowsPerRoute})
+	}
+	batches := [][]table.Query{{newest}, {oldest}}
+	for _, key := range slices.Sorted(maps.Keys(byDay)) {
+		batches = append(batches, byDay[key])
+	}
+	return batches
+}
+
+func newMix(chains []Chain, origins []Origin) Mix {
 	slices.SortStableFunc(chains, func(a, b Chain) int { return cmp.Compare(len(b.Hops), len(a.Hops)) })
-	var mix Mix
+	mix := Mix{pairs: make(map[pair]int)}
 	for _, chain := range chains {
 		for i, outer := range chain.Hops {
 			for _, inner := range slices.Backward(chain.Hops[i+1:]) {
@@ -127,12 +151,14 @@ func newMix(chains []Chain, counts map[Origin]int64) Mix {
 					continue
 				}
 				mix.spansNamespaces = mix.spansNamespaces || NewOrigin(outer).Name() == NewOrigin(inner).Name()
-				mix.separate(outer, inner, counts)
+				mix.pairs[pair{Route{NewOrigin(outer), outer.Model}, Route{NewOrigin(inner), inner.Model}}]++
+				mix.separate(outer, inner, origins)
 			}
 		}
 	}
-	for _, transformer := range listTransformers(counts) {
-		mix.separate(findExample(chains, transformer), findExample(chains, transformer.predictor()), counts)
+	for _, transformer := range listTransformers(origins) {
+		mix.pairs[pair{transformer.allModels(), transformer.predictor().allModels()}]++
+		mix.separate(findExample(chains, transformer), findExample(chains, transformer.predictor()), origins)
 	}
 	mix.sharesIDs = slices.ContainsFunc(chains, func(chain Chain) bool {
 		return len(slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)) > 1
@@ -140,10 +166,25 @@ func newMix(chains []Chain, counts map[Origin]int64) Mix {
 	return mix
 }
 
+// predictor returns the predictor of the same service.
+func (o Origin) predictor() Origin {
+	o.Component = "predictor"
+	return o
+}
+
+// listTransformers returns the transformers whose predictors are among the sorted origins too. A transformer calls its
+// predictor, so these log the same requests, whether or not any two of their rows can be linked.
+func listTransformers(origins []Origin) []Origin {
+	return slices.DeleteFunc(slices.Clone(origins), func(origin Origin) bool {
+		_, hasPredictor := slices.BinarySearchFunc(origins, origin.predictor(), compareOrigins)
+		return !hasPredictor || origin.Component != "transformer"
+	})
+}
+
 // separate adds a condition that leaves out the outer hop, unless a condition leaves out one of the two already.
-func (m *Mix) separate(outer, inner *table.Exchange, counts map[Origin]int64) {
+func (m *Mix) separate(outer, inner *table.Exchange, origins []Origin) {
 	if !m.leavesOut(outer) && !m.leavesOut(inner) {
-		m.Conditions = append(m.Conditions, leaveOut(outer, inner, counts))
+		m.Conditions = append(m.Conditions, leaveOut(outer, inner, origins))
 	}
 }
 
@@ -157,33 +198,8 @@ func findExample(chains []Chain, origin Origin) *table.Exchange {
 	return &table.Exchange{Namespace: origin.Namespace, Service: origin.Service, Component: origin.Component}
 }
 
-// readEnds returns the newest and the oldest rows of a selection. If the time of its last request is given, it reads
-// only a day at each end, so that a page with few matches does not read every file at each visit.
-func readEnds(
-	ctx context.Context, querier table.Querier, filter table.Filter, last table.Timestamp,
-) ([][]*table.Exchange, error) {
-	newest := table.Query{Filter: filter, SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerEnd}
-	oldest := newest
-	oldest.OldestFirst = true
-	if last != 0 && last.Time().Sub(filter.Since) > day {
-		newest.Filter.Since, oldest.Filter.Until = last.Time().Add(-day), filter.Since.Add(day)
-	}
-	var ends [][]*table.Exchange
-	for _, query := range []table.Query{newest, oldest} {
-		var rows []*table.Exchange
-		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
-			if err != nil {
-				return nil, fmt.Errorf("read a sample of the selection: %w", err)
-			}
-			rows = append(rows, x)
-		}
-		ends = append(ends, rows)
-	}
-	return ends, nil
-}
-
 // Repeats reports whether there is evidence that two linked rows record the same inference. The link is no evidence,
-// because an application can call two models under one request ID. Evidence from a response has its [clue].
+// because an application can call two models under one request ID.
 func Repeats(a, b *table.Exchange) bool {
 	sharesCounts := hasSameTokens(a, b) && hasTellingCounts(a)
 
@@ -210,14 +226,19 @@ func (m Mix) Warnings(consequence string) []string {
 			"its model. To leave out the outer hops, and with them the requests that only they have logged, as for hosted "+
 			"models, add the filter "+table.JoinSearch(m.Conditions, ""))
 	}
-	if m.sharesIDs {
-		warnings = append(warnings, "Some rows of different services or components share an ID. Each row is counted.")
-	}
-	return warnings
+	return append(warnings, m.IDWarnings()...)
 }
 
-// Fields returns the fields that tell the hops apart, or nil if no request repeats. counts is as for [FindMix].
-func (m Mix) Fields(counts map[Origin]int64) []string {
+// IDWarnings says whether rows share an ID although they do not seem to repeat each other.
+func (m Mix) IDWarnings() []string {
+	if !m.sharesIDs {
+		return nil
+	}
+	return []string{"Some rows of different services or components share an ID. Each row is counted."}
+}
+
+// Fields returns the fields that tell the hops apart, or nil if no request repeats.
+func (m Mix) Fields(origins []Origin) []string {
 	if len(m.Conditions) == 0 {
 		return nil
 	}
@@ -226,7 +247,7 @@ func (m Mix) Fields(counts map[Origin]int64) []string {
 		fields = []string{"namespace", "service"}
 	}
 	services, names := make(map[string]bool), make(map[string]bool)
-	for origin := range counts {
+	for _, origin := range origins {
 		services[origin.Service], names[origin.Name()] = true, true
 	}
 	if len(services) < len(names) {
@@ -242,9 +263,9 @@ func (m Mix) leavesOut(x *table.Exchange) bool {
 }
 
 // leaveOut returns a condition that drops an outer hop, and keeps the inner hop and the other services.
-func leaveOut(outer, inner *table.Exchange, counts map[Origin]int64) table.Comparison {
+func leaveOut(outer, inner *table.Exchange, origins []Origin) table.Comparison {
 	fields := []string{"service", "component", "source", "namespace"}
-	if isOnlyComponent(outer.Component, counts) {
+	if isOnlyComponent(outer.Component, origins) {
 		fields = []string{"service", "source", "component", "namespace"}
 	}
 	isShared := func(field string) bool { return columnText(outer, field) == columnText(inner, field) }
@@ -260,12 +281,12 @@ func leaveOut(outer, inner *table.Exchange, counts map[Origin]int64) table.Compa
 }
 
 // isOnlyComponent reports whether some service logs only this component, such as a transformer without its predictor.
-func isOnlyComponent(component string, counts map[Origin]int64) bool {
+func isOnlyComponent(component string, origins []Origin) bool {
 	components := make(map[[2]string]int)
-	for origin := range counts {
+	for _, origin := range origins {
 		components[[2]string{origin.Namespace, origin.Service}]++
 	}
-	for origin := range counts {
+	for _, origin := range origins {
 		if origin.Component == component && components[[2]string{origin.Namespace, origin.Service}] == 1 {
 			return true
 		}

@@ -38,7 +38,7 @@ type chartsView struct {
 	Charts                []chart
 	Table                 chartTable
 	IsEstimate, MixesHops bool
-	TotalCaveat           string
+	TotalCaveats          []string
 
 	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is how far Trino's data is complete, or zero.
 	UsesTrino     bool
@@ -82,7 +82,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 
 	total, steps := report.Total, axis.totals(report)
 	v.Unreadable, v.CompleteUntil = newUnreadableView(report.Unreadable), report.CompleteUntil
-	v.IsEstimate, v.MixesHops, v.TotalCaveat = total.IsEstimate(), report.MixesHops(), report.TotalCaveat()
+	v.IsEstimate, v.MixesHops, v.TotalCaveats = total.IsEstimate(), report.MixesHops(), report.TotalCaveats()
 	if total.Requests == 0 {
 		return nil
 	}

@@ -62,10 +62,10 @@ func TestUsageLinksToItsAdviceOnHops(t *testing.T) {
 	byModel.assertContains("Requests by model and service")
 	byModel.assertLacks("<tfoot>", "Requests <b>")
 	c.get("/charts?since=7d").assertContains("Requests by hop", "gateway 1", "writer 1")
-	once := c.get(mixed.find(`href="([^"]*)">Count each request once<`))
+	once := c.get(mixed.find(innerLinkPattern))
 	assertEqual(t, "services", once.findAll(`>(gateway|writer|ranker|retired)</a></td>`), []string{"ranker", "writer"})
 	once.assertContains("<tfoot>", "Requests <b>2</b>")
-	once.assertLacks("several hops", "Count each request once")
+	once.assertLacks("several hops", "Count at")
 }
 
 func TestConversationCountsEachRequestOnce(t *testing.T) {

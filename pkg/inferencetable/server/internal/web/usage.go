@@ -42,17 +42,13 @@ const (
 	orderParameter = "_order"
 	// stepParameter is the time interval, such as a day or a month, that each row of a CSV download covers.
 	stepParameter = "_step"
-	// onceParameter is "true" to count each request once, as --count-once does.
-	onceParameter = "_count_once"
-	// checkedParameter makes the page wait for the whole check for repeated requests. The page itself asks for that.
-	checkedParameter = "_checked"
 )
 
 // withUsageFilter wraps a handler of the Usage page. It sets the filter's page options, end time and query engine.
 func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(http.ResponseWriter, *request) error {
 	return func(w http.ResponseWriter, r *request) error {
 		r.filter.page, r.filter.options = usagePath, url.Values{}
-		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter, onceParameter} {
+		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter} {
 			if value := r.URL.Query().Get(name); value != "" {
 				r.filter.options.Set(name, value)
 			}
@@ -60,8 +56,10 @@ func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(htt
 		if len(r.filter.options.Encode()) > maxFilterBytes {
 			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, maxFilterBytes)
 		}
-		if once := r.filter.options.Get(onceParameter); !slices.Contains([]string{"", "true", "false"}, once) {
-			return table.Invalidf("invalid parameter %s: must be true or false", onceParameter)
+		// Ignoring this parameter would give a download whose rows count some requests twice.
+		if r.URL.Query().Get("_count_once") == "true" {
+			return table.Invalidf("unknown parameter _count_once: name the hop that is not billed, as in %s=service=gateway",
+				table.WithoutParameter)
 		}
 		r.filter.Filter = r.filter.bounded(r.now)
 		ctx, cancel, err := r.chooseEngine(&r.filter.Filter, usageTimeout)
@@ -78,7 +76,7 @@ func (s *Server) newUsageQuery(r *request, by string) usage.Query {
 	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
 	return usage.Query{
 		Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices,
-		SeparatesEmptyBodies: true, CountsOnce: r.filter.options.Get(onceParameter) == "true",
+		SeparatesEmptyBodies: true,
 	}
 }
 
@@ -135,12 +133,11 @@ type usageView struct {
 	EngineNote string
 	// LossesURL leads to the missing events that Warnings counts. It is empty without any.
 	LossesURL string
-	// HopsLink switches between counting each request once and showing each hop. It has no URL if no request repeats.
-	HopsLink link
-	// CheckedURL is set while the totals wait for the check for repeats. The browser replaces the report with that page's.
-	CheckedURL string
-	// TotalCaveat stands beside the totals.
-	TotalCaveat string
+	// HopLinks count at the outer and at the inner hop, or show each hop again.
+	HopLinks []link
+	// LeftOutNote and TotalCaveats stand beside the totals.
+	LeftOutNote  string
+	TotalCaveats []string
 	// Headers labels the group column, and then the cells of Rows and Total. OmittedRows counts the rows not shown.
 	// Total is empty if the rows are hops that must not be added up.
 	Headers     []sortHeader
@@ -197,7 +194,6 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	view.Parameters = r.URL.Query()
 	view.Parameters.Del(byParameter)
 	view.Parameters.Del(compareParameter)
-	view.Parameters.Del(checkedParameter)
 
 	status := http.StatusOK
 	if err := s.queryUsage(r, query, &view); err != nil {
@@ -266,7 +262,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		return err
 	}
 	timeline := axis.divide(query)
-	query.KeepsLargest, query.DefersHopCheck = true, !r.URL.Query().Has(checkedParameter)
+	query.KeepsLargest = true
 	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, timeline)
 	if err == nil {
 		err = s.checkGrouping(r, report)
@@ -277,22 +273,16 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	if report.UnsearchedWarning, err = table.DescribeUnsearched(r.Context(), r.querier, query.Filter); err != nil {
 		return err
 	}
-	view.EngineNote, view.TotalCaveat = report.EngineNote(), report.TotalCaveat()
-	view.Warnings = slices.DeleteFunc(report.Warnings(), func(warning string) bool { return warning == view.TotalCaveat })
+	view.EngineNote, view.Warnings = report.EngineNote(), report.Warnings()
 	if report.LossWarning() != "" && s.isOperator {
 		view.LossesURL = usageLossesURL(r.filter)
 	}
 	if len(report.Rows) == 0 {
 		return nil
 	}
-	switch {
-	case query.CountsOnce:
-		view.HopsLink = link{Label: "Show each hop", URL: r.filter.url(usagePath, onceParameter, "")}
-	case report.MixesHops():
-		view.HopsLink = link{Label: "Count each request once", URL: r.filter.url(usagePath, onceParameter, "true")}
-	case report.AwaitsHopCheck():
-		view.CheckedURL = r.filter.url(usagePath, checkedParameter, "true")
-	}
+	view.LeftOutNote, view.TotalCaveats = report.LeftOutNote(), report.TotalCaveats()
+	view.Warnings = slices.DeleteFunc(view.Warnings, func(text string) bool { return slices.Contains(view.TotalCaveats, text) })
+	view.HopLinks = newHopLinks(report, r.filter)
 
 	measures := s.usageMeasures(report.Total)
 	measure := s.chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
@@ -414,11 +404,19 @@ func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter url
 }
 
 func newGroupLink(report *usage.Report, row usage.Row) link {
-	name := link{Label: formatGroup(row.Values)}
-	if filter, exists := report.RequestsFilter(row); exists {
-		name.URL = requestsURL(filter)
+	return link{Label: formatGroup(row.Values), URL: requestsURL(report.RequestsFilter(row))}
+}
+
+func newHopLinks(report *usage.Report, filter urlFilter) (links []link) {
+	for _, choice := range report.HopChoices() {
+		query := filter.query()
+		query[table.WithoutParameter] = report.Filter.Excluding(choice.Exclusions...).Values()[table.WithoutParameter]
+		links = append(links, newFilterLink("Count at the "+choice.Name+" hop", usagePath+"?"+query.Encode(), false))
 	}
-	return name
+	if len(filter.Exclusions) > 0 {
+		links = append(links, filter.link("Show each hop", table.WithoutParameter, ""))
+	}
+	return links
 }
 
 // requestsURL leads to the list of the requests that match a filter. It is empty if the filter is too long.

@@ -8,13 +8,17 @@ package web_test
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"testing"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
 
-const onceLinkPattern = `href="([^"]*)">Count each request once<`
+const (
+	innerLinkPattern = `href="([^"]*)">Count at the inner hop<`
+	outerLinkPattern = `href="([^"]*)">Count at the outer hop<`
+)
 
 // addHops adds a row of each service for requests to a model, 10 s apart. Those of the model llama cost 0.25 EUR.
 func (s *memoryStore) addHops(age time.Duration, requests int, model string, services ...string) []*table.Exchange {
@@ -44,63 +48,59 @@ func TestUsageNeverAddsATransformerToItsPredictor(t *testing.T) {
 		c.get("/charts").assertContains("Requests by hop")
 		c.get(p.find(`href="([^"]*)">Download CSV`)).assertContains(",until,warning\n", "without a total")
 
-		once := c.get(p.find(onceLinkPattern))
+		once := c.get(p.find(innerLinkPattern))
 		want := map[int64]string{1: "20", 100: "~2,000"}[weight]
-		once.assertContains("Requests <b>"+want+"</b>", "each of their requests: default/iris/transformer.")
+		once.assertContains("Requests <b>"+want+"</b>", "leaves out "+want+" requests", "service=iris,component=transformer")
 		assertEqual(t, "requests of the row", len(c.get(once.find(usageLinkPattern)).rowInputs()), 20)
 	}
 }
 
-func TestCountingOnceDropsNoRequest(t *testing.T) {
+func TestUsageCountsAtEitherHop(t *testing.T) {
 	store := newStore()
-	store.addHops(3*time.Hour, 50, "llama", "gateway", "llama")
-	store.addHops(2*time.Hour, 20, "gpt-4o", "gateway")
-	store.addHops(time.Hour, 10, "llama", "llama")
+	store.addHops(3*time.Hour, 20, "llama", "gateway", "llama")
+	store.addHops(2*time.Hour, 8, "gpt-4o", "gateway")
+	store.addHops(time.Hour, 4, "llama", "llama")
 	for _, x := range store.rows {
 		if x.Service == "gateway" {
 			x.Metadata = map[string]string{"team": "search"}
 		}
 	}
 	c := newPricedClient(t, store)
+	apart := c.get("/usage")
+	apart.assertContains("outer hop is default/gateway (20 requests", "inner hop is default/llama (24 requests")
 
-	once := c.get(c.get("/usage").find(onceLinkPattern))
-	once.assertContains("Requests <b>80</b>", "Cost <b>15.00 EUR</b>", "Cost by team", "Show each hop",
-		"each of their requests: default/gateway for the model llama.", "those requests count under (none)")
-	// No filter tells the team's hosted model from its repeats.
-	assertEqual(t, "rows with a link", len(once.findAll(usageLinkPattern)), 1)
-	c.get(once.find(`href="([^"]*)">Download CSV`)).assertContains("\n,60,", "\nsearch,20,", "for the model llama")
-	c.get("/usage?_count_once=true&_by=model").assertContains("Requests <b>80</b>", "gpt-4o", "<td>60</td>")
+	inner := c.get(apart.find(innerLinkPattern))
+	inner.assertContains("Requests <b>32</b>", "Cost <b>6.00 EUR</b>", "Cost by team", "leaves out 20 requests")
+	inner.assertLacks("The total may", "Count at")
+	var listed []int
+	for _, target := range inner.findAll(usageLinkPattern) {
+		listed = append(listed, len(c.get(target).rowInputs()))
+	}
+	assertEqual(t, "requests of the rows", listed, []int{24, 8})
+	c.get(inner.find(`href="([^"]*)">Download CSV`)).assertContains("\n,24,", "\nsearch,8,", "leaves out 20 requests")
+	c.get(inner.find(`href="([^"]*)">Show each hop`)).assertContains("without a total")
+	c.get("/usage?search=" + url.QueryEscape(inner.find(`name="search" value="([^"]*)"`))).assertContains("Requests <b>32</b>")
 
-	store.addHops(time.Minute, 1, "llama", "gateway")
-	partly := c.get("/usage?_count_once=true")
-	partly.assertContains("only some requests of default/gateway for the model llama (50 of 51)")
-	partly.assertLacks("<tfoot>", "Requests <b>")
-	c.do(http.MethodGet, "/usage?_count_once=yes", nil).assertStatus(http.StatusBadRequest)
+	outer := c.get(apart.find(outerLinkPattern))
+	outer.assertContains("Requests <b>28</b>", "The total may be too low")
+	c.do(http.MethodGet, "/usage/download.csv?_count_once=true", nil).assertStatus(http.StatusBadRequest)
 }
 
-func TestUsageShowsNoTotalBeforeItHasCheckedAllRows(t *testing.T) {
-	for _, size := range []int{1100, 10_100} {
-		store := newStore()
-		store.addHops(6*oneDay, size/2, "gpt-4o", "gateway")
-		store.addHops(6*oneDay, size/2, "llama", "llama")
-		store.addHops(oneDay, size/2, "gpt-4o", "gateway")
-		store.addHops(oneDay, size/2, "llama", "llama")
-		c := newClient(t, store)
-		checked := func(p page) page {
-			if target := p.find(`hx-get="(/usage\?[^"]*)"`); size > 10_000 {
-				p.assertLacks("<tfoot>", "Requests <b>")
-				return c.get(target)
-			}
-			return p
-		}
-		checked(c.get("/usage?since=7d")).assertContains("<tfoot>", "Requests <b>")
-
-		store.addHops(3*oneDay, 4, "llama", "gateway", "llama")
-		p := checked(c.get("/usage?since=7d"))
-		p.assertContains("without a total")
-		p.assertLacks("<tfoot>", "Requests <b>", "_checked")
-		c.get("/charts?since=7d").assertContains("Requests by hop")
+func TestUsageFindsRepeatsInTheMiddleOfItsPeriod(t *testing.T) {
+	const size = 1100
+	store := newStore()
+	for _, age := range []time.Duration{6 * oneDay, oneDay} {
+		store.addHops(age, size/2, "gpt-4o", "gateway")
+		store.addHops(age, size/2, "llama", "llama")
 	}
+	c := newClient(t, store)
+	c.get("/usage?since=7d").assertContains("<tfoot>", "Requests <b>")
+
+	store.addHops(3*oneDay, 4, "gpt-4o", "gateway", "llama")
+	p := c.get("/usage?since=7d")
+	p.assertContains("without a total")
+	p.assertLacks("<tfoot>", "Requests <b>")
+	c.get("/charts?since=7d").assertContains("Requests by hop")
 }
 
 func TestUsageRowLeadsPastItsPolls(t *testing.T) {

@@ -152,8 +152,9 @@ func TestUsageReadsEachFileOnce(t *testing.T) {
 		} else if age <= 10 {
 			x.Revision = "new"
 		}
-		// A smaller table would also be checked for repeats at once.
-		rows := slices.Repeat(rowset.Rows{x}, 700)
+		// The IDs of a smaller table would be checked too.
+		rows := slices.Repeat(rowset.Rows{x}, 7000)
+		store.summaries = append(store.summaries, completeness.Summary{Day: x.Time.Time().Truncate(day), Namespace: "default"})
 		file := querytest.NewPartition(x.CorrelationID, rows)
 		file.CacheKey = file.Name
 		file.Open = func(context.Context) (rowset.RowSet, func(), error) {
@@ -175,7 +176,7 @@ func TestUsageReadsEachFileOnce(t *testing.T) {
 			clock := func() time.Time { return now.Add(time.Duration(visit) * time.Minute) }
 			options := web.Options{Store: store, Replays: store.replays, Prices: newPrices(t), Now: clock}
 			p := client{t: t, handler: web.New(options)}.get("/usage?since=" + target)
-			p.assertContains("<td>5,250.00 EUR</td>", `new</a> <time class="minute" datetime="2026-12-11T11:10:30.000Z"`)
+			p.assertContains("<td>52,500.00 EUR</td>", `new</a> <time class="minute" datetime="2026-12-11T11:10:30.000Z"`)
 			for age := range opens {
 				// Attributes, hops and first requests are looked up where a service or a Revision begins or ends.
 				isLookedUp := slices.Contains([]int{0, 1, 2, 9, 10, 20, 21, 28, 29}, age)
