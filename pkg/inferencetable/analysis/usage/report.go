@@ -39,7 +39,7 @@ type Query struct {
 	TimeZone string
 	// Prices is the price list for computing costs. If it is nil, costs are unknown.
 	Prices *Prices
-	// IgnoresHops skips the checks that only a total needs: see [Report.MixesHops] and [Report.TotalCaveats].
+	// IgnoresHops skips the checks that only a bill needs: for repeats (see [Report.MixesHops]), and of the attributes.
 	IgnoresHops bool
 	// SeparatesEmptyBodies counts the requests with an empty body in [Totals.EmptyBodies], unless the filter names a
 	// route or a size.
@@ -81,6 +81,8 @@ type Report struct {
 	// unpricedModels names the models of the requests that Total.WithoutPrice counts.
 	unpricedModels map[string]bool
 	hops           hopFindings
+	// unconfirmed counts the rows with "omitted: settings" in a report by an attribute.
+	unconfirmed int
 
 	zone *time.Location
 	// steps lists the start of each step, followed by the end of the last step.
@@ -251,7 +253,10 @@ func (r *reportBuilder) compute(ctx context.Context, querier table.Querier) (*Re
 		r.Timeline = r.timeline.Report
 	}
 	r.checkCompleteness(ctx, querier)
-	return r.Report, nil
+	if !r.IgnoresHops {
+		err = r.checkAttributes(ctx, querier)
+	}
+	return r.Report, err
 }
 
 // addPeriods makes one pass over the table.

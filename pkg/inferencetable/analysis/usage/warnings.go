@@ -74,7 +74,7 @@ func (r *Report) Warnings() []string {
 			"cost. To list or download all, add a filter or choose a shorter period.",
 			format.Count(len(r.Rows)+r.OmittedRows), format.Count(table.MaxGroups), format.Count(KeptRows))
 	}
-	return slices.Concat(warnings, r.hopWarnings(), r.completenessWarnings())
+	return slices.Concat(warnings, r.hopWarnings(), r.attributeWarnings(), r.completenessWarnings())
 }
 
 // MayLackUnflushed reports whether the report may lack recent rows. That is the case if Trino, which sees only flushed

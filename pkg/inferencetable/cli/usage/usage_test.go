@@ -209,3 +209,22 @@ func TestReportWithoutPeriodSaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestReportByAnAttributeWarnsOfUnconfirmedRows(t *testing.T) {
+	const warning = "The attributes of 2 logged requests may be outdated"
+	tt := clitest.NewTable(t)
+	at := time.Now().Add(-time.Hour)
+	addResponses(tt, at, chat+"costcenter=4712 omitted=policy", chat+"costcenter=9999 omitted=settings",
+		chat+"costcenter=9999 omitted=settings type=request")
+	tt.MustFlush()
+	for flags, warns := range map[string]bool{
+		"--by model,costcenter": true, "--by model": false, "--by costcenter costcenter=4712": false,
+	} {
+		for _, from := range []string{tt.URL, tt.Dir} {
+			got := cli.Run(t, "usage -o csv "+flags+" --from "+from)
+			if got.Err != nil || strings.Contains(got.Stdout, warning) != warns || strings.Contains(got.Stderr, warning) != warns {
+				t.Errorf("%s from %s: got %s, want the warning = %t", flags, from, got, warns)
+			}
+		}
+	}
+}
