@@ -78,6 +78,8 @@ const (
 	OmittedRedaction = "redaction"
 	// OmittedVolume means that a large body arrived while the table server's volume was nearly full.
 	OmittedVolume = "volume"
+	// OmittedSampling means that the logger samples bodies, and has logged this exchange without them.
+	OmittedSampling = "sampling"
 	// OmittedExpired means that the row had a body until it was older than the body retention.
 	OmittedExpired = "expired"
 )

@@ -49,6 +49,16 @@ func (x *Exchange) MissingBodies() (missing BodySet) {
 	return missing
 }
 
+// IsUnsampled reports whether the logger has sampled bodies, and has not kept one of this exchange.
+func (x *Exchange) IsUnsampled() bool {
+	return x.RequestOmitted == OmittedSampling || x.ResponseOmitted == OmittedSampling
+}
+
+// WithoutUnsampled returns the filter without the exchanges of [Exchange.IsUnsampled].
+func (f Filter) WithoutUnsampled() Filter {
+	return f.Without("request_omitted", OmittedSampling).Without("response_omitted", OmittedSampling)
+}
+
 // MissingBodyCounts counts exchanges by their [Exchange.MissingBodies], which is the index.
 type MissingBodyCounts [BothBodies + 1]int64
 

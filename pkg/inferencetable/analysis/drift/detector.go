@@ -49,7 +49,8 @@ type Result struct {
 	Period  Period  `json:"period"`
 	// Report holds the findings. Its Notes also describe the Problems, and the columns that do not match a reference.
 	Report
-	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges in its sample.
+	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges in its sample. Neither has those
+	// whose bodies the logger has not sampled.
 	Exchanges        int `json:"exchanges"`
 	SampledExchanges int `json:"sampled_exchanges"`
 	// UnreadExchanges counts the SampledExchanges from which no row could be decoded.
@@ -91,7 +92,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
 	result.UnreadExchanges = s.withoutRows
 	omitted, rowsWithoutOutput := maps.Clone(s.omitted), current.countWithoutOutput()
-	rowCount, sizes := len(current.rows), current.sizes
+	rowCount, sizes, unsampled := len(current.rows), current.sizes, s.unsampled
 	// A change can hide in the exchanges that a small sample has dropped, and in those that count too little.
 	isSmall := sampled < spreadExchanges || rowCount < minThinnedRows
 	isThinnedOut := (isSmall && s.thinnedTraffic > minChange*s.traffic) || s.bias > minChange
@@ -128,6 +129,10 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	if isThinnedOut {
 		result.skip("The sampling weights differ so much that the sample cannot stand for all of the traffic. " +
 			"Choose a longer period, or select one weight with a filter on sampled_rate.")
+	}
+	if unsampled > 0 {
+		result.Notes = append(result.Notes, fmt.Sprintf("The logger samples bodies, so only %s requests can be compared.",
+			format.Part(total, total+unsampled)))
 	}
 	result.addNotes(omitted)
 	return result, nil

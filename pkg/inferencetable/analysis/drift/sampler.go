@@ -49,6 +49,11 @@ type sampler struct {
 	traffic, thinnedTraffic float64
 	// bias is thinning.bias of the period that was visited last.
 	bias float64
+	// unsampled counts the exchanges of that period whose bodies the logger has not sampled. The sampler skips them.
+	unsampled int
+	// successWeight is how many exchanges of that period a success with bodies stands for, besides its sampling weight.
+	// Failures always keep their bodies, and would otherwise fill the sample.
+	successWeight float64
 }
 
 func (d *Detector) newSampler(service Service) *sampler {
@@ -99,7 +104,7 @@ func (s *sampler) fill(ctx context.Context, r *reservoir) visitor {
 }
 
 // visit calls add for each readable exchange in the sample of a period. It returns the number of exchanges in the
-// period, and the number in the sample.
+// period, apart from the unsampled ones, and the number in the sample.
 //
 // The table does not record the rows per exchange, so the sample grows in steps. Each step samples the whole period.
 func (s *sampler) visit(ctx context.Context, period Period, add visitor) (total, sampled int, err error) {
@@ -114,7 +119,7 @@ func (s *sampler) visit(ctx context.Context, period Period, add visitor) (total,
 	if err != nil {
 		return 0, 0, fmt.Errorf("count requests: %w", err)
 	}
-	s.bias = thinning.bias
+	s.bias, query.Filter = thinning.bias, query.Filter.WithoutUnsampled()
 
 	var read progress
 	for total > 0 && query.Sample.To < 1 {
@@ -135,19 +140,39 @@ func (s *sampler) visit(ctx context.Context, period Period, add visitor) (total,
 	return max(total, read.exchanges), read.exchanges - read.dropped, nil
 }
 
-// countWeights returns the number of matching exchanges, and the thinning that their sampling weights call for.
+// countWeights returns the number of matching exchanges apart from the unsampled ones, and the thinning that their
+// weights call for. It sets s.unsampled and s.successWeight.
 func (s *sampler) countWeights(ctx context.Context, filter table.Filter) (total int, _ thinning, _ error) {
-	result, err := s.querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: []string{"sampled_rate"}})
+	fields := []string{"sampled_rate", "failed", "request_omitted", "response_omitted"}
+	result, err := s.querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: fields})
 	if err != nil {
 		return 0, thinning{}, err
 	}
 	s.unreadable.Add(result.Unreadable...)
-	counts := make(map[float64]int)
+	s.unsampled = 0
+	successes := 0
+	var sampled []table.Group
 	for _, group := range result.Groups {
-		weight, _ := strconv.ParseFloat(group.Values[0], 64) // The column is an integer.
-		counts[max(weight, 1)] += group.Exchanges
+		if slices.Contains(group.Values[2:], table.OmittedSampling) {
+			s.unsampled += group.Exchanges
+			continue
+		}
+		if group.Values[1] != "true" {
+			successes += group.Exchanges
+		}
+		sampled = append(sampled, group)
 	}
-	for _, group := range slices.Concat(result.Groups, result.Others) {
+	s.successWeight = 1 + float64(s.unsampled)/float64(max(successes, 1))
+
+	counts := make(map[float64]int)
+	for _, group := range sampled {
+		weight, _ := strconv.ParseFloat(group.Values[0], 64) // The column is an integer.
+		if weight = max(weight, 1); group.Values[1] != "true" {
+			weight *= s.successWeight
+		}
+		counts[weight] += group.Exchanges
+	}
+	for _, group := range slices.Concat(sampled, result.Others) {
 		total += group.Exchanges
 	}
 	return total, newThinning(counts), nil
@@ -163,6 +188,9 @@ func (s *sampler) readStep(
 		read.exchanges++
 		read.bytes += x.SizeBytes()
 		weight := float64(*cmp.Or(x.SampledRate, new(int64(1))))
+		if !x.HasFailed() {
+			weight *= s.successWeight
+		}
 		s.traffic += weight
 		if !thinning.keeps(x.Key().Hash(thinningSeed), weight) {
 			s.thinnedTraffic += weight

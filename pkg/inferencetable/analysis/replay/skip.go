@@ -48,6 +48,9 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 	switch {
 	case x.DerivedFrom != "":
 		return table.DerivedSummary
+	case x.IsUnsampled():
+		// This is none of incompleteReasons, because the sampled requests stand for the others.
+		return "body not sampled"
 	case isGRPC(x):
 		return "gRPC"
 	case x.Unsplit != "":

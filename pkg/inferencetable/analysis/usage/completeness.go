@@ -20,8 +20,8 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// LostEvents returns the number of events that the totals are known to lack, up to [Report.CountedUntil]. Events shed
-// under overload do not count, because sampling weights make up for them. isKnown is false if the count is 0 but a loss
+// LostEvents returns the number of events that the totals are known to lack, up to [Report.CountedUntil]. A shed
+// event does not count if the weight of a stored row makes up for it. isKnown is false if the count is 0 but a loss
 // could have gone unnoticed, for example because the table lacks the counts of a day or of a server.
 func (r *Report) LostEvents() (count uint64, isKnown bool) {
 	c := r.unweightedLosses()

@@ -40,7 +40,7 @@ func (r *Report) Warnings() []string {
 	switch c := r.Completeness; {
 	case c != nil && c.Shed > 0:
 		warn("Totals are estimates: %s of about %s %ss were logged. Overloaded sidecars shed %s on these days, "+
-			"of all teams. The weights of logged requests already count them, unless those requests were erased."+keyCaveat,
+			"of all teams, that the weights of logged requests already count, unless those requests were erased."+keyCaveat,
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests+r.Total.EmptyBodies), noun,
 			strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():

@@ -228,3 +228,14 @@ func TestReportByAnAttributeWarnsOfUnconfirmedRows(t *testing.T) {
 		}
 	}
 }
+
+// The sidecar sheds two requests of each tenant. Only the first tenant sends another, which carries its own weights.
+func TestShedEventsThatNoExchangeCarriesAreMissing(t *testing.T) {
+	const agent = "agentinstance=a agentsequence="
+	tt := clitest.NewTable(t)
+	addResponses(tt, time.Now().UTC().Add(-time.Hour).Truncate(time.Hour), chat+agent+"1 tenant=gone",
+		chat+agent+"6 tenant=back sampledrate=3 shedevents=2", agent+"7 type=report")
+
+	clitest.CheckResult(t, cli.Run(t, "usage --by tenant --from "+tt.URL), 0, "back    ~3 ", "gone    1 ",
+		"shed 2 events", "too low. Events on these days, of all teams: 2 missing.", "Events known to be lost: 2")
+}

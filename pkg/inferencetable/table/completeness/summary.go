@@ -98,8 +98,8 @@ type Summary struct {
 	Missing uint64 `json:"missing"`
 	// InFlight counts the absent events that are not overdue yet. They may still arrive, or be on another server.
 	InFlight uint64 `json:"in_flight,omitempty"`
-	// Shed counts the missing events that an overloaded sidecar dropped on purpose. It raised the sampling weight of a
-	// stored exchange to make up for them.
+	// Shed counts the missing events that an overloaded sidecar dropped on purpose, and for which it raised the
+	// sampling weight of a stored exchange. A shed event whose weight no exchange has carried is only in Missing.
 	Shed uint64 `json:"shed,omitempty"`
 	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
 	// lost, or are older than the table. They may belong to an earlier day.

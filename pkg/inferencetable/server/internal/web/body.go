@@ -242,6 +242,8 @@ func describeOmission(noun, reason string) string {
 	switch reason {
 	case table.OmittedExpired:
 		return "The " + noun + " has expired."
+	case table.OmittedSampling:
+		return "The " + noun + " was not logged, because the logger keeps only a sample of the bodies."
 	case table.OmittedMedia:
 		return "Files or log probabilities were left out of the " + noun + ", because it exceeded maxPayloadBytes, or " +
 			"the table's volume was nearly full."

@@ -129,7 +129,7 @@ func selectListed(ctx context.Context, querier table.Querier, query table.Query)
 }
 
 // latestExchanges are the last maxComparedRequests exchanges of a filter, without the copies that earlier replays have
-// left in the table.
+// left in the table, and without the exchanges whose bodies were not sampled.
 type latestExchanges struct {
 	// filter is narrowed to the time range of the selected exchanges. It can also match exchanges that are not in keys.
 	filter  table.Filter
@@ -145,7 +145,7 @@ type latestExchanges struct {
 
 func selectLatest(r *request) (latestExchanges, error) {
 	latest := latestExchanges{
-		filter:       r.filter.Without("derived_from", table.AnyValue),
+		filter:       r.filter.Without("derived_from", table.AnyValue).WithoutUnsampled(),
 		keys:         make(map[table.Key]bool),
 		models:       make(map[string]bool),
 		unknownPaths: make(map[string]bool),

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/membudget"
 )
 
@@ -150,4 +151,16 @@ func TestResendUsesTheModelThatTheUserChanged(t *testing.T) {
 
 	send(afterField, "c", "d").assertContains("clear the name, or make them equal")
 	assertEqual(t, "requests with two new names", len(requests), 0)
+}
+
+func TestCompareOffersTheRequestsWithSampledBodies(t *testing.T) {
+	store := newStore(newChat(0, "Q", "A"), newChat(1, "Q", "A"))
+	for n := 2; n < 1200; n++ {
+		x := newChat(n, "", "")
+		x.Request, x.Response, x.RequestOmitted, x.ResponseOmitted = "", "", table.OmittedSampling, table.OmittedSampling
+		store.rows = append(store.rows, x)
+	}
+	c := newClient(t, store)
+	c.get("/compare?since=all").assertContains("Sends 2 recorded requests")
+	c.get(pathOf(store.rows[2])).assertContains("keeps only a sample of the bodies")
 }
