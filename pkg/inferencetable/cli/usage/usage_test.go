@@ -239,3 +239,10 @@ func TestShedEventsThatNoExchangeCarriesAreMissing(t *testing.T) {
 	clitest.CheckResult(t, cli.Run(t, "usage --by tenant --from "+tt.URL), 0, "back    ~3 ", "gone    1 ",
 		"shed 2 events", "too low. Events on these days, of all teams: 2 missing.", "Events known to be lost: 2")
 }
+
+func TestWithoutMatchesAModelThatOnlyTheBodyNames(t *testing.T) {
+	tt := clitest.NewTable(t)
+	tt.AddEvent(1, "request", "/v1/chat/completions", `{"model":"llama","messages":[{"role":"user","content":"Hi"}]}`)
+	tt.AddEvent(1, "failure", "/v1/chat/completions", `{"error":{"message":"timeout"}}`)
+	clitest.CheckResult(t, cli.Run(t, "usage --without model=llama --from "+tt.URL), 0, "leaves out 1 request.")
+}

@@ -168,7 +168,7 @@ func TestReadableColumns(t *testing.T) {
 		"chat stream": {
 			path: chatPath, response: stream,
 			request: messages(user("Hi"), assistant("Hi"), user("Who?")),
-			want:    columns{input: "Who?", output: "Erika Mustermann called.", reasoning: "Hm"},
+			want:    columns{input: "Who?", output: "Erika Mustermann called.", reasoning: "Hm", model: "m"},
 		},
 		"KServe V1": {
 			path: "/v1/models/m:predict", request: `{"instances":["M\u00fcnchen"]}`, response: `{"predictions":[1]}`,
