@@ -55,12 +55,12 @@ func (r *reportBuilder) checkHops(ctx context.Context, querier table.Querier) (e
 		return err
 	}
 	requests := routes
-	if r.hasEmptyBodies && len(h.mix.Conditions)+len(filter.Exclusions) > 0 {
+	if r.hasEmptyBodies && (h.mix.HasRepeats() || len(filter.Exclusions) > 0) {
 		if requests, err = r.countRequests(ctx, querier, filter); err != nil {
 			return err
 		}
 	}
-	if len(h.mix.Conditions) > 0 {
+	if h.mix.HasRepeats() {
 		outer, inner := h.mix.Choices(routes)
 		h.choices = []HopChoice{
 			{Name: "outer", Traffic: describeTraffic(requests.Where(outer.Counts)), Exclusions: outer.Exclusions},

@@ -9,8 +9,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net/url"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -22,7 +20,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
-	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/rowset"
 )
@@ -221,13 +218,13 @@ func TestDoubleCounting(t *testing.T) {
 		// requests is what remains of the rows with the advised filter.
 		requests int64
 	}{
-		{rows: "gateway//1 vllm//1", want: "service!=gateway", requests: 1},
+		{rows: "gateway//1 vllm//1", want: "service=gateway,model=a", requests: 1},
 		{rows: "gateway//1 vllm//1", service: "gateway"},
-		{rows: "s/predictor/1 s/transformer/1 plain/predictor/2", want: "component!=transformer", requests: 2},
-		{rows: "s/predictor/1 s/transformer/1 t/transformer/2", want: "source!=s-transformer", requests: 2},
-		{rows: "g//1 s/transformer/1 s/predictor/1", want: "service!=g component!=transformer", requests: 1},
-		{rows: "g//1 a//1 h//2 b//2", want: "service!=h service!=g", requests: 2},
-		{rows: "g//1 s//1 s/predictor/1", want: "service!=g source!=s-", requests: 1},
+		{rows: "s/predictor/1 s/transformer/1 plain/predictor/2", want: "service=s,component=transformer", requests: 2},
+		{rows: "s/predictor/1 s/transformer/1 t/transformer/2", want: "service=s,component=transformer", requests: 2},
+		{rows: "g//1 s/transformer/1 s/predictor/1", want: "service=g,model=a service=s,component=transformer", requests: 1},
+		{rows: "g//1 a//1 h//2 b//2", want: "service=g,model=a service=h,model=a", requests: 2},
+		{rows: "g//1 s//1 s/predictor/1", want: "service=g,model=a service=s,component!=(any),model=a", requests: 1},
 		{rows: "s/predictor/1 t/transformer/2"},
 	} {
 		var rows rowset.Rows
@@ -247,30 +244,18 @@ func TestDoubleCounting(t *testing.T) {
 		if test.service != "" {
 			q.Filter.Where = map[string][]string{"service": {test.service}}
 		}
-		executor := query.NewExecutor(querytest.RowsSource(rows))
-		routes, err := hop.CountRoutes(t.Context(), executor, q.Filter)
-		if err != nil {
-			t.Fatal(err)
+		if choices := mustReport(t, rows, q).HopChoices(); choices != nil {
+			q.Filter = q.Filter.Excluding(choices[1].Exclusions...)
 		}
-		mix, err := hop.FindMix(t.Context(), executor, q.Filter, routes)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, advice, _ := strings.Cut(strings.Join(mix.Warnings(""), "\n"), "add the filter ")
-		advice, _, _ = strings.Cut(advice, "\n")
-		sorted := func(filter string) []string { return slices.Sorted(strings.FieldsSeq(filter)) }
-		if !slices.Equal(sorted(advice), sorted(test.want)) {
+		advice := strings.Join(q.Filter.Values()[table.WithoutParameter], " ")
+		if advice != test.want {
 			t.Errorf("%s: got the advice %q, want %q", test.rows, advice, test.want)
 		}
 		if advice == "" {
 			continue
 		}
-
-		if q.Filter, err = table.ParseFilter(url.Values{"search": {advice}}, start); err != nil {
-			t.Fatal(err)
-		}
 		report := mustReport(t, rows, q)
-		if want := 1000 + test.requests; report.Total.Requests != want || report.MixesHops() {
+		if want := 1000 + test.requests; report.Total.Requests != want || len(report.TotalCaveats()) > 0 {
 			t.Errorf("%s with %s: got %d requests and %q, want %d", test.rows, advice, report.Total.Requests,
 				report.Warnings(), want)
 		}

@@ -22,5 +22,7 @@ func TestWarnsOfMixedHops(t *testing.T) {
 	})
 
 	got := cli.Run(t, "replay --from "+tt.URL+" --to "+target)
-	clitest.CheckResult(t, got, 0, "several hops", "add the filter component!=transformer\n")
+	const advice = " --where _without=service=my-model,component=transformer"
+	clitest.CheckResult(t, got, 0, "several hops", "add"+advice+"\n")
+	clitest.CheckResult(t, cli.Run(t, "replay --from "+tt.URL+" --to "+target+advice), 0, "requests   1,")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // Backends are the kinds of storage that a binary supports in addition to a directory. A nil field removes the flags
@@ -51,7 +52,16 @@ func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querie
 		return err
 	}
 	mix, err := hop.FindMix(ctx, querier, filter, routes)
-	for _, warning := range mix.Warnings("Requests appear twice or more") {
+	if mix.HasRepeats() {
+		_, inner := mix.Choices(routes)
+		var advice string
+		for _, exclusion := range inner.Exclusions {
+			advice += " --where " + strutil.ShellWord(table.WithoutParameter+"="+exclusion.String())
+		}
+		fmt.Fprintln(stderr, "Warning: Requests appear twice or more, because several hops have logged them, such as a "+
+			"gateway and its model. To leave out the outer hops, add"+advice)
+	}
+	for _, warning := range mix.IDWarnings() {
 		fmt.Fprintln(stderr, "Warning:", warning)
 	}
 	return err

@@ -283,23 +283,27 @@ func TestFindInBulk(t *testing.T) {
 
 func TestMixAdvisesOnlyOnEvidence(t *testing.T) {
 	const (
-		advice, shared = "add the filter service!=a", "share an ID"
-		long, short    = "input_tokens=40 output_tokens=300", "input_tokens=40 output_tokens=120"
-		label          = "input_tokens=40 output_tokens=1"
-		derivedID      = " response_id=chatcmpl-request-1"
+		repeats, shared = "repeats", "share an ID"
+		long, short     = "input_tokens=40 output_tokens=300", "input_tokens=40 output_tokens=120"
+		label           = "input_tokens=40 output_tokens=1"
+		derivedID       = " response_id=chatcmpl-request-1"
 	)
 	for name, test := range map[string]struct{ outer, inner, want string }{
 		"only the request ID":      {"", "", shared},
 		"two models":               {long, short, shared},
 		"two classifiers":          {label, label, shared},
 		"two embedders":            {"input_tokens=40", "input_tokens=40", shared},
-		"equal counts":             {long, long, advice},
-		"one response":             {long + " response_id=LONG", short + " response_id=LONG", advice},
+		"equal counts":             {long, long, repeats},
+		"one response":             {long + " response_id=LONG", short + " response_id=LONG", repeats},
 		"derived ID of two models": {long + derivedID, short + derivedID, shared},
-		"derived ID of one model":  {derivedID, short + derivedID, advice},
+		"derived ID of one model":  {derivedID, short + derivedID, repeats},
 	} {
 		rows := parseRows("a a 0 90 request_id=request-1 " + test.outer + "\nb b 1 50 request_id=request-1 " + test.inner)
-		got := mustFindMix(t, rowsQuerier{rows: rows}).Warnings("Requests repeat")
+		mix := mustFindMix(t, rowsQuerier{rows: rows})
+		got := mix.IDWarnings()
+		if mix.HasRepeats() {
+			got = append(got, repeats)
+		}
 		if len(got) != 1 || !strings.Contains(got[0], test.want) {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
@@ -343,7 +347,7 @@ func TestRowsAreReadOnlyIfOriginsShareAnID(t *testing.T) {
 	} {
 		var queries int
 		querier := countingQuerier{rowsQuerier{rows: parseRows(first + "b " + second + " input_tokens=9 output_tokens=9")}, &queries}
-		if mix := mustFindMix(t, querier); (len(mix.Conditions) > 0) != isHop || (queries > 0) != isHop {
+		if mix := mustFindMix(t, querier); mix.HasRepeats() != isHop || (queries > 0) != isHop {
 			t.Errorf("%s: got %v after %d queries, want a hop: %t", second, mix, queries, isHop)
 		}
 	}

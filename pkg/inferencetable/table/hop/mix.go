@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package hop
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -35,16 +34,13 @@ const (
 
 // Mix describes the rows of a selection that several services have logged under one ID.
 type Mix struct {
-	// Conditions exclude each transformer whose predictor is selected too, and the upstream rows that [Repeats] finds, so
-	// that no request is counted twice.
-	Conditions []table.Comparison
 	// IsSampled is true if repeats may have been missed, because only samples were checked.
 	IsSampled bool
 	// pairs counts the repeats that were found between two routes.
 	pairs map[pair]int
 	// spansNamespaces is true if only the namespace tells two hops apart.
 	spansNamespaces bool
-	// sharesIDs is true if linked rows remain after Conditions.
+	// sharesIDs is true if linked rows remain without the outer hops.
 	sharesIDs bool
 }
 
@@ -87,7 +83,7 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, ro
 				return Mix{}, err
 			}
 		}
-		if mix := newMix(chains, origins); len(mix.pairs) > 0 || total.Exchanges > MaxLinkedRows {
+		if mix := newMix(chains, origins); mix.HasRepeats() || total.Exchanges > MaxLinkedRows {
 			mix.IsSampled = true
 			return mix, nil
 		}
@@ -142,26 +138,28 @@ func listSamples(filter table.Filter, routes Routes, total table.Group) [][]tabl
 }
 
 func newMix(chains []Chain, origins []Origin) Mix {
-	slices.SortStableFunc(chains, func(a, b Chain) int { return cmp.Compare(len(b.Hops), len(a.Hops)) })
 	mix := Mix{pairs: make(map[pair]int)}
 	for _, chain := range chains {
 		for i, outer := range chain.Hops {
-			for _, inner := range slices.Backward(chain.Hops[i+1:]) {
+			for _, inner := range chain.Hops[i+1:] {
 				if !Repeats(outer, inner) {
 					continue
 				}
 				mix.spansNamespaces = mix.spansNamespaces || NewOrigin(outer).Name() == NewOrigin(inner).Name()
 				mix.pairs[pair{Route{NewOrigin(outer), outer.Model}, Route{NewOrigin(inner), inner.Model}}]++
-				mix.separate(outer, inner, origins)
 			}
 		}
 	}
 	for _, transformer := range listTransformers(origins) {
 		mix.pairs[pair{transformer.allModels(), transformer.predictor().allModels()}]++
-		mix.separate(findExample(chains, transformer), findExample(chains, transformer.predictor()), origins)
 	}
+	outers := make(map[Origin]bool)
+	for p := range mix.pairs {
+		outers[p.outer.Origin] = true
+	}
+	isOuter := func(x *table.Exchange) bool { return outers[NewOrigin(x)] }
 	mix.sharesIDs = slices.ContainsFunc(chains, func(chain Chain) bool {
-		return len(slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)) > 1
+		return len(slices.DeleteFunc(slices.Clone(chain.Hops), isOuter)) > 1
 	})
 	return mix
 }
@@ -179,23 +177,6 @@ func listTransformers(origins []Origin) []Origin {
 		_, hasPredictor := slices.BinarySearchFunc(origins, origin.predictor(), compareOrigins)
 		return !hasPredictor || origin.Component != "transformer"
 	})
-}
-
-// separate adds a condition that leaves out the outer hop, unless a condition leaves out one of the two already.
-func (m *Mix) separate(outer, inner *table.Exchange, origins []Origin) {
-	if !m.leavesOut(outer) && !m.leavesOut(inner) {
-		m.Conditions = append(m.Conditions, leaveOut(outer, inner, origins))
-	}
-}
-
-// findExample returns a sampled row of an origin, or else a row that has only the origin's columns.
-func findExample(chains []Chain, origin Origin) *table.Exchange {
-	for _, chain := range chains {
-		if x := chain.Hops[chain.Index]; NewOrigin(x) == origin {
-			return x
-		}
-	}
-	return &table.Exchange{Namespace: origin.Namespace, Service: origin.Service, Component: origin.Component}
 }
 
 // Repeats reports whether there is evidence that two linked rows record the same inference. The link is no evidence,
@@ -218,15 +199,9 @@ func hasTellingCounts(x *table.Exchange) bool {
 	return isAboveOne(x.InputTokens) && isAboveOne(x.OutputTokens)
 }
 
-// Warnings says whether requests repeat, and which filter avoids that. consequence begins that sentence.
-func (m Mix) Warnings(consequence string) []string {
-	var warnings []string
-	if len(m.Conditions) > 0 {
-		warnings = append(warnings, consequence+", because several hops have logged some requests, such as a gateway and "+
-			"its model. To leave out the outer hops, and with them the requests that only they have logged, as for hosted "+
-			"models, add the filter "+table.JoinSearch(m.Conditions, ""))
-	}
-	return append(warnings, m.IDWarnings()...)
+// HasRepeats reports whether some requests seem to be logged by several hops.
+func (m Mix) HasRepeats() bool {
+	return len(m.pairs) > 0
 }
 
 // IDWarnings says whether rows share an ID although they do not seem to repeat each other.
@@ -239,7 +214,7 @@ func (m Mix) IDWarnings() []string {
 
 // Fields returns the fields that tell the hops apart, or nil if no request repeats.
 func (m Mix) Fields(origins []Origin) []string {
-	if len(m.Conditions) == 0 {
+	if !m.HasRepeats() {
 		return nil
 	}
 	fields := []string{"service"}
@@ -254,47 +229,4 @@ func (m Mix) Fields(origins []Origin) []string {
 		fields = append(fields, "component")
 	}
 	return fields
-}
-
-func (m Mix) leavesOut(x *table.Exchange) bool {
-	return slices.ContainsFunc(m.Conditions, func(c table.Comparison) bool {
-		return (columnText(x, c.Field) == c.Value) == (c.Operator == table.NotEqual)
-	})
-}
-
-// leaveOut returns a condition that drops an outer hop, and keeps the inner hop and the other services.
-func leaveOut(outer, inner *table.Exchange, origins []Origin) table.Comparison {
-	fields := []string{"service", "component", "source", "namespace"}
-	if isOnlyComponent(outer.Component, origins) {
-		fields = []string{"service", "source", "component", "namespace"}
-	}
-	isShared := func(field string) bool { return columnText(outer, field) == columnText(inner, field) }
-	fields = slices.DeleteFunc(fields, isShared)
-	for _, field := range fields {
-		if value := columnText(outer, field); value != "" {
-			return table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
-		}
-	}
-	// The upstream row (outer) is empty in every field in which the rows differ, so != cannot exclude it. Require the
-	// downstream row's value instead.
-	return table.Comparison{Field: fields[0], Operator: table.Equal, Value: columnText(inner, fields[0])}
-}
-
-// isOnlyComponent reports whether some service logs only this component, such as a transformer without its predictor.
-func isOnlyComponent(component string, origins []Origin) bool {
-	components := make(map[[2]string]int)
-	for _, origin := range origins {
-		components[[2]string{origin.Namespace, origin.Service}]++
-	}
-	for _, origin := range origins {
-		if origin.Component == component && components[[2]string{origin.Namespace, origin.Service}] == 1 {
-			return true
-		}
-	}
-	return false
-}
-
-func columnText(x *table.Exchange, name string) string {
-	value, _ := table.MustColumn(name).Get(x)
-	return value.Text
 }

@@ -281,7 +281,8 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		return nil
 	}
 	view.LeftOutNote, view.TotalCaveats = report.LeftOutNote(), report.TotalCaveats()
-	view.Warnings = slices.DeleteFunc(view.Warnings, func(text string) bool { return slices.Contains(view.TotalCaveats, text) })
+	isCaveat := func(warning string) bool { return slices.Contains(view.TotalCaveats, warning) }
+	view.Warnings = slices.DeleteFunc(view.Warnings, isCaveat)
 	view.HopLinks = newHopLinks(report, r.filter)
 
 	measures := s.usageMeasures(report.Total)
