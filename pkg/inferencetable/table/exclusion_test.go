@@ -28,7 +28,11 @@ func TestParseExclusion(t *testing.T) {
 		"time>1h": "", "since=1h": "", "score.good=1": "", "input:refund": "", "team>a": "",
 	} {
 		got, err := table.ParseExclusion(text)
-		if want == "" && !errors.Is(err, table.ErrInvalid) || want != "" && (err != nil || got.String() != want) {
+		isRight := err == nil && got.String() == want
+		if want == "" {
+			isRight = errors.Is(err, table.ErrInvalid)
+		}
+		if !isRight {
 			t.Errorf("%q: got %q and %v, want %q", text, got, err, want)
 		}
 	}
