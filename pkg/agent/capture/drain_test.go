@@ -32,6 +32,10 @@ func TestDrainPolicy(t *testing.T) {
 		{"the sink recovers, but takes no report", map[int]pendingEvents{0: exchanges, 70: onlyReport}, 74},
 		{"the sink takes only exchanges", map[int]pendingEvents{0: exchanges, 3: onlyReport}, 30},
 		{"a dead letter sink takes a backlog", map[int]pendingEvents{0: failingOver, 50: noSinkAtFirst}, 54},
+		{"a dead letter sink takes excluded events", map[int]pendingEvents{
+			0:  {exchangeEvents: 2, excluded: 2, wasAdmitted: true, awaitsFailover: true},
+			50: {reports: 1, wasAdmitted: true, awaitsFailover: true},
+		}, 54},
 		{"the sink appears", map[int]pendingEvents{0: noSinkAtFirst, 29: exchanges, 100: nothing}, 100},
 	}
 	for _, test := range tests {
