@@ -1,0 +1,62 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
+)
+
+func newDeadLetterScheduler() *scheduler {
+	s := newDefaultScheduler()
+	s.configure(Config{Builder: s.builder, Delivery: agentconfig.Delivery{DeadLetterSink: &agentconfig.Destination{}}})
+	return s
+}
+
+func TestLargeDeadLetterIsWholeUnlessItsSizeIsRefused(t *testing.T) {
+	for status, want := range map[int]state{
+		http.StatusUnauthorized: stateDeadLetter, http.StatusForbidden: stateDeadLetter, http.StatusGone: stateDeadLetter,
+		http.StatusBadRequest: statePending, http.StatusRequestEntityTooLarge: statePending,
+	} {
+		s, now := newDeadLetterScheduler(), simulationStart
+		e := addEvent(s, now, cloudevent.TypeRequest, 1<<20)
+		s.finishAttempt(now, s.startAttempt(now), sendResult{status: status})
+		if e.state != want || (e.size.reduceTo == formWhole) != (want == stateDeadLetter) {
+			t.Errorf("status %d: got the state %d and the form %d", status, e.state, e.size.reduceTo)
+		}
+	}
+}
+
+// A 403 may come from a policy that is briefly wrong, or from a firewall that limits the size.
+func TestRefusedLargeBodyStaysUntilItsFinalAttempt(t *testing.T) {
+	s, now := newDefaultScheduler(), simulationStart
+	refusal := sendResult{status: http.StatusForbidden}
+	e := addEvent(s, now, cloudevent.TypeRequest, 1<<20)
+	s.finishAttempt(now, s.startAttempt(now), refusal)
+	if e.state != stateRefused || e.size.reduceTo != formWhole {
+		t.Fatalf("got the state %d and the form %d, want the event to wait whole", e.state, e.size.reduceTo)
+	}
+
+	now = now.Add(tickInterval)
+	addEvent(s, now, cloudevent.TypeResponse, 1)
+	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusAccepted})
+	for _, want := range []state{statePending, stateRefused, stateReleased} {
+		now = now.Add(2 * policySpreadDelay)
+		s.expire(now)
+		if s.startAttempt(now).size.reduceTo != formWhole {
+			s.applyReduction(now, e, e.render(e.size.reduceTo))
+		}
+		if s.finishAttempt(now, e, refusal); e.state != want {
+			t.Fatalf("got the state %d, want %d", e.state, want)
+		}
+	}
+	if stats := s.snapshot(now); e.dataBytes() > 0 || stats.Pending+stats.PendingExcluded > 0 {
+		t.Errorf("got %d bytes and %+v, want a smaller form to have been tried, and nothing left", e.dataBytes(), stats)
+	}
+}
