@@ -60,3 +60,18 @@ func TestRefusedLargeBodyStaysUntilItsFinalAttempt(t *testing.T) {
 		t.Errorf("got %d bytes and %+v, want a smaller form to have been tried, and nothing left", e.dataBytes(), stats)
 	}
 }
+
+func TestFailoverKeepsBodyThatCannotBeShortened(t *testing.T) {
+	s, now := newDeadLetterScheduler(), simulationStart
+	e := addEvent(s, now, cloudevent.TypeRequest, 1<<20)
+	s.finishAttempt(now, s.startAttempt(now), sendResult{status: http.StatusRequestEntityTooLarge})
+
+	s.shutdown.startedAt = now
+	now = now.Add(shutdownFailoverDelay)
+	s.sinkQueue.breaker.cooldownUntil = now.Add(maxCooldown)
+	for s.startAttempt(now) == e && e.size.reduceTo != formWhole && !s.applyReduction(now, e, e.render(e.size.reduceTo)) {
+	}
+	if !s.isInFlight(e) || !e.goesToDeadLetterSink() || e.dataBytes() == 0 {
+		t.Errorf("got the state %d and %d bytes, want the whole event on its way to the dead letter sink", e.state, e.dataBytes())
+	}
+}
