@@ -91,7 +91,7 @@ func (e *editor) readQuotedTables(raw string, nesting int) {
 			if length := quotedLength(rest, e.text[i:i+1], 1); !strings.Contains(rest[:length], "\n") {
 				quoted := editor{pass: e.pass, text: raw[i+1 : i+1+length]}
 				if i += 1 + length; strings.Contains(quoted.text, "\n") {
-					quoted.readTables(nesting - 1)
+					quoted.readTables(nesting-1, true)
 					e.addAt(i-length, quoted.edits)
 				}
 			}

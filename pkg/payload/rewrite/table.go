@@ -50,20 +50,25 @@ func (t embeddedTable) isOdd(line string) bool {
 }
 
 // readTables reads the tables with a labelled column in prose, and returns the cells for which the
-// words before them in the text are only the names of columns.
-func (e *editor) readTables(nesting int) (cells []payload.Span) {
+// words before them in the text are only the names of columns. Unless it needsHints, only a line with a name matters.
+func (e *editor) readTables(nesting int, needsHints bool) (cells []payload.Span) {
 	rows := rowScanner{editor: e}
 	previous := ""
-	for start := 0; start < len(e.text) && e.err == nil; {
+	for start, name := 0, -1; start < len(e.text) && name != 0 && e.err == nil; {
 		line := lineAt(e.text, start)
 		next := start + len(line)
-		if table, isTable := rows.findHeader(start, line, previous); isTable {
-			next, cells = rows.readRows(table, next, nesting, cells)
-			line = ""
-		} else if !e.isMasking && strings.Contains(previous, "|") {
-			e.readKeyAndValue(line, next, nesting)
+		if !needsHints && name <= start {
+			_, name = e.Matcher.NextName(e.text, start)
 		}
-		if line = cutGutter(line); !isRuleLine(line) {
+		if name <= next {
+			if table, isTable := rows.findHeader(start, line, cutGutter(previous)); isTable {
+				next, cells = rows.readRows(table, next, nesting, cells)
+				line = ""
+			} else if !e.isMasking && strings.Contains(previous, "|") {
+				e.readKeyAndValue(line, next, nesting)
+			}
+		}
+		if !strings.Contains(line, "-") || !isRuleLine(cutGutter(line)) {
 			previous = line
 		}
 		start = next
@@ -137,7 +142,8 @@ func (s *rowScanner) findHeader(start int, line, previous string) (table embedde
 	}
 	classes := classify(content)
 	table, isTable = s.readHeader(end, content, classes, previous)
-	if (!isTable || table.isLoose) && classes%isCode != 0 && classes&endsLeadIn != 0 && content[0] != '|' {
+	if (!isTable || table.isLoose) && classes%isCode != 0 && classes&endsLeadIn != 0 && content[0] != '|' &&
+		(classes%isCode != headerBytes[','] || content[strings.LastIndexByte(content, ',')+1] > ' ') {
 		from := strings.LastIndex(content, ", ") + 1 // A lead-in can have commas too.
 		leadIn := strings.LastIndexAny(content[:from+max(0, strings.IndexAny(content[from:], tableSeparators))], ":=>")
 		rest := strings.TrimLeft(content[leadIn+1:], ` "'`)
@@ -365,6 +371,6 @@ func (p *pass) maskTable(text string, from origin) []edit {
 		return nil
 	}
 	e := editor{pass: p, text: text}
-	e.readTables(from.nesting - 1)
+	e.readTables(from.nesting-1, true)
 	return e.edits
 }
