@@ -78,3 +78,24 @@ func TestNoLaterRowOfATableLeaks(t *testing.T) {
 		}
 	}
 }
+
+// checkProse redacts prompts, which must lose each MADEUP, and keep each Utrecht.
+func checkProse(t *testing.T, texts ...string) {
+	t.Helper()
+	redactor := newRedactor(t, redaction.Rules{Fields: []string{"salary"}})
+	for _, text := range texts {
+		got := redactRequest(redactor, message(text))
+		if strings.Contains(got, "MADEUP") || strings.Count(got, "Utrecht") != strings.Count(text, "Utrecht") {
+			t.Errorf("%q became %s", text, got)
+		}
+	}
+}
+
+func TestQuotesHideNoTable(t *testing.T) {
+	checkProse(t,
+		`"""city,salary`+"\n"+`Utrecht,MADEUP"""`,
+		`"salary,city`+"\n"+`MADEUP,Utrecht"`,
+		`Data: "salary";"city"`+"\n"+`"MADEUP";"Utrecht"`,
+		`Document(page_content='"city","salary"\n"Utrecht","MADEUP"')`,
+	)
+}

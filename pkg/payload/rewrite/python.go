@@ -75,7 +75,7 @@ func (p *pass) maskLiterals(text string, from origin) []edit {
 // readQuotedTables reads the tables in Python's repr: in a string with escaped line breaks, or as a list of rows. raw is
 // the text after unescapeBreaks.
 func (e *editor) readQuotedTables(raw string, nesting int) {
-	hasBreaks := raw != e.text && strings.Count(e.text, `\n`) > strings.Count(e.text, `\n"`)
+	hasBreaks := raw != e.text && (strings.Count(e.text, `\n`) > strings.Count(e.text, `\n"`) || strings.Contains(e.text, `'"`))
 	mayHaveTable := hasBreaks || strings.Contains(e.text, "'], ") || strings.Contains(e.text, "'), (")
 	for i, read := 0, 0; mayHaveTable && i < len(e.text) && e.err == nil; i++ {
 		distance := strings.IndexAny(e.text[i:], `'"`)

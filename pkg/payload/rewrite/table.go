@@ -94,6 +94,14 @@ func cutGutter(line string) string {
 	return line
 }
 
+// cutOpeningQuotes removes the quotes before a line that enclose the whole table, and not a cell.
+func cutOpeningQuotes(line string) string {
+	if strings.HasPrefix(line, `"`) && strings.Count(line, `"`)%2 == 1 {
+		return strings.TrimLeft(line, `"`)
+	}
+	return line
+}
+
 // lineAt returns the line that begins at start, with its line break.
 func lineAt(text string, start int) string {
 	if length := strings.IndexByte(text[start:], '\n'); length >= 0 {
@@ -141,14 +149,14 @@ func (s *rowScanner) findHeader(start int, line, previous string) (table embedde
 		return table, false
 	}
 	classes := classify(content)
-	table, isTable = s.readHeader(end, content, classes, previous)
+	table, isTable = s.readHeader(end, cutOpeningQuotes(content), classes, previous)
 	if (!isTable || table.isLoose) && classes%isCode != 0 && classes&endsLeadIn != 0 && content[0] != '|' &&
 		(classes%isCode != headerBytes[','] || content[strings.LastIndexByte(content, ',')+1] > ' ') {
 		from := strings.LastIndex(content, ", ") + 1 // A lead-in can have commas too.
 		leadIn := strings.LastIndexAny(content[:from+max(0, strings.IndexAny(content[from:], tableSeparators))], ":=>")
-		rest := strings.TrimLeft(content[leadIn+1:], ` "'`)
+		rest := cutOpeningQuotes(strings.TrimLeft(content[leadIn+1:], " '"))
 		// A digit after a colon belongs to a time.
-		if leadIn >= 0 && rest[0]-'0' >= 10 && !strings.Contains(rest, ", ") && !strings.ContainsAny(rest, "\"'`[") {
+		if leadIn >= 0 && rest[0]-'0' >= 10 && !strings.Contains(rest, ", ") && !strings.ContainsAny(rest, "'`[") {
 			other, isOther := s.readHeader(end, rest, classify(rest), previous)
 			mark := string(other.separator)
 			if isOther && other.isCertain && strings.Count(previous, mark) != strings.Count(line, mark) {
