@@ -99,3 +99,13 @@ func TestQuotesHideNoTable(t *testing.T) {
 		`Document(page_content='"city","salary"\n"Utrecht","MADEUP"')`,
 	)
 }
+
+func TestOddRowIsNoProse(t *testing.T) {
+	checkProse(t,
+		"city,salary\nUtrecht,MADEUP\nUmea, part time, about MADEUP\nUtrecht,MADEUP",
+		"city,salary\nUtrecht,MADEUP\nUmea, MADEUP per year, more or less.",
+		"city,salary\nUtrecht,MADEUP\nUmea, about MADEUP",
+		"city,salary\nUtrecht,MADEUP\nWho earns most, Ghent, Umea or Utrecht?",
+		"city,salary\nUtrecht,MADEUP\n\nSort by city, and begin with Utrecht",
+	)
+}

@@ -316,15 +316,15 @@ func (s *rowScanner) isRow(table embeddedTable, line string, hasData bool, gap i
 	if !hasData && !table.isCertain {
 		return false
 	}
-	// Of the other lines, only prose and code stay, such as the question about the table.
+	// Of the other lines, only a sentence stays, such as the question about the table, and prose or code after a gap.
 	line, separator := strings.TrimSpace(line), string(table.separator)
 	cells := strings.Split(line, separator)
 	isSpaced := separator != "|" && len(cells)-1 == strings.Count(line+" ", separator+" ")
 	isDatum := func(cell string) bool { return strings.ContainsAny(cell, "0123456789") && !isPhrase(cell) }
-	isUnlike := gap > 0 || !table.isLoose || len(cells) != table.width
 	isProse := slices.ContainsFunc(cells, isPhrase) || strings.ContainsAny(line, "(=") || (gap > 0 && !table.isLoose)
-	isSentence := (isProse && isUnlike) || strings.TrimRight(line, ".?!:") != line
-	return !isSpaced || !isSentence || slices.ContainsFunc(cells, isDatum)
+	isSentence := (isProse && gap > 0) || strings.TrimRight(line, ".?!:") != line
+	isInTable := gap == 0 && table.isOdd(line) && !strings.HasSuffix(line, "?")
+	return !isSpaced || !isSentence || isInTable || slices.ContainsFunc(cells, isDatum)
 }
 
 // cellsBelowHeader returns the cells of the first row up to one that may label the next, as in a table of keys and values.
