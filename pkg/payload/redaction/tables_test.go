@@ -109,3 +109,11 @@ func TestOddRowIsNoProse(t *testing.T) {
 		"city,salary\nUtrecht,MADEUP\n\nSort by city, and begin with Utrecht",
 	)
 }
+
+func TestSpacedHeaderAndYear(t *testing.T) {
+	checkProse(t,
+		"home town, salary\nUtrecht, MADEUP\nUtrecht, MADEUP",
+		"1999,salary\nUtrecht,MADEUP",
+		"Compare the bonus, salary\nThanks, Utrecht",
+	)
+}

@@ -38,7 +38,7 @@ type embeddedTable struct {
 	columns   *columns
 	// isLoose is true if the header has spaces after its separators, or is indented, as prose and code are.
 	isLoose bool
-	// hasPlainHeader is true if the header is not indented, and its cells are single words.
+	// hasPlainHeader is true if the header is not indented, and its cells are single words or head two rows.
 	hasPlainHeader bool
 	// isCertain is true if the header's line alone is evidence of a table, and hasGutter if cutGutter shortens it.
 	isCertain, hasGutter bool
@@ -192,9 +192,10 @@ func (s *rowScanner) readHeader(end int, line string, classes uint8, previous st
 			table = embeddedTable{separator: separator, width: len(names), columns: s.labelColumns(names), isCertain: true}
 			return table, table.columns != nil
 		}
+		hasWidth := func(row string) bool { return strings.Count(row, string(separator)) == len(names)-1 }
 		// A title can be filled up with empty cells.
 		isBelowTitle := strings.IndexByte(strings.Trim(previous, tableSeparators+" \r\n"), separator) < 0
-		continuesTable := !isBelowTitle && strings.Count(previous, string(separator)) == len(names)-1
+		continuesTable := !isBelowTitle && hasWidth(previous)
 		isMarkup := separator != '|' && s.hasPadding && strings.ContainsAny(line, "<>")
 		if isMarkup || (continuesTable && separator == '|') || !s.mayBeHeader(names, continuesTable) {
 			continue
@@ -202,11 +203,12 @@ func (s *rowScanner) readHeader(end int, line string, classes uint8, previous st
 		isThousands := func(name string) bool { return len(name)-len(strings.TrimLeft(name, "0123456789")) == len("000") }
 		isTight := !s.hasPadding && line[0] > ' ' && !slices.ContainsFunc(names, isThousands) // Not "a salary of 50,000".
 		isIndented := line[0] == ' ' || (line[0] == '\t' && separator != '\t')
+		hasTwoRows := hasWidth(below) && hasWidth(lineAt(s.text, end+len(below))) && !slices.Contains(names, "")
 		table = embeddedTable{
 			separator:      separator,
 			width:          len(names),
 			isLoose:        separator != '|' && (s.hasPadding || isIndented),
-			hasPlainHeader: !isIndented && !slices.ContainsFunc(names, isNoWord),
+			hasPlainHeader: !isIndented && (!slices.ContainsFunc(names, isNoWord) || (hasTwoRows && !s.isMasking)),
 			isCertain:      !continuesTable && (line[0] == '|' || isTight),
 		}
 		if table.columns = s.labelHeader(names, table.isCertain); table.columns != nil {
@@ -222,7 +224,7 @@ func (s *rowScanner) mayBeHeader(names []string, continuesTable bool) bool {
 	for _, name := range names {
 		isBalanced := strings.Count(name, "(") == strings.Count(name, ")") &&
 			strings.Count(name, "[") == strings.Count(name, "]")
-		if !isBalanced || (count == 0 && isNumber(name) && (len(name) != len("2000") || name[0] != '2')) {
+		if !isBalanced || (count == 0 && isNumber(name) && (len(name) != len("2000") || name[0] > '2')) {
 			return false
 		}
 		if name != "" {
