@@ -117,3 +117,12 @@ func TestSpacedHeaderAndYear(t *testing.T) {
 		"Compare the bonus, salary\nThanks, Utrecht",
 	)
 }
+
+func TestValueApartFromItsName(t *testing.T) {
+	checkProse(t,
+		"- value: \"MADEUP(1)\"\n  name: SALARY\n- value: Utrecht\n  name: CITY",
+		`<add value="a{MADEUP" key="salary"/><add value="Utrecht"/><add key="salary"/>`,
+		"pay --salary \\\n  MADEUP --city Utrecht",
+		"pay --salary \\\n  --Utrecht",
+	)
+}

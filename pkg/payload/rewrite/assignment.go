@@ -121,7 +121,7 @@ var (
 	// pairBoundary matches what divides two pairs in YAML, in XML or in a repr.
 	pairBoundary = regexp.MustCompile(`(?i)[{}()]|/>|\n[^a-z\n]*- |[^a-z/](name|key)[\\"']* *[:=>]`)
 	// noArgument matches a flag that is followed by another, or that takes no argument.
-	noArgument = regexp.MustCompile(`^(--(no|ask)-|\S*-stdin |\S* +(--|-[a-zA-Z]\s|[|&;>]+\s|\s))`)
+	noArgument = regexp.MustCompile(`^(--(no|ask)-|\S*-stdin |\S* (\\\n)? *(--|-[a-zA-Z]\s|[|&;>]+\s|\s))`)
 )
 
 // findDistantValue finds the value of a name that no operator follows, as in --pin 1234,
@@ -130,7 +130,7 @@ func (a assignment) findDistantValue(text string) (_ assignment, isFound bool) {
 	before := text[max(0, a.name.Start-maxNameBytes):a.name.Start]
 	rest := text[a.name.End:min(len(text), a.name.End+maxLineBytes)]
 	if strings.HasPrefix(a.name.In(text), "--") && strings.HasPrefix(rest, " ") {
-		a.operator = a.name.End + len(rest) - len(strings.TrimLeft(rest, " ")) - 1
+		a.operator = a.name.End + len(rest) - len(strings.TrimLeft(strings.TrimPrefix(rest, " \\\n"), " ")) - 1
 		return a, !noArgument.MatchString(text[a.name.Start : a.name.End+len(rest)])
 	}
 	isElement := strings.TrimRight(before, "<:") != before && tagOpening.MatchString(before)
@@ -159,7 +159,8 @@ func (a assignment) findDistantValue(text string) (_ assignment, isFound bool) {
 		start := max(0, end-maxLineBytes)
 		if above := findValueFields(text[start:end]); len(above) > 0 {
 			a = at(start, above[len(above)-1])
-			return a, !pairBoundary.MatchString(text[a.operator:end])
+			value := a.scalar(text[:end], end-len(strings.TrimLeft(text[a.operator+1:end], " ")))
+			return a, !pairBoundary.MatchString(text[value.End:end])
 		}
 	}
 	return a, false
@@ -179,7 +180,7 @@ var annotation = regexp.MustCompile(`^: *((?:&(?:'\w+ )?|\*)?[A-Za-z_][\w.:]*(?:
 // values returns the ranges of the assigned value. There can be a second one if it is unclear which is meant.
 func (a assignment) values(text string) []payload.Span {
 	rest := text[a.operator:]
-	if rest[0] == ' ' { // The argument of a flag is one word.
+	if rest[0] <= ' ' { // The argument of a flag is one word.
 		value := a.scalar(text, a.operator+1)
 		if value.Start == a.operator+1 {
 			value.End = min(value.End, value.Start+wordLength(rest[1:]))
