@@ -38,10 +38,10 @@ func mayBePythonCredential(text string, quote int) bool {
 	for ; next < len(text) && opensLiteral(text[next]); next = skipBlanks(text, next+1) {
 		bracket = text[next]
 	}
-	// The strings within JSON have their own turn. Python writes double quotes only around an apostrophe.
-	key, isQuoted := strings.CutPrefix(text[next:], `"`)
-	isJSON := bracket == '{' && isQuoted && !strings.Contains(key[:strings.IndexByte(key, '"')+1], "'")
-	if bracket == 0 || quote < 0 || text[quote] != '"' || isJSON {
+	// The strings within JSON have their own turn, and so has what follows one in a literal with both kinds of quotes.
+	isJSON := bracket == '{' && strings.HasPrefix(text[next:], `"`)
+	followsString := next < len(text) && strings.IndexByte(":,]})", text[next]) >= 0
+	if (bracket == 0 && !followsString) || quote < 0 || text[quote] != '"' || isJSON {
 		return false
 	}
 	literal, _ := quotedAt(text, quote)
@@ -109,7 +109,7 @@ func mayBeCredentialField(name, rest string) bool {
 			return true
 		}
 		// Only a string is a secret, so a property "password" in the schema of a tool needs no closer look.
-		mayHaveStrings := strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "[") || mayBeIndexed(value)
+		mayHaveStrings := (value != "" && strings.IndexByte(`"'[`, value[0]) >= 0) || mayBeIndexed(value)
 		return mayHaveStrings && IsCredentialName("headers", name)
 	}
 	if !strings.HasPrefix(value, `"`) {

@@ -64,6 +64,9 @@ func TestMaskingOfLiteralsInStrings(t *testing.T) {
 		`{"a":[1,"{'headers': {'Authorization': '«Basic a1»'}}"]}`,
 		`{"a":"[['user', 'password'], ['ada', '«made-up»']]"}`,
 		`{"a":"{\u0027password\u0027: «\u0027made-up\u0027→'***'»}"}`,
+		`{"a":"{\"on\": True, 'user': 'ada', 'password': '«made-up»'}"}`,
+		`{"a":"{\"password\": '«made-up»'}"}`,
+		`{"a":"{'note': '''it's \"so\"''', 'password': '''«made-up»'''}"}`,
 		`{"a":"{'password': «'ma→'***'»"}`,
 		`{"a":[{"Name":"DB_PASSWORD","Value":"«made-up»"},{"label":"Password","value":"stays"}]}`,
 

@@ -28,6 +28,11 @@ func literalAsJSON(text string) string {
 		switch {
 		case endsIndex:
 			data, c, i = append(data[:i-1], `""`...), ':', i+1
+		case strings.HasPrefix(text[i:], `"""`) || strings.HasPrefix(text[i:], "'''"):
+			content := text[i+3:][:quotedLength(text[i+3:], text[i:i+3], 1)]
+			data = append(data, `  "`+strings.ReplaceAll(content, `"`, `'`)+`"  `...)
+			data, i = data[:min(len(data), len(text))], len(data)-1
+			continue
 		case c == '"' || c == '\'':
 			quoted := text[i:min(len(text), i+quotedLength(text[i+1:], text[i:i+1], 1)+2)]
 			if c == '\'' {
