@@ -39,9 +39,6 @@ func TestMaskingHasOneRuleInEveryFormat(t *testing.T) {
 					"form":   "a=b&" + url.QueryEscape(name) + "=" + url.QueryEscape(value),
 					"CSV":    "a," + name + "\nb," + value + "\n",
 				}
-				if len(spared) == 2 {
-					delete(formats, "CSV") // A row with a sentence is no header.
-				}
 				for format, body := range formats {
 					got := redactRequest(newRedactor(t), body)
 					if stays := got == body; stays != (kind < len(spared)) {

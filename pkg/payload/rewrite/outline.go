@@ -226,7 +226,7 @@ func (p *pass) labelHeader(cells []string, isCertain bool) *columns {
 
 	for i, cell := range cells {
 		isLong := strings.Count(strings.TrimSpace(cell), " ") > maxSpaces
-		if (isLong && (!isCertain || secretname.IsSentence(cell))) || strings.ContainsAny(cell, ":=") {
+		if (isLong && (!isCertain || (!p.isMasking && secretname.IsSentence(cell)))) || strings.ContainsAny(cell, ":=") {
 			cells[i] = ""
 		}
 	}
