@@ -68,7 +68,7 @@ const minSentenceWords, maxShortChars = 4, 3
 // IsSentence reports whether a name reads like "I forgot my password", and not like "Azure SQL admin password".
 func IsSentence(name string) bool {
 	words := strings.Fields(name)
-	return len(words) >= minSentenceWords && (isOneOf(words[0], "i", "how", "what", "please") ||
+	return len(words) >= minSentenceWords && (isOneOf(words[0], "i", "how", "what", "where", "why", "please") ||
 		slices.ContainsFunc(words[1:], func(word string) bool { return slices.Contains(functionWords, word) }))
 }
 
@@ -78,9 +78,10 @@ func IsFlag(value string) bool {
 }
 
 var (
-	functionWords = strings.Fields("I my me you your our their his her a an the this to is was not with without")
+	functionWords = strings.Fields("I my me you your our their his her a an the this to is was not with without " +
+		"can cannot can't does has have forgot forgets lost need needs want wants")
 	// version takes long numbers only after an operator, because a date can be a password.
-	version = regexp.MustCompile(`^(([\^~v]|[<>=~]=)\d+(\.\d+){1,2}|\d\d?(\.(0|[1-9]\d{0,2})){1,2})` +
+	version = regexp.MustCompile(`^(([\^v]|[<>=~]=?)\d+(\.(\d+|x)){1,2}|\d\d?(\.(0|[1-9]\d{0,2})){1,2})` +
 		`(-(alpha|beta|rc)\.?\d{0,2})?$`)
 	wordOrNumber = regexp.MustCompile(`^(\p{Lu}?[\p{Ll}_]{1,24}|[\p{Lu}_]{1,24}|-?\d{1,20}([.,]\d+)?|[^\x00-\x7f]+)[.!?%]?$`)
 	// notInSentence matches what keys and connection strings have.

@@ -17,7 +17,7 @@ import (
 )
 
 func TestMaskingHasOneRuleInEveryFormat(t *testing.T) {
-	harmless := []string{"7", "Y", "N/A", "äöü", "yes", "FALSE", "12.0", "^1.7.1", ">=2024.1", "1.0.0-beta.2"}
+	harmless := []string{"7", "Y", "N/A", "äöü", "yes", "FALSE", "12.0", "^1.7.1", ">=2024.1", "1.0.0-beta.2", "^1.x", "<1.2.3"}
 	plain := []string{"account", "Sunshine", "48213799", "Bitte geben Sie es ein.", "パスワード"}
 	keys := []string{"a1b2", "made-up-93", "12.03.1985", "sunShine", "Bearer a1b2", "1.7.1x"}
 	for name, spared := range map[string][][]string{
@@ -26,6 +26,7 @@ func TestMaskingHasOneRuleInEveryFormat(t *testing.T) {
 		"aws secret access key": {harmless}, "My production database password": {harmless},
 
 		"I forgot my password": {harmless, plain}, "Please enter your password": {harmless, plain},
+		"Customer cannot remember password": {harmless, plain}, "User forgot account password": {harmless, plain},
 
 		"has_password": {harmless, plain, keys}, "usesApiKey": {harmless, plain, keys},
 		"Forgot password": {harmless, plain, keys}, "IS-ACCESS-TOKEN": {harmless, plain, keys},
