@@ -121,7 +121,7 @@ var (
 	// pairBoundary matches what divides two pairs in YAML, in XML or in a repr.
 	pairBoundary = regexp.MustCompile(`(?i)[{}()]|/>|\n[^a-z\n]*- |[^a-z/](name|key)[\\"']* *[:=>]`)
 	// noArgument matches a flag that is followed by another, or that takes no argument.
-	noArgument = regexp.MustCompile(`^(--(no|ask)-|\S*-stdin |\S* (\\\n)? *(--|-[a-zA-Z]\s|[|&;>]+\s|\s))`)
+	noArgument = regexp.MustCompile(`^(--(no|ask)-|\S*-stdin |\S* \\\n *--|\S* +(--|-[a-zA-Z]\s|[|&;>]+\s|\s))`)
 )
 
 // findDistantValue finds the value of a name that no operator follows, as in --pin 1234,
