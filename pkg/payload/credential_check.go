@@ -87,9 +87,7 @@ func mayHaveCredentialField(text string) bool {
 			return true
 		}
 		isNested := text[end-1] == '\\'
-		for end > 0 && text[end-1] == '\\' {
-			end--
-		}
+		end -= countBackslashes(text[:end])
 		if !mayEndInCredentialName(text[:end]) || !mayBeCredentialField(lastString(text[:end]), text[colon+1:]) {
 			continue
 		}
