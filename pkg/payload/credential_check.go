@@ -106,9 +106,10 @@ func mayBeCredentialField(name, rest string) bool {
 		if slices.Contains(credentialHolders, name) || hasEscapedASCII(name) {
 			return true
 		}
-		// Only a string is a secret, so a property "password" in the schema of a tool needs no closer look.
+		// A count, or a property "password" in the schema of a tool, needs no closer look.
+		isLongNumber := len(value) >= len("1000") && strings.Trim(value[:len("1000")], "0123456789") == ""
 		mayHaveStrings := (value != "" && strings.IndexByte(`"'[`, value[0]) >= 0) || mayBeIndexed(value)
-		return mayHaveStrings && IsCredentialName("headers", name)
+		return (mayHaveStrings || isLongNumber) && IsCredentialName("headers", name)
 	}
 	if !strings.HasPrefix(value, `"`) {
 		return false

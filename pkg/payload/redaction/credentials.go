@@ -43,7 +43,9 @@ func (credentialMatcher) Label(parent, name string) *rewrite.Label {
 }
 
 func (credentialMatcher) Masks(label *rewrite.Label, value rewrite.Value) []int {
-	if !value.IsString || (!value.IsTruncated && secretname.IsHarmless(value.Text, !slices.Contains(label.Rules, 0))) {
+	// A whole number can be a PIN. Other numbers are scores, as under a classifier's label reset_password.
+	mayBeSecret := value.IsString || strings.Trim(value.Text, "0123456789") == ""
+	if !mayBeSecret || (!value.IsTruncated && secretname.IsHarmless(value.Text, !slices.Contains(label.Rules, 0))) {
 		return nil
 	}
 	return label.Rules

@@ -115,3 +115,12 @@ func TestQuotedSecretKeepsLengthPrefixes(t *testing.T) {
 		t.Errorf("got %q (%v), want %q", got.Data, err, want)
 	}
 }
+
+func TestMaskingOfNumbers(t *testing.T) {
+	checkSamples(t, newRedactor(t),
+		`{"password":«4821→"***"»}`,
+		`{"a":"{'password': «48213799→\"***\"»}"}`,
+		`{"api_key":"«made-up»","failed_password":999,"reset_password":0.93125,"has_password":1000,"I forgot my password":4821}`,
+		`{"api_key":"«made-up»","properties":{"password":{"type":"string","maxLength":1024}},"new_password":null}`,
+	)
+}
