@@ -65,6 +65,7 @@ func TestMaskingOfLiteralsInStrings(t *testing.T) {
 		`{"a":"{\"on\": True, 'user': 'ada', 'password': '«made-up»'}"}`,
 		`{"a":"{\"password\": '«made-up»'}"}`,
 		`{"a":"{'note': '''it's \"so\"''', 'password': '''«made-up»'''}"}`,
+		`{"a":"{'user': 'ada'}, {'password': '«made-up»'}"}`,
 		`{"a":"{'password': «'ma→'***'»"}`,
 		`{"a":[{"Name":"DB_PASSWORD","Value":"«made-up»"},{"label":"Password","value":"stays"}]}`,
 

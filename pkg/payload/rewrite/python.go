@@ -72,7 +72,7 @@ func (e *editor) readLiteral(start, nesting int) (end int) {
 func (p *pass) maskLiterals(text string, from origin) []edit {
 	e := editor{pass: p, text: text}
 	for start := skipSpace(text, 0); start < len(text) && strings.IndexByte("{[(", text[start]) >= 0; {
-		start = skipSpace(text, e.readLiteral(start, from.nesting))
+		start = len(text) - len(strings.TrimLeft(text[e.readLiteral(start, from.nesting):], ", \t\r\n"))
 	}
 	return e.edits
 }
