@@ -201,15 +201,10 @@ func mayHaveCredentialColumn(text string) bool {
 
 // skipNumbers returns an offset from which to search for the next list of strings. A matrix has thousands of other lists.
 func skipNumbers(text string, i int) int {
-	distance := strings.IndexByte(text[i:], '"')
-	if distance < 0 {
-		distance = len(text) - i
-	}
+	numbers, _, _ := strings.Cut(text[i:], `"`)
 	// What is skipped has no quote, unless it is escaped as .NET does it.
-	if escape := strings.IndexByte(text[i:i+distance], '\\'); escape >= 0 {
-		distance = escape
-	}
-	return i + len(strings.TrimRight(text[i:i+distance], "[ \t\r\n"))
+	numbers, _, _ = strings.Cut(numbers, `\`)
+	return i + len(strings.TrimRight(numbers, "[ \t\r\n"))
 }
 
 // isRequiredList reports whether a text ends before the list of the required properties of a schema.
