@@ -126,3 +126,8 @@ func TestValueApartFromItsName(t *testing.T) {
 		"pay --salary \\\n  --Utrecht",
 	)
 }
+
+// A search of the rest of the text for each flag would not end within the time limit of the tests.
+func TestManyFlagsTakeLinearTime(t *testing.T) {
+	checkProse(t, strings.Repeat("--salary [MADEUP"+strings.Repeat("!", 50)+" ", 100_000)+"Utrecht")
+}

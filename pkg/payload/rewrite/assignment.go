@@ -180,12 +180,11 @@ var annotation = regexp.MustCompile(`^: *((?:&(?:'\w+ )?|\*)?[A-Za-z_][\w.:]*(?:
 // values returns the ranges of the assigned value. There can be a second one if it is unclear which is meant.
 func (a assignment) values(text string) []payload.Span {
 	rest := text[a.operator:]
-	if rest[0] <= ' ' { // The argument of a flag is one word.
-		value := a.scalar(text, a.operator+1)
-		if value.Start == a.operator+1 {
-			value.End = min(value.End, value.Start+wordLength(rest[1:]))
+	if rest[0] <= ' ' { // The argument of a flag is one word, unless it is quoted.
+		if word := rest[1:][:wordLength(rest[1:])]; strings.IndexAny(strings.TrimLeft(word, `\`), quotes) != 0 {
+			text = text[:a.operator+1+len(word)]
 		}
-		return []payload.Span{value}
+		return []payload.Span{a.scalar(text, a.operator+1)}
 	}
 	if content, isCDATA := strings.CutPrefix(rest, "><![CDATA["); isCDATA {
 		value, _, _ := strings.Cut(content, "]]>")
