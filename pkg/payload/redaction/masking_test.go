@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -124,4 +125,20 @@ func TestMaskingOfNumbers(t *testing.T) {
 		`{"api_key":"«made-up»","failed_password":999,"reset_password":0.93125,"has_password":1000,"I forgot my password":4821}`,
 		`{"api_key":"«made-up»","properties":{"password":{"type":"string","maxLength":1024}},"new_password":null}`,
 	)
+}
+
+func TestMaskingOfALiteralInAStream(t *testing.T) {
+	for _, literal := range []string{"{'password': 'MADEUP'}", "({'a': 1, 'api_key': 'MADEUP'},)"} {
+		for size := 1; size < len(literal); size++ {
+			var stream strings.Builder
+			for piece := range slices.Chunk([]byte(literal), size) {
+				stream.WriteString(`data: {"choices":[{"delta":{"content":"` + string(piece) + `"}}]}` + "\n\n")
+			}
+			body := payload.Body{ContentType: "text/event-stream", Data: []byte(stream.String())}
+			got, err := newRedactor(t).Body("/", rewrite.Source{Body: body}, 0)
+			if err != nil || strings.ContainsAny(string(got.Data), "MADEUP") {
+				t.Errorf("got %q (%v)", got.Data, err)
+			}
+		}
+	}
 }

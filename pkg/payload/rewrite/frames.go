@@ -7,6 +7,7 @@ package rewrite
 
 import (
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -88,9 +89,10 @@ func (p *pass) readLenient(text string, from origin) []edit {
 }
 
 // maySplitJSON reports whether the strings of a stream may be the pieces of JSON with a field, as the arguments of a
-// tool are. No check of the whole stream can see a name in those.
+// tool are, or of a Python literal. No check of the whole stream can see a name in those.
 func maySplitJSON(text string) bool {
-	return strings.Contains(text, `\"`) || strings.Contains(text, `\u0022`)
+	marks := []string{`\"`, `\u0022`, `':`, `'"`, `\u0027`} // Not every apostrophe, which most answers have.
+	return slices.ContainsFunc(marks, func(mark string) bool { return strings.Contains(text, mark) })
 }
 
 // maskEvents is readEvents for any body or file in Mask. It also takes a line that begins with an object for a frame.
