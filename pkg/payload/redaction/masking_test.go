@@ -67,6 +67,7 @@ func TestMaskingOfLiteralsInStrings(t *testing.T) {
 		`{"a":"{\"password\": '«made-up»'}"}`,
 		`{"a":"{'note': '''it's \"so\"''', 'password': '''«made-up»'''}"}`,
 		`{"a":"{'user': 'ada'}, {'password': '«made-up»'}"}`,
+		`[{'user': 'ada', 'password': '«made-up»'}] and {"api_key": "«made-up»"}`,
 		`{"a":"{'password': «'ma→'***'»"}`,
 		`{"a":[{"Name":"DB_PASSWORD","Value":"«made-up»"},{"label":"Password","value":"stays"}]}`,
 

@@ -18,6 +18,8 @@ import (
 // readJSON reads a text that is a JSON string, or a sequence of objects and arrays of which the last may be truncated.
 func (p *pass) readJSON(text string, from origin) (edits []edit, isJSON bool) {
 	switch {
+	case p.isMasking && from.isFile && strings.HasPrefix(strings.TrimLeft(text, "["), "{'"):
+		return merge(append(p.maskLiterals(text, from), p.readLenient(text, from)...)), true
 	case p.isMasking && text[0] != '"' && from.isFile:
 		return p.readLenient(text, from), true
 	case p.isMasking && text[0] != '"':
