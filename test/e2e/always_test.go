@@ -123,7 +123,7 @@ func TestAlwaysReplacesEarlierSidecars(t *testing.T) {
 			return requestID
 		}
 		ns.waitFor("a redacted event of "+model.name+" with the new attribute", func() error {
-			event := model.sendUntilReceived("all", []string{"request"}, send)["request"]
+			event := model.sendUntilReceived("all", []string{"request", "response"}, send)["request"]
 			data := string(event.Data())
 			if event.Attribute("site") != "berlin" || !strings.Contains(data, "instances") || strings.Contains(data, "98765") {
 				return fmt.Errorf("got event %v", event)
