@@ -30,10 +30,8 @@ func TestPollWithoutAKeyTurnsLoggingOff(t *testing.T) {
 	c := newClusterWithBoundServices(t, "iris")
 	c.introduceKeys()
 
-	// A sidecar that has run since before the upgrade has the ETag of its settings.
-	poll := agentconfig.Poll{Service: testNamespace + "/iris", Nonce: "1"}
-	_, earlier := c.settingsServer.Answer(c.ctx, poll)
-	poll.ETag = earlier.ETag
+	// A sidecar that has run since before the upgrade has an ETag of the earlier controller.
+	poll := agentconfig.Poll{Service: testNamespace + "/iris", Nonce: "1", ETag: `"4711-18c5f0a2b3d4e5f6;a1;b2"`}
 	status, answer := c.settingsServer.Respond(c.ctx, poll, "")
 	c.assertEqual("status", status, http.StatusOK)
 	c.must(answer.Verify(agentconfig.FormatRoot(rootKey), poll))
@@ -44,6 +42,23 @@ func TestPollWithoutAKeyTurnsLoggingOff(t *testing.T) {
 	poll.ETag = answer.ETag
 	status, _ = c.settingsServer.Respond(c.ctx, poll, "")
 	c.assertEqual("status of the next poll", status, http.StatusNotModified)
+}
+
+// The sidecars of 15bcf525 and 6481613b would accept the answer that logging is off.
+func TestDroppingTheKeyFromAPollTurnsNoLoggingOff(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.introduceKeys()
+
+	poll := agentconfig.Poll{Service: testNamespace + "/iris", Nonce: "1"}
+	status, answer := c.settingsServer.Respond(c.ctx, poll, settingsroot.FromContext(c.ctx).PollKey(testNamespace))
+	c.assertEqual("status with the key", status, http.StatusOK)
+
+	poll.ETag = answer.ETag
+	for _, poll.Service = range []string{poll.Service, "absent/absent"} {
+		status, answer = c.settingsServer.Respond(c.ctx, poll, "")
+		c.assertEqual("status for "+poll.Service, status, http.StatusUnauthorized)
+		c.assertEqual("answer for "+poll.Service, answer, agentconfig.SignedSettings{})
+	}
 }
 
 func TestOnlyAlwaysReplacesASidecarWithoutAKey(t *testing.T) {

@@ -21,7 +21,7 @@ const (
 )
 
 // KeylessETag marks the response to a poll without a key, which says that logging is off. Anyone can have that signed
-// for any Poll, so an agent with a key must reject it.
+// for a first Poll, so an agent with a key must reject it.
 const KeylessETag = `"keyless"`
 
 // Poll is an agent's request for its dynamic settings. A signature is valid for only one Poll.

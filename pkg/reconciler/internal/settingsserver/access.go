@@ -15,6 +15,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
+// keyedState begins the state in the ETag of real settings, which only a poll with a key gets.
+const keyedState = "keyed-"
+
 // Respond is Answer for a poll that shows the key of its namespace. A wrong key gets 401, or 503 if the root key is
 // unknown.
 //
@@ -24,6 +27,9 @@ func (s *Server) Respond(ctx context.Context, poll agentconfig.Poll, key string)
 	namespace, _, _ := strings.Cut(poll.Service, "/")
 	want := settingsroot.FromContext(s.ConfigStore.ToContext(ctx)).PollKey(namespace)
 	switch {
+	case key == "" && strings.HasPrefix(poll.ETag, `"`+keyedState):
+		// Something has dropped the key. It cannot also drop the ETag, which the signature covers.
+		return http.StatusUnauthorized, agentconfig.SignedSettings{}
 	case key == "" && poll.ETag == agentconfig.KeylessETag:
 		return http.StatusNotModified, agentconfig.SignedSettings{ETag: poll.ETag}
 	case key == "":
