@@ -14,8 +14,12 @@ import (
 	"time"
 )
 
-// maxHeaderDelay limits how long a response waits for the first read of the body.
-const maxHeaderDelay = time.Second
+const (
+	// maxHeaderDelay limits how long a response waits for the first read of the body.
+	maxHeaderDelay = time.Second
+	// continueTimeout is how long the transports wait for "100 Continue" before they send the body anyway.
+	continueTimeout = time.Second
+)
 
 // Body is the body of an outbound request. It reads the inbound one.
 type Body struct {
@@ -26,18 +30,25 @@ type Body struct {
 	// for "100 Continue".
 	decided   chan struct{}
 	isDecided atomic.Bool
+	// wanted is closed once the model server has asked for the body. Unless it refuses, it gets the body at sendAt anyway.
+	wanted              chan struct{}
+	isWanted, isRefused atomic.Bool
+	sendAt              time.Time
 }
 
 // NewBody returns the Body of an inbound request that has one.
 func NewBody(inbound *http.Request) *Body {
 	b := &Body{inbound: inbound.Body, isHTTP2: inbound.ProtoMajor == 2}
 	if inbound.Header.Get("Expect") != "" {
-		b.decided = make(chan struct{})
+		b.decided, b.wanted, b.sendAt = make(chan struct{}), make(chan struct{}), time.Now().Add(continueTimeout)
 	}
 	return b
 }
 
 func (b *Body) Read(p []byte) (int, error) {
+	if b.decided != nil && !b.isDecided.Load() {
+		b.waitUntilWanted()
+	}
 	// The transport can outlive the handler, after which the inbound body must not be read.
 	if b.isClosed.Load() {
 		return 0, http.ErrBodyReadAfterClose
@@ -50,6 +61,20 @@ func (b *Body) Read(p []byte) (int, error) {
 		b.hasFailed.Store(true)
 	}
 	return n, err
+}
+
+// waitUntilWanted blocks the first read, until Close if the model server refuses the body. The transport reads after any
+// response that keeps the connection alive. That read could ask the client for a refused body, and its error would make
+// the transport drop the rest of the response.
+func (b *Body) waitUntilWanted() {
+	select {
+	case <-b.wanted:
+	case <-b.decided:
+	case <-time.After(time.Until(b.sendAt)):
+	}
+	if b.isRefused.Load() {
+		<-b.decided
+	}
 }
 
 // Close is called when the transport needs no more of the body. Under HTTP/1, the inbound body stays open, because
@@ -94,17 +119,25 @@ func (w *ResponseWriter) IsBodyWanted(statusCode int) bool {
 // and queue-proxy would take it for the final status. It delays the final header until that read, because net/http of
 // Go 1.27 closes a body that the client has not been asked for by then.
 func (w *ResponseWriter) WriteHeader(statusCode int) {
-	if statusCode == http.StatusContinue {
-		w.sawContinue = true
-		return
-	}
-	if w.Body != nil && w.Body.decided != nil && w.IsBodyWanted(statusCode) {
-		select {
-		case <-w.Body.decided:
-		case <-time.After(maxHeaderDelay):
+	w.sawContinue = w.sawContinue || statusCode == http.StatusContinue
+	switch b := w.Body; {
+	case b == nil || b.decided == nil:
+	case w.IsBodyWanted(statusCode):
+		if !b.isWanted.Swap(true) {
+			close(b.wanted)
 		}
+		if statusCode != http.StatusContinue {
+			select {
+			case <-b.decided:
+			case <-time.After(maxHeaderDelay):
+			}
+		}
+	case statusCode >= http.StatusOK:
+		b.isRefused.Store(true)
 	}
-	w.ResponseWriter.WriteHeader(statusCode)
+	if statusCode != http.StatusContinue {
+		w.ResponseWriter.WriteHeader(statusCode)
+	}
 }
 
 // Unwrap is called by http.ResponseController.
