@@ -122,3 +122,24 @@ func TestEveryValueIsMaskedAndRedacted(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedKeyHidesNoBinaryTensor(t *testing.T) {
+	redactor, err := redaction.New(redaction.Labels{}, redaction.Rules{Fields: []string{"salary"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const layout = `"shape":[1,1],"datatype":"BYTES","parameters":{"binary_data_size":10}`
+	for header, wantErr := range map[string]bool{
+		`{"inputs":[{"name":"salary",` + layout + `}]}`:                                                    false,
+		`{"inputs":[{"name":"salary","name":"x",` + layout + `}]}`:                                         true,
+		`{"inputs":[{"name":"x",` + layout + `}],"inputs":[{"name":"salary",` + layout + `}]}`:             true,
+		`{"parameters":{},"parameters":{"feature_names":"salary"},"inputs":[{"name":"x",` + layout + `}]}`: true,
+	} {
+		body := payload.Body{JSONBytes: int64(len(header)), Data: []byte(header + "\x06\x00\x00\x00hidden")}
+		const path = "/v2/models/m/infer"
+		got, err := redactor.Body(path, rewrite.Source{Decoder: payload.ForPath(path), Body: body, IsRequest: true}, 1<<20)
+		if (err != nil) != wantErr || (err == nil && bytes.Contains(got.Data, []byte("hidden"))) {
+			t.Errorf("%s: got %q and error %v", header, got.Data, err)
+		}
+	}
+}
