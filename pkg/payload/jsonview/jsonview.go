@@ -4,6 +4,9 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package jsonview reads JSON in place, without unmarshalling it. The input is untrusted and may be truncated.
+//
+// Its scanners are kept in place of encoding/json/jsontext, which takes 1.2 to 1.7 times the tape's CPU time, rejects
+// NaN and stops at an error.
 package jsonview
 
 import (
