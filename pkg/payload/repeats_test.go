@@ -112,6 +112,10 @@ func TestEveryValueIsMaskedAndRedacted(t *testing.T) {
 		`{"params":{"url":"u","taskId":"1","token":"hidden"},"params":{}}`,
 		`{"params":{},"params":{"url":"u","taskId":"1","token":"hidden"}}`,
 		`{"columns":[{"name":"other","name":"salary"}],"data":[["hidden"]],"data":[["hidden"]]}`,
+		`{"columns":[{"name":"salary","name":"other"}],"data":[["hidden"]]}`,
+		`{"a":{"name":"salary","name":"other","value":"hidden"},"b":{"name":"salary","name":7,"value":"hidden"}}`,
+		`{"parameters":{"feature_names":"salary","feature_names":"a"},"parameters":{},` +
+			`"inputs":[{"name":"x","shape":[1,1],"datatype":"BYTES","data":["hidden"]}]}`,
 		`{"parameters":{"feature_names":"a","feature_names":"salary"},` +
 			`"inputs":[{"name":"x","shape":[1,1],"datatype":"BYTES","data":["hidden"]}]}`,
 	} {

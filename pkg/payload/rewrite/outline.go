@@ -44,7 +44,9 @@ func (o *outline) isTensor() bool {
 
 func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 	o.isRead = true
-	var name, parameters jsonview.Value
+	var name jsonview.Value
+	var nameKey string
+	var overridden *Label // The label of the earlier values of a repeated nameKey.
 	hasValues, hasRows := false, false
 	for key, value := range object.Fields() {
 		text := key.Str()
@@ -54,7 +56,10 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 		}
 		switch text {
 		case "name", "key", "Name", "Key", "NAME", "KEY":
-			name = value
+			if text == nameKey && name.IsString() {
+				overridden = overridden.join(w.Matcher.Label(clipName(s.name.text), name.Str()))
+			}
+			name, nameKey = value, text
 		case "label", "field": // A form's options and a classifier's answers have these too.
 			if !w.isMasking && !name.Exists() {
 				name = value
@@ -66,7 +71,7 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 		case "datatype":
 			o.hasDatatype = true
 		case "parameters":
-			parameters = value
+			o.listed = o.listed.union(w.labelFeatureNames(value))
 		case "columns", "names", "headers", "feature_names":
 			// Headers that are objects are those of HTTP.
 			if names := w.listNames(value); len(names) > 0 && (text != "headers" || value.First().IsString()) {
@@ -76,9 +81,6 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 			hasValues = hasValues || isValueField(text)
 		}
 	}
-	if parameters.IsObject() {
-		o.listed = w.labelFeatureNames(parameters)
-	}
 	if hasRows && o.lists > 1 {
 		o.otherColumns = w.findOtherColumns(object)
 	}
@@ -86,8 +88,10 @@ func (w *walker) readOutline(o *outline, object jsonview.Value, s *scope) {
 	case w.isMasking && o.isTensor():
 		o.columns, o.listed, o.otherColumns, o.hasNames = nil, nil, nil, true
 	case hasValues && name.IsString():
-		o.label = w.Matcher.Label(clipName(s.name.text), name.Str())
+		o.label = overridden.join(w.Matcher.Label(clipName(s.name.text), name.Str()))
 		o.isTokenTensor = o.isTensor() && tokens.IsField(name.Str())
+	case hasValues:
+		o.label = overridden
 	}
 	if w.isStream {
 		o.pathHash = w.hashObject(object, s)
@@ -175,7 +179,7 @@ func (p *pass) listNames(list jsonview.Value) (names []string) {
 		return p.listStrings(list)
 	}
 	for _, element := range list.Elements() {
-		name := element.Get("name")
+		name := p.columnName(element)
 		if !name.IsString() || !p.spend(stringBytes) {
 			return nil
 		}
@@ -184,14 +188,32 @@ func (p *pass) listNames(list jsonview.Value) (names []string) {
 	return names
 }
 
+// columnName returns the name of a column. Of a repeated key, it prefers a value that a rule selects.
+func (p *pass) columnName(column jsonview.Value) (name jsonview.Value) {
+	for key, value := range column.Fields() {
+		if key.Str() == "name" {
+			if name.IsString() && p.label(name.Str()).hasRules() {
+				break
+			}
+			name = value
+		}
+	}
+	return name
+}
+
 // labelFeatureNames returns the columns of parameters.feature_names. The names are a list, or a comma-separated string,
 // because the Open Inference Protocol allows only scalar parameters.
-func (p *pass) labelFeatureNames(parameters jsonview.Value) *columns {
-	list := parameters.Get("feature_names")
-	if list.IsString() && p.spend(stringBytes*strings.Count(list.Raw(), ",")) {
-		return p.labelColumns(strings.Split(list.Str(), ","))
+func (p *pass) labelFeatureNames(parameters jsonview.Value) (found *columns) {
+	for key, list := range parameters.Fields() {
+		switch {
+		case key.Str() != "feature_names":
+		case list.IsString() && p.spend(stringBytes*strings.Count(list.Raw(), ",")):
+			found = found.union(p.labelColumns(strings.Split(list.Str(), ",")))
+		default:
+			found = found.union(p.labelColumns(p.listStrings(list)))
+		}
 	}
-	return p.labelColumns(p.listStrings(list))
+	return found
 }
 
 // guessHeader returns the columns of the first row of a matrix, which may be its header.
