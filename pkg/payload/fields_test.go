@@ -98,10 +98,10 @@ func TestScannerFindsFields(t *testing.T) {
 		"in a binary tensor":     {"{\"c\":1}\x00{\"a\":{\"b\":1}}", "a.b", ""},
 		"in an emptied object":   {`{"a":{"b":{"d":"x",` + fields + `"e":1}}}`, "a.b.d", unreadable},
 		"shortened string":       {`{"a":{"b":{"d":"` + strings.Repeat("x", 300) + `"}}}`, "a.b.d", unreadable},
-		"after too many fields":  {`{` + fields + `"a":"x"}`, "a", unreadable},
+		"after too many fields":  {`{` + fields + `"a":"x"}`, "a", "x"},
 		"before too many fields": {`{"a":"x",` + fields + `"e":1}`, "a", "x"},
 	} {
-		scanner := payload.ForPath("/predict").NewRequestScanner("")
+		scanner := payload.ForPath("/predict").NewRequestScanner("", test.path)
 		for chunk := range slices.Chunk([]byte(test.body), 999) {
 			scanner.Write(chunk)
 		}

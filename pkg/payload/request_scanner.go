@@ -8,6 +8,7 @@ package payload
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/jsonview"
 )
@@ -21,6 +22,12 @@ const (
 	maxBoundaryBytes = 70
 )
 
+// scannedNames are the keys on the way to the metadata, the user and the session, in the top two levels of a request.
+var scannedNames = []string{
+	"model", "user", "safety_identifier", "metadata", "user_id",
+	"jsonrpc", "method", "params", "name", "message", A2ASessionField,
+}
+
 // RequestScanner finds the metadata, user, session and fields of a request that is too large to keep. Many clients send
 // them after the messages or the file, so the beginning of such a request is not enough.
 //
@@ -28,6 +35,7 @@ const (
 type RequestScanner struct {
 	decoder     Decoder
 	contentType string
+	fieldPaths  []string
 	// If the body is a JSON object, abridger keeps a shortened copy. Otherwise form holds a multipart form with its long
 	// parts shortened, or the beginning of any other body.
 	abridger *jsonview.Abridger
@@ -37,9 +45,10 @@ type RequestScanner struct {
 	partStart int
 }
 
-// NewRequestScanner returns a RequestScanner for a body of the given content type.
-func (d Decoder) NewRequestScanner(contentType string) *RequestScanner {
-	return &RequestScanner{decoder: d, contentType: contentType}
+// NewRequestScanner returns a RequestScanner for a body of the given content type. fieldPaths are the paths that
+// Fields will be asked for.
+func (d Decoder) NewRequestScanner(contentType string, fieldPaths ...string) *RequestScanner {
+	return &RequestScanner{decoder: d, contentType: contentType, fieldPaths: fieldPaths}
 }
 
 // Write scans the next chunk, which it does not retain.
@@ -47,7 +56,10 @@ func (s *RequestScanner) Write(chunk []byte) {
 	if s.abridger == nil && len(s.form) == 0 {
 		chunk = bytes.TrimLeft(chunk, jsonview.LeadingSpace)
 		if bytes.HasPrefix(chunk, []byte("{")) {
-			s.abridger = &jsonview.Abridger{}
+			s.abridger = &jsonview.Abridger{KeptNames: slices.Clip(scannedNames)}
+			for _, path := range s.fieldPaths {
+				s.abridger.KeptNames = append(s.abridger.KeptNames, strings.Split(path, ".")...)
+			}
 		}
 	}
 	if s.abridger != nil {
@@ -98,10 +110,14 @@ func (s *RequestScanner) Fields(paths []string) FieldValues {
 }
 
 func (s *RequestScanner) keptData() []byte {
-	if s.abridger != nil {
+	switch {
+	case s.abridger == nil:
+		return s.form
+	case s.abridger.IsFull():
+		return nil // The rest may override any value.
+	default:
 		return s.abridger.Bytes()
 	}
-	return s.form
 }
 
 // MemoryBytes returns an upper estimate of the memory that the RequestScanner holds. It is at most 256 KiB.

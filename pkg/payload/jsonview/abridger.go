@@ -5,7 +5,10 @@ SPDX-License-Identifier: Apache-2.0
 
 package jsonview
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Ellipsis is the value that an Abridger gives a long string.
 const Ellipsis = "..."
@@ -27,6 +30,8 @@ const (
 	maxAbridgedVectorBytes = 128
 	// maxAbridgedBytes limits the result. A frame that exceeds it is lost.
 	maxAbridgedBytes = 128 << 10
+	// maxKeptBytes replaces maxAbridgedBytes for an Abridger with KeptNames.
+	maxKeptBytes = 192 << 10
 	// abridgerBytes is an upper bound for the size of an Abridger without its output.
 	abridgerBytes = 1 << 10
 )
@@ -34,12 +39,17 @@ const (
 // Abridger shortens JSON of any size as it arrives, so that its metadata can still be read. It replaces long strings
 // with "...", and empties long arrays and objects.
 type Abridger struct {
+	// KeptNames, if set, lets the Abridger go on beyond 128 KiB. In the top two levels, it then drops all other fields.
+	KeptNames []string
+
 	output  []byte
 	scanner StringScanner
 	depth   int
 	// starts holds the offset in output of each open container. stringStart is the current string's offset.
 	starts      [maxAbridgedDepth]int
 	stringStart int
+	// fieldStarts holds the offset in output of the current field of the outer containers.
+	fieldStarts [IntactLevels]int
 	// isSkippingString and skippedDepth are set while the rest of a string or of a container is dropped.
 	isSkippingString bool
 	skippedDepth     int
@@ -47,7 +57,7 @@ type Abridger struct {
 
 // Write abridges the next part of the JSON.
 func (a *Abridger) Write(text string) {
-	for i := 0; i < len(text) && len(a.output) < maxAbridgedBytes; i++ {
+	for i := 0; i < len(text) && !a.IsFull(); i++ {
 		isDropping := a.isSkippingString || a.skippedDepth > 0
 		if isDropping && a.scanner.InString && !a.scanner.isEscaped {
 			i += plainStringBytes(text[i:])
@@ -66,7 +76,12 @@ func (a *Abridger) Write(text string) {
 	}
 }
 
-// Bytes returns the result so far, which has at most 128 KiB.
+// IsFull reports whether the Abridger has reached its limit, and ignores the rest of the JSON.
+func (a *Abridger) IsFull() bool {
+	return len(a.output) >= maxAbridgedBytes && (a.KeptNames == nil || len(a.output) >= maxKeptBytes)
+}
+
+// Bytes returns the result so far, which has at most 128 KiB, or 192 KiB with KeptNames.
 func (a *Abridger) Bytes() []byte {
 	return a.output
 }
@@ -102,6 +117,9 @@ func (a *Abridger) writeStructure(c byte) {
 		if a.skippedDepth == 0 {
 			a.starts[a.depth-1] = len(a.output)
 			a.output = append(a.output, c)
+			if a.depth <= IntactLevels {
+				a.fieldStarts[a.depth-1] = len(a.output)
+			}
 			if a.depth == maxAbridgedDepth {
 				a.skippedDepth = a.depth
 			}
@@ -117,10 +135,28 @@ func (a *Abridger) writeStructure(c byte) {
 			a.output = a.output[:a.starts[a.depth-1]+1]
 			a.skippedDepth = a.depth
 		}
+		if a.skippedDepth == 0 && a.depth > 0 && a.depth <= IntactLevels {
+			a.endField()
+			return
+		}
 	}
 	if a.skippedDepth == 0 {
 		a.output = append(a.output, c)
 	}
+}
+
+// endField writes the comma after a field or an element of an outer container, or drops the field.
+func (a *Abridger) endField() {
+	start := &a.fieldStarts[a.depth-1]
+	if len(a.output) >= maxAbridgedBytes && a.output[a.starts[a.depth-1]] == '{' {
+		key, _, _ := strings.Cut(strings.TrimPrefix(View(a.output[*start:]), `"`), `"`)
+		if !slices.Contains(a.KeptNames, keyName(key)) {
+			a.output = a.output[:*start]
+			return
+		}
+	}
+	a.output = append(a.output, ',')
+	*start = len(a.output)
 }
 
 func (a *Abridger) isContainerTooLong() bool {
