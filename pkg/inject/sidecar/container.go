@@ -24,7 +24,7 @@ import (
 
 const (
 	tokensMountPath = "/var/run/sidenote/tokens"
-	spoolMountPath  = "/var/lib/sidenote/spool"
+	spoolMountPath  = agentconfig.InjectedSpoolDir
 
 	tokensVolumeName = v1beta1.ReservedNamePrefix + "tokens"
 	spoolVolumeName  = v1beta1.ReservedNamePrefix + "spool"
