@@ -239,3 +239,23 @@ func TestSampledCheckIsNamedInEveryFormat(t *testing.T) {
 		}
 	}
 }
+
+// olderServer refuses exclusions.
+type olderServer struct{ table.Querier }
+
+func (s olderServer) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	if len(query.Filter.Exclusions) > 0 {
+		return table.Aggregation{}, table.Invalidf("unknown parameter %q", table.WithoutParameter)
+	}
+	return s.Querier.Aggregate(ctx, query)
+}
+
+func TestReportByAnAttributeNeedsNoExclusion(t *testing.T) {
+	rows := addRequest(nil, 0, "llama a/llama/")
+	rows[0].ResponseOmitted = "settings"
+	querier := olderServer{query.NewExecutor(querytest.RowsSource(rows))}
+	report, err := usage.NewReport(t.Context(), querier, usage.Query{By: []string{"team"}})
+	if err != nil || !strings.Contains(fmt.Sprint(report.Warnings()), "attributes of 1 logged request") {
+		t.Errorf("got %+v and %v, want a warning of 1 request", report, err)
+	}
+}

@@ -25,16 +25,16 @@ func (r *Report) checkAttributes(ctx context.Context, querier table.Querier) err
 		return nil
 	}
 	// With mode: request or response, a row has only one of these columns.
-	const reason = string(completeness.LossSettings)
-	filter := r.Filter.OnlyInferences().Excluding(table.Exclusion{
-		{Field: "request_omitted", Operator: table.NotEqual, Value: reason},
-		{Field: "response_omitted", Operator: table.NotEqual, Value: reason},
-	})
-	count, err := table.Count(ctx, querier, filter)
+	fields := []string{"request_omitted", "response_omitted"}
+	result, err := querier.Aggregate(ctx, table.AggregateQuery{Filter: r.Filter.OnlyInferences(), GroupBy: fields})
 	if err != nil {
 		return fmt.Errorf("count the requests with unconfirmed attributes: %w", err)
 	}
-	r.unconfirmed = count.Exchanges
+	for _, group := range result.Groups {
+		if slices.Contains(group.Values, string(completeness.LossSettings)) {
+			r.unconfirmed += group.Exchanges
+		}
+	}
 	return nil
 }
 
