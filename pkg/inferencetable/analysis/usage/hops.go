@@ -70,16 +70,26 @@ func (r *reportBuilder) checkHops(ctx context.Context, querier table.Querier) (e
 	if len(filter.Exclusions) > 0 {
 		return r.checkExclusions(ctx, querier, requests)
 	}
-
 	h.fields = h.mix.Fields(routes.Origins())
-	// Only tokens make a rare repeat expensive.
-	withTokens := routes.Where(func(route hop.Route) bool { return routes[route].Sums[0].Total > 0 })
-	if h.mix.IsSampled && r.HasTotal() && len(withTokens.Origins()) > 1 {
-		h.caveats = []string{fmt.Sprintf("The total may be wrong, because only samples were checked for requests that "+
-			"several hops have logged. To check all, select one service, or a shorter period with at most %s requests.",
+	return r.warnOfSamples(ctx, querier, routes)
+}
+
+// warnOfSamples warns if the samples have no repeat, and the other rows can have one. That takes two origins with tokens,
+// or with response IDs.
+func (r *Report) warnOfSamples(ctx context.Context, querier table.Querier, routes hop.Routes) (err error) {
+	if !r.hops.mix.IsSampled || r.hops.mix.HasRepeats() {
+		return nil
+	}
+	candidates := routes.Where(func(route hop.Route) bool { return routes[route].Sums[0].Total > 0 })
+	if len(candidates.Origins()) <= 1 {
+		candidates, err = hop.CountRoutes(ctx, querier, r.Filter.OnlyInferences().With("response_id", table.AnyValue))
+	}
+	if len(candidates.Origins()) > 1 {
+		r.hops.caveats = []string{fmt.Sprintf("The total may be wrong, because only samples were checked for requests "+
+			"that several hops have logged. To check all, select one service, or a shorter period with at most %s requests.",
 			format.Count(hop.MaxLinkedRows))}
 	}
-	return nil
+	return err
 }
 
 // countRequests counts what the report would have in [Totals.Requests] for a filter.

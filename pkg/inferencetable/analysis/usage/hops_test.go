@@ -259,3 +259,32 @@ func TestReportByAnAttributeNeedsNoExclusion(t *testing.T) {
 		t.Errorf("got %+v and %v, want a warning of 1 request", report, err)
 	}
 }
+
+// newRareRepeat returns the rows of a gateway and of a model, which share only the request with this index. They are
+// more than the samples, and span several days.
+func newRareRepeat(index int) (rows rowset.Rows) {
+	for i := range 2400 {
+		route := []string{"llama a/gateway/", "llama a/llama/"}[i%2]
+		if i == index {
+			route = "llama a/gateway/ a/llama/"
+		}
+		rows = addRequest(rows, 100*i, route)
+	}
+	return rows
+}
+
+func mustLargeReport(t *testing.T, rows rowset.Rows, q usage.Query) *usage.Report {
+	t.Helper()
+	querier := inflatedQuerier{query.NewExecutor(querytest.RowsSource(rows)), 1 + hop.MaxLinkedRows/len(rows)}
+	report, err := usage.NewReport(t.Context(), querier, q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return report
+}
+
+func TestRepeatWithoutTokensOutsideTheSamplesWarns(t *testing.T) {
+	if got := mustLargeReport(t, newRareRepeat(1200), usage.Query{}).TotalCaveats(); len(got) != 1 {
+		t.Errorf("got %q, want the caveat about samples", got)
+	}
+}
