@@ -67,17 +67,22 @@ func (r *reportBuilder) checkHops(ctx context.Context, querier table.Querier) (e
 			{Name: "inner", Traffic: describeTraffic(requests.Where(inner.Counts)), Exclusions: inner.Exclusions},
 		}
 	}
+	if err := r.warnOfSamples(ctx, querier, routes); err != nil {
+		return err
+	}
 	if len(filter.Exclusions) > 0 {
 		return r.checkExclusions(ctx, querier, requests)
 	}
 	h.fields = h.mix.Fields(routes.Origins())
-	return r.warnOfSamples(ctx, querier, routes)
+	return nil
 }
 
 // warnOfSamples warns if the samples have no repeat, and the other rows can have one. That takes two origins with tokens,
 // or with response IDs.
 func (r *Report) warnOfSamples(ctx context.Context, querier table.Querier, routes hop.Routes) (err error) {
-	if !r.hops.mix.IsSampled || r.hops.mix.HasRepeats() {
+	// A user who has named the hop is warned only if there is a sign of more.
+	mix := r.hops.mix
+	if !mix.IsSampled || mix.HasRepeats() || (len(r.Filter.Exclusions) > 0 && !mix.SharesUnseenIDs) {
 		return nil
 	}
 	candidates := routes.Where(func(route hop.Route) bool { return routes[route].Sums[0].Total > 0 })

@@ -288,3 +288,13 @@ func TestRepeatWithoutTokensOutsideTheSamplesWarns(t *testing.T) {
 		t.Errorf("got %q, want the caveat about samples", got)
 	}
 }
+
+func TestRemainingRepeatOutsideTheSamplesWarns(t *testing.T) {
+	for index, warns := range map[int]bool{1200: true, -1: false} {
+		rows := addRequest(newRareRepeat(index), 50, "qwen a/gateway/ a/qwen/")
+		got := mustLargeReport(t, rows, usage.Query{Filter: without(t, "service=gateway,model=qwen")}).TotalCaveats()
+		if strings.Contains(fmt.Sprint(got), "only samples were checked") != warns {
+			t.Errorf("repeat at %d: got %q, want the caveat = %t", index, got, warns)
+		}
+	}
+}

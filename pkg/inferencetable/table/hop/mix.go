@@ -36,6 +36,8 @@ const (
 type Mix struct {
 	// IsSampled is true if repeats may have been missed, because only samples were checked.
 	IsSampled bool
+	// SharesUnseenIDs is true if the table has found an ID at two origins, and the samples have no such rows.
+	SharesUnseenIDs bool
 	// pairs counts the repeats that were found between two routes.
 	pairs map[pair]int
 	// spansNamespaces is true if only the namespace tells two hops apart.
@@ -84,7 +86,7 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, ro
 			}
 		}
 		if mix := newMix(chains, origins); mix.HasRepeats() || total.Exchanges > MaxLinkedRows {
-			mix.IsSampled = true
+			mix.IsSampled, mix.SharesUnseenIDs = true, canCheckIDs && !mix.sharesIDs
 			return mix, nil
 		}
 	}
