@@ -298,3 +298,10 @@ func TestRemainingRepeatOutsideTheSamplesWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestOldestRowsAreSampledIfThePeriodBeginsEarlier(t *testing.T) {
+	filter := table.Filter{Since: start.AddDate(0, 0, -7), Until: start.AddDate(0, 0, 7)}
+	if report := mustLargeReport(t, newRareRepeat(3), usage.Query{Filter: filter, Step: table.Day}); report.HasTotal() {
+		t.Errorf("got a total with %q, want the hops apart", report.Warnings())
+	}
+}

@@ -108,7 +108,7 @@ func listSamples(filter table.Filter, routes Routes, total table.Group) [][]tabl
 	}
 	newest := table.Query{Filter: lastDay(filter, total.Last), Limit: sampledRowsPerEnd}
 	oldest := table.Query{Filter: filter, Limit: sampledRowsPerEnd, OldestFirst: true}
-	if newest.Filter.Since.After(filter.Since) {
+	if filter.Engine == table.EngineTrino && newest.Filter.Since.After(filter.Since) {
 		oldest.Filter.Until = filter.Since.Add(day)
 	}
 
