@@ -53,7 +53,7 @@ func (r *reportBuilder) checkExclusions(ctx context.Context, querier table.Queri
 
 	all.Merge(kept)
 	all.Merge(leftOut)
-	mix, err := r.findMix(ctx, querier, whole, all)
+	mix, err := hop.FindMix(ctx, querier, whole, all)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (r *reportBuilder) checkHops(ctx context.Context, querier table.Querier) (e
 			return err
 		}
 	}
-	if h.mix, err = r.findMix(ctx, querier, filter, routes); err != nil {
+	if h.mix, err = hop.FindMix(ctx, querier, filter, routes); err != nil {
 		return err
 	}
 	requests := routes
@@ -103,17 +103,6 @@ func (r *Report) countRequests(ctx context.Context, querier table.Querier, filte
 		filter = WithoutEmptyBodies(filter)
 	}
 	return hop.CountRoutes(ctx, querier, filter)
-}
-
-func (r *Report) findMix(
-	ctx context.Context, querier table.Querier, filter table.Filter, routes hop.Routes,
-) (hop.Mix, error) {
-	// The search runs on the table server, which cannot read a period that needs Trino.
-	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-oneDay)
-	if filter.Engine == table.EngineTrino && lastDay.After(filter.Since) {
-		filter.Since = lastDay
-	}
-	return hop.FindMix(ctx, querier, filter, routes)
 }
 
 // MixesHops reports whether some requests were logged several times, as by a gateway and its model, and no exclusion

@@ -10,9 +10,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/storage/query"
@@ -303,5 +305,42 @@ func TestOldestRowsAreSampledIfThePeriodBeginsEarlier(t *testing.T) {
 	filter := table.Filter{Since: start.AddDate(0, 0, -7), Until: start.AddDate(0, 0, 7)}
 	if report := mustLargeReport(t, newRareRepeat(3), usage.Query{Filter: filter, Step: table.Day}); report.HasTotal() {
 		t.Errorf("got a total with %q, want the hops apart", report.Warnings())
+	}
+}
+
+// trinoQuerier answers aggregations as Trino. It records the longest period from which rows were selected.
+type trinoQuerier struct {
+	table.Querier
+	longest time.Duration
+}
+
+func (q *trinoQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	query.Filter.Engine = table.EngineEmbedded
+	result, err := q.Querier.Aggregate(ctx, query)
+	result.Engine, result.CompleteUntil = table.EngineTrino, table.NewTimestamp(start.AddDate(0, 1, 0))
+	return result, err
+}
+
+func (q *trinoQuerier) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	q.longest = max(q.longest, query.Filter.Until.Sub(query.Filter.Since).Abs())
+	return q.Querier.Select(ctx, query)
+}
+
+func TestTrinoReportFindsAModelThatWasRetired(t *testing.T) {
+	const daySeconds = 24 * 60 * 60
+	rows := addRequest(nil, 10*daySeconds, "qwen a/gateway/ a/qwen/")
+	rows = addRequest(rows, 20*daySeconds-10, "llama a/gateway/ a/llama/")
+	querier := &trinoQuerier{Querier: query.NewExecutor(querytest.RowsSource(rows))}
+	filter := without(t, "service=gateway,model=llama")
+	filter.Until, filter.Engine = start.AddDate(0, 0, 20), table.EngineTrino
+	report, err := usage.NewReport(t.Context(), querier, usage.Query{Filter: filter})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(report.TotalCaveats()); !strings.Contains(got, "the inner hop is a/qwen") {
+		t.Errorf("got %s, want a warning of the repeat at a/qwen", got)
+	}
+	if querier.longest > 25*time.Hour {
+		t.Errorf("selected rows from %v, want a day at most", querier.longest)
 	}
 }

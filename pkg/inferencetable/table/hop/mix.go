@@ -62,6 +62,14 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, ro
 	if canCheckIDs && rulesOutHops(ctx, querier, filter) {
 		return Mix{}, nil
 	}
+	// The samples come from the table server, which can read only single days of a period that needs Trino.
+	if !isLocal && len(routes.Where(func(route Route) bool { return routes[route].Last == 0 })) > 0 {
+		var err error
+		if routes, err = dateRoutes(ctx, querier, filter); err != nil || len(routes) == 0 {
+			return Mix{}, err
+		}
+		total = routes.Total()
+	}
 
 	var chains []Chain
 	link := func(queries ...table.Query) error {
@@ -79,21 +87,19 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, ro
 		chains = append(chains, found...)
 		return err
 	}
-	if total.Exchanges > sampledRowsPerEnd {
+	if total.Exchanges > sampledRowsPerEnd || !isLocal {
 		for _, queries := range listSamples(filter, routes, total) {
 			if err := link(queries...); err != nil {
 				return Mix{}, err
 			}
 		}
-		if mix := newMix(chains, origins); mix.HasRepeats() || total.Exchanges > MaxLinkedRows {
+		if mix := newMix(chains, origins); mix.HasRepeats() || total.Exchanges > MaxLinkedRows || !isLocal {
 			mix.IsSampled, mix.SharesUnseenIDs = true, canCheckIDs && !mix.sharesIDs
 			return mix, nil
 		}
 	}
 	err := link(table.Query{Filter: filter, Limit: MaxLinkedRows})
-	mix := newMix(chains, origins)
-	mix.IsSampled = !isLocal
-	return mix, err
+	return newMix(chains, origins), err
 }
 
 // listSamples returns the queries for the samples, in batches whose hops are looked up together. Rows from distant days
@@ -103,6 +109,9 @@ func listSamples(filter table.Filter, routes Routes, total table.Group) [][]tabl
 	lastDay := func(filter table.Filter, last table.Timestamp) table.Filter {
 		if since := last.Time().Add(-day); last != 0 && since.After(filter.Since) {
 			filter.Since = since
+		}
+		if end := last.Time().Add(time.Second); last != 0 && (filter.Until.IsZero() || end.Before(filter.Until)) {
+			filter.Until = end
 		}
 		return filter
 	}
@@ -126,9 +135,6 @@ func listSamples(filter table.Filter, routes Routes, total table.Group) [][]tabl
 	for _, route := range append(first, others...)[:min(len(first)+len(others), sampledRoutes)] {
 		last := routes[route].Last
 		sample := lastDay(route.restrict(filter).With("model", route.Model), last)
-		if end := last.Time().Add(time.Second); last != 0 && end.After(sample.Since) && end.Before(sample.Until) {
-			sample.Until = end
-		}
 		key := last.Time().Truncate(day).Unix()
 		byDay[key] = append(byDay[key], table.Query{Filter: sample, Limit: sampledRowsPerRoute})
 	}

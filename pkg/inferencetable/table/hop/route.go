@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/inferencetable/table"
 )
@@ -26,8 +27,22 @@ type Routes map[Route]table.Group
 
 // CountRoutes sums up the matching rows of each route. Those beyond [table.MaxGroups] count for the zero route.
 func CountRoutes(ctx context.Context, querier table.Querier, filter table.Filter) (Routes, error) {
+	return countRoutes(ctx, querier, filter, "")
+}
+
+// dateRoutes is [CountRoutes] with the time of each route's last request, which only a query with steps returns.
+func dateRoutes(ctx context.Context, querier table.Querier, filter table.Filter) (Routes, error) {
+	const maxYears = 10
+	filter.Until = cmp.Or(filter.Until, time.Now())
+	if since := filter.Until.AddDate(-maxYears, 0, 0); since.After(filter.Since) {
+		filter.Since = since
+	}
+	return countRoutes(ctx, querier, filter, table.Month)
+}
+
+func countRoutes(ctx context.Context, querier table.Querier, filter table.Filter, step table.Step) (Routes, error) {
 	result, err := querier.Aggregate(ctx, table.AggregateQuery{
-		Filter: filter, GroupBy: []string{"namespace", "service", "component", "model"},
+		Filter: filter, Step: step, GroupBy: []string{"namespace", "service", "component", "model"},
 		Sums: []string{"input_tokens", "output_tokens"}, IsWeighted: true, Limit: table.MaxGroups,
 	})
 	if err != nil {
