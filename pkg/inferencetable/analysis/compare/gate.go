@@ -33,7 +33,7 @@ func (c *Comparison) decide() (isWorse bool, err error) {
 	isOnResponseModel := func(condition table.Comparison) bool { return condition.Field == responseModelField }
 	switch {
 	case slices.Contains(c.Report.By, responseModelField),
-		slices.ContainsFunc(c.Report.Filter.Conditions(), isOnResponseModel):
+		slices.ContainsFunc(c.Report.Filter.AllConditions(), isOnResponseModel):
 		return false, fmt.Errorf("failures have no %s, so they would be left out: use model instead", responseModelField)
 	case len(c.Report.Unreadable) > 0:
 		return false, fmt.Errorf("some files are unreadable (%d)", len(c.Report.Unreadable))

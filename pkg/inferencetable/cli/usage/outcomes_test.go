@@ -115,7 +115,9 @@ func TestKnownMixGivesTheTrueRates(t *testing.T) {
 	verdict := cli.Run(t, gate+" model=chat")
 	clitest.CheckResult(t, verdict, 1)
 	findGroups(t, verdict.Stdout, `Failure rate +0 % +40 % +worse\n +Cancelled +25 % +25 % `)
-	for _, arguments := range []string{" response_model=org/llama", " --by response_model,revision"} {
+	for _, arguments := range []string{
+		" response_model=org/llama", " --by response_model,revision", " --without response_model!=org/llama",
+	} {
 		clitest.CheckResult(t, cli.Run(t, gate+arguments), 2, "use model instead")
 	}
 
