@@ -182,7 +182,8 @@ func TestSuggestedCommandsGiveATotal(t *testing.T) {
 	clitest.CheckResult(t, got, 0, "outer hop is prod/gateway (1 request, 92,000 tokens)", "inner hop is prod/llama (1 req",
 		"team=a --by team,model ", "--without namespace=prod,service=llama\n",
 		"--without namespace=prod,service=gateway,model=llama\n")
-	commands := regexp.MustCompile(`hop:\n  sidenote (.*)`).FindAllStringSubmatch(got.Stderr, -1)
+	// The commands begin with the name of the binary, which is empty here.
+	commands := regexp.MustCompile(`hop:\n +(usage .*)`).FindAllStringSubmatch(got.Stderr, -1)
 	if len(commands) != 2 || strings.Contains(got.Stdout, "TOTAL") {
 		t.Fatalf("got %s, want two commands and no total", got)
 	}

@@ -159,7 +159,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 		fmt.Fprintln(stderr, "The report covers all stored days. To choose a period, set --since and --until.")
 	}
 	printWarnings(stderr, report)
-	o.printHopChoices(stderr, report, args)
+	o.printHopChoices(command, report, args)
 	return tableclient.UnreadableFilesError(report.Unreadable)
 }
 
@@ -190,7 +190,7 @@ func printWarnings(stderr io.Writer, report *usage.Report) {
 }
 
 // printHopChoices prints the user's command once for each hop at which the requests can be counted.
-func (o *usageOptions) printHopChoices(stderr io.Writer, report *usage.Report, args []string) {
+func (o *usageOptions) printHopChoices(command *cobra.Command, report *usage.Report, args []string) {
 	for _, choice := range report.HopChoices() {
 		words := slices.Concat(args, o.from.Given(func(string) bool { return true }))
 		for _, exclusion := range choice.Exclusions {
@@ -199,7 +199,7 @@ func (o *usageOptions) printHopChoices(stderr io.Writer, report *usage.Report, a
 		for i, word := range words {
 			words[i] = strutil.ShellWord(word)
 		}
-		fmt.Fprintf(stderr, "To count at the %s hop:\n  sidenote usage %s\n", choice.Name, strings.Join(words, " "))
+		command.PrintErrf("To count at the %s hop:\n  %s %s\n", choice.Name, command.CommandPath(), strings.Join(words, " "))
 	}
 }
 
