@@ -43,6 +43,8 @@ type compareFormView struct {
 	// Sendable that is sent only if the user selects its paths.
 	Sendable, OnUnknownPaths int
 	Skipped                  map[string]int
+	// Unsampled counts the matching exchanges that are not selected, because their bodies were not sampled.
+	Unsampled int
 	// Target is nil if no selected exchange can be replayed.
 	Target *targetForm
 	// Models are links that each select one recorded model. The list is empty unless several models occur.
@@ -62,7 +64,13 @@ func (s *operatorServer) renderCompareForm(w http.ResponseWriter, r *request, su
 	if err != nil {
 		return err
 	}
+	isUnsampled := table.Exclusion{{Field: "request_omitted", Operator: table.Equal, Value: table.OmittedSampling}}
+	unsampled, err := table.Count(r.Context(), r.querier, r.filter.Matching(isUnsampled))
+	if err != nil {
+		return err
+	}
 	view := compareFormView{
+		Unsampled: unsampled.Exchanges,
 		Back:      link{Label: "All requests", URL: r.filter.url("/")},
 		Selected:  latest.count,
 		Skipped:   make(map[string]int),

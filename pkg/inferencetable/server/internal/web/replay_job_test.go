@@ -161,6 +161,6 @@ func TestCompareOffersTheRequestsWithSampledBodies(t *testing.T) {
 		store.rows = append(store.rows, x)
 	}
 	c := newClient(t, store)
-	c.get("/compare?since=all").assertContains("Sends 2 recorded requests")
+	c.get("/compare?since=all").assertContains("Sends 2 recorded requests", "leaves out 1,198 requests whose bodies")
 	c.get(pathOf(store.rows[2])).assertContains("keeps only a sample of the bodies")
 }
