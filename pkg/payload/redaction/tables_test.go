@@ -113,6 +113,9 @@ func TestOddRowIsNoProse(t *testing.T) {
 func TestSpacedHeaderAndYear(t *testing.T) {
 	checkProse(t,
 		"home town, salary\nUtrecht, MADEUP\nUtrecht, MADEUP",
+		"Who earns most, Ada or Mara?\nsalary,2025\nMADEUP,Utrecht",
+		"city,note,salary\nUmea,new,MADEUP\nsalary,2025,city\nMADEUP,1,Umea",
+		"city,note,salary\nUmea,salary,12\nUmea,Utrecht,MADEUP",
 		"1999,salary\nUtrecht,MADEUP",
 		"Compare the bonus, salary\nThanks, Utrecht",
 	)

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package rewrite
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -195,7 +196,8 @@ func (s *rowScanner) readHeader(end int, line string, classes uint8, previous st
 		hasWidth := func(row string) bool { return strings.Count(row, string(separator)) == len(names)-1 }
 		// A title can be filled up with empty cells.
 		isBelowTitle := strings.IndexByte(strings.Trim(previous, tableSeparators+" \r\n"), separator) < 0
-		continuesTable := !isBelowTitle && hasWidth(previous)
+		isBelowProse := separator == ',' && strings.Contains(previous, ", ") && !strings.Contains(line, ", ")
+		continuesTable := !isBelowTitle && !isBelowProse && hasWidth(previous)
 		isMarkup := separator != '|' && s.hasPadding && strings.ContainsAny(line, "<>")
 		if isMarkup || (continuesTable && separator == '|') || !s.mayBeHeader(names, continuesTable) {
 			continue
@@ -238,6 +240,9 @@ func (s *rowScanner) mayBeHeader(names []string, continuesTable bool) bool {
 	return count > 1 && (!hasNumber || !continuesTable)
 }
 
+// otherThanYear matches the digits that tell a row from a header.
+var otherThanYear = regexp.MustCompile(`(^|\D)(\d{1,3}|\d{5,}|[03-9]\d{3})(\D|$)`)
+
 // readRows reads the rows below a header from start on, and returns the offset at which the table ends. It appends to
 // the result of readTables.
 func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []payload.Span) (int, []payload.Span) {
@@ -259,7 +264,7 @@ func (s *rowScanner) readRows(table embeddedTable, start, nesting int, cells []p
 		}
 		// Another table may begin here. If it may also be a row of this one, the columns of both apply.
 		hasSeparator, labels := strings.Contains(content, separator), table.columns
-		hasNames := separator != "|" && !s.isMasking && !strings.ContainsAny(content, "0123456789") && s.hasName(content)
+		hasNames := separator != "|" && !s.isMasking && s.hasName(content) && !otherThanYear.MatchString(content)
 		if gap > 0 || hasNames || table.isOdd(content) {
 			below := lineAt(s.text, end)
 			switch other, isHeader := s.findHeader(start, line, ""); {
