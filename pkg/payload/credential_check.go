@@ -88,7 +88,7 @@ func mayHaveCredentialField(text string) bool {
 		}
 		isNested := text[end-1] == '\\'
 		end -= countBackslashes(text[:end])
-		if !mayEndInCredentialName(text[:end]) || !mayBeCredentialField(lastString(text[:end]), text[colon+1:]) {
+		if !mayEndInCredentialName(text[:end]) || !mayBeCredentialField(text[:end], text[colon+1:]) {
 			continue
 		}
 		if !isNested || isInNestedJSON(text, end) {
@@ -99,8 +99,9 @@ func mayHaveCredentialField(text string) bool {
 	return false
 }
 
-// mayBeCredentialField judges a field by its raw name, and the text after its colon.
-func mayBeCredentialField(name, rest string) bool {
+// mayBeCredentialField judges a field by the text that ends in its raw name, and the text after its colon.
+func mayBeCredentialField(before, rest string) bool {
+	name := before[strings.LastIndexByte(before, '"')+1:]
 	value := rest[skipBlanks(rest, 0):]
 	if !slices.Contains(namingFields, name) {
 		if slices.Contains(credentialHolders, name) || hasEscapedASCII(name) {
@@ -222,11 +223,6 @@ func skipBlanks(text string, i int) int {
 		}
 	}
 	return i
-}
-
-// lastString returns the text after the last quote.
-func lastString(text string) string {
-	return text[strings.LastIndexByte(text, '"')+1:]
 }
 
 // isInNestedJSON reports whether the string that contains an offset begins like JSON, and so is neither prose nor code.
