@@ -200,6 +200,7 @@ func TestErrorDoesNotQuoteTheCredentialOfAHeader(t *testing.T) {
 		"type of the error": {
 			"payload: None", "X-Api-Key", key, `{"error":{"type":"` + key + `"}}`, 401, map[string]string{"genaierrortype": "_OTHER"},
 		},
+		"short key":    {"", "Authorization", "Bearer sk-abc", `"bad sk-abc"`, 401, map[string]string{"data": `"bad ***"`}},
 		"placeholder":  {"", "Authorization", "Bearer token", `"bad token"`, 401, map[string]string{"data": `"bad token"`}},
 		"other header": {"", "X-Tenant", key, quoted, 401, map[string]string{"data": quoted, "sidenoteredacted": ""}},
 	} {
