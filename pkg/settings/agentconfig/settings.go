@@ -93,6 +93,8 @@ type Settings struct {
 	AllowsLargeBodies bool `yaml:"-"`
 	// Sampling logs only a fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty" url:"yes"`
+	// UsageEvents adds a usage event for each exchange, whatever Mode and Sampling select.
+	UsageEvents bool `yaml:"usageEvents,omitempty" url:"yes"`
 	// Streams selects how a streaming response is logged. Defaults to StreamMerged.
 	Streams Streams `yaml:"streams,omitempty" url:"yes"`
 	// Profile selects the event format. Defaults to ProfileSidenote.
@@ -114,7 +116,19 @@ type Sampling struct {
 	// By names an attribute. Exchanges with the same value are sampled together, and those without one at random. See
 	// Settings.SamplingHeaders for the valid names.
 	By string `yaml:"by,omitempty"`
+	// Of selects what is sampled. Empty means SampleExchanges.
+	Of SamplingUnit `yaml:"of,omitempty"`
 }
+
+// SamplingUnit selects what an exchange loses if it is not sampled.
+type SamplingUnit string
+
+const (
+	// SampleExchanges sends no events for such an exchange.
+	SampleExchanges SamplingUnit = "Exchanges"
+	// SampleBodies sends its events without their bodies.
+	SampleBodies SamplingUnit = "Bodies"
+)
 
 // Delivery is the retry and dead letter policy. It mirrors Knative Eventing's DeliverySpec, except that durations use
 // Go syntax, such as "200ms" or "1m30s".

@@ -8,6 +8,7 @@ package agentconfig
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/fixable"
@@ -20,6 +21,7 @@ func (s Settings) Validate() error {
 		validateEnum("mode", s.Mode, ModeAll, ModeRequest, ModeResponse),
 		validateEnum("streams", s.Streams, StreamFrames, StreamMerged),
 		validateEnum("profile", s.Profile, ProfileSidenote, ProfileKServe),
+		validateEnum("sampling.of", s.Sampling.Of, SampleExchanges, SampleBodies),
 		validateEnum("delivery.backoffPolicy", s.Delivery.BackoffPolicy, BackoffLinear, BackoffExponential),
 	}
 	if err := s.Sink.validateURL(); err != nil {
@@ -55,6 +57,12 @@ func (s Settings) Validate() error {
 	if s.Sampling.By != "" && s.Sampling.Percent == 0 {
 		errs = append(errs, errors.New("sampling.percent: must be set together with sampling.by"))
 	}
+	if s.Sampling.Of != "" && s.Sampling.Percent == 0 {
+		errs = append(errs, errors.New("sampling.percent: must be set together with sampling.of"))
+	}
+	for field, err := range s.ProfileConflicts() {
+		errs = append(errs, fmt.Errorf("%s: %w", field, err))
+	}
 	if _, err := s.SamplingHeaders(); err != nil {
 		errs = append(errs, fmt.Errorf("sampling.by: %w", err))
 	}
@@ -64,6 +72,28 @@ func (s Settings) Validate() error {
 	}
 	return errors.Join(errs...)
 }
+
+// ProfileConflicts yields each field whose events the profile cannot express, with the reason.
+func (s Settings) ProfileConflicts() iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		if s.Profile != ProfileKServe {
+			return
+		}
+		if s.Sampling.Of == SampleBodies && !yield("sampling.of", errKServeSampledBodies) {
+			return
+		}
+		if s.UsageEvents {
+			yield("usageEvents", errKServeUsageEvents)
+		}
+	}
+}
+
+var (
+	errKServeSampledBodies = fixable.Errorf("the profile kserve cannot sample only the bodies").
+				WithRemedy("use the profile sidenote, or set sampling.of to Exchanges")
+	errKServeUsageEvents = fixable.Errorf("the profile kserve has no usage events").
+				WithRemedy("use the profile sidenote, or remove usageEvents")
+)
 
 // ErrFieldWithoutRequest means that an attribute comes from a field of the request, which ModeResponse does not read.
 var ErrFieldWithoutRequest = fixable.Errorf("the mode response does not read requests").
