@@ -1194,8 +1194,8 @@ spec:
                         type: object
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
-                          (request/response pairs). Failures bypass sampling. Default:
-                          every exchange is logged.'
+                          (request/response pairs), or of their bodies. Failures bypass
+                          sampling. Default: every exchange is logged.'
                         properties:
                           by:
                             description: By names an attribute that comes from a request
@@ -1204,6 +1204,17 @@ spec:
                               by all pods and services. A client that chooses the
                               value can evade logging. If by is not set, or a request
                               has no value, sampling is random.
+                            type: string
+                          of:
+                            description: 'Of selects what is sampled. With Exchanges,
+                              only the sampled exchanges have events, and the attribute
+                              "sampledrate" is the number of exchanges that each represents.
+                              With Bodies, every exchange has its events, and only
+                              the sampled ones have bodies. Bodies cannot be used
+                              with the profile kserve. Default: Exchanges.'
+                            enum:
+                            - Exchanges
+                            - Bodies
                             type: string
                           percent:
                             description: 'Percent is the percentage of exchanges to
@@ -1295,6 +1306,14 @@ spec:
                         description: URL is shorthand for sink.uri, compatible with
                           KFServing. Mutually exclusive with sink.
                         type: string
+                      usageEvents:
+                        description: 'UsageEvents adds one event of the type usage
+                          for each exchange, for billing. It has the attributes and
+                          token counts, and no body. Neither mode nor sampling applies
+                          to it. A Trigger that does not filter by type gets these
+                          events too. It cannot be used with the profile kserve. Default:
+                          false.'
+                        type: boolean
                     type: object
                   maxReplicas:
                     description: MaxReplicas is the maximum number of pods. 0 means
@@ -3855,8 +3874,8 @@ spec:
                         type: object
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
-                          (request/response pairs). Failures bypass sampling. Default:
-                          every exchange is logged.'
+                          (request/response pairs), or of their bodies. Failures bypass
+                          sampling. Default: every exchange is logged.'
                         properties:
                           by:
                             description: By names an attribute that comes from a request
@@ -3865,6 +3884,17 @@ spec:
                               by all pods and services. A client that chooses the
                               value can evade logging. If by is not set, or a request
                               has no value, sampling is random.
+                            type: string
+                          of:
+                            description: 'Of selects what is sampled. With Exchanges,
+                              only the sampled exchanges have events, and the attribute
+                              "sampledrate" is the number of exchanges that each represents.
+                              With Bodies, every exchange has its events, and only
+                              the sampled ones have bodies. Bodies cannot be used
+                              with the profile kserve. Default: Exchanges.'
+                            enum:
+                            - Exchanges
+                            - Bodies
                             type: string
                           percent:
                             description: 'Percent is the percentage of exchanges to
@@ -3956,6 +3986,14 @@ spec:
                         description: URL is shorthand for sink.uri, compatible with
                           KFServing. Mutually exclusive with sink.
                         type: string
+                      usageEvents:
+                        description: 'UsageEvents adds one event of the type usage
+                          for each exchange, for billing. It has the attributes and
+                          token counts, and no body. Neither mode nor sampling applies
+                          to it. A Trigger that does not filter by type gets these
+                          events too. It cannot be used with the profile kserve. Default:
+                          false.'
+                        type: boolean
                     type: object
                   maxReplicas:
                     description: MaxReplicas is the maximum number of pods. 0 means
@@ -6184,8 +6222,8 @@ spec:
                         type: object
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
-                          (request/response pairs). Failures bypass sampling. Default:
-                          every exchange is logged.'
+                          (request/response pairs), or of their bodies. Failures bypass
+                          sampling. Default: every exchange is logged.'
                         properties:
                           by:
                             description: By names an attribute that comes from a request
@@ -6194,6 +6232,17 @@ spec:
                               by all pods and services. A client that chooses the
                               value can evade logging. If by is not set, or a request
                               has no value, sampling is random.
+                            type: string
+                          of:
+                            description: 'Of selects what is sampled. With Exchanges,
+                              only the sampled exchanges have events, and the attribute
+                              "sampledrate" is the number of exchanges that each represents.
+                              With Bodies, every exchange has its events, and only
+                              the sampled ones have bodies. Bodies cannot be used
+                              with the profile kserve. Default: Exchanges.'
+                            enum:
+                            - Exchanges
+                            - Bodies
                             type: string
                           percent:
                             description: 'Percent is the percentage of exchanges to
@@ -6285,6 +6334,14 @@ spec:
                         description: URL is shorthand for sink.uri, compatible with
                           KFServing. Mutually exclusive with sink.
                         type: string
+                      usageEvents:
+                        description: 'UsageEvents adds one event of the type usage
+                          for each exchange, for billing. It has the attributes and
+                          token counts, and no body. Neither mode nor sampling applies
+                          to it. A Trigger that does not filter by type gets these
+                          events too. It cannot be used with the profile kserve. Default:
+                          false.'
+                        type: boolean
                     type: object
                   maxReplicas:
                     description: MaxReplicas is the maximum number of pods. 0 means

@@ -49,6 +49,10 @@ const eventTypes = `[
     "description": "A request that got no usable response"
   },
   {
+    "type": "io.kubeflow.serving.inference.usage",
+    "description": "The outcome and token counts of an exchange, if the logger sets usageEvents"
+  },
+  {
     "type": "io.kubeflow.serving.inference.report",
     "description": "A sidecar's counts of sent, lost and filtered events"
   }

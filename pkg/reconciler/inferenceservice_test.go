@@ -199,6 +199,10 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		isvcPatch:  Logger("streams: frames"),
 		wantChange: "Streams: frames",
 	}, {
+		name:       "usage events",
+		isvcPatch:  Logger("usageEvents: true"),
+		wantChange: "UsageEvents: true",
+	}, {
 		name:       "sink URL",
 		isvcPatch:  Logger("url: http://other"),
 		wantChange: "Sink: {URL: http://other}",

@@ -105,6 +105,37 @@ spec:
 apiVersion: eventing.knative.dev/v1beta3
 kind: EventType
 metadata:
+  name: sidenote-usage
+spec:
+  reference: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}
+  description: >-
+    The outcome and token counts of an exchange, if the logger sets usageEvents. Attributes:
+    inferenceservicename, namespace, component, revision, agentinstance, sidenotesequence, subject,
+    correlationid. Optional: statuscode, genairequestmodel, genaiinputtokens, genaioutputtokens,
+    sidenoteunconfirmed, team.
+  attributes:
+  - {name: type, required: true, value: io.kubeflow.serving.inference.usage}
+  - {name: specversion, required: true}
+  - {name: id, required: true}
+  - {name: source, required: true}
+  - {name: inferenceservicename, required: true}
+  - {name: namespace, required: true}
+  - {name: component, required: true}
+  - {name: revision, required: true}
+  - {name: agentinstance, required: true}
+  - {name: sidenotesequence, required: true}
+  - {name: subject, required: true}
+  - {name: correlationid, required: true}
+  - {name: statuscode, required: false}
+  - {name: genairequestmodel, required: false}
+  - {name: genaiinputtokens, required: false}
+  - {name: genaioutputtokens, required: false}
+  - {name: sidenoteunconfirmed, required: false}
+  - {name: team, required: false}
+---
+apiVersion: eventing.knative.dev/v1beta3
+kind: EventType
+metadata:
   name: sidenote-report
 spec:
   reference: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}

@@ -101,6 +101,8 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 			Payload: spec.Payload,
 			Streams: spec.Streams,
 			Profile: spec.Profile,
+
+			UsageEvents: spec.UsageEvents,
 		},
 	}
 
@@ -111,6 +113,9 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 	r.resolveDelivery()
 	r.resolveMetadata()
 	r.resolveSampling() // Needs the attributes from headers and fields.
+	for field, err := range r.settings.ProfileConflicts() {
+		r.rejectError(Invalid, err, field)
+	}
 	if r.hasInvalidField() {
 		return nil, r.problems
 	}
@@ -192,6 +197,10 @@ func (r *resolver) resolveSampling() {
 	}
 
 	r.settings.Sampling = agentconfig.Sampling{Percent: percent, By: sampling.By}
+	// An older sidecar would report the default as a field that it ignores.
+	if sampling.Of != agentconfig.SampleExchanges {
+		r.settings.Sampling.Of = sampling.Of
+	}
 	if _, err := r.settings.SamplingHeaders(); err != nil {
 		// The cluster may have denied the header since admission. With Invalid, the agents would keep logging it.
 		r.reject(Ignored, fmt.Sprintf("cannot sample by %q: %v", sampling.By, err), "", "sampling.by")

@@ -97,6 +97,22 @@ func TestResolve(t *testing.T) {
 			logger:       `sampling: {percent: "0.5"}`,
 			wantSettings: `sampling: {percent: 0.5}`,
 		},
+		"sampled bodies and usage events": {
+			logger:       `{sampling: {percent: "5", of: Bodies}, usageEvents: true}`,
+			wantSettings: `{sampling: {percent: 5, of: Bodies}, usageEvents: true}`,
+		},
+		"their defaults, which older sidecars must not see": {
+			logger:       `{sampling: {percent: "5", of: Exchanges}, usageEvents: false, profile: kserve}`,
+			wantSettings: `{sampling: {percent: 5}, profile: kserve}`,
+		},
+		"both in the kserve profile": {
+			logger:     `{sampling: {percent: "5", of: Bodies}, usageEvents: true, profile: kserve}`,
+			wantErrors: []string{"logger.sampling.of", "logger.usageEvents"},
+		},
+		"sampling of something else": {
+			logger:     `sampling: {percent: "5", of: bodies}`,
+			wantErrors: []string{"logger"},
+		},
 		"sampling by a header attribute": {
 			logger:       `{sampling: {percent: "1", by: userid}, metadata: [{attribute: userid, header: x-user}]}`,
 			wantSettings: `{sampling: {percent: 1, by: userid}, headers: {userid: X-User}}`,

@@ -101,10 +101,16 @@ type EventSpec struct {
 	// +optional
 	// +kubebuilder:validation:Enum=frames;merged
 	Streams agentconfig.Streams `json:"streams,omitempty"`
-	// Sampling logs only a percentage of the exchanges (request/response pairs).
-	// Failures bypass sampling. Default: every exchange is logged.
+	// Sampling logs only a percentage of the exchanges (request/response pairs), or of
+	// their bodies. Failures bypass sampling. Default: every exchange is logged.
 	// +optional
 	Sampling *Sampling `json:"sampling,omitempty"`
+	// UsageEvents adds one event of the type usage for each exchange, for billing. It has
+	// the attributes and token counts, and no body. Neither mode nor sampling applies
+	// to it. A Trigger that does not filter by type gets these events too. It cannot be
+	// used with the profile kserve. Default: false.
+	// +optional
+	UsageEvents bool `json:"usageEvents,omitempty"`
 }
 
 // Restrictions returns the restrictions among the fields.
@@ -156,8 +162,7 @@ func (r *Redact) Rules() agentconfig.Redact {
 	return agentconfig.Redact(*r)
 }
 
-// Sampling logs a sample of the exchanges. The attribute "sampledrate" of
-// each event is the number of exchanges that it represents.
+// Sampling logs a sample of the exchanges, or of their bodies.
 //
 // +k8s:deepcopy-gen=true
 type Sampling struct {
@@ -170,6 +175,12 @@ type Sampling struct {
 	// evade logging. If by is not set, or a request has no value, sampling is random.
 	// +optional
 	By string `json:"by,omitempty"`
+	// Of selects what is sampled. With Exchanges, only the sampled exchanges have events, and the attribute "sampledrate"
+	// is the number of exchanges that each represents. With Bodies, every exchange has its events, and only the sampled
+	// ones have bodies. Bodies cannot be used with the profile kserve. Default: Exchanges.
+	// +optional
+	// +kubebuilder:validation:Enum=Exchanges;Bodies
+	Of agentconfig.SamplingUnit `json:"of,omitempty"`
 }
 
 // MetadataSource defines one event attribute and the source of its value. Exactly

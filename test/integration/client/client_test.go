@@ -52,7 +52,8 @@ func newLogger() *servingv1beta1.LoggerSpec {
 			Redact:              &loggerspec.Redact{Fields: []string{"salary"}, Values: []string{"email"}},
 			MaxPayloadBytes:     new(int64(65536)),
 			Streams:             agentconfig.StreamMerged,
-			Sampling:            &loggerspec.Sampling{Percent: "0.5", By: "sessionid"},
+			Sampling:            &loggerspec.Sampling{Percent: "0.5", By: "sessionid", Of: agentconfig.SampleBodies},
+			UsageEvents:         true,
 		},
 		Sink: &duckv1.Destination{
 			Ref: &duckv1.KReference{APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Name: "payloads"},
@@ -92,7 +93,8 @@ const loggerJSON = `{
 	"redact": {"fields": ["salary"], "values": ["email"]},
 	"maxPayloadBytes": 65536,
 	"streams": "merged",
-	"sampling": {"percent": "0.5", "by": "sessionid"},
+	"sampling": {"percent": "0.5", "by": "sessionid", "of": "Bodies"},
+	"usageEvents": true,
 	"sink": {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": "payloads"}},
 	"url": "https://collector.example.com",
 	"delivery": {

@@ -81,6 +81,18 @@ func TestValidateRejectsInvalidBindings(t *testing.T) {
 			binding:  clusterLoggerBinding("effect: Amend, logger: {url: 'http://audit.example'}"),
 			wantPath: "spec.logger.url",
 		},
+		"amendment with usage events": {
+			binding:  clusterLoggerBinding("effect: Amend, logger: {usageEvents: true}"),
+			wantPath: "spec.logger.usageEvents",
+		},
+		"amendment that samples bodies": {
+			binding:  loggerBinding("effect: Amend, logger: {sampling: {percent: '5', of: Bodies}}"),
+			wantPath: "spec.logger.sampling",
+		},
+		"sampled bodies in the kserve profile": {
+			binding:  loggerBinding("logger: {profile: kserve, sampling: {percent: '5', of: Bodies}}"),
+			wantPath: "spec.logger.sampling.of",
+		},
 		"amendment that asks for bodies": {
 			binding:  loggerBinding("effect: Amend, logger: {payload: All}"),
 			wantPath: "spec.logger.payload",
