@@ -86,6 +86,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 	return &Agent{
 		ContainerOptions: ContainerOptions{
 			Image:                 cfg.Agent.Image,
+			SettingsVersion:       agentconfig.SettingsVersion,
 			SettingsRoot:          root.PublicKey,
 			Audience:              tokenAudience(s.Sink),
 			DeadLetterAudience:    tokenAudience(s.DeadLetterSink),

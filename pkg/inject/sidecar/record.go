@@ -36,6 +36,8 @@ type ContainerOptions struct {
 	InQueueProxy bool `json:"inQueueProxy,omitempty"`
 	// Image is the image of the agent container.
 	Image string `json:"image,omitempty"`
+	// SettingsVersion is the agentconfig.SettingsVersion that the agent has at least. It is 0 if that is unknown.
+	SettingsVersion int `json:"settingsVersion,omitempty"`
 	// LacksKey is true if the agent polls without a key. GetInjectionRecord reads it from the agent's arguments.
 	LacksKey bool `json:"-"`
 	// SettingsRoot is the public key with which the agent verifies its dynamic settings.

@@ -192,9 +192,8 @@ func (s *subject) evaluateUpgrade(ctx context.Context, record *sidecar.Injection
 		return result
 	}
 	if s.desiredAgent.IsOutdated(record.Agent) {
-		return waiting(skipped + fixable.Errorf("it runs in queue-proxy").
-			WithRemedy("set queue-sidecar-image: %s in Knative Serving's ConfigMap config-deployment",
-				s.desiredAgent.ClusterDefaults.QueueProxyImage).Error())
+		err := fixable.Error{Message: "it runs in queue-proxy", Remedy: s.desiredAgent.QueueProxyRemedy()}
+		return waiting(skipped + err.Error())
 	}
 	for _, revision := range s.olderRevisions {
 		if err := revision.CheckImage(s.desiredAgent); err != nil {

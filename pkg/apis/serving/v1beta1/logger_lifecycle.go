@@ -48,6 +48,9 @@ const ReasonNoSink = "NoSink"
 // ReasonBehind is the condition reason for a sidecar that works, but differs from a newly injected one.
 const ReasonBehind = "Behind"
 
+// ReasonFieldsIgnored is the condition reason for a sidecar that works, but is older than a field that the logger sets.
+const ReasonFieldsIgnored = "FieldsIgnored"
+
 // ReasonKeyMissing is the condition reason for a sidecar that is too old to have a key, and therefore logs nothing.
 const ReasonKeyMissing = "KeyMissing"
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
@@ -62,7 +63,7 @@ securityContext:
 // default port. It does not call sidecar.Inject, whose result it is compared with.
 func WithAgent(args ...string) ServiceOption {
 	return func(service *servingv1.Service) {
-		addRecord(service, &sidecar.ContainerOptions{Image: AgentImage})
+		addRecord(service, &sidecar.ContainerOptions{Image: AgentImage, SettingsVersion: agentconfig.SettingsVersion})
 
 		agent := fixture.FromYAML[corev1.Container](agentContainer)
 		agent.Args = append([]string{"--injected=true", "--listen="}, args...)

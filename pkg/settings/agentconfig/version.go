@@ -1,0 +1,22 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig
+
+// SettingsVersion identifies the fields that an agent of this release knows. A Revision records it, because the
+// controller cannot ask a sidecar. Raise it for a new field whose absence would change what users rely on, and add the
+// field to Settings.FieldsNewerThan.
+const SettingsVersion = 1
+
+// FieldsNewerThan returns the names of the fields in use that an agent with that SettingsVersion ignores.
+func (s Settings) FieldsNewerThan(version int) (fields []string) {
+	if version < 1 && s.Sampling.Of == SampleBodies {
+		fields = append(fields, "sampling.of")
+	}
+	if version < 1 && s.UsageEvents {
+		fields = append(fields, "usageEvents")
+	}
+	return fields
+}
