@@ -24,9 +24,15 @@ func describeEvents(settings agentconfig.Settings) string {
 	}
 	if percent := settings.Sampling.Percent; percent > 0 && percent < 100 {
 		description += fmt.Sprintf("; samples %g%%", percent)
+		if settings.Sampling.Of == agentconfig.SampleBodies {
+			description += " of the bodies"
+		}
 		if settings.Sampling.By != "" {
 			description += " by " + settings.Sampling.By
 		}
+	}
+	if settings.UsageEvents {
+		description += "; usage events"
 	}
 	if len(settings.Paths) > 0 {
 		description += "; paths " + strings.Join(settings.Paths, " ")

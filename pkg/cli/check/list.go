@@ -112,6 +112,10 @@ func describeModel(s *Snapshot, m *Model, modelLabels labels.Set) ListedModel {
 		}
 	}
 
+	if problem := findFunc(m.problems, namesIgnoredFields); problem != nil {
+		listed.Reason = cmp.Or(listed.Reason, problem.Message)
+	}
+
 	if listed.Logged != LoggedNo && isKnown && !m.isMalformed {
 		listed.Bodies = &hasBodies
 	}
@@ -121,7 +125,11 @@ func describeModel(s *Snapshot, m *Model, modelLabels labels.Set) ListedModel {
 
 // isAgentMismatch reports whether a problem says that sidecars cannot apply their settings.
 func isAgentMismatch(problem *v1beta1.ProblemStatus) bool {
-	return problem.Type == v1beta1.AgentCurrent && problem.Reason != v1beta1.ReasonBehind
+	return problem.Type == v1beta1.AgentCurrent && problem.Reason != v1beta1.ReasonBehind && !namesIgnoredFields(problem)
+}
+
+func namesIgnoredFields(problem *v1beta1.ProblemStatus) bool {
+	return problem.Reason == v1beta1.ReasonFieldsIgnored
 }
 
 // judgeLogging runs the model's own rules, which end with the step settings, and then looks at its sink.

@@ -33,6 +33,8 @@ func describeMismatch(s *Snapshot, m *Model, match *triggerMatch, isRequired boo
 	case match.needsKServeFormat:
 		warning := warningf("Trigger %s matches only KServe's format: it has the filter %s", name, match.formatFilter())
 		return adviseKServeFormat(warning, m)
+	case match.needsUsageEvents:
+		return infof("Trigger %s matches only usage events, and %s does not set usageEvents", name, m.Logger)
 	case len(s.Models) > maxDetailedModels:
 		return infof("Trigger %s does not match: it has the filter %s", name, match.formatFilter())
 	default:
@@ -46,6 +48,10 @@ func failMismatch(s *Snapshot, m *Model, match *triggerMatch) Result {
 	failure := failuref("Trigger %s has %s", name, match.describeDifference()).about(name)
 	if match.needsKServeFormat {
 		return adviseKServeFormat(failure, m)
+	}
+	if match.needsUsageEvents {
+		return failure.withRemedy("Set usageEvents: true in %s. Every Trigger that does not filter by type then gets "+
+			"usage events too.", m.Logger)
 	}
 	if match.class == classRabbitMQ {
 		return failure.withRemedy("Recreate the Trigger with other values in spec.filter.attributes, none of them empty, "+

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
@@ -21,12 +22,15 @@ import (
 
 // checkSettings reports the settings that the agent follows, and why they may differ from the logger.
 func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
-	results := append([]Result{m.checkFollowed(s)}, m.checkIgnoredFields()...)
+	ignored, revisions := m.checkIgnoredFields()
+	results := append([]Result{m.checkFollowed(s)}, ignored...)
 	for _, problem := range m.problems {
 		result := problemResult(Warning, &problem)
 		switch {
 		case problem.Type == v1beta1.SinkResolved || problem.Type == v1beta1.LoggerReady:
 			continue // The steps sink and agent report these.
+		case namesIgnoredFields(&problem) && revisions.HasAny(strings.Fields(problem.Message)...):
+			continue // The sidecar has named the fields itself.
 		case problem.Reason == v1beta1.ReasonBehind:
 			result.Status = Info
 		case problem.Type == v1beta1.MetadataReady && problem.Remedy == "":
@@ -41,8 +45,9 @@ func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 }
 
 // checkIgnoredFields warns of each Revision whose sidecars do not know a field of the controller's settings. An upgrade
-// replaces no sidecar, and the logger is Ready all the same.
-func (m *managedModel) checkIgnoredFields() (results []Result) {
+// replaces no sidecar, and the logger is Ready all the same. revisions has their names.
+func (m *managedModel) checkIgnoredFields() (results []Result, revisions sets.Set[string]) {
+	revisions = sets.New[string]()
 	for _, r := range m.routes {
 		index := slices.IndexFunc(m.Agents, func(agent *Agent) bool {
 			hasAnswered := agent.Status != nil && agent.Pod.Labels[revisionLabelKey] == r.RevisionName
@@ -51,6 +56,7 @@ func (m *managedModel) checkIgnoredFields() (results []Result) {
 		if index < 0 {
 			continue
 		}
+		revisions.Insert(r.RevisionName)
 		remedy := m.newRevisionRemedy(r, "gets the current sidecar")
 		if r.container == queueProxyContainer {
 			remedy = "Set Knative's queue-sidecar-image to the current release of Sidenote's queue-proxy."
@@ -62,7 +68,7 @@ func (m *managedModel) checkIgnoredFields() (results []Result) {
 		results = append(results, warningf("the sidecar of %s is older than the controller, and %s %s",
 			r.RevisionName, effect, strings.Join(settings.UnknownFields, ", and the ")).withRemedy("%s", remedy))
 	}
-	return results
+	return results, revisions
 }
 
 func (m *Model) explainTruncated() Result {

@@ -26,11 +26,9 @@ type eventSet struct {
 	triggerfilter.Events
 }
 
-// eventSets predicts a model's events with a profile: the sidecar's events for exchanges, and others such as reports
+// eventSets predicts a model's events from settings: the sidecar's events for exchanges, and others such as reports
 // and drift.
-func (s *Snapshot) eventSets(m *Model, profile agentconfig.Profile) (exchanges, others []eventSet) {
-	settings := m.Settings
-	settings.Profile = profile
+func (s *Snapshot) eventSets(m *Model, settings agentconfig.Settings) (exchanges, others []eventSet) {
 	// A sidecar can report attributes that appear in no readable object, for example from a settings file.
 	var unknown []string
 	for _, reported := range m.reportedSettings() {
@@ -110,6 +108,8 @@ type triggerMatch struct {
 	otherKinds []string
 	// needsKServeFormat is true if the Trigger receives nothing, but would receive the model's events in KServe's format.
 	needsKServeFormat bool
+	// needsUsageEvents is true if the Trigger receives nothing, but would receive the model's usage events.
+	needsUsageEvents bool
 }
 
 func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) *triggerMatch {
@@ -161,14 +161,19 @@ func (t *triggerMatch) getsEvents() bool { return t.getsExchanges() || len(t.oth
 // matchTriggers evaluates the Triggers of the model's Broker. Several steps need the result, so the model keeps it.
 func (s *Snapshot) matchTriggers(m *Model) []*triggerMatch {
 	if m.matches == nil {
-		exchanges, others := s.eventSets(m, m.Settings.Profile)
-		kserveExchanges, _ := s.eventSets(m, agentconfig.ProfileKServe)
+		asKServe, withUsage := m.Settings, m.Settings
+		asKServe.Profile, asKServe.UsageEvents = agentconfig.ProfileKServe, false
+		withUsage.UsageEvents = m.Settings.Profile != agentconfig.ProfileKServe
+		exchanges, others := s.eventSets(m, m.Settings)
+		kserveExchanges, _ := s.eventSets(m, asKServe)
+		usageExchanges, _ := s.eventSets(m, withUsage)
 		sink := s.sinkDestination(m)
 		class := s.findBroker(sink).class()
 		for _, trigger := range s.triggersFor(sink) {
 			match := matchTrigger(trigger, class, exchanges, others)
 			if !match.getsEvents() {
 				match.needsKServeFormat = asksForTypes(trigger, class, kserveExchanges)
+				match.needsUsageEvents = asksForTypes(trigger, class, usageExchanges)
 			}
 			m.matches = append(m.matches, match)
 		}
