@@ -36,6 +36,10 @@ var exampleEvents = map[string]string{
 	"failure/broken-200":   "team=ai-platform statuscode=200 durationms=17 genaiinputtokens=9",
 	"failure/not-answered": "team=ai-platform durationms=17",
 	"failure/other-team":   "team=fraud-detection statuscode=500 durationms=17",
+	"usage":                "genairequestmodel=llama",
+	"usage/hosted":         "source=gateway genairequestmodel=gpt",
+	"usage/forwarded":      "source=gateway genairequestmodel=llama",
+	"usage/refused":        "source=gateway",
 	"report":               "",
 	"drift":                "team=ai-platform",
 	"exchange":             "team=ai-platform statuscode=500",
@@ -49,7 +53,8 @@ func TestExampleFilters(t *testing.T) {
 			return slices.Contains(excluded, name)
 		})
 	}
-	teamEvents := allBut("report", "response/other-team", "failure/other-team")
+	teamEvents := allBut("report", "response/other-team", "failure/other-team",
+		"usage", "usage/hosted", "usage/forwarded", "usage/refused")
 	teamResponses := []string{"response", "response/slow", "response/llm"}
 	wanted := map[string][]string{
 		"README.md ai-platform":               teamEvents,
@@ -58,7 +63,7 @@ func TestExampleFilters(t *testing.T) {
 		"400-subscriber.yaml ai-platform":     teamEvents,
 		"getting-started.md my-subscriber":    teamResponses,
 		"brokers.md my-function":              {"response", "response/slow", "response/llm", "response/other-team"},
-		"language-models.md tokens":           {"response/llm", "failure/broken-200"},
+		"language-models.md billing":          {"usage", "usage/hosted", "usage/refused"},
 		"drift.md ai-platform-drift":          {"drift"},
 		"trigger.yaml ai-platform-drift":      {"drift"},
 		"trigger.yaml sidenote-table":         allBut(),
@@ -97,7 +102,11 @@ func newExampleEvent(name string) cloudevents.Event {
 	event.SetType("io.kubeflow.serving.inference." + kind)
 	for pair := range strings.FieldsSeq(exampleEvents[name]) {
 		attribute, value, _ := strings.Cut(pair, "=")
-		event.SetExtension(attribute, value)
+		if attribute == "source" {
+			event.SetSource(value)
+		} else {
+			event.SetExtension(attribute, value)
+		}
 	}
 	return event
 }

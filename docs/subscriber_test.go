@@ -22,26 +22,26 @@ import (
 	"testing"
 )
 
-func send(id, team, sampledRate string) {
+func send(id, tenant string) {
 	count(nil, &http.Request{Header: http.Header{
-		"Ce-Id": {id}, "Ce-Team": {team}, "Ce-Sampledrate": {sampledRate},
+		"Ce-Id": {id}, "Ce-Tenant": {tenant},
 		"Ce-Genaiinputtokens": {"3"}, "Ce-Genaioutputtokens": {"4"},
 	}})
 }
 
 func TestCount(t *testing.T) {
-	send("a", "risk", "")
-	send("b", "risk", "10")
+	send("a", "risk")
+	send("b", "risk")
 	for i := range 100_000 {
-		send(strconv.Itoa(i), "other", "")
+		send(strconv.Itoa(i), "other")
 	}
-	send("b", "risk", "10")
-	if got := tokens.Get("risk").String(); got != "77" {
-		t.Errorf("got %s tokens, want 77", got)
+	send("b", "risk")
+	if got := tokens.Get("risk").String(); got != "14" {
+		t.Errorf("got %s tokens, want 14", got)
 	}
 
 	for i := range 400_000 {
-		send("more" + strconv.Itoa(i), "other", "")
+		send("more" + strconv.Itoa(i), "other")
 	}
 	if got := len(recent) + len(older); got > 200_000 {
 		t.Errorf("the subscriber remembers %d IDs", got)
@@ -49,7 +49,7 @@ func TestCount(t *testing.T) {
 }
 `
 
-func TestTokenCounterWeighsAndDeduplicatesEvents(t *testing.T) {
+func TestTokenCounterDeduplicatesEvents(t *testing.T) {
 	program := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(readFile(t, "docs/guides/language-models.md"))
 	if program == nil {
 		t.Fatal("the guide has no Go program")
