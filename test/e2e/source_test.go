@@ -40,7 +40,8 @@ func TestSource(t *testing.T) {
 	announced := in.kubectl("get", "crds", "--selector=duck.knative.dev/source=true",
 		`--output=jsonpath={.items[*].metadata.annotations.registry\.knative\.dev/eventTypes}`)
 
-	in.model.predictUntilReceived("all")
+	in.kubectl("patch", "loggerbinding/payloads", "--type=merge", `--patch={"spec": {"logger": {"usageEvents": true}}}`)
+	in.model.predictUntilReceived("all", "request", "response", "usage")
 	refusal, err := ingressClient.Post(in.model.url()+"/v1/models/m:predict", "application/json", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
@@ -48,8 +49,8 @@ func TestSource(t *testing.T) {
 	refusal.Body.Close()
 
 	documents := strings.Split(readPage(t, samplePath), "\n---\n")
-	if len(documents) != 4 {
-		t.Fatalf("got %d EventTypes, want 4", len(documents))
+	if len(documents) != 5 {
+		t.Fatalf("got %d EventTypes, want 5", len(documents))
 	}
 	for _, document := range documents {
 		var eventType struct {
