@@ -17,11 +17,12 @@ const (
 	KServeTypePrefix = "org.kubeflow.serving.inference."
 )
 
-// The kinds of events. An exchange gives a request, and then a response or a failure.
+// The kinds of events. An exchange gives a request, and then a response or a failure. A usage event can follow.
 const (
 	KindRequest  = "request"
 	KindResponse = "response"
 	KindFailure  = "failure"
+	KindUsage    = "usage"
 	KindReport   = "report"
 	KindDrift    = "drift"
 	KindScore    = "score"
@@ -33,6 +34,7 @@ const (
 	TypeRequest  = TypePrefix + KindRequest
 	TypeResponse = TypePrefix + KindResponse
 	TypeFailure  = TypePrefix + KindFailure
+	TypeUsage    = TypePrefix + KindUsage
 	TypeReport   = TypePrefix + KindReport
 	TypeDrift    = TypePrefix + KindDrift
 	TypeScore    = TypePrefix + KindScore
@@ -67,9 +69,11 @@ const (
 	Revision             = "revision"             // The Knative Revision.
 	AgentInstance        = "agentinstance"        // A random ID for one run of a sidecar.
 	AgentSequence        = "agentsequence"        // The event's number in that run. A gap is a lost event.
+	UsageSequence        = "sidenotesequence"     // Like AgentSequence, for the usage events, which have their own series.
+	Unconfirmed          = "sidenoteunconfirmed"  // "true" if the metadata of a usage event may be outdated.
 	AgentHops            = "agenthops"            // The length of the chain of events that caused the request.
 	AgentChain           = "agentchain"           // A token for each sidecar in that chain.
-	CorrelationID        = "correlationid"        // Shared by the two events of an exchange.
+	CorrelationID        = "correlationid"        // Shared by the events of an exchange.
 	SampledRate          = "sampledrate"          // The number of exchanges that the event represents.
 	ShedEvents           = "shedevents"           // The number of earlier gaps for which SampledRate makes up.
 	Unpaired             = "unpaired"             // "true" if the exchange has no other event.

@@ -38,12 +38,13 @@ func Attributes() iter.Seq2[string, Properties] {
 }
 
 var (
-	requests  = []string{KindRequest}
-	responses = []string{KindResponse}
-	failures  = []string{KindFailure}
-	outcomes  = []string{KindResponse, KindFailure}
-	both      = []string{KindRequest, KindResponse, KindFailure}
-	all       = []string{KindRequest, KindResponse, KindFailure, KindReport}
+	requests = []string{KindRequest, KindUsage}
+	failures = []string{KindFailure, KindUsage}
+	outcomes = []string{KindResponse, KindFailure, KindUsage}
+	both     = []string{KindRequest, KindResponse, KindFailure, KindUsage}
+	all      = []string{KindRequest, KindResponse, KindFailure, KindUsage, KindReport}
+	// withBodies are the kinds that can carry a body. Sampling and shedding apply only to them.
+	withBodies = []string{KindRequest, KindResponse, KindFailure}
 )
 
 var attributes = map[string]Properties{
@@ -59,13 +60,15 @@ var attributes = map[string]Properties{
 	Component:            {Kinds: all, IsEssential: true, FollowsSettings: true},
 	Revision:             {Kinds: all, IsEssential: true},
 	AgentInstance:        {Kinds: all, IsEssential: true},
-	AgentSequence:        {Kinds: all, IsEssential: true},
+	AgentSequence:        {Kinds: []string{KindRequest, KindResponse, KindFailure, KindReport}, IsEssential: true},
+	UsageSequence:        {Kinds: []string{KindUsage}, IsEssential: true},
+	Unconfirmed:          {Kinds: []string{KindUsage}, IsEssential: true},
 	AgentHops:            {Kinds: both, IsEssential: true},
 	AgentChain:           {Kinds: both, IsEssential: true},
 	CorrelationID:        {Kinds: both, IsEssential: true},
-	SampledRate:          {Kinds: both, IsEssential: true},
-	ShedEvents:           {Kinds: both, IsEssential: true},
-	Unpaired:             {Kinds: both, IsEssential: true, FollowsSettings: true},
+	SampledRate:          {Kinds: withBodies, IsEssential: true},
+	ShedEvents:           {Kinds: withBodies, IsEssential: true},
+	Unpaired:             {Kinds: withBodies, IsEssential: true, FollowsSettings: true},
 	Unsplit:              {Kinds: both, IsEssential: true},
 	EncodedAttributes:    {Kinds: all},
 	OmittedAttributes:    {Kinds: both},
@@ -90,13 +93,13 @@ var attributes = map[string]Properties{
 	EndedBy:    {Kinds: failures, IsEssential: true},
 	Cancelled:  {Kinds: failures, IsEssential: true},
 
-	Omitted:            {Kinds: both, IsEssential: true},
-	Partial:            {Kinds: failures, IsEssential: true},
-	BodyBytes:          {Kinds: both, IsEssential: true},
+	Omitted:            {Kinds: withBodies, IsEssential: true},
+	Partial:            {Kinds: []string{KindFailure}, IsEssential: true},
+	BodyBytes:          {Kinds: withBodies, IsEssential: true},
 	Redacted:           {Kinds: both, IsEssential: true},
-	EmptyBody:          {Kinds: both, IsEssential: true},
-	Merged:             {Kinds: responses, IsEssential: true},
-	InferenceHeaderLen: {Kinds: both, IsEssential: true},
+	EmptyBody:          {Kinds: withBodies, IsEssential: true},
+	Merged:             {Kinds: []string{KindResponse}, IsEssential: true},
+	InferenceHeaderLen: {Kinds: withBodies, IsEssential: true},
 
 	GenAIOperation:        {Kinds: both},
 	GenAIRequestModel:     {Kinds: requests, IsText: true},
@@ -114,7 +117,7 @@ var attributes = map[string]Properties{
 	GenAITool:             {Kinds: both, IsText: true},
 	MCPMethod:             {Kinds: both, IsText: true},
 
-	RecordedTime:      {Kinds: both, IsEssential: true, FollowsSettings: true},
-	KServeMetadata:    {Kinds: both, FollowsSettings: true},
-	KServeAnnotations: {Kinds: both, FollowsSettings: true},
+	RecordedTime:      {Kinds: withBodies, IsEssential: true, FollowsSettings: true},
+	KServeMetadata:    {Kinds: withBodies, FollowsSettings: true},
+	KServeAnnotations: {Kinds: withBodies, FollowsSettings: true},
 }

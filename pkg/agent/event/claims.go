@@ -56,7 +56,7 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 		}
 	}
 	attributes = appendAttribute(attributes, cloudevent.BodyAttributes, fields.Encode())
-	return New(b.limitAttributes(attributes, omitted, ""), "", nil)
+	return New(b.limitAttributes(attributes, omitted, e.DataContentType()), e.DataContentType(), nil)
 }
 
 // isConfigured reports whether the settings define the named attribute, from any source.

@@ -123,11 +123,16 @@ func Attributes(e *Event) iter.Seq2[string, string] {
 	}
 }
 
-// SetSequence sets the agentsequence extension, padded with zeros so that string order equals numeric order.
+// SetSequence sets agentsequence, or the sidenotesequence of a usage event. It pads the number with zeros, so that
+// string order equals numeric order.
 func SetSequence(e *Event, sequence uint64) {
+	name := cloudevent.AgentSequence
+	if IsUsage(e) {
+		name = cloudevent.UsageSequence
+	}
 	digits := strconv.FormatUint(sequence, 10)
 	padding := sequencePadding[min(len(digits), len(sequencePadding)):]
-	e.SetExtension(cloudevent.AgentSequence, padding+digits)
+	e.SetExtension(name, padding+digits)
 }
 
 // Position returns the agentinstance and agentsequence extensions. Both are empty in KServe's format.

@@ -7,6 +7,7 @@ package event
 
 import (
 	"cmp"
+	"hash/maphash"
 	"net/http"
 	"regexp"
 	"slices"
@@ -38,17 +39,23 @@ type Exchange struct {
 	Method string
 	// ReceivedAt is when the request headers arrived.
 	ReceivedAt time.Time
-	// Sampled is true if the exchange produces events regardless of its outcome. Otherwise only a failure does.
+	// Sampled is true if the exchange is logged in full regardless of its outcome. Otherwise only a failure is.
 	Sampled bool
+	// SamplesBodies is true if sampling costs the exchange only its bodies, and not its events.
+	SamplesBodies bool
+	// HasUsageEvent is true if the exchange ends with a usage event.
+	HasUsageEvent bool
 	// SampledRate is the number of exchanges that a sampled one represents, because of sampling and shedding. It is 0
 	// without either.
 	SampledRate int
 	// IsShed is true if the exchange is not logged, because the agent is overloaded.
 	IsShed bool
-	// ShedExchanges counts the exchanges dropped under overload just before this one. If this exchange fails, the count
+	// ShedGroup is the Builder.ShedGroup of an exchange that is shed.
+	ShedGroup uint64
+	// ShedExchanges counts the exchanges of its group that were shed just before this one. If this one fails, the count
 	// is added to the failure event's sampling weight (sampledrate).
 	ShedExchanges int
-	// ShedEvents counts the events dropped under overload since the previous exchange that was sampled and logged.
+	// ShedEvents counts the events of its group that were shed since the previous one that was sampled and logged.
 	ShedEvents int
 	// HasNoRequest is true for responses on a connection that belong to no known request.
 	HasNoRequest bool
@@ -83,6 +90,10 @@ type Exchange struct {
 	redactedRequest redactedRequest
 	// maxExtensions is an upper bound for the number of extensions of each event.
 	maxExtensions int
+	// bypassesSampling is set by Builder.Response for a failure that is logged in full.
+	bypassesSampling bool
+	// usage is nil until a body has been read for the usage event.
+	usage *usageAttributes
 }
 
 // Response is the outcome of an exchange.
@@ -110,9 +121,9 @@ type Response struct {
 	HasClientLeft bool
 	// EndedAt is when the exchange finished.
 	EndedAt time.Time
-	// BeforeFailure, if set, is called just before building a failure event that is logged regardless of sampling. It
-	// lets the caller first send the request event of an unsampled exchange.
-	BeforeFailure func()
+	// BeforeEvent, if set, is called once the outcome is known, if the response has an event. It lets the caller first
+	// send the request event of an unsampled exchange.
+	BeforeEvent func()
 }
 
 // NewExchange extracts what events need from the request line and the headers of a request.
@@ -123,6 +134,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		Path:            strings.Clone(path[:min(len(path), metadata.MaxValueBytes)]),
 		Method:          strings.Clone(request.Method),
 		ReceivedAt:      receivedAt,
+		HasUsageEvent:   b.settings.UsageEvents,
 		isPathTruncated: len(path) > metadata.MaxValueBytes,
 		isQueryTooLong:  len(request.URL.RawQuery) > metadata.MaxValueBytes,
 	}
@@ -172,7 +184,8 @@ func (b *Builder) Adopt(recorded *Exchange, request *http.Request) *Exchange {
 	x := b.NewExchange(request, recorded.ID, recorded.ReceivedAt)
 	x.decoder = recorded.decoder
 	x.Sampled, x.SampledRate = recorded.Sampled, recorded.SampledRate
-	x.IsShed, x.ShedExchanges, x.ShedEvents = recorded.IsShed, recorded.ShedExchanges, recorded.ShedEvents
+	x.SamplesBodies = recorded.SamplesBodies && !b.usesKServeProfile()
+	x.IsShed, x.ShedGroup = recorded.IsShed, recorded.ShedGroup
 	x.HasNoRequest, x.Hops, x.Chain = recorded.HasNoRequest, recorded.Hops, recorded.Chain
 	return x
 }
@@ -190,6 +203,37 @@ func (b *Builder) SamplingKey(request *http.Request) string {
 		}
 	}
 	return ""
+}
+
+var shedGroupSeed = maphash.MakeSeed()
+
+// ShedGroup returns a hash of the attributes that the logger takes from the headers of an exchange. It must be called
+// before any event is built. Settings that list other headers give other groups, because nothing is known about the
+// values that earlier exchanges had in those.
+func (b *Builder) ShedGroup(x *Exchange) uint64 {
+	var hash maphash.Hash
+	hash.SetSeed(shedGroupSeed)
+	maphash.WriteComparable(&hash, x.kserveMetadata)
+	for _, source := range b.requestAttributes {
+		if source.Field != "" {
+			continue
+		}
+		maphash.WriteComparable(&hash, source)
+		if i := slices.IndexFunc(x.requestAttributes, func(a Attribute) bool { return a.Name == source.Name }); i >= 0 {
+			maphash.WriteComparable(&hash, x.requestAttributes[i])
+		}
+	}
+	return hash.Sum64()
+}
+
+// IsSelected reports whether sampling leaves the exchange its events, regardless of its outcome.
+func (x *Exchange) IsSelected() bool {
+	return x.Sampled || x.SamplesBodies
+}
+
+// losesBodies reports whether the events have OmittedSampling. It is final once Builder.Response knows the outcome.
+func (x *Exchange) losesBodies() bool {
+	return x.SamplesBodies && !x.Sampled && !x.bypassesSampling
 }
 
 // DetectByBody lets the shape of the request body, which may be truncated, decide the protocol. It must not be called

@@ -98,8 +98,13 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 	result := Restricted{Origin: b.origin}
 	result.Origin.Headers = origin.Headers
 
+	isUsage := IsUsage(e)
+	if isUsage {
+		e = &Event{Context: e.Context} // Its data is built again, from the attributes that remain.
+	}
+
 	ban := b.findBan(e, origin)
-	if ban != "" && len(e.Data()) > 0 {
+	if ban != "" && (len(e.Data()) > 0 || OmittedReason(e) == OmittedSampling) {
 		result.Omitted = ban
 		withoutData, ok := OmitData(e, ban)
 		if !ok {
@@ -116,6 +121,9 @@ func (b *Builder) Restrict(e *Event, origin Origin) Restricted {
 		if e, ok = b.Redact(e); !ok || (hadData && len(e.Data()) == 0) {
 			result.Omitted = OmittedRedaction
 		}
+	}
+	if isUsage {
+		e.DataEncoded = b.usageData(e)
 	}
 	result.Event = e
 	return result
@@ -142,7 +150,7 @@ func (b *Builder) findBan(e *Event, origin Origin) string {
 	isPathUnknown := (err != nil || path == "") && len(b.settings.Paths) > 0
 
 	switch {
-	case b.settings.Mode == excludedMode, !isSelected, isPathUnknown:
+	case b.settings.Mode == excludedMode && !IsUsage(e), !isSelected, isPathUnknown:
 		return OmittedPolicy
 	case slices.ContainsFunc(b.settings.OptOutHeaders(), origin.hasHeader):
 		return OmittedPolicy
@@ -175,6 +183,8 @@ func (b *Builder) restrictAttributes(e *Event, origin Origin, isBanned bool) *Ev
 		properties, isDefined := cloudevent.Lookup(a.Name)
 		_, isFixed := b.settings.Metadata[a.Name]
 		switch {
+		case a.Name == cloudevent.Unconfirmed:
+			return origin.IsUnconfirmed && isFromController
 		case isDefined && !properties.IsMetadata:
 			return false
 		case b.isDenied(a.Value), isBanned && fromBody.Has(a.Name), origin.IsUnconfirmed && isFixed:

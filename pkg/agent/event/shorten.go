@@ -21,9 +21,10 @@ func (b *Builder) IsLarge(e *Event) bool {
 	return b.settings.AllowsLargeBodies && int64(len(e.Data())) > b.settings.MaxPayloadBytes
 }
 
-// CanShorten is false for the kserve profile, whose subscribers expect every event to have its whole body.
+// CanShorten is false for the kserve profile, whose subscribers expect every event to have its whole body, and for
+// a usage event, whose data is no body.
 func CanShorten(e *Event) bool {
-	return !hasKServeProfile(e)
+	return !hasKServeProfile(e) && !IsUsage(e)
 }
 
 // OmittedReason returns the attribute omitted, or an empty string.

@@ -36,11 +36,12 @@ func (b *Builder) mergesStreams() bool {
 }
 
 // canMerge reports whether a streamed response may be logged as one merged JSON response. It is false for an unsampled
-// exchange, which is logged only if it fails, because failures are not merged.
+// exchange, which has a body only if it fails, because failures are not merged.
 func (b *Builder) canMerge(exchange *Exchange) bool {
 	operation := exchange.decoder.Operation()
 	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
-	sendsBody := exchange.Sampled && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile()
+	sendsBody := exchange.Sampled && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile() &&
+		b.settings.Mode != agentconfig.ModeRequest
 	mayBeLLM := exchange.decoder.Family() == payload.FamilyLLM || exchange.decoder.IsTentative()
 	return mayBeLLM && canStream && sendsBody
 }

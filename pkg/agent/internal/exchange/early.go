@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -71,7 +72,7 @@ func (r *Recorder) settle(job *eventJob) (filtered string) {
 		return x.filtered
 	case x.config.excludesByMode(job):
 		return event.FilteredMode
-	case isRequest && wasSampled && !x.info.Sampled:
+	case isRequest && wasSampled && !x.info.IsSelected():
 		x.info.HasNoRequest = true // A failure is still logged.
 		return event.FilteredSampling
 	default:
@@ -89,19 +90,21 @@ func (x *earlyExchange) configure(config *configSnapshot, job *eventJob) {
 	}
 	x.info = x.config.builder.Adopt(job.info, request)
 
-	if percent := x.recorded.Sampling.Percent; percent == 0 || percent == 100 {
-		var rate int
-		x.info.Sampled, rate = sample(config.Sampling.Percent, config.builder.SamplingKey(request))
-		if rate > 0 {
-			x.info.SampledRate = rate * max(x.info.SampledRate, 1)
-		}
+	switch percent := x.recorded.Sampling.Percent; {
+	case x.info.IsShed:
+	case percent == 0 || percent == 100:
+		x.config.sample(x.info, request)
+	case x.recorded.UsageEvents && config.Sampling.Of == agentconfig.SampleBodies:
+		x.info.SamplesBodies, x.info.SampledRate = true, 0 // The pause has recorded the unsampled exchanges too.
 	}
 
 	decision := filterRequest(request, &config.Settings)
+	first := cmp.Or(job.heldRequest, job)
 	switch {
-	case decision == skipRequest, decision == logRequestIfNotEmpty && job.response == nil && job.body.Size == 0:
+	case decision == skipRequest, decision == logRequestIfNotEmpty && first.response == nil && first.body.Size == 0:
 		x.filtered = event.FilteredPath
 	case config.Off:
 		x.filtered = event.FilteredOff
 	}
+	x.info.HasUsageEvent = x.info.HasUsageEvent && x.filtered == ""
 }

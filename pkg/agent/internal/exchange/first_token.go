@@ -10,7 +10,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/bodyparse"
-	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
 // tokenWatcher detects the first token of a streamed LLM response, to measure the time to first token. It must
@@ -30,7 +29,7 @@ func (x *exchange) startTokenWatcherLocked(head []byte) {
 	isSizedObject := body.contentLength >= 0 && head[0] == '{'
 	isDocument := body.Declares(bodyparse.JSON) && (isSizedObject || body.IsCompressed())
 	mayBeStream := body.Declares(bodyparse.Events) || (!isDocument && decoder.MayDecode(head))
-	if !mayBeStream || x.config.Mode == agentconfig.ModeRequest {
+	if !mayBeStream || !x.config.readsResponse() {
 		return
 	}
 	detector := decoder.NewTokenDetector()

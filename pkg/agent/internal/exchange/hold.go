@@ -11,10 +11,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
 
-// holdsRequest reports whether an unsampled request is kept in memory, so that it can be logged if the exchange fails.
+// holdsRequest reports whether a request is kept in spare memory until its exchange ends: an unsampled one, so that its
+// body can be logged if the exchange fails, and a skipped one for the usage event.
 func (c *configSnapshot) holdsRequest(info *event.Exchange) bool {
-	logsBothSides := c.Mode != agentconfig.ModeRequest && c.Mode != agentconfig.ModeResponse
-	return !info.Sampled && !info.IsShed && logsBothSides && c.Profile != agentconfig.ProfileKServe
+	if c.requestSkipReason(info) != "" {
+		return c.UsageEvents
+	}
+	return !info.Sampled && c.Mode != agentconfig.ModeRequest
 }
 
 // reserveForRequest returns an empty reservation for the body of a request, or for its scanner.
@@ -25,29 +28,38 @@ func (r *Recorder) reserveForRequest(config *configSnapshot, info *event.Exchang
 	return r.limiter.Reserve(0)
 }
 
-// sendHeldRequest sends the request event of an unsampled exchange that has failed, before its failure event.
-func (r *Recorder) sendHeldRequest(job *eventJob) {
+// processHeldRequest processes the held request of a response's job, if it still has one. isLogged is false if sampling
+// leaves the exchange no events.
+func (r *Recorder) processHeldRequest(job *eventJob, isLogged bool) {
 	request := job.heldRequest
-	job.heldRequest = nil
-	request.reservation.Commit()
-	if request.reserve(nil) {
-		r.process(request)
+	if request == nil {
 		return
 	}
-	request.reservation.Release()
-	r.sender.RecordLost(event.LostMemory)
-}
-
-// dropHeldRequest frees an unsampled request that was kept in case it fails, and counts it as filtered. It accepts nil.
-func (r *Recorder) dropHeldRequest(request *eventJob) {
-	if request != nil {
-		memory.PutBuffer(request.body.Data)
-		request.reservation.Release()
-		r.sender.RecordFiltered(event.FilteredSampling)
+	job.heldRequest = nil
+	request.reservation.Commit()
+	switch {
+	case request.skipReason != "":
+	case !isLogged:
+		request.skipReason = event.FilteredSampling
+	case !request.reserve(nil):
+		request.skipReason = event.LostMemory
 	}
+	r.process(request)
 }
 
-// takeHeldRequestLocked hands over the unsampled request that was kept in case it fails, or nil if there is none.
+// dropHeldRequest frees a held request, which may be nil, and counts it. reason applies if its event was certain.
+func (r *Recorder) dropHeldRequest(request *eventJob, reason string) {
+	if request == nil {
+		return
+	}
+	if !request.info.IsSelected() {
+		reason = event.FilteredSampling
+	}
+	memory.PutBuffer(request.body.Data)
+	r.skip(request, reason)
+}
+
+// takeHeldRequestLocked hands over the held request, or nil if there is none.
 func (x *exchange) takeHeldRequestLocked() *eventJob {
 	if !x.isRequestHeld {
 		return nil

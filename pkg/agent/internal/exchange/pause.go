@@ -22,6 +22,8 @@ const (
 	// maxPausedShare of the memory. Open exchanges can fill the memory without raising the backlog.
 	maxPausedBacklog = 0.7
 	maxPausedShare   = 0.97
+	// Up to maxUnsampledShare of the memory, a pause also keeps the exchanges that only later settings may ask for.
+	maxUnsampledShare = 0.125
 	// A body of up to maxKeptBodyBytes is never given up, because the rest of its event takes about as much memory.
 	maxKeptBodyBytes = minBufferBytes
 )
@@ -31,8 +33,10 @@ const (
 type pause struct {
 	// arguments are the settings that the pod has started with, and config records whatever later ones may ask for.
 	arguments, config *configSnapshot
-	startedAt         time.Time
-	onFull            func()
+	// withUnsampled is config, but also records what usage events and sampled bodies need of unsampled exchanges.
+	withUnsampled *configSnapshot
+	startedAt     time.Time
+	onFull        func()
 	// resumed is closed when the pause ends.
 	resumed chan struct{}
 
@@ -53,14 +57,24 @@ func (r *Recorder) Pause(arguments agentconfig.Settings, onFull func()) {
 	settings := arguments
 	settings.Off, settings.Mode, settings.Payload = false, agentconfig.ModeAll, agentconfig.PayloadAll
 	settings.Paths = agentconfig.PathFilter{"*"}
-	config := newConfigSnapshot(settings, event.NewBuilder(settings, event.Pod{}))
-	config.isEarly = true
+	newConfig := func() *configSnapshot {
+		config := newConfigSnapshot(settings, event.NewBuilder(settings, event.Pod{}))
+		config.isEarly = true
+		return config
+	}
+	config := newConfig()
+	withUnsampled := config
+	if settings.Sampling.Percent > 0 && settings.Profile != agentconfig.ProfileKServe {
+		settings.UsageEvents = true
+		withUnsampled = newConfig()
+	}
 	r.pause.Store(&pause{
-		arguments: newConfigSnapshot(arguments, config.builder),
-		config:    config,
-		startedAt: time.Now(),
-		onFull:    onFull,
-		resumed:   make(chan struct{}),
+		arguments:     newConfigSnapshot(arguments, config.builder),
+		config:        config,
+		withUnsampled: withUnsampled,
+		startedAt:     time.Now(),
+		onFull:        onFull,
+		resumed:       make(chan struct{}),
 	})
 }
 
@@ -75,10 +89,14 @@ func (r *Recorder) Resume() (wasPaused bool) {
 
 // currentConfig returns the configuration for an exchange that begins now.
 func (r *Recorder) currentConfig() *configSnapshot {
-	if p := r.pause.Load(); p != nil {
+	switch p := r.pause.Load(); {
+	case p == nil:
+		return r.config.Load()
+	case float64(r.limiter.Committed()) < maxUnsampledShare*float64(r.limiter.Limit()):
+		return p.withUnsampled
+	default:
 		return p.config
 	}
-	return r.config.Load()
 }
 
 // keepsBodies reports whether the waiting events must keep their bodies, because their format has no event without one.

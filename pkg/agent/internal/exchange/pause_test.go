@@ -41,8 +41,8 @@ type newPod struct {
 
 	mu sync.Mutex
 	// events has the attributes of each event by its request ID and kind. The attribute "data" is the data's length.
-	events map[string]map[string]string
-	lost   int
+	events          map[string]map[string]string
+	lost, lostUsage int
 }
 
 func (p *newPod) Enqueue(e *event.Event, _ event.Origin, reservation *memory.Reservation) {
@@ -58,6 +58,12 @@ func (p *newPod) RecordLost(string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lost++
+}
+
+func (p *newPod) RecordLostUsage(_ string, count uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lostUsage += int(count)
 }
 
 func (p *newPod) RecordFiltered(string) {}

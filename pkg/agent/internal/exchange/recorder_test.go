@@ -70,6 +70,8 @@ func (s *fakeSender) RecordLost(reason string) {
 	}
 }
 
+func (s *fakeSender) RecordLostUsage(string, uint64) {}
+
 func (s *fakeSender) RecordFiltered(string) {}
 
 func (s *fakeSender) Backlog() float64 { return 0 }

@@ -9,7 +9,22 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"math/rand/v2"
+	"net/http"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/settings/agentconfig"
 )
+
+// sample applies the setting sampling to an exchange.
+func (c *configSnapshot) sample(info *event.Exchange, request *http.Request) {
+	info.Sampled, info.SampledRate = sample(c.Sampling.Percent, c.builder.SamplingKey(request))
+	info.SamplesBodies = c.Sampling.Of == agentconfig.SampleBodies
+	if info.SamplesBodies {
+		info.SampledRate = 0
+		// Under a ban, no request has to be held for its body.
+		info.Sampled = info.Sampled || c.Payload != agentconfig.PayloadAll
+	}
+}
 
 // sample decides whether to log an exchange: by its key, or at random if the key is empty. rate is the number of
 // exchanges that a sampled one represents, so the sum of the rates is an unbiased estimate of the total. A percent of 0

@@ -8,7 +8,6 @@ package exchange
 import (
 	"math"
 	"math/rand/v2"
-	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -27,73 +26,36 @@ func admittedShare(backlog float64) float64 {
 	return math.Pow(min(max(remainingRoom, 0), 1), shedExponent)
 }
 
-// shedWeights keeps totals right while exchanges are shed. An event's weight, the attribute sampledrate, is the number
-// of exchanges that it represents. The weight of a shed exchange is added to the next exchange that is admitted, that
-// is, not shed. It is safe for concurrent use.
-//
-// Failures bypass sampling, so there are two weights. With a sampling rate of 10, suppose that 29 exchanges are shed,
-// of which 3 were sampled. The next admitted exchange represents 30 if it fails. The next one that is also sampled
-// represents 40 if it succeeds.
-type shedWeights struct {
-	mu sync.Mutex
-	// exchanges counts the exchanges that were shed since the last admitted one.
-	exchanges int
-	// sampledRate sums the sampling weights of the sampled exchanges that were dropped since the last one was logged.
-	sampledRate int
-	// events counts the events that were dropped under overload since the last sampled exchange was logged.
-	events int
-}
-
-func (w *shedWeights) addExchange(info *event.Exchange) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.exchanges++
-	if info.Sampled {
-		w.sampledRate += max(info.SampledRate, 1)
-	}
-}
-
-func (w *shedWeights) addEvent() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.events++
-}
-
-// passTo adds the sampling weights of the recently dropped exchanges to info, an exchange that was not dropped.
-func (w *shedWeights) passTo(info *event.Exchange) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	info.ShedExchanges, w.exchanges = w.exchanges, 0
-	if !info.Sampled {
-		return
-	}
-	if w.sampledRate > 0 {
-		info.SampledRate = max(info.SampledRate, 1) + w.sampledRate
-	}
-	info.ShedEvents = w.events
-	w.sampledRate, w.events = 0, 0
-}
-
 // IsShedding reports whether the backlog is so large that new exchanges may be shed.
 func (r *Recorder) IsShedding() bool {
 	return r.backlog() > memory.FullBacklog
 }
 
 // shouldRecord reports whether to record an exchange, or to drop it because of overload. hasMemory says whether its
-// events fit in memory. If they do, it returns true even for a dropped exchange that is unsampled. Such an exchange
-// counts as lost only if it fails, so its outcome must still be observed.
-func (r *Recorder) shouldRecord(info *event.Exchange, mode agentconfig.Mode, hasMemory bool) bool {
+// events fit in memory. If they do, it returns true even for a shed exchange whose outcome must still be observed: for
+// its usage event, or because it is unsampled, and so counts as lost only if it fails.
+func (r *Recorder) shouldRecord(info *event.Exchange, config *configSnapshot, hasMemory bool) bool {
 	if hasMemory && rand.Float64() < admittedShare(r.backlog()) {
-		r.shedWeights.passTo(info)
+		if !config.isEarly { // The settings that it will get may put it in another group.
+			r.shedWeights.passTo(info, config.builder)
+		}
 		return true
 	}
 
 	info.IsShed = true
-	r.shedWeights.addExchange(info)
-	if hasMemory && !info.Sampled {
+	r.shedWeights.addExchange(info, config.builder)
+	if config.UsageEvents {
+		hasMemory = hasMemory && r.limiter.FreeWithHeadroom() > 0 // Open exchanges need the rest to read their tokens.
+	}
+	if hasMemory && !info.IsSelected() {
 		return true
 	}
-	r.recordShedExchange(info, mode)
+	r.recordShedExchange(info, config.Mode)
+	if hasMemory && config.UsageEvents {
+		info.Sampled, info.SamplesBodies = false, true // It stays selected, and its bodies have no claim to memory.
+		return true
+	}
+	r.loseUsage(config, event.LostMemory)
 	return false
 }
 
@@ -103,21 +65,21 @@ func (r *Recorder) recordShedExchange(info *event.Exchange, mode agentconfig.Mod
 	switch {
 	case mode == agentconfig.ModeResponse:
 		r.sender.RecordFiltered(event.FilteredMode)
-	case !info.Sampled:
+	case !info.IsSelected():
 		r.sender.RecordFiltered(event.FilteredSampling)
 	default:
-		r.recordShedEvent()
+		r.recordShedEvent(info)
 	}
 	if mode == agentconfig.ModeRequest {
 		r.sender.RecordFiltered(event.FilteredMode)
 	} else {
-		r.recordShedEvent()
+		r.recordShedEvent(info)
 	}
 }
 
-func (r *Recorder) recordShedEvent() {
+func (r *Recorder) recordShedEvent(info *event.Exchange) {
 	r.sender.RecordLost(event.LostShed)
-	r.shedWeights.addEvent()
+	r.shedWeights.addEvent(info)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.shedEvents++

@@ -44,8 +44,31 @@ func (c *configSnapshot) forRequest(request *http.Request) *configSnapshot {
 	return c
 }
 
-func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
-	return c.Mode != agentconfig.ModeResponse && info.Sampled
+// requestSkipReason returns why an exchange has no request event, whatever its outcome. It is empty if it may have one.
+func (c *configSnapshot) requestSkipReason(info *event.Exchange) string {
+	learnsOfFailure := c.Mode != agentconfig.ModeRequest && c.Profile != agentconfig.ProfileKServe && !info.IsShed
+	switch {
+	case info.IsShed && info.IsSelected():
+		return event.LostShed
+	case c.Mode == agentconfig.ModeResponse:
+		return event.FilteredMode
+	case !info.IsSelected() && !learnsOfFailure:
+		return event.FilteredSampling
+	default:
+		return ""
+	}
+}
+
+// responseSkipReason is requestSkipReason for the response or failure event.
+func (c *configSnapshot) responseSkipReason(info *event.Exchange) string {
+	switch {
+	case info.IsShed && info.IsSelected():
+		return event.LostShed
+	case c.Mode == agentconfig.ModeRequest:
+		return event.FilteredMode
+	default:
+		return ""
+	}
 }
 
 func (c *configSnapshot) excludesByMode(job *eventJob) bool {
@@ -55,18 +78,27 @@ func (c *configSnapshot) excludesByMode(job *eventJob) bool {
 	return c.Mode == agentconfig.ModeRequest
 }
 
-func (c *configSnapshot) mayHaveRequestEvent(info *event.Exchange) bool {
-	return c.hasRequestEvent(info) || c.holdsRequest(info)
+// readsRequest reports whether any event may need the request's body, or attributes from it.
+func (c *configSnapshot) readsRequest(info *event.Exchange) bool {
+	return c.UsageEvents || c.requestSkipReason(info) == ""
+}
+
+// readsResponse is readsRequest for the response.
+func (c *configSnapshot) readsResponse() bool {
+	return c.UsageEvents || c.Mode != agentconfig.ModeRequest
 }
 
 // eventsBytes returns the memory to reserve for an exchange's events, without their bodies. It includes the response
 // event even if only requests are logged, so that the memory limit bounds the open exchanges on a connection.
 func (c *configSnapshot) eventsBytes(info *event.Exchange) int64 {
-	overhead := info.EventOverhead(&event.Body{})
-	if c.hasRequestEvent(info) {
-		return 2 * overhead
+	size := info.EventOverhead(&event.Body{})
+	if c.Mode != agentconfig.ModeResponse && info.IsSelected() {
+		size *= 2
 	}
-	return overhead
+	if c.UsageEvents {
+		size += c.builder.UsageBytes(info)
+	}
+	return size
 }
 
 // needsBodies reports whether events carry the bodies, or attributes that are derived from them.
@@ -77,7 +109,7 @@ func (c *configSnapshot) needsBodies(info *event.Exchange) bool {
 // requestCaptureLimit returns how many bytes of the request to capture.
 func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
 	switch {
-	case c.mayHaveRequestEvent(info) && c.needsBodies(info):
+	case c.readsRequest(info) && c.needsBodies(info):
 		return c.MaxPayloadBytes
 	case info.Decoder().IsTentative():
 		// Capture enough to detect the protocol, which is needed to tell whether the response is a failure.
@@ -91,7 +123,7 @@ func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
 // sampled, because it may turn out to be a failure.
 func (c *configSnapshot) responseCaptureLimit(info *event.Exchange) int64 {
 	switch {
-	case c.Mode == agentconfig.ModeRequest:
+	case !c.readsResponse():
 		return 0
 	case c.needsBodies(info):
 		return c.MaxPayloadBytes

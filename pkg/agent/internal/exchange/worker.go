@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -31,8 +32,12 @@ type eventJob struct {
 	response *event.Response
 	// streamReservation accounts for response.Stream, and may be nil.
 	streamReservation *memory.Reservation
-	// heldRequest is the request of an unsampled exchange, or nil. It is sent only along with a failure event.
+	// usageReservation is the memory for the usage event that follows a response. It may be nil.
+	usageReservation *memory.Reservation
+	// heldRequest is the request that has waited for this response, or nil.
 	heldRequest *eventJob
+	// skipReason is the event.Filtered* or event.Lost* reason why the body has no event, if that is known.
+	skipReason string
 	// early is nil unless the exchange began during a pause.
 	early *earlyExchange
 	// queuedAt is a result of unbuiltCounter.now.
@@ -46,6 +51,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	processQueued := func(job *eventJob) {
 		r.unbuilt.setOldest(max(job.queuedAt, resumedAt)) // The pause does not count as a slow build.
 		size := job.reservation.Bytes()
+		r.countEarlyWithoutUsage()
 		r.process(job)
 		r.unbuilt.add(-1, -size)
 		if len(r.jobs) == 0 {
@@ -72,69 +78,95 @@ func (r *Recorder) Run(ctx context.Context) {
 
 // enqueue queues a job without blocking. The memory for the event, apart from its body, comes from eventsReservation as
 // far as possible. If the memory limit is reached or the queue is full, the event is lost.
-func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation) {
+func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation) (isQueued bool) {
 	if job.reserve(eventsReservation) {
 		job.queuedAt = r.unbuilt.now()
 		r.unbuilt.add(1, job.reservation.Bytes())
 		select {
 		case r.jobs <- job:
-			return
+			return true
 		default:
 			r.unbuilt.add(-1, -job.reservation.Bytes())
 		}
 	}
-	job.reservation.Release()
 	job.streamReservation.Release()
-	r.dropHeldRequest(job.heldRequest)
-	r.sender.RecordLost(event.LostMemory)
+	job.usageReservation.Release()
+	r.dropHeldRequest(job.heldRequest, event.LostMemory)
+	r.skip(job, event.LostMemory)
+	return false
 }
 
-// process builds the event of a job and hands it to the Sender. A panic loses only this event.
+// skip releases a job that has no event, and counts that under its skipReason, or else under reason.
+func (r *Recorder) skip(job *eventJob, reason string) {
+	job.reservation.Release()
+	switch reason = cmp.Or(job.skipReason, reason); {
+	case reason == event.LostShed: // It was counted when its exchange began, together with its weight.
+	case slices.Contains(event.LostReasons, reason):
+		r.sender.RecordLost(reason)
+	default:
+		r.sender.RecordFiltered(reason)
+	}
+}
+
+// process builds the events of a job and hands them to the Sender.
 func (r *Recorder) process(job *eventJob) {
+	r.processBody(job)
+	if job.response != nil {
+		r.processHeldRequest(job, job.info.IsSelected())
+		r.sendUsage(job)
+	}
+}
+
+// processBody sends the event for the job's own body, unless that is skipped. A panic loses only this event.
+func (r *Recorder) processBody(job *eventJob) {
 	defer job.streamReservation.Release()
 	defer func() {
 		if recover() != nil {
 			r.panics.Log("recovered from a panic while building an event; the event is lost")
-			job.reservation.Release()
-			r.sender.RecordLost(event.LostPanic)
+			r.skip(job, event.LostPanic)
 		}
 	}()
 
-	if job.heldRequest != nil {
-		job.response.BeforeFailure = func() { r.sendHeldRequest(job) }
-		defer func() { r.dropHeldRequest(job.heldRequest) }()
+	if job.heldRequest != nil && job.heldRequest.skipReason == "" {
+		job.response.BeforeEvent = func() { r.processHeldRequest(job, true) }
 	}
-
 	if job.early != nil {
-		if reason := r.settle(job); reason != "" {
-			job.reservation.Release()
-			r.sender.RecordFiltered(reason)
-			return
-		}
+		job.skipReason = cmp.Or(job.skipReason, r.settle(job))
 	}
 
-	r.prepareBody(job)
-	e, reason := job.buildEvent()
-	if e == nil {
+	var e *event.Event
+	var reason string
+	switch {
+	case job.skipReason == "":
+		r.prepareBody(job)
+		e, reason = job.buildEvent()
+	case job.info.HasUsageEvent:
+		r.prepareBody(job)
+		job.builder.ReadForUsage(job.info, job.body, job.response)
+	}
+	if e == nil || reason == event.OmittedSampling {
+		memory.PutBuffer(job.body.Data) // The attributes are copies.
+		job.body.Data = nil
+	}
+
+	switch {
+	case e == nil:
+		r.skip(job, reason)
+	case job.info.IsShed:
 		job.reservation.Release()
-		if slices.Contains(event.LostReasons, reason) {
-			r.sender.RecordLost(reason)
-		} else {
-			r.sender.RecordFiltered(reason)
+		r.recordShedEvent(job.info)
+	default:
+		if reason != "" {
+			r.recordOmitted(reason)
 		}
-		return
+		job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
+		r.send(e, job.info, job.reservation)
 	}
-	if job.info.IsShed {
-		job.reservation.Release()
-		r.recordShedEvent()
-		return
-	}
-	if reason != "" {
-		r.recordOmitted(reason)
-	}
+}
+
+func (r *Recorder) send(e *event.Event, info *event.Exchange, reservation *memory.Reservation) {
 	r.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
-	job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
-	r.sender.Enqueue(e, job.info.Origin(), job.reservation)
+	r.sender.Enqueue(e, info.Origin(), reservation)
 }
 
 // prepareBody makes the body of a job ready to be decoded.

@@ -1,0 +1,132 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+
+	"github.com/cloudevents/sdk-go/v2/types"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/settings/metadata"
+)
+
+// usageAttributes is what the bodies of an exchange contribute to its usage event. Nothing in it is redacted yet.
+type usageAttributes struct {
+	request, response []Attribute
+	omitted           []string
+	user              payload.Claim
+}
+
+func (x *Exchange) usageAttributes() *usageAttributes {
+	if x.usage == nil {
+		x.usage = new(usageAttributes)
+	}
+	return x.usage
+}
+
+func (u *usageAttributes) addRequest(c *content) {
+	u.request, u.user = appendPayloadAttributes(nil, c.decoded), c.claims.User
+}
+
+func (u *usageAttributes) addResponse(x *Exchange, response *Response, c *content, isFailure bool) {
+	u.response = appendResponseID(responseAttributes(x, response, &c.decoded), &c.decoded)
+	u.response = appendAttribute(u.response, cloudevent.Unsplit, c.unsplitReason)
+	if isFailure {
+		u.response = appendEnding(u.response, response.cancellation(&c.decoded))
+	}
+	// Without the attribute omitted, an unread response would look like one that has used no tokens.
+	isUnread := c.stream == nil && (c.omittedReason == OmittedMemory || c.omittedReason == OmittedEncoding)
+	if isUnread && x.decoder.Family() == payload.FamilyLLM && c.decoded.Usage == (payload.Usage{}) {
+		u.omitted = []string{cloudevent.GenAIInputTokens, cloudevent.GenAIOutputTokens}
+	}
+}
+
+// IsUsage reports whether an event was built by [Builder.Usage].
+func IsUsage(e *Event) bool {
+	return e.Type() == cloudevent.TypeUsage
+}
+
+// ReadForUsage takes the place of Request or Response for a body that has no event of its own. response is nil for a
+// request.
+func (b *Builder) ReadForUsage(exchange *Exchange, body *Body, response *Response) {
+	if response == nil {
+		b.readRequest(exchange, body)
+	} else {
+		b.readResponse(exchange, response)
+	}
+}
+
+// Usage builds the usage event of an exchange. It returns nil if the response has not been read.
+func (b *Builder) Usage(exchange *Exchange, response *Response) *Event {
+	u := exchange.usageAttributes()
+	if u.response == nil {
+		return nil
+	}
+	specific := appendRequestLine(slices.Clone(u.request), exchange)
+	for _, attribute := range u.response {
+		specific = setAttribute(specific, attribute.Name, attribute.Value)
+	}
+	ban := b.payloadBan()
+	if b.settings.IsUnconfirmed || ban == OmittedSettings {
+		specific = appendAttribute(specific, cloudevent.Unconfirmed, "true")
+	}
+
+	attributes, omitted := b.exchangeAttributes(exchange, cloudevent.KindUsage, types.FormatTime(response.EndedAt), specific)
+	e := New(b.limitAttributes(attributes, append(omitted, u.omitted...), contentTypeJSON), contentTypeJSON, nil)
+	if ban == "" {
+		e = b.withClaims(e, payload.Claims{User: u.user})
+	}
+	e, _ = b.redact(e, &exchange.redactedRequest, nil, nil)
+	e.DataEncoded = b.usageData(e)
+	return e
+}
+
+// UsageBytes returns the memory to reserve for the usage event of an exchange, with its data.
+func (b *Builder) UsageBytes(x *Exchange) int64 {
+	const dataBytesWithoutMetadata = 512
+	fixedBytes := metadata.MaxTotalBytes - b.maxRequestAttributeBytes
+	return x.EventOverhead(&Body{}) + dataBytesWithoutMetadata + int64(fixedBytes) + x.maxValueBytes
+}
+
+// usageData builds the data of a usage event from its attributes alone, so whatever restricts them restricts it too.
+func (b *Builder) usageData(e *Event) []byte {
+	count := func(name string) int64 {
+		value, _ := strconv.ParseInt(cmp.Or(extension(e, name), "0"), 10, 64) // This package has formatted it.
+		return value
+	}
+	usage := cloudevent.Usage{
+		Model:            extension(e, cloudevent.GenAIRequestModel),
+		Outcome:          cloudevent.OutcomeSuccess,
+		InputTokens:      count(cloudevent.GenAIInputTokens),
+		CachedTokens:     count(cloudevent.GenAICachedTokens),
+		CacheWriteTokens: count(cloudevent.GenAICacheWriteTokens),
+		OutputTokens:     count(cloudevent.GenAIOutputTokens),
+		ReasoningTokens:  count(cloudevent.GenAIReasoningTokens),
+		Metadata:         map[string]string{},
+	}
+	if usage.Model == "" {
+		fromPath := payload.ForPath(e.Subject()).RequestMetadata(payload.Body{}).RequestModel
+		usage.Model = cmp.Or(fromPath, extension(e, cloudevent.GenAIResponseModel), e.Source())
+	}
+	switch extension(e, cloudevent.EndedBy) {
+	case cloudevent.EndedByServer:
+		usage.Outcome = cloudevent.OutcomeFailure
+	case cloudevent.EndedByClient:
+		usage.Outcome = cloudevent.OutcomeCancelled
+	}
+	for name := range extensions(e) {
+		if _, isDefined := cloudevent.Lookup(name); !isDefined || isConfigured(&b.settings, name) {
+			usage.Metadata[name] = extension(e, name)
+		}
+	}
+	data, _ := json.Marshal(usage) // Strings and numbers always encode.
+	return data
+}
